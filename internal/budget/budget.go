@@ -37,6 +37,9 @@ func Unlimited() *Budget { return WithLimit(math.MaxInt) }
 // Sub returns a child budget with its own limit. Steps spent from the child are also spent from b.
 func (b *Budget) Sub(steps int) *Budget { return &Budget{stepLimit: steps, parent: b} }
 
+// Extend raises the limit of b, but not of its parent. An exhausted budget stays exhausted.
+func (b *Budget) Extend(steps int) { b.stepLimit += steps }
+
 // Spend deducts steps from the budget and reports whether the work may proceed. Once it has
 // returned false, all later calls return false.
 func (b *Budget) Spend(steps int) bool {

@@ -23,6 +23,9 @@ var (
 	ClientParsing = newSemaphore()
 	// StoredParsing is for parsing stored definitions and schemas that are not cached.
 	StoredParsing = newSemaphore()
+	// LargeExpressions is for workflow transitions that evaluate expressions over large outputs.
+	// Check HeapFitsLargeExpressions first.
+	LargeExpressions = newSemaphore()
 	// valueDecodingSemaphore is for decoding large JSON values; see AcquireForValue.
 	valueDecodingSemaphore = newSemaphore()
 )
@@ -36,7 +39,15 @@ const (
 	// largeValueBytes is the size above which a JSON value can need more than a megabyte of memory
 	// to decode.
 	largeValueBytes = 8 << 10
+	// minLargeExpressionHeapBytes is the heap that a node has with a memory budget of 512 MB.
+	minLargeExpressionHeapBytes = 300 << 20
 )
+
+var heapIsSmall atomic.Bool
+
+// HeapFitsLargeExpressions reports whether the heap has room for a holder of LargeExpressions, which
+// can use about 150 MB.
+func HeapFitsLargeExpressions() bool { return !heapIsSmall.Load() }
 
 func newSemaphore() *Semaphore {
 	s := new(Semaphore)
@@ -49,7 +60,8 @@ func (s *Semaphore) resize(slots int64) { s.slots.Store(new(make(chan struct{}, 
 // ResizeSemaphoresForHeap sizes the semaphores for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
 // affects the whole process.
 func ResizeSemaphoresForHeap(heap int64) {
-	for _, s := range []*Semaphore{ClientParsing, StoredParsing, valueDecodingSemaphore} {
+	heapIsSmall.Store(heap < minLargeExpressionHeapBytes)
+	for _, s := range []*Semaphore{ClientParsing, StoredParsing, LargeExpressions, valueDecodingSemaphore} {
 		s.resize(min(max(heap/heapBytesPerSlot, 1), maxSlots))
 	}
 }

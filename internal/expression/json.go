@@ -20,11 +20,10 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 )
 
-// These constants limit the JSON that an expression produces. They are the same as the limits on a
-// job's payload.
+// These constants limit the JSON that an expression produces.
 const (
-	// MaxJSONBytes is the maximum size in bytes.
-	MaxJSONBytes = 1 << 20
+	// MaxJSONBytes is the maximum size in bytes. It equals the limit on a workflow step's output.
+	MaxJSONBytes = 4 << 20
 	maxJSONDepth = 64
 )
 
@@ -32,7 +31,7 @@ const (
 // you call DecodeJSON.
 func DecodeCost(raw []byte) int {
 	count := func(c byte) int { return bytes.Count(raw, []byte{c}) }
-	return 5 + len(raw)/16 + count(',')/2 + count('[') + count(':') + 6*count('{')
+	return 5 + len(raw)/16 + count(',')/2 + count('[') + count(':') + 10*count('{')
 }
 
 // DecodeJSON decodes valid JSON into a value for a CEL variable. No number is rounded.
@@ -126,7 +125,7 @@ func parseFloat(text string) float64 {
 	return f
 }
 
-var errResultTooLarge = errors.New("the value is larger than 1 MiB")
+var errResultTooLarge = errors.New("the value is larger than 4 MiB")
 
 // EncodeJSON encodes the result of an expression as JSON, with object keys in sorted order. It
 // charges the work to the budget b, which must not be nil.

@@ -18,7 +18,7 @@ func mapString(f func(string) string) func(call) ref.Val {
 }
 
 func (c call) resultTooLarge() ref.Val {
-	return types.NewErr("the result of %s() is larger than 1 MiB", c.node.name)
+	return types.NewErr("the result of %s() is larger than 4 MiB", c.node.name)
 }
 
 func celSplit(c call) ref.Val {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -24,6 +25,14 @@ func (v *runView) engineActions() (actions []Action) {
 	if !v.def.hasEngineActions || v.status.State.Ended() {
 		return nil
 	}
+	if v.transitionBudget == nil {
+		// maxActionCost covers the templates, but not the rows that are read for them.
+		v.transitionBudget = budget.WithLimit(2 * maxActionCost)
+	}
+	// An Event keeps the view for as long as its step waits.
+	defer func() {
+		*v = runView{def: v.def, run: v.run, env: v.env, status: v.status, stepStates: v.stepStates, pending: v.pending}
+	}()
 	for _, s := range v.def.steps {
 		st := v.state(s)
 		if st == nil || st.State.Ended() || st.Catch > 0 {

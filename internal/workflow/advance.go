@@ -21,6 +21,7 @@ func Advance(d *Definition, r *model.Run, w Env) *Transition {
 // starts.
 func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	ev := newEvaluator(d, r, w, w.Now(), starts)
+	defer ev.largeWork.close()
 	// Inside the evaluator, State is the run's phase, and only PausedAt shows a pause.
 	if ev.status.State == job.RunPaused {
 		ev.status.State, ev.status.ResumeState = cmp.Or(ev.status.ResumeState, job.RunRunning), 0
@@ -125,6 +126,9 @@ func (ev *evaluator) advanceMainSteps() {
 	case status.Outcome != 0:
 	case list.stopped && list.exit == nil: // only an iteration can be stopped before its outcome is decided
 		status.Outcome = job.RunCancelled
+	case ev.mustYield(): // computing the output can take most of a transition's budget
+		ev.needsNextTransition = true
+		return
 	default:
 		ev.completeMainSteps(list.exit)
 	}
@@ -148,7 +152,7 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 			status.Flags |= model.SucceededEarly
 		}
 	case ev.def.outputTemplate != nil:
-		if output, evalErr = ev.def.outputTemplate.render(ev.scopeFor(nil)); evalErr != nil {
+		if output, evalErr = ev.def.outputTemplate.renderLarge(ev.scopeFor(nil)); evalErr != nil {
 			status.Outcome, status.Error = job.RunFailed, evalErr.runError(nil, "cannot compute the run's output: ")
 			return
 		}
@@ -159,6 +163,11 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 	// An iteration must distinguish null from no output, as a group does.
 	if !status.OutputOmitted && (ev.def.isLoopBody() || string(output) != "null") {
 		status.Output = output
+	}
+	// Every transition logs the run's status, so a large output waits in a row until the run ends.
+	if len(ev.def.finallySteps[0].steps) > 0 && (status.OutputOmitted || len(status.Output) > largeValueBytes) {
+		ev.putItem(runOutputRowStep, 0, model.RunItem{State: job.StepCompleted, Output: status.Output, OutputOmitted: status.OutputOmitted})
+		status.Output, status.OutputOmitted = nil, true
 	}
 }
 
@@ -171,6 +180,11 @@ func (ev *evaluator) advanceFinallySteps() {
 	status := ev.status
 	if list.failure != nil && status.Outcome == job.RunCompleted {
 		status.Outcome, status.Error, status.Output, status.OutputOmitted = job.RunFailed, list.failure.Error, nil, false
+	}
+	if status.OutputOmitted && len(ev.def.finallySteps[0].steps) > 0 && status.Outcome == job.RunCompleted {
+		if row := ev.item(runOutputRowStep, 0); row != nil {
+			status.Output, status.OutputOmitted = row.Output, row.OutputOmitted
+		}
 	}
 	ev.endRun(status.Outcome)
 }

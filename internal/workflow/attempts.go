@@ -83,7 +83,7 @@ func (ev *evaluator) setInitialOutput(s *step, st *model.RunStep) *evalError {
 	if s.repeat == nil || s.repeat.initial == nil || st.StartCount > 1 {
 		return nil
 	}
-	value, evalErr := s.repeat.initial.render(ev.scopeFor(s))
+	value, evalErr := s.repeat.initial.renderLarge(ev.scopeFor(s))
 	ev.setOutput(s, value, false)
 	return evalErr
 }

@@ -116,6 +116,7 @@ func (w *celWalker) walkSelectChain(e ast.Expr, test string) {
 	}
 	names = append(names, x.AsIdent())
 	slices.Reverse(names)
+	path := append(slices.Clip(names), test)
 	if test != "" && len(names) > 2 {
 		test = "" // in has(steps.a.output.x), x is a field of the variable's value, not part of its name
 	}
@@ -129,8 +130,27 @@ func (w *celWalker) walkSelectChain(e ast.Expr, test string) {
 	}
 	w.parser.spendOrAbort(len(w.expr.program.referencedVariables) / 10)
 	name := strings.Join(names[:consumed], ".")
-	if !slices.ContainsFunc(w.expr.program.referencedVariables, func(n namedVariable) bool { return n.name == name }) {
-		w.expr.program.referencedVariables = append(w.expr.program.referencedVariables, namedVariable{name, v})
+	if v.root == stepRoot && v.fieldName == "" {
+		w.expr.program.addReference(name, v, path[consumed])
+	} else {
+		w.expr.program.addReference(name, v, "")
+	}
+}
+
+// addReference records that the program uses one field of a variable, or the whole variable if field
+// is "".
+func (c *celProgram) addReference(name string, v *variable, field string) {
+	const maxFields = 16
+	i := slices.IndexFunc(c.referencedVariables, func(n namedVariable) bool { return n.name == name })
+	if i < 0 {
+		i, c.referencedVariables = len(c.referencedVariables), append(c.referencedVariables, namedVariable{name, v, []string{}})
+	}
+	switch n := &c.referencedVariables[i]; {
+	case n.fields == nil || slices.Contains(n.fields, field):
+	case field == "" || len(n.fields) == maxFields:
+		n.fields = nil
+	default:
+		n.fields = append(n.fields, field)
 	}
 }
 

@@ -50,7 +50,7 @@ func newEvaluator(d *Definition, r *model.Run, w Env, now job.Time, starts int) 
 		transition: &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}},
 	}
 	if ev.transitionBudget == nil {
-		ev.transitionBudget = budget.WithLimit(maxTransitionCost)
+		ev.transitionBudget, ev.largeWork = budget.WithLimit(maxTransitionCost), new(largeWorkPermit)
 	}
 	ev.status, ev.pending = &ev.transition.Status, &pendingItems{transition: &ev.transition.RunTransition}
 	return ev
@@ -70,7 +70,7 @@ func (ev *evaluator) finishTransition() *Transition {
 		}
 	}
 	// The actions have their own work limit; see maxActionCost.
-	ev.transitionBudget, ev.parent = inlineBudget(ev.env), nil
+	ev.transitionBudget, ev.parent, ev.largeWork = inlineBudget(ev.env), nil, nil
 	t.Actions = ev.engineActions()
 	t.Status.NeedsLeader = len(t.Actions) > 0
 	return t
@@ -126,11 +126,17 @@ func (ev *evaluator) mayStart() bool {
 	if !ev.startsEnabled {
 		return false
 	}
-	if ev.startBytesLeft > 0 && ev.startsLeft > 0 && ev.transitionBudget.Used() < yieldAfterCost && ev.transitionBudget.Err() == nil {
+	if ev.startBytesLeft > 0 && ev.startsLeft > 0 && !ev.mustYield() {
 		return true
 	}
 	ev.needsNextTransition = true
 	return false
+}
+
+// mustYield reports whether the transition has done so much work that it must leave further work to
+// the next transition.
+func (ev *evaluator) mustYield() bool {
+	return ev.transitionBudget.Used() >= yieldAfterCost || ev.transitionBudget.Err() != nil
 }
 
 // chargeStart records that the transition starts work for s, with a payload of n bytes.

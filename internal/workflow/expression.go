@@ -60,6 +60,9 @@ type pathSegment struct {
 type namedVariable struct {
 	name     string
 	variable *variable
+	// fields lists the only fields of the variable that the expression uses. It is nil if the
+	// expression may use the whole value.
+	fields []string
 }
 
 // evalError describes why an expression could not be evaluated.
@@ -312,7 +315,10 @@ func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 		return nil, e.overBudgetError(sc)
 	}
 	if e.pathRoot != nil {
-		raw, evalErr := sc.variableJSON(e.pathRoot)
+		raw, evalErr := e.pathRootJSON(sc)
+		if sc.expressionBudget.Err() != nil {
+			return nil, e.overBudgetError(sc)
+		}
 		if evalErr != nil {
 			return nil, evalErr
 		}
@@ -336,6 +342,16 @@ func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 		return nil, evalErrorf("%s: %v", e.shortText(), err)
 	}
 	return out, nil
+}
+
+// pathRootJSON returns the variable at which the path starts, or a part of it that contains the path.
+func (e *expression) pathRootJSON(sc *scope) (job.JSON, *evalError) {
+	if len(e.pathSegments) > 0 && e.pathSegments[0].index < 0 && e.pathRoot.fieldName == "" {
+		if raw := sc.selectSmallFields(e.pathRoot, e.pathSegments[0].name); raw != nil {
+			return raw, nil
+		}
+	}
+	return sc.variableJSON(e.pathRoot)
 }
 
 // followPath returns the value at the expression's path inside raw.
@@ -410,7 +426,7 @@ func (e *expression) eval(sc *scope) (ref.Val, *evalError) {
 			if !sc.expressionBudget.Spend(len(e.program.referencedVariables)/10) || i < 0 {
 				return nil, false
 			}
-			v, evalErr = sc.variableValue(e.program.referencedVariables[i].variable)
+			v, evalErr = sc.variableValue(&e.program.referencedVariables[i])
 		}
 		if missing == nil {
 			missing = evalErr

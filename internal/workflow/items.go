@@ -12,7 +12,11 @@ import (
 //	ID         1…    a loop item, or one execution of a repeated or retried step
 //	~ID        1…    the compensation of that item or execution
 //	ID.output  0     a large output
+//	ID.output  1     the small fields of that output
+//	.output    0     the large output of a run whose "finally" steps are in progress
 //	?NAME      0…    the queue of iterations that wait for the signal NAME
+
+const runOutputRowStep = ".output"
 
 // pendingItems indexes the rows that the current transition has written, so that the transition can
 // read them back before they are committed.

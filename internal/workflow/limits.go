@@ -17,20 +17,28 @@ const (
 	maxParseCost = 5_000_000
 	// maxExpressionCost limits the total work of all expressions in one condition or template.
 	maxExpressionCost = 500_000
+	// maxLargeExpressionCost replaces maxExpressionCost once a condition or template has read an
+	// output or item of more than largeValueBytes. It allows one pass over 100,000 small objects.
+	maxLargeExpressionCost = 4_500_000
 	// maxTriggerCost limits the work of evaluating a trigger's condition. The limit is low because
 	// the condition is evaluated for every event whose type the trigger listens for.
 	maxTriggerCost = 20_000
 	// yieldAfterCost is the amount of work after which a transition defers the remaining messages,
 	// steps and items to the next transition.
 	yieldAfterCost = 1_000_000
-	// maxTransitionCost limits the work of computing one transition or plan. Once the limit has
-	// been reached, every further expression fails.
-	maxTransitionCost = 3_000_000
+	// maxTransitionCost limits the work of computing one transition. Once the limit has been
+	// reached, every further expression fails.
+	maxTransitionCost = 7_000_000
+	// maxPlanCost limits the work of computing one plan.
+	maxPlanCost = 3_000_000
 	// maxActionCost limits the total work of the templates in a definition's "call" and "notify"
 	// steps. EngineActions may evaluate all of these templates after every transition. To keep the
 	// total within the limit, each template gets an equal share.
 	maxActionCost = 3_000_000
 )
+
+// largeValueBytes is the size above which an output or item counts as large.
+const largeValueBytes = 32 << 10
 
 // maxOutputDepth limits the nesting depth of a step's output. Without a limit, each step could wrap
 // the previous step's output in another level. Eventually no JSON parser could read the run.
@@ -74,7 +82,31 @@ func (sc *scope) withBudget(steps int) *scope {
 	}
 	s := *sc
 	s.expressionBudget, s.chargedValues = total.Sub(steps), nil
+	s.mayRaiseLimit = sc.runView != nil && sc.largeWork != nil
 	return &s
+}
+
+// largeWorkPermit is a transition's slot in budget.LargeExpressions. An expression that uses all of
+// maxLargeExpressionCost can allocate about 150 MB, so few transitions may do that concurrently.
+type largeWorkPermit struct{ release func() }
+
+func (p *largeWorkPermit) close() {
+	if p != nil && p.release != nil {
+		p.release()
+	}
+}
+
+// raiseLimitIfLarge raises the scope's limit to maxLargeExpressionCost if a value of the given
+// size is large. It may wait for another transition to finish.
+func (sc *scope) raiseLimitIfLarge(size int) {
+	if size <= largeValueBytes || !sc.mayRaiseLimit || !budget.HeapFitsLargeExpressions() {
+		return
+	}
+	if sc.largeWork.release == nil {
+		sc.largeWork.release = budget.LargeExpressions.Acquire()
+	}
+	sc.mayRaiseLimit = false
+	sc.expressionBudget.Extend(maxLargeExpressionCost - maxExpressionCost)
 }
 
 // overBudgetError returns the error of an expression that has exhausted its budget.
@@ -83,7 +115,11 @@ func (e *expression) overBudgetError(sc *scope) *evalError {
 	if sc.runView != nil && sc.transitionBudget.Err() != nil {
 		problem = "the expressions in this transition together exceed"
 	}
-	return &evalError{message: e.shortText() + ": " + problem + " the work limit; use fewer loops or smaller values, or move the work to a job", overBudget: true}
+	problem += " the work limit; use fewer loops or smaller values, or move the work to a job"
+	if !budget.HeapFitsLargeExpressions() {
+		problem += "; large outputs have a higher limit on nodes with at least 512 MB of memory"
+	}
+	return &evalError{message: e.shortText() + ": " + problem, overBudget: true}
 }
 
 // parseAbortedPanic is the panic that ends Parse when its budget is exhausted.

@@ -88,10 +88,10 @@ func (ev *evaluator) advanceLists(lists []branch, stop stopRequest) listStatus {
 	return ev.statusOf(lists, stop)
 }
 
-func (ev *evaluator) statusOf(lists []branch, stop stopRequest) (status listStatus) {
+func (v *runView) statusOf(lists []branch, stop stopRequest) (status listStatus) {
 	for i := range lists {
 		for _, s := range lists[i].steps {
-			st := ev.state(s)
+			st := v.state(s)
 			switch {
 			case st == nil:
 				status.open, status.stopped = status.open || stop.level == 0, true
@@ -102,7 +102,7 @@ func (ev *evaluator) statusOf(lists []branch, stop stopRequest) (status listStat
 				status.stopped = true
 			case s.hasFailed(st) && (status.failure == nil || st.EndOrder < status.failure.EndOrder):
 				status.failure = st
-			case succeededEarly(st) && (status.exit == nil || st.EndOrder < ev.state(status.exit).EndOrder):
+			case succeededEarly(st) && (status.exit == nil || st.EndOrder < v.state(status.exit).EndOrder):
 				status.exit = s
 			}
 			status.lastEndOrder = max(status.lastEndOrder, st.EndOrder)
@@ -268,8 +268,6 @@ func (ev *evaluator) endGroup(s *step, lists []branch, status listStatus, stop s
 	case status.failure != nil:
 		ev.failStep(s, job.StepFailed, status.failure.Error)
 	case status.exit != nil:
-		output, evalErr := ev.outputOf(status.exit)
-		ev.setOutput(s, output, evalErr != nil)
 		st.Flags |= model.SucceededEarly
 		ev.endStep(s, job.StepCompleted, nil)
 	case status.stopped:

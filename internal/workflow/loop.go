@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -14,7 +13,13 @@ import (
 // LoopCache holds a run's parsed item lists between transitions, so that Advance does not parse
 // them again. The zero value is ready for use.
 type LoopCache struct {
-	itemListsByStep map[string]*jsonArray
+	itemListsByStep map[string]cachedList
+}
+
+// cachedList is the list of one attempt of a step.
+type cachedList struct {
+	*jsonArray
+	attemptID int
 }
 
 // Size returns the approximate size of the cache in bytes. Callers use the size to decide whether
@@ -29,13 +34,17 @@ func (lc *LoopCache) Size() (n int) {
 // startLoop computes and records the list of items for a step with a "foreach" or "agents" field.
 func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 	l := &model.LoopProgress{NextItem: 1}
+	if source, view := ev.sourceLoop(s); source != nil {
+		l.Total, st.Loop = view.state(source).Loop.Total, l
+		return nil
+	}
 	if s.loop.agentSelector != nil {
 		var evalErr *evalError
 		if l.Targets, evalErr = ev.selectAgents(s); evalErr != nil {
 			return evalErr
 		}
 	} else if _, fixed := s.loop.items.constantValue(); !fixed {
-		raw, evalErr := s.loop.items.render(ev.scopeFor(s))
+		raw, evalErr := s.loop.items.renderLarge(ev.scopeFor(s))
 		if evalErr != nil {
 			return evalErr
 		}
@@ -47,6 +56,26 @@ func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 	st.Loop = l
 	l.Total = int64(len(ev.loopItems(s).elementOffsets))
 	return nil
+}
+
+// sourceLoop returns the loop whose outputs are the items of s, and the view of its run. It returns
+// nil unless the "foreach" field of s is exactly the outputs of a loop that has started.
+//
+// Such a list is not copied, and therefore has no size limit. It cannot change while s uses it,
+// because a retry that runs the source again also discards the steps that follow the source.
+func (v *runView) sourceLoop(s *step) (*step, *runView) {
+	if s.loop == nil || s.loop.items == nil || len(s.loop.items.parts) != 1 {
+		return nil, nil
+	}
+	e := s.loop.items.parts[0].expr
+	if e == nil || e.pathRoot == nil || e.pathRoot.stepField != "outputs" || len(e.pathSegments) > 0 {
+		return nil, nil
+	}
+	source, view := e.pathRoot.step, v.viewFor(e.pathRoot)
+	if view == nil || view.state(source) == nil || view.state(source).Loop == nil {
+		return nil, nil
+	}
+	return source, view
 }
 
 // selectAgents returns the IDs of the agents that a step works on, as a JSON array.
@@ -76,36 +105,48 @@ func (ev *evaluator) selectAgents(s *step) (job.JSON, *evalError) {
 	return raw, nil
 }
 
-// loopItems returns the items of a step as they were when the step started. The result is empty if
-// the list cannot be read. The Env then makes its caller discard the transition.
+// loopItems returns the items of a step as they were when the step started. The result is empty for
+// a step with a sourceLoop. It is also empty if the list cannot be read. The Env then makes its
+// caller discard the transition.
 func (ev *evaluator) loopItems(s *step) *jsonArray {
-	raw := ev.state(s).Loop.Targets
+	if source, _ := ev.sourceLoop(s); source != nil {
+		return new(jsonArray)
+	}
+	st, c := ev.state(s), cmp.Or(ev.env.LoopCache(), new(LoopCache))
+	if cached := c.itemListsByStep[s.id]; cached.jsonArray != nil && cached.attemptID == st.AttemptID {
+		return cached.jsonArray
+	}
+	raw := st.Loop.Targets
 	if raw == nil {
 		raw, _ = s.loop.items.constantValue()
 	}
 	if raw == nil {
 		if row := ev.item(s.id, model.ItemListRunItemNumber); row != nil {
 			raw = row.Output
+			ev.transitionBudget.Spend(len(raw) / scannedBytesPerCostUnit)
 		}
 	}
-	// The cached list may come from a transition that was never committed, so compare it with the
-	// recorded list.
-	c := cmp.Or(ev.env.LoopCache(), new(LoopCache))
-	if cached := c.itemListsByStep[s.id]; cached != nil && bytes.Equal(cached.raw, raw) {
-		return cached
+	a, ok := parseArray(raw)
+	// Cache only a committed attempt. If this transition is discarded, the next one can use the same
+	// attempt ID for a different list.
+	if stored := ev.run.Step(s.id); ok && stored != nil && stored.AttemptID == st.AttemptID {
+		if c.itemListsByStep == nil {
+			c.itemListsByStep = make(map[string]cachedList)
+		}
+		c.itemListsByStep[s.id] = cachedList{&a, st.AttemptID}
 	}
-	a, _ := parseArray(raw)
-	if c.itemListsByStep == nil {
-		c.itemListsByStep = make(map[string]*jsonArray)
-	}
-	c.itemListsByStep[s.id] = &a
 	return &a
 }
 
 // itemScope returns the scope for item n of a loop step.
 func (ev *evaluator) itemScope(s *step, items *jsonArray, n int64) *scope {
 	sc := &scope{runView: ev.runView, step: s, now: ev.now, inOwnLoop: true, itemNumber: n, loopIndex: n - 1}
-	if n <= int64(len(items.elementOffsets)) {
+	if source, view := ev.sourceLoop(s); source != nil {
+		if n < view.state(source).Loop.NextItem {
+			sc.loopItem, sc.loopItemErr = itemOutput(source, view.scanItem(source.id, n))
+		}
+		sc.loopItem = orNull(sc.loopItem)
+	} else if n <= int64(len(items.elementOffsets)) {
 		sc.loopItem = items.elementAt(int(n - 1))
 	}
 	return sc

@@ -2,9 +2,11 @@ package workflow
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -19,7 +21,11 @@ const (
 	maxCombinedOutputBytes = 16 << 20
 	maxCombinedItems       = 200_000
 	// combineItemCost is the work of reading one item's row for a combined output.
-	combineItemCost = 5
+	combineItemCost = 10
+	// maxSmallFieldBytes limits one field in the result of smallFieldsOf, and maxSmallFieldsBytes
+	// limits all of them.
+	maxSmallFieldBytes  = 2 << 10
+	maxSmallFieldsBytes = 8 << 10
 )
 
 var jsonNull = job.JSON("null")
@@ -52,11 +58,81 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	}
 	st.Output = nil
 	st.OutputOmitted = omitted || len(output) > maxInlineOutputBytes || len(output) > alwaysInlineOutputBytes && ev.runSizeBytes()+len(output) > job.MaxRunSize
-	if !st.OutputOmitted {
+	if st.OutputOmitted {
+		ev.putItem(s.outputRowStep(), 0, model.RunItem{State: job.StepCompleted, Output: output, OutputOmitted: omitted})
+	} else {
 		st.Output = output
-		return
 	}
-	ev.putItem(s.outputRowStep(), 0, model.RunItem{State: job.StepCompleted, Output: output, OutputOmitted: omitted})
+	ev.transitionBudget.Spend(len(output) / scannedBytesPerCostUnit)
+	if hasSmallFieldsRow(st) {
+		ev.putItem(s.outputRowStep(), 1, model.RunItem{State: job.StepCompleted, Output: smallFieldsOf(output, ev.transitionBudget)})
+	}
+}
+
+// hasSmallFieldsRow reports whether setOutput has stored a copy of the output's small fields. With
+// that copy, the items of a loop can read one field without reading the whole output.
+func hasSmallFieldsRow(st *model.RunStep) bool {
+	return st.OutputOmitted || len(st.Output) > largeValueBytes
+}
+
+// smallFieldsOf returns an object with the small fields of a large object. It returns nil for any
+// other value, and if the budget is exhausted.
+func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
+	if len(output) <= largeValueBytes || jsonKind(output) != '{' || !b.Spend(len(output)/copiedBytesPerCostUnit) {
+		return nil
+	}
+	fields, size := make(map[string]job.JSON), 0
+	eachField(output, func(escaped []byte, value job.JSON) {
+		name, n := unescapeJSONString(escaped), len(escaped)+len(value)+len(`"":,`)
+		delete(fields, name) // the last field with a name wins, even if it is not small
+		if n <= maxSmallFieldBytes && size+n <= maxSmallFieldsBytes {
+			fields[name], size = value, size+n
+		}
+	})
+	var object []byte
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		object = appendField(object, name, fields[name])
+	}
+	return object
+}
+
+// appendField adds a field to a JSON object that has at least one field, or to nil.
+func appendField(object []byte, name string, value job.JSON) []byte {
+	if object == nil {
+		object = []byte{'{'}
+	} else {
+		object[len(object)-1] = ','
+	}
+	return append(append(append(appendQuoted(object, name), ':'), value...), '}')
+}
+
+// selectSmallFields returns an object with only the named fields of a variable. It returns nil
+// unless the variable is a large output and all of the fields are small.
+func (sc *scope) selectSmallFields(v *variable, names ...string) (object job.JSON) {
+	if v.root != stepRoot || v.stepField != "output" || len(names) == 0 {
+		return nil
+	}
+	at := sc.viewFor(v)
+	if at == nil {
+		return nil
+	}
+	st := at.state(v.step)
+	if st == nil || st.State != job.StepCompleted || st.Catch > 0 || !hasSmallFieldsRow(st) {
+		return nil
+	}
+	row := at.item(v.step.outputRowStep(), 1)
+	if row == nil {
+		return nil
+	}
+	for _, name := range names {
+		sc.expressionBudget.Spend(combineItemCost + len(row.Output)/scannedBytesPerCostUnit)
+		value, ok := fieldOf(row.Output, name)
+		if !ok {
+			return nil
+		}
+		object = appendField(object, name, value)
+	}
+	return object
 }
 
 // storedOutput returns the value that setOutput stored, or nil if there is none.
@@ -81,7 +157,7 @@ func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
 		return nil, nil
 	case st.State != job.StepCompleted:
 	case st.Flags.Has(model.SucceededEarly):
-		output, evalErr = v.storedOutput(s)
+		output, evalErr = v.storedOutput(v.succeedingStep(s))
 	case st.Catch > 0:
 		output, evalErr = v.listOutput(&s.catches[st.Catch-1])
 	case s.loop != nil:
@@ -98,6 +174,20 @@ func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
 	return orNull(output), evalErr
 }
 
+// succeedingStep returns the step that stores the value with which s ended the run. That is s
+// itself, unless a nested step of the same run ended it.
+func (v *runView) succeedingStep(s *step) *step {
+	st := v.state(s)
+	lists := s.selectedBranches(st)
+	if st.Catch > 0 {
+		lists = s.catches[st.Catch-1 : st.Catch]
+	}
+	if exit := v.statusOf(lists, stopRequest{}).exit; exit != nil {
+		return v.succeedingStep(exit)
+	}
+	return s
+}
+
 // listOutput returns the output of the last step of a list that has one, or nil.
 func (v *runView) listOutput(list *branch) (job.JSON, *evalError) {
 	for _, s := range slices.Backward(list.steps) {
@@ -110,18 +200,17 @@ func (v *runView) listOutput(list *branch) (job.JSON, *evalError) {
 
 // branchOutputs returns an object that maps the name of each branch to its output.
 func (v *runView) branchOutputs(s *step, branches []branch) (job.JSON, *evalError) {
-	object := []byte{'{'}
+	var object []byte
 	for i := range branches {
 		output, evalErr := v.listOutput(&branches[i])
 		if evalErr != nil {
 			return nil, evalErr
 		}
-		if len(object)+len(output) > maxCombinedOutputBytes || v.transitionBudget.Err() != nil {
+		if len(object)+len(output) > maxCombinedOutputBytes || !v.transitionBudget.Spend(len(output)/scannedBytesPerCostUnit) {
 			return nil, outputTooLarge(s)
 		}
-		object = append(append(append(appendQuoted(object, branches[i].name), ':'), orNull(output)...), ',')
+		object = appendField(object, branches[i].name, orNull(output))
 	}
-	object[len(object)-1] = '}'
 	return object, nil
 }
 
@@ -133,21 +222,17 @@ func (v *runView) itemOutputs(s *step) (job.JSON, *evalError) {
 		return v.cachedOutputs, nil
 	case l == nil || l.Total == 0:
 		return job.JSON("[]"), nil
-	case l.Total > maxCombinedItems:
+	case l.Total > maxCombinedItems || !v.transitionBudget.Spend(combineItemCost*int(l.Total)):
 		return nil, outputTooLarge(s)
 	}
 	// Concatenate the outputs instead of using a JSON encoder. They are already valid JSON.
 	list, fits := []byte{'['}, true
 	v.eachItem(s.id, l.NextItem-1, func(it *model.RunItem) bool {
-		output := jsonNull
-		if it != nil && it.State == job.StepCompleted {
-			output, fits = orNull(it.Output), !it.OutputOmitted
-		}
+		output, evalErr := itemOutput(s, it)
 		list = append(append(list, output...), ',')
-		fits = fits && len(list) <= maxCombinedOutputBytes
+		fits = evalErr == nil && len(list) <= maxCombinedOutputBytes && v.transitionBudget.Spend(rowBytes(it)/scannedBytesPerCostUnit)
 		return fits
 	})
-	v.transitionBudget.Spend(combineItemCost*int(l.Total) + len(list)/scannedBytesPerCostUnit)
 	if !fits {
 		return nil, outputTooLarge(s)
 	}
@@ -160,11 +245,33 @@ func (v *runView) itemOutputs(s *step) (job.JSON, *evalError) {
 	return list, nil
 }
 
+// itemOutput returns the element of the outputs of s that corresponds to a row, which may be nil.
+func itemOutput(s *step, it *model.RunItem) (job.JSON, *evalError) {
+	switch {
+	case it == nil || it.State != job.StepCompleted:
+		return jsonNull, nil
+	case it.OutputOmitted:
+		return nil, outputTooLarge(s)
+	}
+	return orNull(it.Output), nil
+}
+
+// rowBytes returns the size of a row's output and error. A failed item can have both.
+func rowBytes(it *model.RunItem) int {
+	if it == nil {
+		return 0
+	}
+	return len(it.Output) + model.RunErrorSize(it.Error)
+}
+
 // checkOutputSchema validates an output against the schema in the step's "returns" field. It
 // returns an error message, or "" if the output is valid or the step has no schema.
 func (ev *evaluator) checkOutputSchema(s *step, output job.JSON) string {
 	if s.outputSchema == nil {
 		return ""
+	}
+	if len(output) > job.MaxPayloadBytes { // validation would exceed its memory limit
+		return fmt.Sprintf(`the output is %d bytes, but "returns" can validate at most %d; remove the field or return less data`, len(output), job.MaxPayloadBytes)
 	}
 	check := s.outputSchema.schema.CheckWithin
 	if inlineBudget(ev.env) != nil {

@@ -23,7 +23,7 @@ func (d *Definition) Plan(ctx context.Context, input job.JSON) []api.PlannedStep
 	defer budget.ClientParsing.Acquire()()
 	r := &model.Run{RunSpec: model.RunSpec{Workflow: d.Name, Input: input}}
 	p := planner{scope: &scope{runView: newRunView(d, r, nil)}}
-	p.scope.transitionBudget = budget.New(ctx, maxTransitionCost)
+	p.scope.transitionBudget = budget.New(ctx, maxPlanCost)
 	p.planBranch(&d.mainSteps[0], verdictRun, "")
 	p.planBranch(&d.finallySteps[0], verdictRun, "")
 	return p.plannedSteps
@@ -46,7 +46,7 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 			}
 		}
 		if s.loop != nil && s.loop.items != nil && step.Action == verdictRun && s.loop.items.readsOnlyInput() {
-			if raw, evalErr := s.loop.items.render(p.scope); evalErr != nil {
+			if raw, evalErr := s.loop.items.renderLarge(p.scope); evalErr != nil {
 				step.Action, step.Reason = p.verdictForError(evalErr)
 			} else if a, ok := parseArray(raw); ok {
 				step.Items = int64(len(a.elementOffsets))

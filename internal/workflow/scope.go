@@ -43,15 +43,18 @@ type runView struct {
 	// transitionBudget is shared by all expressions of a transition. If transitionBudget is nil,
 	// there is no shared limit, but each expression still has its own limit.
 	transitionBudget *budget.Budget
+	// largeWork is nil unless the view belongs to a transition that may evaluate large expressions.
+	largeWork *largeWorkPermit
 	// conditionCache is set if the view is kept for longer than one transition. The view then
 	// reports the size of its cached data to conditionCache.
 	conditionCache *EventConditionCache
 }
 
-// decodedValue is the value of a variable and the cost of decoding it.
+// decodedValue is the value of a variable, the cost of decoding it and the size of its JSON.
 type decodedValue struct {
 	value any
 	cost  int
+	size  int
 }
 
 // newRunView returns a view of a run's stored state.
@@ -117,6 +120,8 @@ type scope struct {
 	// itemNumber is the number of the item's row, or zero if it has none. loopItem is the item.
 	itemNumber int64
 	loopItem   job.JSON
+	// loopItemErr is set if the item cannot be read.
+	loopItemErr *evalError
 	// ownResult holds the step's own output. caughtError is the error that a catch handler's
 	// condition tests. triggerPayload is the event or webhook body being evaluated.
 	ownResult      *model.RunItem
@@ -130,6 +135,8 @@ type scope struct {
 	triggerBudget *budget.Budget
 	// expressionBudget is the budget of the condition or template being evaluated; see withBudget.
 	expressionBudget *budget.Budget
+	// mayRaiseLimit is set if raiseLimitIfLarge can still extend expressionBudget.
+	mayRaiseLimit bool
 	// chargedValues holds the variables whose decoding cost has already been charged to
 	// expressionBudget.
 	chargedValues map[*variable]any
@@ -173,8 +180,7 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 		if at == nil {
 			return nil, evalErrorf("the run that contains step %q no longer exists", v.step.id)
 		}
-		raw, evalErr := at.stepField(v.step, v.stepField)
-		sc.expressionBudget.Spend(len(raw) / scannedBytesPerCostUnit)
+		raw, evalErr := sc.readStepField(at, v)
 		if evalErr != nil || v.fieldName == "" {
 			return raw, evalErr
 		}
@@ -189,6 +195,7 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 		if sc.ownResult.OutputOmitted {
 			return nil, outputTooLarge(sc.step)
 		}
+		sc.raiseLimitIfLarge(len(sc.ownResult.Output))
 		return orNull(sc.ownResult.Output), nil
 	case errorRoot:
 		return sc.caughtErrorJSON()
@@ -201,6 +208,24 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 	}
 }
 
+// readStepField returns the step field that v refers to, and charges for reading it. If v selects
+// one field of an output, the result may lack the output's other fields.
+func (sc *scope) readStepField(at *runView, v *variable) (job.JSON, *evalError) {
+	if v.fieldName != "" {
+		if raw := sc.selectSmallFields(v, v.fieldName); raw != nil {
+			return raw, nil
+		}
+	}
+	if at.transitionBudget == nil { // an event condition has no transition to pay for the rows
+		at.transitionBudget = sc.expressionBudget
+		defer func() { at.transitionBudget = nil }()
+	}
+	raw, evalErr := at.stepField(v.step, v.stepField)
+	sc.raiseLimitIfLarge(len(raw))
+	sc.expressionBudget.Spend(len(raw) / scannedBytesPerCostUnit)
+	return raw, evalErr
+}
+
 var errNoEnclosingRun = evalErrorf("the run that contains the enclosing step no longer exists")
 
 // loopVariable returns the value of "item", "index" or "previous".
@@ -209,7 +234,7 @@ func (sc *scope) loopVariable(root variableRoot) (value job.JSON, evalErr *evalE
 	if own := sc.inOwnLoop && sc.step.definesVariable(root); own && root == previousRoot {
 		value, evalErr = sc.storedOutput(sc.step)
 	} else if own {
-		value = sc.loopItem
+		value, evalErr = sc.loopItem, sc.loopItemErr
 	} else if iteration := sc.viewOf(sc.def.enclosingBodyFor(root)); iteration != nil {
 		value, index = iteration.run.RunSpec.Input, iteration.run.LoopIndex
 	} else {
@@ -218,6 +243,7 @@ func (sc *scope) loopVariable(root variableRoot) (value job.JSON, evalErr *evalE
 	if root == indexRoot {
 		return strconv.AppendInt(nil, index, 10), nil
 	}
+	sc.raiseLimitIfLarge(len(value))
 	return orNull(value), evalErr
 }
 
@@ -277,46 +303,69 @@ func (v *runView) inputField(name string) (job.JSON, bool) {
 	return raw, ok
 }
 
-// variableValue returns a variable as a Go value for CEL. The run input and step outputs cannot
-// change during a transition, so their decoded values are cached.
-func (sc *scope) variableValue(v *variable) (any, *evalError) {
+// variableValue returns a variable as a Go value for CEL.
+func (sc *scope) variableValue(n *namedVariable) (any, *evalError) {
+	v := n.variable
 	if x, ok := sc.chargedValues[v]; ok {
 		return x, nil
 	}
-	raw, evalErr := sc.variableJSON(v)
-	if evalErr != nil {
-		return nil, evalErr
+	if raw := sc.selectSmallFields(v, n.fields...); raw != nil && sc.expressionBudget.Spend(expr.DecodeCost(raw)) {
+		return expr.DecodeJSON(raw), nil
 	}
 	if v.typ.Kind() == cel.TimestampType.Kind() {
-		var t job.Time
-		text, _ := decodeJSONString(raw)
-		if err := t.UnmarshalText([]byte(text)); err != nil {
-			return nil, evalErrorf("%s is not a timestamp", raw)
-		}
-		return t.Time(), nil
+		return sc.timestampValue(v)
 	}
-	cacheable := v.root == inputRoot || v.root == stepRoot && v.stepField == "output"
-	var x decodedValue
-	var at *runView
-	if cacheable {
-		at = sc.viewFor(v)
-		x = at.decodedValues[v]
-	}
-	if x.cost > 0 {
-		sc.expressionBudget.SpendWithoutParent(x.cost)
-	} else if x.cost = expr.DecodeCost(raw); sc.expressionBudget.Spend(x.cost) {
-		if cacheable && (at.decodedValues == nil || at.decodedValuesCost+x.cost > maxExpressionCost) {
-			at.decodedValues, at.decodedValuesCost = make(map[*variable]decodedValue), 0
-		}
-		if x.value = expr.DecodeJSON(raw); cacheable {
-			at.decodedValues[v], at.decodedValuesCost = x, at.decodedValuesCost+x.cost
-			at.conditionCache.addCachedBytes(0, x.cost)
-		}
+	value, evalErr := sc.decodeVariable(v)
+	if evalErr != nil {
+		return nil, evalErr
 	}
 	if sc.chargedValues == nil {
 		sc.chargedValues = make(map[*variable]any)
 	}
-	sc.chargedValues[v] = x.value
+	sc.chargedValues[v] = value
+	return value, nil
+}
+
+func (sc *scope) timestampValue(v *variable) (any, *evalError) {
+	raw, evalErr := sc.variableJSON(v)
+	if evalErr != nil {
+		return nil, evalErr
+	}
+	var t job.Time
+	text, _ := decodeJSONString(raw)
+	if err := t.UnmarshalText([]byte(text)); err != nil {
+		return nil, evalErrorf("%s is not a timestamp", raw)
+	}
+	return t.Time(), nil
+}
+
+// decodeVariable reads and decodes a variable. Step outputs and the run's input cannot change
+// during a transition, so their values are cached, unless they would take too much memory.
+func (sc *scope) decodeVariable(v *variable) (any, *evalError) {
+	var at *runView
+	if v.root == inputRoot || v.root == stepRoot && (v.stepField == "output" || v.stepField == "outputs") {
+		at = sc.viewFor(v)
+	}
+	if at != nil && at.decodedValues[v].cost > 0 {
+		x := at.decodedValues[v]
+		if v.root == stepRoot {
+			sc.raiseLimitIfLarge(x.size)
+		}
+		sc.expressionBudget.SpendWithoutParent(x.cost)
+		return x.value, nil
+	}
+	raw, evalErr := sc.variableJSON(v)
+	x := decodedValue{cost: expr.DecodeCost(raw), size: len(raw)}
+	if evalErr != nil || !sc.expressionBudget.Spend(x.cost) {
+		return nil, evalErr // the caller checks the budget
+	}
+	if x.value = expr.DecodeJSON(raw); at != nil && x.cost <= maxExpressionCost {
+		if at.decodedValues == nil || at.decodedValuesCost+x.cost > maxExpressionCost {
+			at.decodedValues, at.decodedValuesCost = make(map[*variable]decodedValue), 0
+		}
+		at.decodedValues[v], at.decodedValuesCost = x, at.decodedValuesCost+x.cost
+		at.conditionCache.addCachedBytes(0, x.cost)
+	}
 	return x.value, nil
 }
 

@@ -10,7 +10,7 @@ import (
 type setStep struct{ value *template }
 
 func (a *setStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *evalError {
-	raw, evalErr := a.value.render(sc)
+	raw, evalErr := a.value.renderLarge(sc)
 	if evalErr != nil {
 		return evalErr
 	}

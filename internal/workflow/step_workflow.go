@@ -55,12 +55,13 @@ func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler
 // does not affect the size of the parent run.
 type loopBodyStep struct{ body *Definition }
 
-func (b *loopBodyStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) (evalErr *evalError) {
-	in := sc.loopItem
+func (b *loopBodyStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *evalError {
+	in, evalErr := sc.loopItem, sc.loopItemErr
 	if b.body.readsPrevious {
-		if in, evalErr = ev.storedOutput(s); evalErr != nil {
-			return evalErr
-		}
+		in, evalErr = ev.storedOutput(s)
+	}
+	if evalErr != nil {
+		return evalErr
 	}
 	ev.startChild(s, sc, ChildRun{
 		LoopBodyStepID: s.id, Workflow: ev.run.Workflow, Version: ev.run.Version, Input: in,

@@ -7,7 +7,6 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"github.com/orrery-io/orrery/api/job"
-	expr "github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
@@ -44,16 +43,27 @@ func (t *template) constantValue() (job.JSON, bool) {
 	return nil, false
 }
 
-// render evaluates the template's expressions and returns the resulting JSON.
+// render evaluates the template's expressions and returns the resulting JSON, which is limited to
+// the size of a job's payload.
 func (t *template) render(sc *scope) (job.JSON, *evalError) {
+	return t.renderUpTo(sc, job.MaxPayloadBytes)
+}
+
+// renderLarge is like render, for an output or a loop's list.
+func (t *template) renderLarge(sc *scope) (job.JSON, *evalError) {
+	return t.renderUpTo(sc, job.MaxStepOutputBytes)
+}
+
+func (t *template) renderUpTo(sc *scope, maxBytes int) (job.JSON, *evalError) {
 	if raw, ok := t.constantValue(); ok {
 		return raw, nil
 	}
-	limit := maxExpressionCost
-	if t.actionBudgetOwner != nil {
-		limit = min(limit, maxActionCost/t.actionBudgetOwner.actionTemplateCount)
+	if t.actionBudgetOwner == nil {
+		sc = sc.withBudget(maxExpressionCost)
+	} else {
+		sc = sc.withBudget(min(maxExpressionCost, maxActionCost/t.actionBudgetOwner.actionTemplateCount))
+		sc.mayRaiseLimit = false
 	}
-	sc = sc.withBudget(limit)
 	var out []byte
 	for _, p := range t.parts {
 		out = append(out, p.literalJSON...)
@@ -64,30 +74,35 @@ func (t *template) render(sc *scope) (job.JSON, *evalError) {
 		if evalErr != nil {
 			return nil, evalErr
 		}
+		if p.interpolated && len(out)+len(v) <= maxBytes {
+			if v, evalErr = p.stringContents(v); evalErr != nil {
+				return nil, evalErr
+			}
+		}
+		if len(out)+len(v) > maxBytes {
+			return nil, evalErrorf("%s: the result makes the value larger than %d MiB", p.expr.shortText(), maxBytes>>20)
+		}
 		if !sc.expressionBudget.Spend((len(p.literalJSON) + len(v)) / copiedBytesPerCostUnit) {
 			return nil, p.expr.overBudgetError(sc)
 		}
-		if len(out)+len(v) > expr.MaxJSONBytes {
-			return nil, evalErrorf("%s: the result makes the value larger than 1 MiB", p.expr.shortText())
-		}
-		if !p.interpolated {
-			out = append(out, v...)
-			continue
-		}
-		switch jsonKind(v) {
-		case '"': // the contents of a JSON string are already escaped
-			v = bytes.TrimSpace(v)
-			out = append(out, v[1:len(v)-1]...)
-		case 'n':
-			return nil, evalErrorf("%s is null and cannot be inserted into a string", p.expr.shortText())
-		case '{', '[':
-			q := appendQuoted(nil, string(v))
-			out = append(out, q[1:len(q)-1]...)
-		default:
-			out = append(out, v...)
-		}
+		out = append(out, v...)
 	}
 	return out, nil
+}
+
+// stringContents returns the bytes that represent the expression's result v inside a JSON string.
+func (p *templatePart) stringContents(v job.JSON) (job.JSON, *evalError) {
+	switch jsonKind(v) {
+	case '"': // the contents of a JSON string are already escaped
+		v = bytes.TrimSpace(v)
+	case 'n':
+		return nil, evalErrorf("%s is null and cannot be inserted into a string", p.expr.shortText())
+	case '{', '[':
+		v = appendQuoted(nil, string(v))
+	default:
+		return v, nil
+	}
+	return v[1 : len(v)-1], nil
 }
 
 // renderText renders the template and returns the result as text. If the result is a JSON string,

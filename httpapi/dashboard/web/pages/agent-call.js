@@ -86,8 +86,9 @@ export function CallForm({ types, total, first, selector }) {
  */
 function CallOutput({ of: { result, error } }) {
   if (error) return html`<pre class="step-error">${error.message}</pre>`;
-  if (typeof result?.stdout === "string") {
-    return html`<pre class="step-log" tabindex="0">${result.stdout}<span class="wrong">${result.stderr}</span></pre>
+  const stdout = result?.stdout ?? result?.stdout_truncated;
+  if (typeof stdout === "string") {
+    return html`<pre class="step-log" tabindex="0">${stdout}<span class="wrong">${result.stderr}</span></pre>
       ${result.exit_code > 0 && html`<p class="wrong">Exit code ${result.exit_code}</p>`}`;
   }
   return html`<${JsonView} value=${result ?? null} />`;

@@ -26,8 +26,9 @@ type ExecConfig struct {
 	// immediately.
 	Grace time.Duration
 	// MaxOutput is the maximum number of bytes of output in the result. It applies to stdout and
-	// stderr separately. If the output is longer, the middle is removed. The default is 256 KiB.
-	// The limit does not apply to the job's log.
+	// stderr separately. If the output is longer, the middle is removed. The default is 1 MiB.
+	// Output is also shortened if the result would exceed its size limit. The limit does not apply
+	// to the job's log.
 	MaxOutput int
 	// Users lists the users that programs may run as. The first entry is the default. The agent
 	// must run as root to start a program as another user.
@@ -81,7 +82,8 @@ const previousAgentTimeout = 15 * time.Second
 //
 // The result has the form {"exit_code":0,"stdout":"…","stderr":"…"}. A nonzero exit code fails the
 // attempt with the error kind "exit". The error message includes the last lines of stderr. Output
-// is also streamed to the job's log, with the levels "stdout" and "stderr".
+// is also streamed to the job's log, with the levels "stdout" and "stderr". If stdout exceeds
+// [ExecConfig.MaxOutput], the result has the field "stdout_truncated" instead of "stdout".
 //
 // # Environment
 //
@@ -125,7 +127,7 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 	if !supervise.Ready() {
 		panic("builtin: RegisterExec requires a call to builtin.Main at the start of main")
 	}
-	cfg.Grace, cfg.MaxOutput, cfg.Log = cmp.Or(cfg.Grace, 5*time.Second), cmp.Or(cfg.MaxOutput, 256<<10), cmp.Or(cfg.Log, slog.Default())
+	cfg.Grace, cfg.MaxOutput, cfg.Log = cmp.Or(cfg.Grace, 5*time.Second), cmp.Or(cfg.MaxOutput, job.MaxPayloadBytes), cmp.Or(cfg.Log, slog.Default())
 	cfg.Env = append(slices.Clone(cfg.Env), defaultInheritedEnv...)
 	h := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a)}
 	if h.cgroups, h.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup); h.cgroupsErr != nil && cfg.Cgroup != "" {
@@ -149,9 +151,12 @@ func waitForPreviousAgent(a *agent.Agent, pool *supervise.Pool, log *slog.Logger
 }
 
 type execResult struct {
-	ExitCode int    `json:"exit_code"`
-	Stdout   string `json:"stdout"`
-	Stderr   string `json:"stderr"`
+	ExitCode int `json:"exit_code"`
+	// Stdout is nil if the output was shortened, which is then in StdoutTruncated. A program or
+	// expression that parses stdout therefore fails instead of using incomplete data.
+	Stdout          *string `json:"stdout,omitempty"`
+	StdoutTruncated string  `json:"stdout_truncated,omitempty"`
+	Stderr          string  `json:"stderr"`
 	// Files holds the contents of the files that match the payload's "outputs" field.
 	Files map[string]textOrBase64 `json:"files,omitempty"`
 }
@@ -357,7 +362,10 @@ func (r execResult) encodeToFit(maxBytes int, stdout, stderr *outputCapture) (jo
 		var b bytes.Buffer
 		enc := json.NewEncoder(&b)
 		enc.SetEscapeHTML(false)
-		r.Stdout, r.Stderr = stdout.truncatedText(maxBytes), stderr.truncatedText(maxBytes)
+		r.Stdout, r.Stderr = new(stdout.truncatedText(maxBytes)), stderr.truncatedText(maxBytes)
+		if !stdout.fitsIn(maxBytes) {
+			r.Stdout, r.StdoutTruncated = nil, *r.Stdout
+		}
 		err := enc.Encode(r)
 		if err != nil || b.Len() <= job.MaxPayloadBytes {
 			return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err

@@ -151,7 +151,7 @@ func TestExecCannotReadAgentSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer inherited.Close()
-	run := func(t *testing.T, user *syscall.Credential, script string) execResult {
+	run := func(t *testing.T, user *syscall.Credential, script string) decodedExecResult {
 		p := startAgentProcess(t, func(cmd *exec.Cmd) {
 			cmd.Env = append(os.Environ(), "ORRERY_TOKEN="+secret)
 			cmd.ExtraFiles = []*os.File{inherited, inherited, inherited}

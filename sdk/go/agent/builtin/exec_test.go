@@ -99,9 +99,15 @@ func helperProcessPayload(part string, args ...string) string {
 	return string(b)
 }
 
-func execResultOf(t *testing.T, o jobOutcome) execResult {
+// decodedExecResult is an execResult in which a missing stdout is empty.
+type decodedExecResult struct {
+	execResult
+	Stdout string `json:"stdout"`
+}
+
+func execResultOf(t *testing.T, o jobOutcome) decodedExecResult {
 	t.Helper()
-	return decodeResult[execResult](t, o)
+	return decodeResult[decodedExecResult](t, o)
 }
 
 func TestExec(t *testing.T) {
@@ -216,12 +222,12 @@ func TestExec(t *testing.T) {
 			t.Errorf("got %+v", o.Error)
 		}
 	})
-	t.Run("large output is truncated in the result but complete in the log", func(t *testing.T) {
+	t.Run("long output is complete in the result and in the log", func(t *testing.T) {
 		n.t = t
 		o := n.runJob("exec", `{"argv":["sh","-c","i=0; while [ $i -lt 10000 ]; do echo line $i of a rather long output that goes on; i=$((i+1)); done"]}`)
 		out := execResultOf(t, o)
-		if len(o.logLines) != 10_000 || len(out.Stdout) > 257<<10 || !strings.Contains(out.Stdout, "bytes omitted") {
-			t.Errorf("got %d log lines and %d bytes of stdout, want 10000 lines and truncated stdout", len(o.logLines), len(out.Stdout))
+		if len(o.logLines) != 10_000 || strings.Count(out.Stdout, "\n") != 10_000 {
+			t.Errorf("got %d log lines and %d bytes of stdout, want 10000 lines in both", len(o.logLines), len(out.Stdout))
 		}
 		for i, l := range o.logLines {
 			if l.Seq != int64(i+1) {

@@ -65,13 +65,18 @@ func (c *outputCapture) keepHeadAndTail(p []byte) {
 	}
 }
 
+// fitsIn reports whether truncatedText returns the whole output.
+func (c *outputCapture) fitsIn(maxBytes int) bool {
+	return c.totalBytes <= 2*min(maxBytes/2, c.maxBytesPerEnd)
+}
+
 // truncatedText returns the output as valid UTF-8. If the output exceeds about maxBytes, its middle
 // is replaced by a note with the number of omitted bytes.
 func (c *outputCapture) truncatedText(maxBytes int) string {
-	half := min(maxBytes/2, c.maxBytesPerEnd)
-	if c.totalBytes <= 2*half {
+	if c.fitsIn(maxBytes) {
 		return toValidUTF8(string(c.head) + string(c.tail))
 	}
+	half := min(maxBytes/2, c.maxBytesPerEnd)
 	head := trimPartialRuneEnd(c.head[:min(half, len(c.head))])
 	tail := append(append([]byte(nil), c.head[len(head):]...), c.tail...)
 	tail = trimPartialRuneStart(tail[max(0, len(tail)-half):])

@@ -83,6 +83,16 @@ func TestOutputCapture(t *testing.T) {
 			t.Errorf("got %q", got)
 		}
 	})
+	t.Run("a result has stdout only if it is complete", func(t *testing.T) {
+		empty, _ := write(job.MaxPayloadBytes)
+		for lines, want := range map[int]string{0: `"stdout":`, 100_000: `"stdout":`, 140_000: `"stdout_truncated":`, 900_000: `"stdout_truncated":`} {
+			s, _ := write(job.MaxPayloadBytes, strings.Repeat("123456\n", lines))
+			b, err := execResult{}.encodeToFit(job.MaxPayloadBytes, s, empty)
+			if got := string(b); err != nil || len(b) > job.MaxPayloadBytes || !strings.Contains(got, want) || strings.Count(got, `"stdout`) != 1 {
+				t.Errorf("%d lines: got %.60s and error %v, want only the field %s", lines, got, err, want)
+			}
+		}
+	})
 	t.Run("output that grows when encoded is truncated further", func(t *testing.T) {
 		s, _ := write(256<<10, strings.Repeat("\x01", 300<<10))
 		b, err := execResult{}.encodeToFit(256<<10, s, s)
