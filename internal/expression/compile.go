@@ -276,6 +276,8 @@ func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 		case err != nil:
 		case x.Kind() == ast.StructKind:
 			err = t.ErrorAt(x, `message literals are not supported; write an object as {"name": value}`)
+		case x.Kind() == ast.CallKind && x.AsCall().FunctionName() == "format":
+			err = t.checkFormatCall(x)
 		case x.Kind() == ast.CallKind:
 			e.qualifyFunctionName(x)
 			err = e.compilePattern(t, x, patterns)

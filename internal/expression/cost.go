@@ -127,9 +127,9 @@ func joinCost(args []ref.Val, limit int) int {
 }
 
 func formatCost(args []ref.Val, limit int) int {
-	const clauseCost, precisionCost = 15, 100
+	const clauseCost = 20
 	layout := string(args[0].(types.String))
-	return len(layout)/2 + clauseCost*strings.Count(layout, "%") + precisionCost*strings.Count(layout, "%.") + 2*expandedSize(args[1], limit)
+	return len(layout)/2 + clauseCost*strings.Count(layout, "%") + 2*expandedSize(args[1], limit)
 }
 
 func hashCost(args []ref.Val, _ int) int { return 10 + byteLength(args[0])/bytesPerStep }

@@ -185,6 +185,35 @@ func TestEdgeCases(t *testing.T) {
 	}
 }
 
+func TestFormat(t *testing.T) {
+	for text, want := range map[string]string{
+		"'%02X %02x %04o %08b'.format([10, 4095, 8, 5])":      `"0A fff 0010 00000101"`,
+		"'%5s|%-5s|%1s|%3s'.format(['ab', 'ab', 'ab', 'é'])":  `"   ab|ab   |ab|  é"`,
+		"'%08.2f %08.2f %8.1f'.format([3.14159, -2.5, -2.5])": `"00003.14 -0002.50     -2.5"`,
+		"'%05d %-05d|%03s'.format([-42, -42, '-'])":           `"-0042 -42  |00-"`,
+		"'%021d'.format([9223372036854775809])":               `"009223372036854775809"`,
+		"'%%%s%%d'.format(['%s'])":                            `"%%s%d"`,
+		"'%f'.format(['a'])":                                  "error: ",
+		"x.format([1])":                                       "error: the format clause %q is not supported",
+		"'%s%s'.format([x].map(v, v))":                        "error: the format string has more clauses",
+	} {
+		if got := eval(text, `"%q"`); got != want && (!strings.HasPrefix(want, "error: ") || !strings.HasPrefix(got, want)) {
+			t.Errorf("%s = %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestConstantFormatIsValidated(t *testing.T) {
+	for format, want := range map[string]string{
+		"%+d": "%+ is not supported", "%é": "%é is not supported", "100%": "ends inside a clause", "%1001s": "invalid width", "%1-2s": "invalid width",
+		"%.2d": "cannot have a precision", "%.f": "invalid precision", "%.101f": "invalid precision", "%s %s": "more clauses",
+	} {
+		if _, err := testEnv().Parse("'"+format+"'.format([x])", nil); err == nil || !strings.Contains(err.Message, want) {
+			t.Errorf("%s: got the error %v, want one that contains %q", format, err, want)
+		}
+	}
+}
+
 func TestNormalizeNumbers(t *testing.T) {
 	const raw, want = `{"a\"1.0":[1.0, 1e1,-0,-0.0,2.50,100,1E-2,true,1e999],"b":"\\"} `, `{"a\"1.0":[1, 10,0,0,2.5,100,0.01,true,1e999],"b":"\\"} `
 	if got := NormalizeNumbers([]byte(raw), nil); string(got) != want {
@@ -219,6 +248,8 @@ func TestWorstCasesExceedTheLimit(t *testing.T) {
 		"quote(" + shared + ")",
 		"range(9000).all(i, 1e99 / 1e60 > 0)",
 		"range(9000).all(i, '%.100f'.format([5e-324]) != '')",
+		"range(3000).all(i, '%1000s'.format(['']) != '')",
+		"range(5000).all(i, '%5.100f'.format([5e-324]) != '')",
 		"range(9000).all(i, timestamp(0).startOf('day', 'Asia/Tokyo') < timestamp(0))",
 		"range(20000).sortBy(i, x).size()",
 	}

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"math"
 	"net/url"
 	"strings"
 
@@ -52,37 +51,6 @@ func celReplace(c call) ref.Val {
 		return c.resultTooLarge()
 	}
 	return types.String(strings.ReplaceAll(text, from, to))
-}
-
-// celFormat calls cel-go's format(), after converting the numbers that it would round or reject.
-func celFormat(c call) ref.Val {
-	layout, values := []byte(c.text(0)), elementsOrKeys(c.args[1])
-	for at, i := 0, 0; at < len(layout) && i < len(values); at++ {
-		if layout[at] != '%' {
-			continue
-		}
-		for at++; at < len(layout) && (layout[at] == '.' || isDigit(layout[at])); {
-			at++
-		}
-		if at == len(layout) || layout[at] == '%' {
-			continue
-		}
-		v, verb := values[i], layout[at]
-		_, isDecimal := v.(decimal)
-		switch {
-		case isContainer(v):
-			return types.NewErr("format() cannot insert a value of type %s; convert it with json(x)", v.Type().TypeName())
-		case isNumber(v) && (verb == 's' || verb == 'd'):
-			values[i], layout[at] = toText(v), 's'
-		case isDecimal && v.Type() == types.DoubleType && toDecimal(v).magnitude() <= 15:
-			values[i] = types.Double(parseFloat(formatNumber(v)))
-		case isDecimal || isNumber(v) && math.IsNaN(smallFloat(v)) && (verb == 'f' || verb == 'e'):
-			return types.NewErr("format() cannot write %s exactly with %%%c; use %%d", shortText(v), verb)
-		}
-		i++
-	}
-	c.args[0], c.args[1] = types.String(layout), toList(values)
-	return c.builtin()
 }
 
 // celQuote quotes a value, or each element of a list, as one word for a POSIX shell.

@@ -1,0 +1,163 @@
+package expression
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+)
+
+// cel-go's format() has no widths or flags, and rounds or rejects some numbers. This file parses the
+// format string and pads the results, and calls cel-go to convert one value at a time.
+
+const (
+	maxFormatWidth     = 1000
+	maxFormatPrecision = 100
+	// formatPrecisionCost is the additional cost of a clause that has a precision.
+	formatPrecisionCost = 100
+)
+
+// formatClause is one directive of a format string, such as %-8.2f.
+type formatClause struct {
+	alignLeft, padWithZeros bool
+	width                   int
+	// precision includes the dot, or is "".
+	precision string
+	verb      byte
+}
+
+// scanFormat calls literal and clause for the parts of a format string, in order. It stops when
+// clause returns false.
+func scanFormat(format string, literal func(string), clause func(formatClause) bool) error {
+	for {
+		text, rest, found := strings.Cut(format, "%")
+		if literal(text); !found {
+			return nil
+		}
+		if format, found = strings.CutPrefix(rest, "%"); found {
+			literal("%")
+			continue
+		}
+		format = strings.TrimLeft(rest, "-.0123456789")
+		if format == "" {
+			return errors.New("the format string ends inside a clause; write %% for a percent sign")
+		}
+		_, size := utf8.DecodeRuneInString(format)
+		c, problem := parseFormatClause(rest[:len(rest)-len(format)], format[0])
+		if problem != "" {
+			return fmt.Errorf("the format clause %%%.20s %s", rest[:len(rest)-len(format)+size], problem)
+		}
+		if format = format[size:]; !clause(c) {
+			return nil
+		}
+	}
+}
+
+// parseFormatClause parses the flags, width and precision that precede a verb.
+func parseFormatClause(options string, verb byte) (c formatClause, problem string) {
+	numbers := strings.TrimLeft(options, "-0")
+	flags := options[:len(options)-len(numbers)]
+	width, precision, hasPrecision := strings.Cut(numbers, ".")
+	c = formatClause{alignLeft: strings.Contains(flags, "-"), padWithZeros: strings.Contains(flags, "0"), precision: numbers[len(width):], verb: verb}
+	n, widthErr := strconv.ParseUint("0"+width, 10, 16)
+	digits, precisionErr := strconv.ParseUint(precision, 10, 16)
+	switch c.width = int(n); {
+	case strings.IndexByte("sdfexXob", verb) < 0:
+		return c, "is not supported; use %s, %d, %f, %e, %x, %X, %o or %b, or %% for a percent sign"
+	case widthErr != nil || n > maxFormatWidth:
+		return c, fmt.Sprintf("has an invalid width; use a number up to %d", maxFormatWidth)
+	case hasPrecision && verb != 'f' && verb != 'e':
+		return c, "cannot have a precision; only %f and %e can"
+	case hasPrecision && (precisionErr != nil || digits > maxFormatPrecision):
+		return c, fmt.Sprintf("has an invalid precision; use a number up to %d", maxFormatPrecision)
+	}
+	return c, ""
+}
+
+const tooFewFormatValues = "the format string has more clauses than the list has values (%d); add a value, or write %%%% for a percent sign"
+
+// checkFormatCall validates the format string of a call of format(), if that string is a literal.
+func (t *Tree) checkFormatCall(x ast.Expr) *Error {
+	call := x.AsCall()
+	if !call.IsMemberFunction() || len(call.Args()) != 1 {
+		return nil
+	}
+	format, _ := call.Target().AsLiteral().(types.String)
+	clauses := 0
+	if err := scanFormat(string(format), func(string) {}, func(formatClause) bool { clauses++; return true }); err != nil {
+		return t.ErrorAt(call.Target(), err.Error())
+	}
+	if values := call.Args()[0]; values.Kind() == ast.ListKind && values.AsList().Size() < clauses {
+		return t.ErrorAt(values, fmt.Sprintf(tooFewFormatValues, values.AsList().Size()))
+	}
+	return nil
+}
+
+func celFormat(c call) ref.Val {
+	var b strings.Builder
+	var failure ref.Val
+	values, used := elementsOrKeys(c.args[1]), 0
+	err := scanFormat(c.text(0), func(text string) { b.WriteString(text) }, func(clause formatClause) bool {
+		if used == len(values) {
+			failure = types.NewErr(tooFewFormatValues, used)
+			return false
+		}
+		c.spendOrAbort(2 * clause.width / bytesPerStep)
+		result := clause.convert(c, values[used])
+		text, ok := result.(types.String)
+		if !ok {
+			failure = result
+			return false
+		}
+		b.WriteString(clause.pad(string(text), isNumber(values[used])))
+		used++
+		return true
+	})
+	switch {
+	case err != nil:
+		return types.WrapErr(err)
+	case failure != nil:
+		return failure
+	}
+	return types.String(b.String())
+}
+
+// convert returns v as a string without padding, or an error. It overwrites the arguments of c.
+func (f formatClause) convert(c call, v ref.Val) ref.Val {
+	_, isDecimal := v.(decimal)
+	switch {
+	case isContainer(v):
+		return types.NewErr("format() cannot insert a value of type %s; convert it with json(x)", v.Type().TypeName())
+	case isNumber(v) && (f.verb == 's' || f.verb == 'd'):
+		return toText(v)
+	case isDecimal && v.Type() == types.DoubleType && toDecimal(v).magnitude() <= 15:
+		v = types.Double(parseFloat(formatNumber(v)))
+	case isDecimal || isNumber(v) && math.IsNaN(smallFloat(v)) && (f.verb == 'f' || f.verb == 'e'):
+		return types.NewErr("format() cannot write %s exactly with %%%c; use %%d", shortText(v), f.verb)
+	}
+	if f.precision != "" {
+		c.spendOrAbort(formatPrecisionCost)
+	}
+	c.args[0], c.args[1] = types.String("%"+f.precision+string(rune(f.verb))), toList([]ref.Val{v})
+	return c.builtin()
+}
+
+// pad extends text to the clause's width, in characters. Zeros follow the sign of a number.
+func (f formatClause) pad(text string, isNumber bool) string {
+	missing := max(f.width-utf8.RuneCountInString(text), 0)
+	switch {
+	case f.alignLeft:
+		return text + strings.Repeat(" ", missing)
+	case !f.padWithZeros:
+		return strings.Repeat(" ", missing) + text
+	case isNumber && strings.HasPrefix(text, "-"):
+		return "-" + strings.Repeat("0", missing) + text[1:]
+	}
+	return strings.Repeat("0", missing) + text
+}
