@@ -167,7 +167,7 @@ func (a *entryApplier) storeRun(old, next *model.Run) {
 	if run.Cause.Kind == record.RunCauseSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
 		a.updateScheduleOpenJobs(model.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended())
 	}
-	a.countOpenInChain(old, next)
+	a.countInChain(old, next)
 	a.countRetainingRun(old, next)
 	switch {
 	case next == nil:
@@ -357,7 +357,11 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 		}
 	}
 	for i := range c.Transition.ChangedItems {
-		a.tables.RunItems.Put(c.Transition.ChangedItems[i].StepRef, &c.Transition.ChangedItems[i])
+		if it := &c.Transition.ChangedItems[i]; it.Removed {
+			a.tables.RunItems.Remove(it.StepRef)
+		} else {
+			a.tables.RunItems.Put(it.StepRef, it)
+		}
 	}
 	if err := a.emitStepEvents(next, c.Events); err != nil {
 		return err
@@ -528,7 +532,8 @@ func transitionEventDetail(steps []model.RunStep, r *model.Run) string {
 }
 
 // deleteRuns deletes the listed workflow runs that have finished. It keeps a child run whose parent
-// still exists. It also keeps the root of a chain while any run in the chain is unfinished.
+// still exists, unless the child is superseded. It also keeps the root of a chain while any run in
+// the chain is unfinished.
 func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 	for _, id := range c.Runs {
 		run, err := a.tables.Runs.Get(context.Background(), id)
@@ -542,11 +547,12 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			continue
 		}
 		if run.Parent != nil {
-			if parent, err := a.tables.Runs.Get(context.Background(), run.Parent.Run); err != nil || parent != nil {
-				if err != nil {
-					return err
-				}
-				continue // the parent may still compensate or retry this run
+			parent, err := a.tables.Runs.Get(context.Background(), run.Parent.Run)
+			if err != nil {
+				return err
+			}
+			if parent != nil && !run.IsSuperseded(parent) {
+				continue // the parent may still read, compensate or retry this run
 			}
 		}
 		if run.IdempotencyKey != "" {

@@ -68,7 +68,7 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 	case recursive && c.totals.RecursiveRuns >= job.MaxChainRecursion:
 		return nil, exceeds(job.MaxChainRecursion, "recursive runs; "+cycleAdvice)
 	case c.totals.Runs >= job.MaxChainRuns:
-		return nil, exceeds(job.MaxChainRuns, "runs; divide the work among several runs")
+		return nil, exceeds(job.MaxChainRuns, "runs; divide the work among several runs, or lower the `retention` of a workflow that repeats")
 	case c.totals.OpenRuns >= job.MaxChainOpenRuns:
 		return nil, exceeds(job.MaxChainOpenRuns, "open runs; lower the `limit` of its loops")
 	case c.totals.OpenSteps+spec.StepCount > job.MaxChainOpenSteps:
@@ -103,9 +103,12 @@ func (a *entryApplier) saveChainTotals(c *runChainLimiter) {
 	}
 }
 
-// countOpenInChain updates the OpenRuns and OpenSteps totals of a run's chain when the run changes
-// from old to next. old is nil for a new run, and next is nil for a deleted run.
-func (a *entryApplier) countOpenInChain(old, next *model.Run) {
+// countInChain updates the totals of a run's chain when the run changes from old to next. old is nil
+// for a new run, which admit has already added to Runs. next is nil for a deleted run.
+func (a *entryApplier) countInChain(old, next *model.Run) {
+	if next == nil && old.Chain != nil && old.Chain.Root != 0 {
+		a.updateChainTotals(old.Chain.Root, func(t *model.ChainTotals) { t.Runs-- })
+	}
 	open := func(r *model.Run) bool {
 		return r != nil && r.Chain != nil && r.Chain.Root != 0 && !r.State.Ended()
 	}

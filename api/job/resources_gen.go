@@ -665,6 +665,9 @@ type RunStep struct {
 	// CaughtError is that failure. Catch is zero if no entry was selected.
 	Catch       int       `json:"catch,omitempty"`
 	CaughtError *RunError `json:"caught_error,omitempty"`
+	// Outcome is set once a step that has a finally field has finished everything else. It is the
+	// state in which the step ends, unless its finally steps turn a completion into a failure.
+	Outcome RunStepState `json:"outcome,omitempty,omitzero"`
 	// Stopping is the state in which the step will finish after being asked to stop. It is zero if
 	// the step was not asked to stop.
 	Stopping   RunStepState `json:"stopping,omitempty,omitzero"`

@@ -521,6 +521,7 @@ func (r *RunStep) publicValue() job.RunStep {
 		Branch:              r.Branch,
 		Catch:               r.Catch,
 		CaughtError:         r.CaughtError,
+		Outcome:             r.Outcome,
 		Stopping:            r.Stopping,
 		StartedAt:           r.StartedAt,
 		FinishedAt:          r.FinishedAt,

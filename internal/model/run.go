@@ -31,8 +31,9 @@ type RunChain struct {
 
 // ChainTotals counts the runs of a chain, excluding its root.
 type ChainTotals struct {
-	// Runs is the total number of runs, which MaxChainRuns limits. RecursiveRuns counts the runs
-	// that were caused by another run of the same workflow, which MaxChainRecursion limits.
+	// Runs counts the runs that have not been deleted, which MaxChainRuns limits. RecursiveRuns
+	// counts all runs that were ever caused by another run of the same workflow, which
+	// MaxChainRecursion limits.
 	Runs          int64 `msg:"n,omitempty"`
 	RecursiveRuns int64 `msg:"r,omitempty"`
 	// OpenRuns counts the chain's unfinished runs. MaxChainOpenRuns limits this count. The root run
@@ -248,6 +249,9 @@ type RunStep struct {
 	// CaughtError is that failure. Catch is zero if no entry was selected.
 	Catch       int           `json:"catch,omitempty" msg:"ca,omitempty"`
 	CaughtError *job.RunError `json:"caught_error,omitempty" msg:"ce,omitempty"`
+	// Outcome is set once a step that has a finally field has finished everything else. It is the
+	// state in which the step ends, unless its finally steps turn a completion into a failure.
+	Outcome job.RunStepState `json:"outcome,omitempty,omitzero" msg:"oc,omitempty"`
 	// StopSent is the strongest stop request that was sent to the step's jobs or child runs.
 	StopSent StopLevel `json:"-" msg:"ss,omitempty"`
 	// Stopping is the state in which the step will finish after being asked to stop. It is zero if
@@ -268,6 +272,9 @@ type RunStep struct {
 	// LastExecution is the number of the RunItem that records the latest attempt. It is used only by
 	// a step that has a compensation and is repeated or retried.
 	LastExecution int64 `json:"-" msg:"le,omitempty"`
+	// PacedUntil limits the rate of an unlimited repeat. It is the time at which the repetitions so
+	// far would have finished at the highest sustained rate.
+	PacedUntil job.Time `json:"-" msg:"pu,omitempty"`
 	// Until is when the step's timer expires. At that time, the step stops waiting, times out or is
 	// started again. Zero means that no timer is set.
 	Until  job.Time      `json:"until,omitempty,omitzero" msg:"u,omitempty"`
@@ -298,6 +305,10 @@ type RunStep struct {
 
 // Cleared reports whether the step is marked for removal from the run, so that it can run again.
 func (s *RunStep) Cleared() bool { return s.State == 0 }
+
+// InHandler reports whether the step has moved on to a catch handler or to its finally steps. Its
+// own jobs, child runs and nested steps have then finished.
+func (s *RunStep) InHandler() bool { return s.Catch > 0 || s.Outcome != 0 }
 
 // LoopProgress counts the items of a loop step.
 //
@@ -346,10 +357,16 @@ type RunItem struct {
 	Flags ResultFlags `json:"-" msg:"f,omitempty"`
 	// Repetition is set in a row that records an attempt of a repeated step. It counts from 0.
 	Repetition int `json:"-" msg:"rp,omitempty"`
-	// QueueHead and QueueTail are set in the first row of a queue of iterations that wait for a
-	// signal. The queue consists of the rows after QueueHead, up to and including QueueTail.
-	QueueHead int64 `json:"-" msg:"qh,omitempty"`
-	QueueTail int64 `json:"-" msg:"qt,omitempty"`
+	// The iterations that wait for a signal form a linked list of rows, which starts at row 0.
+	// QueueNext is the number of the next row, or zero. AttemptID identifies the waiting step in the
+	// run Child. Only row 0 has QueueTail, which is the last row, and QueueCursor, which is the row
+	// after which the search for outdated rows continues.
+	QueueNext   int64 `json:"-" msg:"qn,omitempty"`
+	AttemptID   int   `json:"-" msg:"at,omitempty"`
+	QueueTail   int64 `json:"-" msg:"qt,omitempty"`
+	QueueCursor int64 `json:"-" msg:"qc,omitempty"`
+	// Removed is set in a RunTransition to delete the row.
+	Removed bool `json:"-" msg:"rm,omitempty"`
 }
 
 // ResultFlags describes the result of a run, or of one execution of a step.
@@ -426,6 +443,9 @@ const (
 	// The run that holds the signals sends the message back, and only then does the step time out.
 	// A signal that arrived in time therefore always comes first.
 	RunSignalTimeout
+	// RunAbandonSignal notifies a run that one of its loop iterations has stopped waiting for the
+	// signal Name without receiving it.
+	RunAbandonSignal
 )
 
 // RunMessage is a message in a run's inbox, such as a step result, a signal or a command.

@@ -1106,8 +1106,8 @@ func (z *RunChain) Msgsize() (s int) {
 func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.Job == 0 {
 		zb0001Len--
@@ -1141,13 +1141,25 @@ func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.QueueHead == 0 {
+	if z.QueueNext == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.QueueTail == 0 {
+	if z.AttemptID == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if z.QueueTail == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000
+	}
+	if z.QueueCursor == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if z.Removed == false {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1213,14 +1225,29 @@ func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.Repetition)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
-			// string "qh"
-			o = append(o, 0xa2, 0x71, 0x68)
-			o = msgp.AppendInt64(o, z.QueueHead)
+			// string "qn"
+			o = append(o, 0xa2, 0x71, 0x6e)
+			o = msgp.AppendInt64(o, z.QueueNext)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "at"
+			o = append(o, 0xa2, 0x61, 0x74)
+			o = msgp.AppendInt(o, z.AttemptID)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "qt"
 			o = append(o, 0xa2, 0x71, 0x74)
 			o = msgp.AppendInt64(o, z.QueueTail)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "qc"
+			o = append(o, 0xa2, 0x71, 0x63)
+			o = msgp.AppendInt64(o, z.QueueCursor)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "rm"
+			o = append(o, 0xa2, 0x72, 0x6d)
+			o = msgp.AppendBool(o, z.Removed)
 		}
 	}
 	return
@@ -1339,16 +1366,34 @@ func (z *RunItem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Repetition")
 				return
 			}
-		case "qh":
-			z.QueueHead, bts, err = msgp.ReadInt64Bytes(bts)
+		case "qn":
+			z.QueueNext, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "QueueHead")
+				err = msgp.WrapError(err, "QueueNext")
+				return
+			}
+		case "at":
+			z.AttemptID, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AttemptID")
 				return
 			}
 		case "qt":
 			z.QueueTail, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "QueueTail")
+				return
+			}
+		case "qc":
+			z.QueueCursor, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "QueueCursor")
+				return
+			}
+		case "rm":
+			z.Removed, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Removed")
 				return
 			}
 		default:
@@ -1371,7 +1416,7 @@ func (z *RunItem) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size
+	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BoolSize
 	return
 }
 
@@ -2987,8 +3032,8 @@ func (z *RunStatus) Msgsize() (s int) {
 func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(31)
-	var zb0001Mask uint32 /* 31 bits */
+	zb0001Len := uint32(33)
+	var zb0001Mask uint64 /* 33 bits */
 	_ = zb0001Mask
 	if z.Job == 0 {
 		zb0001Len--
@@ -3026,85 +3071,93 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.StopSent == 0 {
+	if z.Outcome == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Stopping == 0 {
+	if z.StopSent == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.StartedAt == 0 {
+	if z.Stopping == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.FinishedAt == 0 {
+	if z.StartedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.EndOrder == 0 {
+	if z.FinishedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Flags == 0 {
+	if z.EndOrder == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.CompensationCount == 0 {
+	if z.Flags == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.CompensationOrder == 0 {
+	if z.CompensationCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.LastExecution == 0 {
+	if z.CompensationOrder == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Until == 0 {
+	if z.LastExecution == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if len(z.Output) == 0 {
+	if z.PacedUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Error == nil {
+	if z.Until == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.OutputOmitted == false {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Signal == "" {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.Reason == "" {
+	if z.OutputOmitted == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Loop == nil {
+	if z.Signal == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.JobSteps == nil {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if len(z.Votes) == 0 {
+	if z.Loop == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.WaitStartLogIndex == 0 {
+	if z.JobSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.EventCursor == nil {
+	if len(z.Votes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
+	}
+	if z.WaitStartLogIndex == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000000
+	}
+	if z.EventCursor == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3171,61 +3224,71 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "oc"
+			o = append(o, 0xa2, 0x6f, 0x63)
+			o = msgp.AppendUint8(o, uint8(z.Outcome))
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "ss"
 			o = append(o, 0xa2, 0x73, 0x73)
 			o = msgp.AppendUint8(o, uint8(z.StopSent))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			o = msgp.AppendUint8(o, uint8(z.Stopping))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.StartedAt))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "ea"
 			o = append(o, 0xa2, 0x65, 0x61)
 			o = msgp.AppendInt64(o, int64(z.FinishedAt))
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendInt(o, z.EndOrder)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendUint8(o, uint8(z.Flags))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "cc"
 			o = append(o, 0xa2, 0x63, 0x63)
 			o = msgp.AppendInt64(o, z.CompensationCount)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			o = msgp.AppendInt(o, z.CompensationOrder)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "le"
 			o = append(o, 0xa2, 0x6c, 0x65)
 			o = msgp.AppendInt64(o, z.LastExecution)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+			// string "pu"
+			o = append(o, 0xa2, 0x70, 0x75)
+			o = msgp.AppendInt64(o, int64(z.PacedUntil))
+		}
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Until))
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "ou"
 			o = append(o, 0xa2, 0x6f, 0x75)
 			o = msgp.AppendBytes(o, []byte(z.Output))
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -3238,22 +3301,22 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "oo"
 			o = append(o, 0xa2, 0x6f, 0x6f)
 			o = msgp.AppendBool(o, z.OutputOmitted)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "sg"
 			o = append(o, 0xa2, 0x73, 0x67)
 			o = msgp.AppendString(o, z.Signal)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
 			if z.Loop == nil {
@@ -3266,7 +3329,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			if z.JobSteps == nil {
@@ -3279,7 +3342,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Votes)))
@@ -3291,12 +3354,12 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendUint64(o, z.WaitStartLogIndex)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -3437,45 +3500,55 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "ss":
+		case "oc":
 			{
 				var zb0005 uint8
 				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "StopSent")
+					err = msgp.WrapError(err, "Outcome")
 					return
 				}
-				z.StopSent = StopLevel(zb0005)
+				z.Outcome = job.RunStepState(zb0005)
 			}
-		case "sp":
+		case "ss":
 			{
 				var zb0006 uint8
 				zb0006, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "StopSent")
+					return
+				}
+				z.StopSent = StopLevel(zb0006)
+			}
+		case "sp":
+			{
+				var zb0007 uint8
+				zb0007, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "Stopping")
 					return
 				}
-				z.Stopping = job.RunStepState(zb0006)
+				z.Stopping = job.RunStepState(zb0007)
 			}
 		case "sa":
-			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "StartedAt")
-					return
-				}
-				z.StartedAt = job.Time(zb0007)
-			}
-		case "ea":
 			{
 				var zb0008 int64
 				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "StartedAt")
+					return
+				}
+				z.StartedAt = job.Time(zb0008)
+			}
+		case "ea":
+			{
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "FinishedAt")
 					return
 				}
-				z.FinishedAt = job.Time(zb0008)
+				z.FinishedAt = job.Time(zb0009)
 			}
 		case "o":
 			z.EndOrder, bts, err = msgp.ReadIntBytes(bts)
@@ -3485,13 +3558,13 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "f":
 			{
-				var zb0009 uint8
-				zb0009, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0010 uint8
+				zb0010, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Flags")
 					return
 				}
-				z.Flags = ResultFlags(zb0009)
+				z.Flags = ResultFlags(zb0010)
 			}
 		case "cc":
 			z.CompensationCount, bts, err = msgp.ReadInt64Bytes(bts)
@@ -3511,25 +3584,35 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "LastExecution")
 				return
 			}
+		case "pu":
+			{
+				var zb0011 int64
+				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "PacedUntil")
+					return
+				}
+				z.PacedUntil = job.Time(zb0011)
+			}
 		case "u":
 			{
-				var zb0010 int64
-				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0012 int64
+				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Until")
 					return
 				}
-				z.Until = job.Time(zb0010)
+				z.Until = job.Time(zb0012)
 			}
 		case "ou":
 			{
-				var zb0011 []byte
-				zb0011, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Output))
+				var zb0013 []byte
+				zb0013, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Output))
 				if err != nil {
 					err = msgp.WrapError(err, "Output")
 					return
 				}
-				z.Output = job.JSON(zb0011)
+				z.Output = job.JSON(zb0013)
 			}
 		case "e":
 			if msgp.IsNil(bts) {
@@ -3601,16 +3684,16 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "v":
-			var zb0012 uint32
-			zb0012, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0014 uint32
+			zb0014, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Votes")
 				return
 			}
-			if cap(z.Votes) >= int(zb0012) {
-				z.Votes = (z.Votes)[:zb0012]
+			if cap(z.Votes) >= int(zb0014) {
+				z.Votes = (z.Votes)[:zb0014]
 			} else {
-				z.Votes = make([]job.Vote, zb0012)
+				z.Votes = make([]job.Vote, zb0014)
 			}
 			for za0001 := range z.Votes {
 				bts, err = z.Votes[za0001].UnmarshalMsg(bts)
@@ -3636,14 +3719,14 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.EventCursor == nil {
 					z.EventCursor = new(EventCursor)
 				}
-				var zb0013 uint32
-				zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0015 uint32
+				zb0015, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "EventCursor")
 					return
 				}
-				for zb0013 > 0 {
-					zb0013--
+				for zb0015 > 0 {
+					zb0015--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "EventCursor")
@@ -3691,7 +3774,7 @@ func (z *RunStep) Msgsize() (s int) {
 	} else {
 		s += z.CaughtError.Msgsize()
 	}
-	s += 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
+	s += 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {

@@ -5,7 +5,10 @@ import (
 	"slices"
 )
 
-var runMessageKindNames = [...]string{"", "step_ended", "signal", "vote", "pause", "resume", "cancel", "retry", "compensate", "event", "admit"}
+var runMessageKindNames = [...]string{
+	"", "step_ended", "signal", "vote", "pause", "resume", "cancel", "retry", "compensate", "event", "admit",
+	"drain", "await_signal", "signal_timeout", "abandon_signal",
+}
 
 // String returns the kind's name as used in events and logs.
 func (k RunMessageKind) String() string {
@@ -30,6 +33,16 @@ func (r *Run) Step(id string) *RunStep {
 		}
 	}
 	return nil
+}
+
+// IsSuperseded reports whether r, a child of the given run, can be deleted before its parent. That
+// is the case for an earlier repetition or attempt of a step, unless a rollback may need it.
+func (r *Run) IsSuperseded(parent *Run) bool {
+	st := parent.Step(r.Parent.Step)
+	if st == nil || st.Run == r.ID || r.Parent.Item > 0 || !r.State.Ended() || len(r.Inbox) > 0 {
+		return false
+	}
+	return st.CompensationCount == 0 || !r.Flags.Has(HasUncompensatedWork)
 }
 
 // maxLookupsWithoutIndex is the threshold above which StepFinder builds an index. For this many

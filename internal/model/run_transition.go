@@ -17,7 +17,7 @@ type RunTransition struct {
 	// ChangedSteps are the new and changed steps. Each replaces the run's step with the same ID. A
 	// step without a state is removed.
 	ChangedSteps []RunStep `msg:"s,omitempty"`
-	// ChangedItems are the RunItem rows to store, such as the loop items that have finished.
+	// ChangedItems are the RunItem rows to store or remove, such as the loop items that have finished.
 	ChangedItems []RunItem `msg:"i,omitempty"`
 	// RunEnded is set if the transition ended the run. Anything that is waiting for the run is then
 	// notified. A run can end more than once, for example if it is retried.

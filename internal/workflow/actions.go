@@ -35,7 +35,7 @@ func (v *runView) engineActions() (actions []Action) {
 	}()
 	for _, s := range v.def.steps {
 		st := v.state(s)
-		if st == nil || st.State.Ended() || st.Catch > 0 {
+		if st == nil || st.State.Ended() || st.InHandler() {
 			continue
 		}
 		action := Action{Step: s.id, Attempt: st.AttemptID}
@@ -74,7 +74,7 @@ func (d *Definition) Graph() []api.WorkflowStep {
 	var list func(b *branch, within *step)
 	list = func(b *branch, within *step) {
 		for _, s := range b.steps {
-			n := api.WorkflowStep{ID: s.id, Kind: s.kind, Name: s.title(), Branch: b.name, IsLoop: s.loop != nil, HasCompensation: s.compensation != nil, Finally: s.inFinally}
+			n := api.WorkflowStep{ID: s.id, Kind: s.kind, Name: s.title(), Branch: b.name, IsLoop: s.loop != nil, HasCompensation: s.compensation != nil, Finally: s.inRunFinally}
 			if within != nil {
 				n.ParentStep = within.id
 				if n.Branch == "" && len(within.branches) > 1 {
@@ -99,6 +99,9 @@ func (d *Definition) Graph() []api.WorkflowStep {
 			}
 			for i := range s.catches {
 				list(&s.catches[i], s)
+			}
+			for i := range s.finallySteps {
+				list(&s.finallySteps[i], s)
 			}
 		}
 	}

@@ -59,7 +59,9 @@ func (ev *evaluator) startAttempt(s *step) {
 		return
 	}
 	st := ev.beginAttempt(s)
-	if s.recordsExecutions() && (st.ConsecutiveFailures == 0 || s.startsRuns()) {
+	// An execution that needs no compensation leaves its number to the next one.
+	isNewExecution := st.ConsecutiveFailures == 0 || s.startsRuns()
+	if s.recordsExecutions() && (st.LastExecution == 0 || isNewExecution && st.Flags.Has(compensationFlags)) {
 		st.LastExecution++
 	}
 	if st.StartCount == 1 && s.causesEvents() {
@@ -101,7 +103,7 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 		return
 	}
 	st := ev.state(s)
-	if st == nil || st.State != job.StepRunning || st.Catch > 0 {
+	if st == nil || st.State != job.StepRunning || st.InHandler() {
 		return
 	}
 	ev.status.Flags |= m.Flags & model.PassedApproval
@@ -177,7 +179,7 @@ func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 	st := ev.mutableStep(s)
 	done, evalErr := true, (*evalError)(nil)
 	if s.repeat != nil {
-		if !result.Flags.Has(model.SucceededEarly) {
+		if done = result.Flags.Has(model.SucceededEarly); !done && s.repeat.untilCondition != nil {
 			sc := ev.attemptScope(s, ev.now)
 			sc.ownResult = result
 			done, evalErr = s.repeat.untilCondition.evalBool(sc)
@@ -191,12 +193,38 @@ func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 		ev.failStep(s, job.StepFailed, evalErr.runError(s, ""))
 	case done:
 		ev.endStep(s, job.StepCompleted, nil)
+	case s.repeat.maxTimes == 0:
+		ev.repeatAfter(s, max(s.repeat.delay, ev.paceUnlimitedRepeat(st)))
 	case st.Repetitions%s.repeat.maxTimes == 0: // each retry of the run allows maxTimes more
 		text := fmt.Sprintf("the step ran %d times, but its until condition (%s) was never true", st.Repetitions, s.repeat.untilCondition.shortText())
 		ev.failStep(s, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: text})
 	default:
-		st.State, st.Until, st.Reason = job.StepWaiting, ev.timerAfter(s.repeat.delay), "repeating until "+s.repeat.untilCondition.shortText()
+		ev.repeatAfter(s, s.repeat.delay)
 	}
+}
+
+func (ev *evaluator) repeatAfter(s *step, delay job.Duration) {
+	st := ev.mutableStep(s)
+	st.State, st.Until, st.Reason = job.StepWaiting, ev.timerAfter(delay), "repeating without a limit"
+	if until := s.repeat.untilCondition; until != nil {
+		st.Reason = "repeating until " + until.shortText()
+	}
+}
+
+// Validation cannot ensure that the steps of an unlimited repeat really wait. For example, they may
+// wait for an event that they cause themselves. A token bucket therefore limits the step's rate. At
+// that rate, the iterations of one day, which is the default retention, fit into job.MaxChainRuns.
+const (
+	unlimitedRepeatInterval = 100 * job.Millisecond
+	unlimitedRepeatBurst    = 1000
+)
+
+// paceUnlimitedRepeat counts a repetition, and returns how long the next one must wait.
+func (ev *evaluator) paceUnlimitedRepeat(st *model.RunStep) job.Duration {
+	const burst = unlimitedRepeatBurst * unlimitedRepeatInterval
+	backlog := min(max(st.PacedUntil.Sub(ev.now), 0), burst) + unlimitedRepeatInterval // min, because the clock may jump back
+	st.PacedUntil = ev.now.Add(backlog)
+	return max(backlog-burst, 0)
 }
 
 // applyOwnTimeout replaces the result of an unsuccessful attempt if the step's timeout has expired.
@@ -279,12 +307,16 @@ func (ev *evaluator) skipStep(s *step, reason string, e *job.RunError) {
 	ev.mutableStep(s).Reason = reason
 }
 
-// endStep moves a step to a terminal state.
+// endStep moves a step to a terminal state, or on to its finally steps.
 func (ev *evaluator) endStep(s *step, state job.RunStepState, e *job.RunError) {
 	st := ev.mutableStep(s)
 	if s.kind != "approval" { // an approval keeps the message that the approvers saw
 		st.Reason = ""
 	}
-	st.State, st.Error, st.FinishedAt, st.EndOrder = state, truncateErrorTo(e, maxStepMessageBytes), ev.now, ev.nextSequence()
-	st.Stopping, st.StopSent, st.Until = 0, 0, 0
+	st.Error, st.Stopping, st.StopSent, st.Until = truncateErrorTo(e, maxStepMessageBytes), 0, 0, 0
+	if s.finallySteps != nil && st.StartCount > 0 && state != job.StepSkipped {
+		st.State, st.Outcome = job.StepRunning, state
+		return
+	}
+	st.State, st.FinishedAt, st.EndOrder = state, ev.now, ev.nextSequence()
 }

@@ -31,8 +31,8 @@ func (s *step) executionFlags(m *model.RunMessage) model.ResultFlags {
 	return flags
 }
 
-// recordsExecutions reports whether s stores each of its executions in a row, because a rollback
-// may have to compensate several of them. A loop stores its items in any case.
+// recordsExecutions reports whether s stores the executions that need compensation in rows, because
+// there can be several of them. A loop stores its items in any case.
 func (s *step) recordsExecutions() bool {
 	return s.compensation != nil && s.loop == nil && (s.repeat != nil || s.maxAttempts > 1 && s.startsRuns())
 }
@@ -40,17 +40,27 @@ func (s *step) recordsExecutions() bool {
 // recordExecution records the result of an attempt of a step that is not a loop.
 func (ev *evaluator) recordExecution(s *step, result *model.RunItem) {
 	st := ev.mutableStep(s)
-	if st.Flags = result.Flags; s.recordsExecutions() {
+	if s.recordsExecutions() && result.Flags.Has(compensationFlags) && !ev.mayRollBack() {
+		result.Flags &^= compensationFlags // lets retention delete the execution's child run
+	}
+	// If the previous attempt needed compensation, this one may have to replace its row.
+	needsRow := (st.Flags | result.Flags).Has(compensationFlags)
+	if st.Flags = result.Flags; !s.recordsExecutions() {
+		st.CompensationCount = 0
+	} else if needsRow {
 		row := *result
 		row.Repetition, row.FinishedAt = st.Repetitions, ev.now
 		if !row.Flags.Has(model.NeedsCompensation) {
 			row.Output = nil
 		}
 		ev.putItem(s.id, st.LastExecution, row)
-	} else {
-		st.CompensationCount = 0
 	}
 	ev.countForCompensation(s, result.Flags)
+}
+
+// mayRollBack reports whether the run can ever be rolled back, by itself or by a parent workflow.
+func (v *runView) mayRollBack() bool {
+	return v.def.root.onFailure == compensateOnFailure || v.rootView().run.Parent != nil
 }
 
 func (ev *evaluator) countForCompensation(s *step, flags model.ResultFlags) {

@@ -18,6 +18,8 @@ func (ev *evaluator) handleMessage(m *model.RunMessage) {
 		ev.handleSignal(job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By})
 	case model.RunAwaitSignal:
 		ev.handleAwaitSignal(m)
+	case model.RunAbandonSignal:
+		ev.pruneSignalQueue(m.Name)
 	case model.RunSignalTimeout:
 		ev.handleSignalTimeout(m)
 	case model.RunVote:

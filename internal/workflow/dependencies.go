@@ -163,40 +163,38 @@ func (s *step) dependsOn(other *step, b *budget.Budget) bool {
 // whyStepNotReferenceable returns the reason why an expression in the given context cannot refer to
 // step s, or "" if it can.
 func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
-	switch {
+	switch loop := s.foreachHidingFrom(at.step); {
 	case at.beforeStart:
 		return "only input is available here, because this value is computed before the run starts"
-	case s.definition.enclosingLoopStep != nil && (at.step == nil || !at.step.isWithinDefinition(s.definition)):
-		o := s.definition.enclosingLoopStep
-		subject := "steps." + o.id + ".outputs for the outputs of all iterations"
-		if o.loop == nil {
-			subject = "steps." + o.id + ".output for the output of the last iteration"
-		}
-		return "step \"" + s.id + "\" is inside a step with foreach, repeat or retry, and cannot be referenced from outside it; use " + subject
-	case at.step == nil:
+	case loop != nil:
+		return "step \"" + s.id + "\" runs once per item of \"" + loop.id + "\", so it cannot be referenced from outside that loop; " +
+			"use steps." + loop.id + ".outputs for the outputs of all items"
+	case at.step == nil, at.step.inRunFinally && !s.inRunFinally:
 		return ""
-	case at.step == s && !at.inCatch:
-		if at.hasOutput {
-			return ""
-		}
+	case at.step == s && !at.inCatch && !at.hasOutput:
 		return "a step cannot refer to itself here"
 	}
-	// inHandler is set while the expression is in a catch handler of own. A handler runs after own's
-	// work, so it can read own and the steps nested in it.
-	inHandler := at.inCatch
-	for own := at.step; own != nil; own, inHandler = own.enclosingStep(), own.isInCatch() {
-		if own == s && inHandler {
+	// reached is the stage of own in which the expression is evaluated. The expression can read the
+	// steps of earlier stages. Once own has done its work, the expression can also read own.
+	reached := workStage
+	if at.inCatch || at.hasOutput {
+		reached = catchStage
+	}
+	for own := at.step; own != nil; own, reached = own.enclosingStep(), own.stage() {
+		if own == s && reached > workStage {
 			return ""
 		}
 		if own == s {
 			return "step \"" + s.id + "\" contains this step, so it has not finished when this expression is evaluated"
 		}
-		for other := s; other != nil; other = other.parentGroup {
+		for other := s; other != nil; other = other.enclosingStep() {
 			switch {
-			case inHandler && other.parentGroup == own && !other.isInCatch():
+			case other.enclosingStep() == own && other.stage() < reached:
 				return ""
-			case own == other:
+			case own == other && own == at.step:
 				return "step \"" + s.id + "\" is nested inside this step, so it has not started when this expression is evaluated"
+			case own == other:
+				return "step \"" + s.id + "\" is in another list of \"" + own.id + "\" and may not have finished when this expression is evaluated"
 			case own.containingList == nil || own.containingList != other.containingList:
 			case own.dependsOn(other, b):
 				return ""
@@ -206,30 +204,35 @@ func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
 				return "step \"" + s.id + "\" may not have finished when this expression is evaluated; add needs: [" + other.id + "]"
 			}
 		}
-		if own.inFinally && !s.inFinally {
-			return ""
-		}
 	}
-	if s.inFinally {
-		return "step \"" + s.id + "\" is a finally step that runs later, so its result is not available yet"
-	}
-	return "step \"" + s.id + "\" is in another branch and may not have finished when this expression is evaluated"
+	return "step \"" + s.id + "\" is a finally step that runs later, so its result is not available yet"
 }
 
-// isInCatch reports whether s is directly in a catch handler of its enclosing step.
-func (s *step) isInCatch() bool { return s.containingList != nil && s.containingList.isCatch }
-
-// isWithinDefinition reports whether the step belongs to d or to a loop body nested in d.
-func (s *step) isWithinDefinition(d *Definition) bool {
-	for in := s.definition; in != nil; in = in.enclosingLoopStep.definition {
-		if in == d {
-			return true
-		}
-		if in.enclosingLoopStep == nil {
-			break
+// foreachHidingFrom returns the outermost foreach step whose body contains s but not reader, or nil.
+// reader is nil for the workflow's "output".
+func (s *step) foreachHidingFrom(reader *step) (loop *step) {
+	for d := s.definition; d.isLoopBody() && (reader == nil || !reader.definition.isWithin(d)); d = d.enclosingLoopStep.definition {
+		if d.enclosingLoopStep.loop != nil {
+			loop = d.enclosingLoopStep
 		}
 	}
-	return false
+	return loop
+}
+
+// stage returns the part of the enclosing step that s is directly in.
+func (s *step) stage() stage {
+	if s.containingList == nil {
+		return workStage
+	}
+	return s.containingList.stage
+}
+
+// isWithin reports whether d is outer or a loop body nested in outer.
+func (d *Definition) isWithin(outer *Definition) bool {
+	for d != outer && d.isLoopBody() {
+		d = d.enclosingLoopStep.definition
+	}
+	return d == outer
 }
 
 // sortByNeeds sets b.stepsInNeedsOrder. The list must not have a dependency cycle.

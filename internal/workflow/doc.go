@@ -21,9 +21,10 @@
 //   - expression.go, template.go, variable.go and scope.go compile and evaluate expressions.
 //   - advance.go computes a transition, and evaluator.go holds its state.
 //   - lists.go walks the tree of steps. attempts.go starts, retries, catches and ends one step.
+//   - finally.go runs the finally steps of a step.
 //   - loop.go, compensation.go and retry.go handle loops, rollbacks and retries of runs.
 //   - outputs.go and items.go store and read data that does not fit into the run's row.
-//   - signals.go, approvals.go and events.go deliver what waiting steps wait for.
+//   - signals.go, signal_queue.go, approvals.go and events.go deliver what waiting steps wait for.
 //   - control.go handles pauses, cancellations and timeouts.
 //   - trigger.go matches triggers.
 //   - plan.go and explain.go describe runs to users.

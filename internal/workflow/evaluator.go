@@ -70,7 +70,8 @@ func (ev *evaluator) finishTransition() *Transition {
 		}
 	}
 	// The actions have their own work limit; see maxActionCost.
-	ev.transitionBudget, ev.parent, ev.largeWork = inlineBudget(ev.env), nil, nil
+	ev.transitionBudget, ev.largeWork = inlineBudget(ev.env), nil
+	ev.parent, ev.latestIterations = nil, nil
 	t.Actions = ev.engineActions()
 	t.Status.NeedsLeader = len(t.Actions) > 0
 	return t

@@ -64,11 +64,11 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]string, open *int) bo
 	for i := range v.run.Steps {
 		st := &v.run.Steps[i]
 		s := v.def.ownStep(st.ID)
-		if s != nil && s.hasFailed(st) && s.parentGroup != nil && v.state(s.parentGroup).State == job.StepRunning && v.state(s.parentGroup).Catch == 0 && *open < maxExplainedSteps {
+		if s != nil && s.hasFailed(st) && s.parentGroup != nil && v.state(s.parentGroup).State == job.StepRunning && !v.state(s.parentGroup).InHandler() && *open < maxExplainedSteps {
 			*open++
 			*lines = append(*lines, fmt.Sprintf("%sStep %q failed, so %q is waiting for its other steps to finish.", prefix, s.id, s.parentGroup.id))
 		}
-		if s == nil || st.State.Ended() || len(s.branches) > 0 || st.Catch > 0 {
+		if s == nil || st.State.Ended() || st.Outcome == 0 && (len(s.branches) > 0 || st.Catch > 0) {
 			continue
 		}
 		if *open++; *open > maxExplainedSteps {
@@ -115,6 +115,9 @@ func formatStepPrefix(step string, item int64) string {
 // explainOpenStep returns a sentence that describes the status of an unfinished step.
 func (v *runView) explainOpenStep(s *step, st *model.RunStep) string {
 	name := formatStepPrefix(s.id, 0)
+	if st.Outcome != 0 {
+		return fmt.Sprintf("%sits outcome is %s, and it is waiting for its finally steps, which cannot be cancelled.", name, st.Outcome)
+	}
 	until := ""
 	if st.Until > 0 {
 		until = " until " + st.Until.String()

@@ -63,10 +63,14 @@ func (ev *evaluator) putItem(step string, number int64, it model.RunItem) {
 
 // item returns a row of the run, or nil if there is none.
 func (v *runView) item(step string, number int64) *model.RunItem {
-	if it := v.pending.get(step, number); it != nil {
+	switch it := v.pending.get(step, number); {
+	case it == nil:
+		return v.env.Item(step, number)
+	case it.Removed:
+		return nil
+	default:
 		return it
 	}
-	return v.env.Item(step, number)
 }
 
 // scanItemCost is the work of reading one row during a search.
@@ -124,7 +128,7 @@ func (v *runView) eachIteration(s *step, f func(*runView) bool) bool {
 	}
 	more := true
 	switch st := v.state(s); {
-	case st == nil || st.State != job.StepRunning || st.Catch > 0:
+	case st == nil || st.State != job.StepRunning || st.InHandler():
 	case st.Run != 0:
 		more = visit(st.Run)
 	case st.Loop != nil && st.Loop.Running > 0:

@@ -116,11 +116,14 @@ func (ev *evaluator) advanceStep(s *step, stop stopRequest) {
 	if ev.state(s) == nil && stop.level == 0 {
 		ev.startIfReady(s)
 	}
-	if st := ev.state(s); st != nil && !st.State.Ended() && st.Catch == 0 {
+	if st := ev.state(s); st != nil && !st.State.Ended() && !st.InHandler() {
 		ev.advanceAttempt(s, ev.noteStop(s, stop))
 	}
-	if st := ev.state(s); st != nil && !st.State.Ended() && st.Catch > 0 {
+	if st := ev.state(s); st != nil && !st.State.Ended() && st.Catch > 0 && st.Outcome == 0 {
 		ev.advanceGroup(s, s.catches[st.Catch-1:st.Catch], ev.noteStop(s, stop))
+	}
+	if st := ev.state(s); st != nil && !st.State.Ended() && st.Outcome != 0 {
+		ev.advanceStepFinally(s)
 	}
 }
 
@@ -184,10 +187,12 @@ func describeState(state job.RunStepState) string {
 	}
 }
 
-// advanceAttempt advances a step that has started and is not in a catch handler.
+// advanceAttempt advances a step that has started and is not in a catch handler or its finally
+// steps.
 func (ev *evaluator) advanceAttempt(s *step, stop stopRequest) {
 	switch st := ev.state(s); {
 	case st.State == job.StepWaiting && stop.level > 0:
+		ev.abandonSignal(s)
 		ev.endStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 	case st.State == job.StepWaiting:
 		if !s.isWaitStep() && st.Until <= ev.now && ev.mayStart() { // a retry or repetition is due

@@ -63,7 +63,7 @@ func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 //
 // Such a list is not copied, and therefore has no size limit. It cannot change while s uses it,
 // because a retry that runs the source again also discards the steps that follow the source.
-func (v *runView) sourceLoop(s *step) (*step, *runView) {
+func (ev *evaluator) sourceLoop(s *step) (*step, *runView) {
 	if s.loop == nil || s.loop.items == nil || len(s.loop.items.parts) != 1 {
 		return nil, nil
 	}
@@ -71,7 +71,8 @@ func (v *runView) sourceLoop(s *step) (*step, *runView) {
 	if e == nil || e.pathRoot == nil || e.pathRoot.stepField != "outputs" || len(e.pathSegments) > 0 {
 		return nil, nil
 	}
-	source, view := e.pathRoot.step, v.viewFor(e.pathRoot)
+	sc := scope{runView: ev.runView, expressionBudget: ev.transitionBudget}
+	source, view := e.pathRoot.step, sc.viewFor(e.pathRoot)
 	if view == nil || view.state(source) == nil || view.state(source).Loop == nil {
 		return nil, nil
 	}

@@ -155,7 +155,7 @@ func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
 	switch st := v.state(s); {
 	case st == nil || st.State == job.StepSkipped:
 		return nil, nil
-	case st.State != job.StepCompleted:
+	case visibleState(st) != job.StepCompleted:
 	case st.Flags.Has(model.SucceededEarly):
 		output, evalErr = v.storedOutput(v.succeedingStep(s))
 	case st.Catch > 0:

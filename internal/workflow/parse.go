@@ -37,11 +37,11 @@ type parser struct {
 	// mapping that the job does not set itself.
 	jobDefaults      *yaml.Node
 	stepNestingDepth int
-	// loopBodies are the bodies of loop and repeat steps, outermost first. inFinally is set while
-	// the workflow's "finally" steps are being parsed.
-	loopBodies     []*Definition
-	inFinally      bool
-	deferredChecks []func() // checks that run after all steps have been parsed
+	// loopBodies are the bodies of loop and repeat steps, outermost first. inFinally and
+	// inRunFinally are the values for the steps that are being parsed.
+	loopBodies              []*Definition
+	inFinally, inRunFinally bool
+	deferredChecks          []func() // checks that run after all steps have been parsed
 }
 
 // topLevelFields are the fields allowed at the top level of a definition.
@@ -181,9 +181,9 @@ func (p *parser) readDefinition(n *yaml.Node) {
 			d.mainSteps[0] = p.readStepList(v, path, "")
 			p.linkStepsAndNeeds(&d.mainSteps[0], nil, 0, v)
 		case "finally":
-			p.inFinally = true
+			p.inFinally, p.inRunFinally = true, true
 			d.finallySteps[0] = p.readStepList(v, path, "finally")
-			p.inFinally = false
+			p.inFinally, p.inRunFinally = false, false
 			p.linkStepsAndNeeds(&d.finallySteps[0], nil, 0, v)
 		}
 		return true

@@ -21,7 +21,7 @@ func (p *parser) readCatch(s *step, n *yaml.Node, path string) {
 		if steps != nil {
 			*handler = p.readStepList(steps, joinPath(at, "steps"), s.id+"_catch"+number)
 		}
-		handler.name, handler.isCatch = "catch "+number, true
+		handler.name, handler.stage = "catch "+number, catchStage
 		p.forEachField(x, at, "a catch handler", []string{"on", "if", "steps"}, func(name string, v *yaml.Node, path string) bool {
 			switch name {
 			case "on":

@@ -14,7 +14,7 @@ import (
 )
 
 // commonStepFields are the fields allowed in every type of step.
-var commonStepFields = []string{"id", "name", "needs", "if", "catch", "on_error"}
+var commonStepFields = []string{"id", "name", "needs", "if", "catch", "finally", "on_error"}
 
 // stepKind is a type of step, identified by its keyword.
 type stepKind struct {
@@ -168,7 +168,7 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		}
 		return nil
 	}
-	s := &step{kind: k.keyword, definition: p.currentDef, indexInDefinition: len(p.currentDef.steps), inFinally: p.inFinally}
+	s := &step{kind: k.keyword, definition: p.currentDef, indexInDefinition: len(p.currentDef.steps), inFinally: p.inFinally, inRunFinally: p.inRunFinally}
 	s.id = p.readID(n, path, k.keyword+"_"+defaultID)
 	p.stepsByID[s.id] = s
 	p.stepAndFieldNameCount++
@@ -211,6 +211,9 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 	}
 	if v := mappingValue(n, "catch"); v != nil {
 		p.readCatch(s, v, joinPath(path, "catch"))
+	}
+	if v := mappingValue(n, "finally"); v != nil {
+		p.readStepFinally(s, v, joinPath(path, "finally"))
 	}
 	return s
 }
@@ -282,17 +285,48 @@ func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
 				r.delay = p.readDuration(v, path)
 			}
 		case "max":
-			r.maxTimes = p.readInt(v, path, 100_000)
+			r.maxTimes = p.readMaxRepetitions(v, path)
 		}
 		return true
 	})
-	if r.untilCondition == nil && n.Kind == yaml.MappingNode {
-		p.errorf(n, path, "repeat requires an until condition, such as until: \"${{ output.ready }}\"")
+	if r.maxTimes == 0 {
+		p.deferredChecks = append(p.deferredChecks, func() { p.checkUnlimitedRepeat(s, n, path) })
+	} else if r.untilCondition == nil && n.Kind == yaml.MappingNode {
+		p.errorf(n, path, "repeat requires an until condition, such as until: \"${{ output.ready }}\", or max: unlimited")
 	}
 	if s.loop != nil {
 		p.errorf(n, path, `"repeat" cannot be combined with "foreach" or "agents"; nest this step in a "steps" group and repeat the group`)
 	}
 	return r
+}
+
+// readMaxRepetitions returns zero for "unlimited".
+func (p *parser) readMaxRepetitions(n *yaml.Node, path string) int {
+	const highest = 100_000
+	if n.Value == "unlimited" {
+		return 0
+	}
+	if v, err := strconv.Atoi(n.Value); err == nil && v >= 1 && v <= highest {
+		return v
+	}
+	p.errorf(n, path, "%s must be an integer from 1 to %d, or unlimited", path, highest)
+	return 1
+}
+
+// checkUnlimitedRepeat rejects an unlimited loop that could not be cancelled, or that never waits.
+func (p *parser) checkUnlimitedRepeat(s *step, n *yaml.Node, path string) {
+	if s.inFinally {
+		p.errorf(n, path, "a step in finally cannot have max: unlimited, because it cannot be cancelled; set max to a number")
+	}
+	if body := s.body(); s.repeat.delay < job.Second && (body == nil || !body.containsWait()) {
+		p.errorf(mappingValue(n, "delay"), joinPath(path, "delay"), "with max: unlimited, the delay must be at least 1s, "+
+			"unless the repeated steps include a wait, approval, delay or until step")
+	}
+}
+
+// containsWait reports whether d has a waiting step, at any depth.
+func (d *Definition) containsWait() bool {
+	return slices.ContainsFunc(d.steps, func(s *step) bool { return s.isWaitStep() || s.body() != nil && s.body().containsWait() })
 }
 
 // readLoop parses the foreach or agents field of a step, and the related options.

@@ -55,11 +55,15 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 		step.Reason = sanitizeAndTruncate(step.Reason, 512) // keep the plan small; a reason can quote the input and is copied to nested steps
 		p.plannedSteps = append(p.plannedSteps, step)
 		p.planChildren(s, step)
+		handler := step
 		if step.Action != verdictSkip {
-			step.Action, step.Reason = verdictMaybe, "the step runs only if "+s.id+" fails"
+			handler.Action, handler.Reason = verdictMaybe, "the step runs only if "+s.id+" fails"
 		}
 		for i := range s.catches {
-			p.planBranch(&s.catches[i], step.Action, step.Reason)
+			p.planBranch(&s.catches[i], handler.Action, handler.Reason)
+		}
+		for i := range s.finallySteps {
+			p.planBranch(&s.finallySteps[i], step.Action, step.Reason)
 		}
 	}
 }

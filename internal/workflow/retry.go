@@ -95,6 +95,7 @@ func (ev *evaluator) reopenStep(s *step) {
 			ev.clearStep(s)
 		}
 	case !s.hasFailed(st) && !wasStopped(st.State, st.Error):
+	case st.Outcome != 0 && ev.reopenStepFinally(s):
 	case st.Catch > 0:
 		ev.markReopened(s).Until = 0
 		ev.reopenLists(s.catches[st.Catch-1 : st.Catch])
@@ -143,6 +144,7 @@ func (ev *evaluator) clearTree(s *step) {
 	ev.clearStep(s)
 	ev.clearLists(s.branches)
 	ev.clearLists(s.catches)
+	ev.clearLists(s.finallySteps)
 }
 
 // rewindTo clears the step with the given ID and all steps that follow it, so that they run again.
@@ -157,14 +159,16 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 		if group := s.parentGroup; group != nil {
 			st := ev.mutableStep(group)
 			st.State, st.Error = job.StepCancelled, stoppedError(group, "") // makes reopenStep resume the group
-			if st.Flags &^= model.SucceededEarly; !s.containingList.isCatch {
+			st.Outcome = 0
+			ev.clearLists(group.finallySteps)
+			if st.Flags &^= model.SucceededEarly; s.stage() != catchStage {
 				st.Catch, st.CaughtError = 0, nil
 				ev.clearLists(group.catches)
 			}
 		}
 	}
-	if ev.def.onFailure != compensateOnFailure && ev.run.Parent == nil {
-		return nil // the run will never be rolled back
+	if !ev.mayRollBack() {
+		return nil
 	}
 	for i := range ev.run.Steps {
 		if old := &ev.run.Steps[i]; old.CompensationCount > 0 && ev.state(ev.def.stepsByID[old.ID]) == nil {
@@ -188,7 +192,7 @@ func (ev *evaluator) stepToRewindTo(id string) (*step, *job.Error) {
 		}
 		return nil, invalid("the workflow has no such step" + textutil.DidYouMean(id, ids))
 	case s.inFinally:
-		return nil, invalid("it is a finally step").WithHint("retry the run without naming a step; every retry runs all finally steps")
+		return nil, invalid("it is a finally step").WithHint("retry from the step that it cleans up after, or without naming a step")
 	case s.definition != ev.def:
 		for s.definition != ev.def && s.definition.isLoopBody() {
 			s = s.definition.enclosingLoopStep

@@ -38,6 +38,7 @@ func TestSchema(t *testing.T) {
 	for _, text := range []string{
 		"workflow: w\nsteps: []", "workflow: w\nstep: [{job: x}]", "workflow: w\nsteps: [{job: x, proirity: 3}]", "workflow: w\nsteps: [{id: a}]",
 		"workflow: w\nsteps: [{parallel: {a: [{jobb: x}]}}]", "workflow: w\nsteps: [{job: x, on_error: ignore}]",
+		"workflow: w\nsteps: [{job: x, finally: []}]", "workflow: w\nsteps: [{job: x, repeat: {max: 5}}]",
 		"workflow: w\ndefaults: {proirity: 3}\nsteps: [{job: x}]", "workflow: w\nsteps: [{job: x, compensate: {job: y, proirity: 3}}]",
 	} {
 		if len(s.Check(yamlToJSON(t, text))) == 0 {

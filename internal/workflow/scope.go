@@ -27,6 +27,8 @@ type runView struct {
 	// pending holds the rows that the transition has written. It is nil outside a transition.
 	pending *pendingItems
 	parent  *runView
+	// latestIterations caches the results of latestIteration.
+	latestIterations map[*step]*runView
 	// decodedValues caches the variables that CEL expressions have decoded.
 	decodedValues map[*variable]decodedValue
 	// decodedValuesCost is the total cost of decoding the values in decodedValues. It also serves
@@ -78,15 +80,49 @@ func (v *runView) parentView() *runView {
 	if v.parent != nil || !v.def.isLoopBody() || v.env == nil {
 		return v.parent
 	}
-	switch r, w := v.env.Run(v.run.Parent.Run); {
-	case r == nil:
-	case v.conditionCache != nil:
-		v.parent = v.conditionCache.sharedView(v.def.enclosingLoopStep.definition, r, w)
-	default:
-		v.parent = newRunView(v.def.enclosingLoopStep.definition, r, w)
-		v.parent.transitionBudget = v.transitionBudget
+	if r, w := v.env.Run(v.run.Parent.Run); r != nil {
+		v.parent = v.relatedView(v.def.enclosingLoopStep.definition, r, w)
 	}
 	return v.parent
+}
+
+// relatedView returns a view of another run that has the same lifetime and budget as v.
+func (v *runView) relatedView(d *Definition, r *model.Run, w Env) *runView {
+	if v.conditionCache != nil {
+		return v.conditionCache.sharedView(d, r, w)
+	}
+	related := newRunView(d, r, w)
+	related.transitionBudget = v.transitionBudget
+	return related
+}
+
+// latestIteration returns the view of the latest iteration of s, a group with "repeat" or "retry".
+// If s has no iteration, no step in the view has started. The result is nil if the iteration no
+// longer exists. Reading the iteration is charged to b.
+func (v *runView) latestIteration(s *step, b *budget.Budget) *runView {
+	var id job.ID
+	if st := v.state(s); st != nil {
+		id = st.Run
+	}
+	if cached := v.latestIterations[s]; cached != nil && cached.run.ID == id {
+		return cached
+	}
+	r, w := new(model.Run), Env(nil)
+	if id != 0 {
+		if b.Err() != nil {
+			return nil
+		}
+		if r, w = v.env.Run(id); r == nil {
+			return nil
+		}
+	}
+	b.Spend(scanItemCost + len(s.body().steps) + r.Msgsize()/scannedBytesPerCostUnit)
+	if v.latestIterations == nil {
+		v.latestIterations = make(map[*step]*runView)
+	}
+	v.latestIterations[s] = v.relatedView(s.body(), r, w)
+	v.conditionCache.addCachedBytes(viewOverheadBytes, 0)
+	return v.latestIterations[s]
 }
 
 // effectiveInput returns the run's input. If a retry supplied a new input, effectiveInput returns
@@ -144,15 +180,23 @@ type scope struct {
 
 // viewFor returns the view of the run that holds a variable's value. The variable must refer to the
 // input or to a step. If the run no longer exists, viewFor returns nil.
-func (v *runView) viewFor(of *variable) *runView {
+func (sc *scope) viewFor(of *variable) *runView {
 	if of.root == inputRoot {
-		return v.rootView()
+		return sc.rootView()
 	}
-	return v.viewOf(of.step.definition)
+	return sc.viewOf(of.step.definition)
 }
 
-// viewOf returns v or the ancestor of v that executes d. It returns nil if that run no longer exists.
-func (v *runView) viewOf(d *Definition) *runView {
+// viewOf returns the view of the run that executes d: the scope's own run, one of its ancestors, or
+// the latest iteration of a group in one of those. It returns nil if that run no longer exists.
+func (sc *scope) viewOf(d *Definition) *runView {
+	if !sc.def.isWithin(d) {
+		if outer := sc.viewOf(d.enclosingLoopStep.definition); outer != nil {
+			return outer.latestIteration(d.enclosingLoopStep, sc.expressionBudget)
+		}
+		return nil
+	}
+	v := sc.runView
 	for v != nil && v.def != d {
 		v = v.parentView()
 	}
@@ -412,22 +456,22 @@ func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 	// An expression can refer only to steps that come before it. If such a step has not started, it
 	// never will.
 	st := cmp.Or(v.state(s), &model.RunStep{State: job.StepSkipped})
-	switch {
+	switch state := visibleState(st); {
 	case field == "state":
-		return appendQuoted(nil, st.State.String()), nil
+		return appendQuoted(nil, state.String()), nil
 	case field == "error":
 		return errorJSON(cmp.Or(st.Error, st.CaughtError)), nil
 	case field == "items":
 		l := cmp.Or(st.Loop, new(model.LoopProgress))
 		return fmt.Appendf(nil, `{"total":%d,"completed":%d,"failed":%d}`, l.Total, l.Completed, l.Failed), nil
 	case field == "":
-		return stepFieldsJSON(s, st.State), nil
-	case st.State == job.StepSkipped:
+		return stepFieldsJSON(s, state), nil
+	case state == job.StepSkipped:
 		return nil, evalErrorf("step %q was skipped and has no output; check for it with has(steps.%[1]s.%s) first", s.id, field)
 	case field == "outputs":
 		return v.itemOutputs(s)
-	case st.State != job.StepCompleted:
-		return nil, evalErrorf("step %q has no output, because it did not complete; its state is %s", s.id, st.State)
+	case state != job.StepCompleted:
+		return nil, evalErrorf("step %q has no output, because it did not complete; its state is %s", s.id, state)
 	}
 	output, evalErr := v.outputOf(s)
 	return orNull(output), evalErr

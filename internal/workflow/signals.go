@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -14,17 +13,11 @@ import (
 // longest. If an iteration no longer needs a signal when it arrives, the iteration sends it back.
 // A signal is therefore always in exactly one place, and is consumed at most once.
 
-// maxStaleWaiters limits how many outdated queue entries one signal skips. The signal is then sent
-// to the next entry regardless, and comes back if that entry is outdated too.
-const maxStaleWaiters = 200
-
-func signalQueueStep(name string) string { return "?" + name }
-
 // awaitSignal completes the wait step s if its signal is available, and otherwise arranges for the
 // signal's delivery.
 func (ev *evaluator) awaitSignal(s *step, name string) {
 	if ev.def.isLoopBody() {
-		ev.send(ev.rootView().run.ID, model.RunMessage{Kind: model.RunAwaitSignal, Run: ev.run.ID, Name: name, At: ev.now})
+		ev.send(ev.rootView().run.ID, model.RunMessage{Kind: model.RunAwaitSignal, Run: ev.run.ID, Name: name, AttemptID: ev.state(s).AttemptID})
 	} else if signal, ok := ev.takeSignal(name); ok {
 		ev.completeWait(s, signal.Payload)
 	}
@@ -46,21 +39,20 @@ func (ev *evaluator) sendSignal(to job.ID, s job.Signal) {
 }
 
 // handleAwaitSignal gives a stored signal to a waiting iteration, or adds the iteration to the
-// signal's queue. The entry's FinishedAt is the time at which the wait started.
+// signal's queue.
 func (ev *evaluator) handleAwaitSignal(m *model.RunMessage) {
 	if signal, ok := ev.takeSignal(m.Name); ok {
 		ev.sendSignal(m.Run, signal)
 		return
 	}
-	queue := ev.signalQueue(m.Name)
-	queue.QueueTail++
-	ev.putItem(signalQueueStep(m.Name), 0, queue)
-	ev.putItem(signalQueueStep(m.Name), queue.QueueTail, model.RunItem{State: job.StepCompleted, Child: m.Run, FinishedAt: m.At})
+	signalQueue{ev, m.Name}.push(model.RunItem{Child: m.Run, AttemptID: m.AttemptID})
 }
 
-// signalQueue returns the first row of a signal's queue.
-func (v *runView) signalQueue(name string) model.RunItem {
-	return *cmp.Or(v.item(signalQueueStep(name), 0), &model.RunItem{State: job.StepCompleted})
+// abandonSignal notifies the owner if s is in one of its queues and is about to stop waiting.
+func (ev *evaluator) abandonSignal(s *step) {
+	if name := ev.state(s).Signal; name != "" && ev.def.isLoopBody() {
+		ev.send(ev.rootView().run.ID, model.RunMessage{Kind: model.RunAbandonSignal, Run: ev.run.ID, Name: name})
+	}
 }
 
 // handleSignal delivers a signal to the step that has waited longest for it, or stores the signal.
@@ -97,43 +89,24 @@ func (v *runView) longestWaiter(name string) (first *step) {
 
 // passToIteration sends a signal to the first iteration in its queue. It returns false if the queue
 // is empty, or if the owner's step own, which may be nil, has waited longer.
-func (ev *evaluator) passToIteration(signal job.Signal, own *step) (sent bool) {
-	queue := ev.signalQueue(signal.Name)
-	head := queue.QueueHead
-	for !sent && queue.QueueHead < queue.QueueTail {
-		entry := cmp.Or(ev.scanItem(signalQueueStep(signal.Name), queue.QueueHead+1), new(model.RunItem))
-		since := ev.iterationWaitingSince(entry.Child, signal.Name)
-		if since > entry.FinishedAt {
-			since = 0 // the entry's wait has ended, and the later wait has its own entry
+func (ev *evaluator) passToIteration(signal job.Signal, own *step) bool {
+	q := signalQueue{ev, signal.Name}
+	for range maxStaleWaiters {
+		entry := q.after(0)
+		if entry == nil {
+			return false
 		}
+		since := ev.waitingSince(entry)
 		if since > 0 && own != nil && ev.state(own).StartedAt <= since {
-			break
+			return false
 		}
-		queue.QueueHead++
-		if sent = since > 0 || queue.QueueHead-head > maxStaleWaiters; sent {
+		if q.removeAfter(0); since > 0 {
 			ev.sendSignal(entry.Child, signal)
+			return true
 		}
 	}
-	if queue.QueueHead > head {
-		ev.putItem(signalQueueStep(signal.Name), 0, queue)
-	}
-	return sent
-}
-
-// iterationWaitingSince returns when an iteration started to wait for a signal, or zero if it is
-// not waiting.
-func (v *runView) iterationWaitingSince(id job.ID, name string) (since job.Time) {
-	r, _ := v.env.Run(id)
-	if r == nil {
-		return 0
-	}
-	v.transitionBudget.Spend(scanItemCost + len(r.Steps))
-	for i := range r.Steps {
-		if st := &r.Steps[i]; st.State == job.StepWaiting && st.Signal == name && (since == 0 || st.StartedAt < since) {
-			since = st.StartedAt
-		}
-	}
-	return since
+	ev.sendSignal(ev.run.ID, signal) // continue in a later transition
+	return true
 }
 
 // handleSignalTimeout returns the message to the iteration if this run is the owner. In the
@@ -150,9 +123,5 @@ func (ev *evaluator) handleSignalTimeout(m *model.RunMessage) {
 // signal.
 func (d *Definition) AwaitsSignal(r *model.Run, w Env, name string) bool {
 	v := newRunView(d, r, w)
-	if v.longestWaiter(name) != nil {
-		return true
-	}
-	queue := v.signalQueue(name)
-	return queue.QueueHead < queue.QueueTail
+	return v.longestWaiter(name) != nil || v.item(signalQueueStep(name), 0) != nil
 }

@@ -15,8 +15,8 @@ type step struct {
 	definition        *Definition
 	indexInDefinition int
 	// containingList is the list of steps that contains this step, and listIndex is the step's
-	// position in it. The list is element branchIndex of parentGroup.branches or
-	// parentGroup.catches. For a top-level step, parentGroup is nil.
+	// position in it. The list is element branchIndex of parentGroup.branches,
+	// parentGroup.catches or parentGroup.finallySteps. For a top-level step, parentGroup is nil.
 	containingList *branch
 	listIndex      int
 	parentGroup    *step
@@ -43,6 +43,8 @@ type step struct {
 	isRace bool
 	// catches are the handlers in the step's "catch" field.
 	catches []branch
+	// finallySteps holds one list, the step's "finally" field, or is nil.
+	finallySteps []branch
 	// handler is nil for a compensation step that only asks child runs to compensate their steps.
 	handler stepHandler
 	// outputSchema validates the output of the step, or of each item. If it is nil, any output is
@@ -53,8 +55,9 @@ type step struct {
 	compensation, compensatedStep *step
 	// compensateAlways is set if the step is compensated even if it does not complete.
 	compensateAlways bool
-	// inFinally is set if the step is in the workflow's "finally" list, at any depth.
-	inFinally bool
+	// inFinally is set if the step is in any "finally" list, at any depth. inRunFinally is set if it
+	// is in the workflow's own "finally" list.
+	inFinally, inRunFinally bool
 	// containsApproval is set if the step is an approval, or contains one at any depth.
 	containsApproval bool
 }
@@ -91,8 +94,9 @@ type branch struct {
 	name string
 	// condition selects a switch branch or catch handler. Nil counts as true.
 	condition *expression
-	// isCatch is set for a catch handler. errorPatterns is its "on" field.
-	isCatch       bool
+	// stage is the part of the enclosing step that the list belongs to.
+	stage stage
+	// errorPatterns is the "on" field of a catch handler.
 	errorPatterns []string
 	steps         []*step
 	// stepsInNeedsOrder holds the same steps, with each step after its dependencies.
@@ -101,6 +105,15 @@ type branch struct {
 	// step depends on the previous step.
 	sequential bool
 }
+
+// stage is one part of a step's execution. The stages run in the order of their values.
+type stage uint8
+
+const (
+	workStage stage = iota
+	catchStage
+	finallyStage
+)
 
 // stepHandler implements one type of step.
 type stepHandler interface {
@@ -116,12 +129,14 @@ type waitingHandler interface {
 	expire(ev *evaluator, s *step)
 }
 
-// repeatSpec holds the settings of a step that repeats until a condition is true.
+// repeatSpec holds the settings of a step with a "repeat" field.
 type repeatSpec struct {
+	// untilCondition may be nil if the step has no limit on its repetitions.
 	untilCondition *expression
 	// initial is the value of "previous" in the first repetition, or nil.
-	initial  *template
-	delay    job.Duration
+	initial *template
+	delay   job.Duration
+	// maxTimes is zero if there is no limit.
 	maxTimes int
 }
 

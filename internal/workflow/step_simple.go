@@ -24,7 +24,7 @@ func (a *setStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *e
 // readSucceed parses a succeed step, which is a set step that also ends the run.
 func (p *parser) readSucceed(s *step, _, v *yaml.Node, path string) stepHandler {
 	if path = joinPath(path, "succeed"); s.inFinally {
-		p.errorf(v, path, `a succeed step is not allowed in finally, because the run's result is already decided; use "if" to skip the remaining steps`)
+		p.errorf(v, path, `a succeed step is not allowed in finally, because the result is already decided; use "if" to skip the remaining steps`)
 	}
 	return &setStep{p.readTemplate(v, exprContext{step: s}, path)}
 }
@@ -113,7 +113,7 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 		return
 	}
 	if s.inFinally && !p.options.AlreadyStored {
-		p.errorf(n, path, "a step in finally cannot have compensate, because finally runs after the rollback")
+		p.errorf(n, path, "a step in finally cannot have compensate, because finally steps are never rolled back")
 	}
 	u := newCompensationStep(s, k.keyword)
 	if s.loop != nil {

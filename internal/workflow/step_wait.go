@@ -133,6 +133,7 @@ func (w *waitStep) expire(ev *evaluator, s *step) {
 }
 
 func (w *waitStep) timeOut(ev *evaluator, s *step) {
+	ev.abandonSignal(s)
 	if !w.continueOnTimeout {
 		ev.failWait(s, job.StepTimedOut, timeoutErrorKind, fmt.Sprintf("no signal or event arrived within %s", w.timeout))
 		return
@@ -177,9 +178,9 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 	return a
 }
 
-// requireTimeoutInFinally checks that a "wait" or "approval" step in the workflow's "finally" list
-// has a timeout. Steps in that list cannot be cancelled. Without a timeout, the step could keep the
-// run open forever.
+// requireTimeoutInFinally checks that a "wait" or "approval" step in a "finally" list has a timeout.
+// Steps in such a list cannot be cancelled. Without a timeout, the step could keep the run open
+// forever.
 func (p *parser) requireTimeoutInFinally(s *step, v *yaml.Node, path string, timeout job.Duration) {
 	if s.inFinally && timeout == 0 {
 		p.errorf(v, path, "a wait or approval step in finally requires a timeout, so that the run can always finish")

@@ -149,7 +149,7 @@ func (d *Definition) enclosingBodyFor(root variableRoot) *Definition {
 // caughtStep returns the step whose catch handler contains s most closely, or nil.
 func caughtStep(s *step) *step {
 	for ; s != nil; s = s.enclosingStep() {
-		if s.isInCatch() {
+		if s.stage() == catchStage {
 			return s.parentGroup
 		}
 	}
@@ -270,8 +270,8 @@ func (p *parser) resolveRun(at exprContext, names []string) (*variable, int, str
 		return nil, 0, "only input is available here, because this value is computed before the run starts"
 	case !slices.Contains(runFields, field):
 		return nil, 0, "unknown run field \"" + field + "\"" + firstNonEmpty(textutil.DidYouMean(field, runFields), "; valid fields: "+strings.Join(runFields, ", "))
-	case !at.afterAllSteps && (at.step == nil || !at.step.inFinally) && (field == "state" || field == "error"):
-		return nil, 0, "run." + field + " is only available in finally steps and in the workflow's output"
+	case !at.afterAllSteps && (at.step == nil || !at.step.inRunFinally) && (field == "state" || field == "error"):
+		return nil, 0, "run." + field + " is only available in the workflow's finally steps and output"
 	}
 	return p.internVariable("run."+field, variable{root: runRoot, fieldName: field, typ: stepOrRunFieldType(field)}), 2, ""
 }

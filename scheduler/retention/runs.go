@@ -35,7 +35,7 @@ const minChainedRunRetention = 10 * job.Minute
 // same state.
 //
 // A child run is kept as long as its parent, because the parent may need to compensate (roll back)
-// the child.
+// the child. The exception is a superseded child, which expires like a chained run.
 func (s *Service) runExpiry(ctx context.Context, r *retentionRules, run *model.Run, now job.Time) rowExpiry {
 	var minimum job.Duration
 	if run.Cause.Kind == "event" || run.Cause.Kind == "run" {
@@ -53,6 +53,8 @@ func (s *Service) runExpiry(ctx context.Context, r *retentionRules, run *model.R
 	}
 	if due <= now && run.Parent != nil {
 		switch parent, err := s.machine.WorkflowRun(ctx, run.Parent.Run); {
+		case err == nil && run.IsSuperseded(parent):
+			due = run.FinishedAt.Add(minChainedRunRetention)
 		case err == nil:
 			due = max(now+1, s.runExpiry(ctx, r, parent, now).expiresAt)
 		case job.KindOf(err) != job.NotFound:

@@ -48,6 +48,34 @@ func TestFinishedRunsExpire(t *testing.T) {
 	})
 }
 
+func TestSupersededIterationsExpireBeforeTheirParent(t *testing.T) {
+	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		spec := model.RunSpec{Workflow: "w", Version: 1, Depth: 1, Retention: job.Minute}
+		parent := l.MustApply(&command.StartRun{Spec: spec})[0].Job
+		finishChild := func(item int64, flags model.ResultFlags) job.ID {
+			spec.LoopStep, spec.Parent = "loop", &job.StepRef{Run: parent, Step: "loop", Item: item}
+			id := l.MustApply(&command.StartRun{Spec: spec})[0].Job
+			status := model.RunStatus{State: job.RunCompleted, FinishedAt: job.TimeOf(time.Now()), Flags: flags}
+			l.MustApply(&command.AdvanceRun{Run: id, Transition: model.RunTransition{Status: status, RunEnded: true}})
+			return id
+		}
+		superseded, compensable, item, latest := finishChild(0, 0), finishChild(0, model.HasUncompensatedWork), finishChild(1, 0), finishChild(0, 0)
+		l.MustApply(&command.AdvanceRun{Run: parent, Transition: model.RunTransition{
+			Status:       model.RunStatus{State: job.RunRunning},
+			ChangedSteps: []model.RunStep{{ID: "loop", State: job.StepWaiting, Run: latest, CompensationCount: 1}},
+		}})
+		for _, early := range []bool{true, false} {
+			advanceClock(8 * time.Minute)
+			for id, want := range map[job.ID]bool{superseded: early, compensable: true, item: true, latest: true} {
+				if _, err := l.Machine.WorkflowRun(t.Context(), id); (err == nil) != want {
+					t.Errorf("run %d, within ten minutes = %t: lookup error = %v, want kept = %t", id, early, err, want)
+				}
+			}
+		}
+	})
+}
+
 func TestUnexpiredRunsAreNotReread(t *testing.T) {
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
 		const all = 2*maxDeletesPerCommand + 7

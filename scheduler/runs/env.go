@@ -72,7 +72,10 @@ func (e *runEnv) Run(id job.ID) (*model.Run, workflow.Env) {
 	}
 	r, err := e.term.Machine.WorkflowRun(e.ctx, id)
 	if err != nil {
-		e.recordFirstErr(err)
+		// A run outlives its superseded iterations, but an iteration cannot continue without its parent.
+		if job.KindOf(err) != job.NotFound || e.run.Parent != nil && e.run.Parent.Run == id {
+			e.recordFirstErr(err)
+		}
 		return nil, nil
 	}
 	return r, &runEnv{term: e.term, ctx: e.ctx, run: r, now: e.now, storeFlushed: e.storeFlushed, forwardErrorsTo: e}
@@ -154,7 +157,7 @@ func (e *runEnv) runningChildRunIDs() (list []job.ID) {
 	for i := range e.run.Steps {
 		s := &e.run.Steps[i]
 		switch {
-		case s.State != job.StepRunning || s.Catch > 0:
+		case s.State != job.StepRunning || s.InHandler():
 		case s.Run != 0:
 			list = append(list, s.Run)
 		case s.Loop != nil && s.Loop.Running > 0:

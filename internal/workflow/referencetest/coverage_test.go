@@ -2,6 +2,7 @@ package referencetest
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -9,7 +10,7 @@ var (
 	// enclosingConstructs can contain steps, and otherConstructs cannot.
 	enclosingConstructs = []string{
 		"steps", "else", "switch", "parallel", "race", "needs", "foreach steps", "repeat steps", "retry steps", "catch", "on_error", "timeout",
-		"child stop", "child continue", "child compensate", "foreach workflow", "repeat workflow", "retry workflow", "finally",
+		"child stop", "child continue", "child compensate", "foreach workflow", "repeat workflow", "retry workflow", "finally", "step finally",
 	}
 	otherConstructs = []string{
 		"job", "call", "set", "log", "fail", "succeed", "delay", "wait", "wait timeout", "approval", "if",
@@ -25,7 +26,7 @@ func constructs(s *Step) []string {
 		"foreach " + s.Kind: s.Foreach != nil, "repeat " + s.Kind: s.Repeat != nil, "retry " + s.Kind: s.Retry != nil,
 		"timeout": s.Timeout > 0 && s.OnTimeout == "", s.Kind + " timeout": s.OnTimeout != "",
 		"compensate": s.Compensate != nil, "compensate always": s.Compensate != nil && s.Compensate.Always,
-		"finally": s.Child != nil && s.Child.Finally != nil,
+		"finally": s.Child != nil && s.Child.Finally != nil, "step finally": s.Finally != nil,
 	} {
 		if used {
 			names = append(names, name)
@@ -49,12 +50,15 @@ func (n nesting) add(list []*Step, enclosing ...string) (depth int) {
 				n[[2]string{outer, inner}] = true
 			}
 		}
-		names = slices.DeleteFunc(names, func(name string) bool { return name == "catch" || name == "finally" })
+		names = slices.DeleteFunc(names, func(name string) bool { return name == "catch" || strings.HasSuffix(name, "finally") })
 		for _, nested := range s.Lists {
 			depth = max(depth, 1+n.add(nested, names...))
 		}
 		for _, h := range s.Catch {
 			depth = max(depth, 1+n.add(h.Steps, "catch"))
+		}
+		if s.Finally != nil {
+			depth = max(depth, 1+n.add(s.Finally, "step finally"))
 		}
 		if s.Child != nil {
 			depth = max(depth, 1+n.add(s.Child.Steps, names...), 1+n.add(s.Child.Finally, "finally"))
@@ -73,7 +77,7 @@ func TestGeneratorNestsEveryConstructInEveryOther(t *testing.T) {
 	}
 	for _, outer := range enclosingConstructs {
 		for _, inner := range slices.Concat(enclosingConstructs, otherConstructs) {
-			invalid := outer == "finally" && slices.Contains([]string{"succeed", "compensate", "compensate always"}, inner)
+			invalid := strings.HasSuffix(outer, "finally") && slices.Contains([]string{"succeed", "compensate", "compensate always"}, inner)
 			if !invalid && !n[[2]string{outer, inner}] {
 				t.Errorf("no program has %q directly inside %q", inner, outer)
 			}

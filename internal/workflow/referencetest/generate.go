@@ -160,7 +160,7 @@ func (g *generator) list(w *Workflow, at site) (steps []*Step) {
 func exposed(steps ...*Step) (all []*Step) {
 	for _, s := range steps {
 		lists := s.nested()
-		if s.isolated() {
+		if s.Foreach != nil {
 			lists = lists[len(s.Lists):]
 		}
 		all = append(append(all, s), exposed(slices.Concat(lists...)...)...)

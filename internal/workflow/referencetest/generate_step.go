@@ -18,7 +18,8 @@ var (
 // step fills in s, which has an ID.
 func (g *generator) step(w *Workflow, s *Step, at site) {
 	deepHandler := at.deepen && at.depth < Depth && g.chance(12)
-	at.deepen = at.deepen && !deepHandler
+	deepFinally := at.deepen && !deepHandler && at.depth < Depth && g.chance(10)
+	at.deepen = at.deepen && !deepHandler && !deepFinally
 	s.Kind = g.kind(at)
 	if s.Continue = g.chance(12); g.chance(12) || s.Kind == "fail" || s.Kind == "succeed" {
 		s.If = g.condition(at)
@@ -26,11 +27,19 @@ func (g *generator) step(w *Workflow, s *Step, at site) {
 	inner := g.loop(s, at)
 	inner.depth++
 	g.body(w, s, inner)
+	if s.Repeat != nil && s.Lists != nil && g.chance(30) {
+		s.Repeat.Until = equal(stateOf(pick(g, exposed(s.Lists[0]...)...)), completed)
+	}
 	if slices.Contains([]string{"job", "call", "workflow"}, s.Kind) && !at.inFinally && g.chance(map[bool]int{true: 25, false: 50}[s.Child != nil]) {
 		g.compensation(s, inner)
 	}
 	if at.deepen = deepHandler; deepHandler || at.depth < Depth && g.chance(12) {
 		g.handlers(w, s, at)
+	}
+	if at.deepen = deepFinally; deepFinally || at.depth < Depth && g.chance(10) {
+		at.depth++
+		at.inFinally, at.readable = true, slices.Concat(at.readable, exposed(s)[1:], []*Step{s})
+		s.Finally = g.list(w, at)
 	}
 }
 
@@ -172,7 +181,7 @@ func (g *generator) compensation(s *Step, at site) {
 
 func (g *generator) handlers(w *Workflow, s *Step, at site) {
 	at = at.with(errorKindExpr, exitCodeExpr)
-	if at.depth++; !s.isolated() {
+	if at.depth++; s.Foreach == nil {
 		at.readable = slices.Concat(at.readable, exposed(slices.Concat(s.Lists...)...))
 	}
 	for n := pick(g, 1, 1, 1, 2); n > 0; n-- {

@@ -68,6 +68,7 @@ type Step struct {
 	Repeat     *Repeat
 	Retry      *Retry
 	Catch      []*Handler
+	Finally    []*Step
 	Compensate *Compensation
 }
 
@@ -116,11 +117,14 @@ func needs(list []*Step, i int) []string {
 // isolated reports whether each execution of s has its own copy of the nested steps.
 func (s *Step) isolated() bool { return s.Foreach != nil || s.Repeat != nil || s.Retry != nil }
 
-// nested returns the lists directly inside s, including its handlers.
+// nested returns the lists directly inside s, including its handlers and its finally steps.
 func (s *Step) nested() [][]*Step {
 	lists := slices.Clone(s.Lists)
 	for _, h := range s.Catch {
 		lists = append(lists, h.Steps)
+	}
+	if s.Finally != nil {
+		lists = append(lists, s.Finally)
 	}
 	return lists
 }

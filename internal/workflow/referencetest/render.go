@@ -134,7 +134,7 @@ func renderModifiers(o object, s *Step) {
 	for _, h := range s.Catch {
 		handlers = append(handlers, object{"steps": renderList(h.Steps)}.with("on", h.On).with("if", template(h.If)))
 	}
-	o.with("catch", handlers)
+	o.with("catch", handlers).with("finally", renderList(s.Finally))
 }
 
 // writeObject writes o as a block mapping whose first line starts with prefix. The ID comes first

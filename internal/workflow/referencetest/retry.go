@@ -41,10 +41,10 @@ func (r *run) rewind(id string) bool {
 			return false
 		}
 	}
-	r.frame.records = slices.DeleteFunc(r.frame.records, isDiscarded)
+	r.frame.discard(discarded)
 	for _, s := range enclosing {
 		rec := r.frame.find(s.ID)
-		rec.final, rec.result = false, result{}
+		rec.final, rec.result, rec.beforeFinally = false, result{}, result{}
 		if rec.handler != nil && slices.Contains(discarded, rec.handler.Steps[0]) && !containsStep(rec.handler.Steps, id) {
 			rec.handler = nil
 		}
@@ -66,7 +66,7 @@ func following(list []*Step, id string) (steps, enclosing []*Step) {
 			steps = append(steps, allSteps([]*Step{s})...)
 			continue
 		}
-		for n, nested := range s.nested() {
+		for n, nested := range s.nested()[:len(s.Lists)+len(s.Catch)] { // A retry cannot start in finally.
 			if inner, outer := following(nested, id); inner != nil {
 				affected[s.ID] = true
 				steps, enclosing = inner, append(outer, s)

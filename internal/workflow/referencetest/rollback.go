@@ -17,6 +17,9 @@ func (x *execution) nested() *frame {
 
 // position returns the order of the step's last execution that needs compensation, or zero.
 func (r *record) position() (last int) {
+	if r.inFinally {
+		return 0
+	}
 	for _, x := range r.executions {
 		if x.ownCompensation(r.step) || x.nested().compensable() {
 			last = max(last, x.order)

@@ -85,6 +85,9 @@ func (sh *shrinker) step(s *Step) {
 	for _, h := range s.Catch {
 		sh.list(&h.Steps)
 	}
+	if s.Finally != nil && !try(sh, &s.Finally, nil) {
+		sh.list(&s.Finally)
+	}
 	if s.Child != nil {
 		sh.workflow(s.Child)
 	}

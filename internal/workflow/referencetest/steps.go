@@ -80,10 +80,13 @@ type frame struct {
 
 // record is what a run remembers about a step.
 type record struct {
-	step *Step
+	step      *Step
+	inFinally bool
 	result
 	// final is set if the result stands when the run is retried.
 	final bool
+	// beforeFinally is the step's result before its finally steps, once it is known.
+	beforeFinally result
 	// These decisions stand if a retry resumes the step.
 	branch  int
 	items   []any
@@ -116,14 +119,33 @@ func (f *frame) find(id string) *record {
 	return nil
 }
 
+func (f *frame) discard(steps []*Step) {
+	f.records = slices.DeleteFunc(f.records, func(r *record) bool { return slices.Contains(steps, r.step) })
+}
+
 // read returns the result of a step as expressions see it.
 func (f *frame) read(id string) result {
 	for ; f != nil; f = f.parent {
-		if r := f.find(id); r != nil && r.state != "" {
+		if r := f.findLatest(id); r != nil && r.state != "" {
 			return r.result
 		}
 	}
 	return result{state: skipped}
+}
+
+// findLatest is like find, but also searches the latest repetition or attempt of each group.
+func (f *frame) findLatest(id string) *record {
+	for _, r := range f.records {
+		if r.step.ID == id {
+			return r
+		}
+		if n := len(r.executions); n > 0 && r.step.Foreach == nil && r.executions[n-1].body != nil {
+			if nested := r.executions[n-1].body.findLatest(id); nested != nil {
+				return nested
+			}
+		}
+	}
+	return nil
 }
 
 // list runs a list of steps in the current scope.
@@ -134,7 +156,7 @@ func (at position) list(steps []*Step) result {
 	var tasks []func() bool
 	for i, s := range steps {
 		if at.frame.find(s.ID) == nil {
-			at.frame.records = append(at.frame.records, &record{step: s})
+			at.frame.records = append(at.frame.records, &record{step: s, inFinally: at.onFailure == "finally"})
 		}
 		rec, needs := at.frame.find(s.ID), needs(steps, i)
 		at.noteExit(rec.result) // from before a retry
@@ -147,15 +169,18 @@ func (at position) list(steps []*Step) result {
 		}
 		tasks = append(tasks, at.when(ready, func() {
 			defer func() { finished[s.ID] = true }()
+			if !rec.final {
+				at.frame.discard(allSteps(s.Finally))
+			}
 			switch {
 			case rec.final:
-			case at.scope.stopped():
+			case at.scope.stopped() && !rec.resumes() && rec.handler == nil && rec.beforeFinally.state != completed:
 				rec.result = result{}
 			case blocked():
 				rec.result = failure(skipped, "needs", s)
 				broken[s.ID] = true
 			default:
-				rec.result = at.step(s, rec)
+				rec.result = at.stepAndFinally(s, rec)
 				rec.final = !rec.stopped() && (!rec.failed() || s.Continue)
 				if broken[s.ID] = rec.failed() && !s.Continue; broken[s.ID] {
 					at.fail(rec.err)
@@ -185,6 +210,28 @@ func (at position) listResult(steps []*Step) result {
 		}
 	}
 	return out
+}
+
+// stepAndFinally runs a step and then its finally steps. After a retry, it runs only the latter if
+// the step itself had completed.
+func (at position) stepAndFinally(s *Step, rec *record) result {
+	r := rec.beforeFinally
+	switch {
+	case r.state == completed:
+	case at.scope.stopped() && rec.handler == nil && (s.isolated() || s.Child != nil):
+		r = stoppedResult // The step was resumed, but cannot resume its iterations or child runs.
+	default:
+		r = at.step(s, rec)
+	}
+	if s.Finally == nil || r.state == skipped {
+		return r
+	}
+	rec.result, rec.beforeFinally = r, r
+	at.scope, at.onFailure = &scope{}, "finally"
+	if cleanup := at.list(s.Finally); cleanup.failed() && r.state == completed {
+		return cleanup
+	}
+	return r
 }
 
 // step runs a step and, if it fails, its handler.

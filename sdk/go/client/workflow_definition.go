@@ -124,6 +124,8 @@ type StepDefinition struct {
 	Retry   *RetryDefinition `workflow:"retry"`
 	// Catch lists handlers for a failure of this step. The first matching handler runs.
 	Catch []CatchHandler `workflow:"catch"`
+	// Finally lists steps that run after this step has ended in any way, provided that it started.
+	Finally []StepDefinition `workflow:"finally"`
 	// ContinueOnError lets the following steps run even if this step fails.
 	ContinueOnError bool
 	// Compensate rolls back the step if the workflow's OnFailure is "compensate".
@@ -246,8 +248,10 @@ type RepeatDefinition struct {
 	Initial any `workflow:"initial"`
 	// Delay is the time between repetitions. It may point to zero. If it is nil, the delay is 1s.
 	Delay *time.Duration `workflow:"delay"`
-	// Max is the maximum number of repetitions, 1,000 by default.
-	Max int `workflow:"max"`
+	// Max is the maximum number of repetitions, 1,000 by default. Set Unlimited instead to remove
+	// the limit. Until is then optional.
+	Max       int `workflow:"max"`
+	Unlimited bool
 }
 
 // RetryDefinition is the retry policy of a step. Its backoff fields have the same meanings and

@@ -100,6 +100,9 @@ func definitionValue(v reflect.Value) (any, error) {
 		return definitionValue(v.Elem())
 	case reflect.Struct:
 		o := definitionObject{}
+		if repeat, ok := v.Interface().(RepeatDefinition); ok && repeat.Unlimited {
+			o["max"] = "unlimited"
+		}
 		return o, o.addStruct(v)
 	case reflect.Slice:
 		list := make([]any, v.Len())

@@ -84,6 +84,7 @@ func TestWorkflowDefinition_allStepTypes(t *testing.T) {
 			{ID: "post", Notify: &client.NotifyDefinition{URL: "https://example.org", Method: "PUT"}},
 			{Workflow: "all", NoWait: true, If: "false"},
 			{Repeat: &client.RepeatDefinition{Until: "output == 3", Initial: 0, Delay: new(time.Duration(0))}, Steps: steps{{Set: "${{ previous + 1 }}"}}},
+			{If: "false", Repeat: &client.RepeatDefinition{Unlimited: true}, Steps: steps{{Log: "again"}}, Finally: steps{{Log: "done"}}},
 			{If: "false", Steps: steps{{Until: "2030-01-01T00:00:00Z"}}, Else: steps{{Log: "else"}}},
 			{Mode: "race", Parallel: map[string]steps{
 				"a": {{Wait: &client.WaitDefinition{Signal: "go", Timeout: time.Hour}}},

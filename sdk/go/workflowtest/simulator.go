@@ -346,7 +346,9 @@ func (r *simulatedRun) setItem(step string, n int64, it *model.RunItem) {
 	if r.itemsByStep[step] == nil {
 		r.itemsByStep[step] = make(map[int64]*model.RunItem)
 	}
-	r.itemsByStep[step][n] = it
+	if r.itemsByStep[step][n] = it; it.Removed {
+		delete(r.itemsByStep[step], n)
+	}
 }
 
 // executeWork gets the outcome of w from Simulator.Execute and stores it in the message "end".
@@ -418,7 +420,7 @@ func (r *simulatedRun) startChild(c workflow.ChildRun) {
 func (r *simulatedRun) runningChildren() (all []job.ID) {
 	for i := range r.runRow.Steps {
 		s := &r.runRow.Steps[i]
-		if s.State == job.StepRunning && s.Run != 0 && s.Catch == 0 {
+		if s.State == job.StepRunning && s.Run != 0 && !s.InHandler() {
 			all = append(all, s.Run)
 		}
 		for _, it := range r.itemsByStep[s.ID] {

@@ -1,0 +1,56 @@
+package workflow
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"go.yaml.in/yaml/v3"
+)
+
+// A step with a "finally" field stays in the running state until those steps have finished, and
+// keeps its own result in RunStep.Outcome meanwhile. Everything that waits for the step therefore
+// also waits for its finally steps: later steps, enclosing steps, races and the rollback.
+
+// readStepFinally parses the finally field of a step.
+func (p *parser) readStepFinally(s *step, n *yaml.Node, path string) {
+	p.inFinally = true
+	s.finallySteps = []branch{p.readStepList(n, path, s.id+"_finally")}
+	p.inFinally = s.inFinally
+	list := &s.finallySteps[0]
+	list.name, list.stage = "finally steps", finallyStage // the name of a parallel branch has no spaces
+	p.linkStepsAndNeeds(list, s, 0, n)
+}
+
+// visibleState returns the state of a step for expressions. The step's finally steps see its outcome.
+func visibleState(st *model.RunStep) job.RunStepState {
+	if st.State == job.StepRunning && st.Outcome != 0 {
+		return st.Outcome
+	}
+	return st.State
+}
+
+// advanceStepFinally advances the finally steps of s, and ends s after them. It passes no stop
+// request on to them.
+func (ev *evaluator) advanceStepFinally(s *step) {
+	list := ev.advanceLists(s.finallySteps, stopRequest{})
+	if list.open {
+		return
+	}
+	st := ev.mutableStep(s)
+	st.State, st.FinishedAt, st.EndOrder = st.Outcome, ev.now, list.lastEndOrder
+	if list.failure != nil && st.State == job.StepCompleted {
+		st.State, st.Error = job.StepFailed, list.failure.Error
+		ev.decodedValues = nil // the step's output can no longer be read
+	}
+}
+
+// reopenStepFinally prepares the finally steps of the unsuccessful step s to run again when its run
+// is retried. It returns true if the rest of s had completed, and so must not run again.
+func (ev *evaluator) reopenStepFinally(s *step) (onlyFinally bool) {
+	ev.clearLists(s.finallySteps)
+	if ev.state(s).Outcome == job.StepCompleted {
+		ev.markReopened(s).Until = 0
+		return true
+	}
+	ev.mutableStep(s).Outcome = 0
+	return false
+}

@@ -1,0 +1,108 @@
+package workflow
+
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// maxStaleWaiters limits how many outdated queue entries are removed for one message.
+const maxStaleWaiters = 200
+
+func signalQueueStep(name string) string { return "?" + name }
+
+// signalQueue lists the steps in loop iterations that wait for one signal name, oldest first. It is
+// a linked list of rows that starts at row 0. An empty queue has no rows, so that a run that waits
+// for signals forever does not grow.
+type signalQueue struct {
+	ev   *evaluator
+	name string
+}
+
+// row returns a copy of a row, which is zero if the row does not exist.
+func (q signalQueue) row(n int64) model.RunItem {
+	return *cmp.Or(q.ev.scanItem(signalQueueStep(q.name), n), new(model.RunItem))
+}
+
+func (q signalQueue) put(n int64, row model.RunItem) {
+	row.State = job.StepCompleted
+	q.ev.putItem(signalQueueStep(q.name), n, row)
+}
+
+func (q signalQueue) update(n int64, change func(*model.RunItem)) {
+	row := q.row(n)
+	change(&row)
+	q.put(n, row)
+}
+
+// after returns the entry that follows row n, or nil.
+func (q signalQueue) after(n int64) *model.RunItem {
+	if next := q.row(n).QueueNext; next != 0 {
+		return new(q.row(next))
+	}
+	return nil
+}
+
+func (q signalQueue) push(entry model.RunItem) {
+	n := int64(q.ev.nextSequence())
+	q.put(n, entry)
+	q.update(q.row(0).QueueTail, func(tail *model.RunItem) { tail.QueueNext = n })
+	q.update(0, func(head *model.RunItem) { head.QueueTail = n })
+}
+
+// removeAfter removes the entry that follows row n.
+func (q signalQueue) removeAfter(n int64) {
+	entry := q.after(n)
+	q.put(entry.Item, model.RunItem{Removed: true})
+	q.update(n, func(previous *model.RunItem) { previous.QueueNext = entry.QueueNext })
+	q.update(0, func(head *model.RunItem) {
+		if head.QueueTail == entry.Item {
+			head.QueueTail = n
+		}
+		if head.QueueCursor == entry.Item {
+			head.QueueCursor = n
+		}
+		head.Removed = head.QueueNext == 0
+	})
+}
+
+// pruneSignalQueue is called each time that an entry of a queue becomes outdated. It continues a
+// cyclic scan that removes such entries. Each call passes two entries that are still waiting, so the
+// length of the queue stays proportional to the number of waiting steps.
+func (ev *evaluator) pruneSignalQueue(name string) {
+	q := signalQueue{ev, name}
+	cursor := q.row(0).QueueCursor
+	for passed, removed := 0, 0; passed < 2 && removed < maxStaleWaiters; {
+		switch entry := q.after(cursor); {
+		case entry == nil && cursor == 0:
+			return
+		case entry == nil:
+			cursor = 0
+		case ev.waitingSince(entry) > 0:
+			cursor, passed = entry.Item, passed+1
+		default:
+			q.removeAfter(cursor)
+			removed++
+		}
+	}
+	if q.after(0) != nil {
+		q.update(0, func(head *model.RunItem) { head.QueueCursor = cursor })
+	}
+}
+
+// waitingSince returns when the step of a queue entry started to wait. It returns zero if the step
+// is no longer waiting, or if its iteration was deleted.
+func (v *runView) waitingSince(entry *model.RunItem) job.Time {
+	r, _ := v.env.Run(entry.Child)
+	if r == nil {
+		return 0
+	}
+	v.transitionBudget.Spend(scanItemCost + len(r.Steps))
+	for i := range r.Steps {
+		if st := &r.Steps[i]; st.State == job.StepWaiting && st.AttemptID == entry.AttemptID {
+			return st.StartedAt
+		}
+	}
+	return 0
+}
