@@ -66,8 +66,8 @@ type WorkflowStep struct {
 	// rolled back.
 	IsLoop          bool `json:"loop,omitempty"`
 	HasCompensation bool `json:"has_compensation,omitempty"`
-	// Finally is set if the step is executed at the end of the workflow run, regardless of the
-	// run's outcome.
+	// Finally is set if the step is in the finally list of the workflow or of an enclosing step, at
+	// any depth. A run cannot be retried from such a step.
 	Finally bool `json:"finally,omitempty"`
 	// Signal is the name of the signal that the step waits for, or "".
 	Signal string `json:"signal,omitempty"`

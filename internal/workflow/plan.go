@@ -45,6 +45,10 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 				step.Action, step.Reason = ownVerdict, reason
 			}
 		}
+		cleanup := step // finally steps run even if the list of items cannot be computed
+		if step.Action == verdictFail && verdict != verdictFail {
+			cleanup.Action, cleanup.Reason = verdictSkip, "the condition of "+s.id+" cannot be evaluated"
+		}
 		if s.loop != nil && s.loop.items != nil && step.Action == verdictRun && s.loop.items.readsOnlyInput() {
 			if raw, evalErr := s.loop.items.renderLarge(p.scope); evalErr != nil {
 				step.Action, step.Reason = p.verdictForError(evalErr)
@@ -63,7 +67,7 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 			p.planBranch(&s.catches[i], handler.Action, handler.Reason)
 		}
 		for i := range s.finallySteps {
-			p.planBranch(&s.finallySteps[i], step.Action, step.Reason)
+			p.planBranch(&s.finallySteps[i], cleanup.Action, cleanup.Reason)
 		}
 	}
 }

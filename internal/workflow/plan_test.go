@@ -48,3 +48,52 @@ finally: [{id: last, job: x}]
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 }
+
+func TestPlanOfStepFinally(t *testing.T) {
+	d := mustParseText(t, `
+workflow: w
+input: {names: {type: array}}
+steps:
+  - {job: x, catch: [{steps: [{id: handler, job: x}]}], finally: [{id: started, foreach: "${{ input.names }}", job: x}]}
+  - {if: "${{ size(input.names) > 5 }}", job: x, finally: [{id: skipped, job: x}]}
+  - {if: "${{ steps.started.items.failed > 0 }}", job: x, finally: [{id: unsure, job: x}]}
+  - {if: "${{ input.names[7] == 'x' }}", job: x, finally: [{id: bad_if, job: x}]}
+  - {foreach: "${{ input.names[7] }}", job: x, finally: [{id: bad_list, job: x}]}
+`)
+	var got []string
+	for _, p := range d.Plan(t.Context(), job.JSON(`{"names":["a","b"]}`)) {
+		got = append(got, fmt.Sprintf("%s %s %d", p.ID, p.Action, p.Items))
+	}
+	want := []string{
+		"job_1 run 0", "handler maybe 0", "started run 2", "job_2 skip 0", "skipped skip 0", "job_3 maybe 0", "unsure maybe 0",
+		"job_4 fail 0", "bad_if skip 0", "job_5 fail 0", "bad_list run 0",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
+}
+
+func TestGraphOfStepFinally(t *testing.T) {
+	d := mustParseText(t, `
+workflow: w
+steps:
+  - id: both
+    parallel: {left: [{id: a, job: x}], right: [{id: b, job: x}]}
+    catch: [{steps: [{id: handler, job: x}]}]
+    finally: [{id: first, job: x}, {id: each, foreach: [1], steps: [{id: inner, job: x}]}]
+  - {id: next, job: x}
+finally: [{id: last, job: x}]
+`)
+	var got []string
+	for _, s := range d.Graph() {
+		got = append(got, fmt.Sprintf("%s/%s/%s %v %t", s.ParentStep, s.Branch, s.ID, s.Needs, s.Finally))
+	}
+	want := []string{
+		"//both [] false", "both/left/a [] false", "both/right/b [] false", "both/catch 1/handler [] false",
+		"both/finally steps/first [] true", "both/finally steps/each [first] true", "each//inner [] true",
+		"//next [both] false", "//last [] true",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
+}

@@ -86,6 +86,7 @@ func runFieldDocs() rest.FieldDocs {
 			"branch":         "The number of the branch that the step chose or that won its race, starting at 1.",
 			"catch":          "The number of the catch handler that was selected for the step's failure, starting at 1.",
 			"caught_error":   "The error that the catch handler handles.",
+			"outcome":        "The result of a step that has finally steps, before they ran. The step stays in the running state until they have finished.",
 			"output_omitted": "True if the output is too large to include in the run. The step's job or child run has the full value.",
 			"signal":         "The name of the signal that a wait step waits for.",
 		},

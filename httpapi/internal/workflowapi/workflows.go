@@ -100,7 +100,7 @@ func (h *Handler) Resource() rest.Resource {
 				"branch":           "The branch of the parent step that contains this step.",
 				"loop":             "Whether the step runs once for each item in a list.",
 				"has_compensation": "Whether the step has a compensation that rolls it back.",
-				"finally":          "Whether the step runs at the end, regardless of the run's outcome.",
+				"finally":          "Whether the step is in the finally list of the workflow or of an enclosing step, at any depth. A run cannot be retried from such a step.",
 				"signal":           "The name of the signal that the step waits for.",
 				"approval":         "The approval that the step requires.",
 			},
