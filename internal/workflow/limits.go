@@ -27,8 +27,9 @@ const (
 	// steps and items to the next transition.
 	yieldAfterCost = 1_000_000
 	// maxTransitionCost limits the work of computing one transition. Once the limit has been
-	// reached, every further expression fails.
-	maxTransitionCost = 7_000_000
+	// reached, every further expression fails. A step that starts just before the transition would
+	// yield can still read a loop's outputs, and use them in its condition and in one value.
+	maxTransitionCost = yieldAfterCost + combineItemCost*maxCombinedItems + 2*maxLargeExpressionCost
 	// maxPlanCost limits the work of computing one plan.
 	maxPlanCost = 3_000_000
 	// maxActionCost limits the total work of the templates in a definition's "call" and "notify"

@@ -56,6 +56,7 @@ func TestUnlimitedRepeatKeepsFewRows(t *testing.T) {
 		"no rollback possible": {"steps: [{" + loop + "job: x, compensate: {job: undo}}]", 0},
 		"two compensations": {"on_failure: compensate, steps: [{" + loop +
 			`steps: [{if: "${{ index in [5, 50] }}", job: x, compensate: {job: undo}}]}]`, 3},
+		"large outputs":         {"steps: [{" + loop + `steps: [{set: {n: 1, text: "${{ index % 500 == 0 ? range(10000) : [] }}"}}]}]`, 1},
 		"signals that time out": {"steps: [{" + loop + "steps: [{" + timeout + "}]}]", 2},
 		"a new signal name that loses a race": {"steps: [{" + loop +
 			`steps: [{mode: race, parallel: {a: [{wait: "go${{ index }}"}], b: [{delay: 1s}]}}]}]`, 2},

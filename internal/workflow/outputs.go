@@ -117,7 +117,7 @@ func (sc *scope) selectSmallFields(v *variable, names ...string) (object job.JSO
 		return nil
 	}
 	st := at.state(v.step)
-	if st == nil || st.State != job.StepCompleted || st.Catch > 0 || !hasSmallFieldsRow(st) {
+	if st == nil || visibleState(st) != job.StepCompleted || st.Catch > 0 || !hasSmallFieldsRow(st) {
 		return nil
 	}
 	row := at.item(v.step.outputRowStep(), 1)

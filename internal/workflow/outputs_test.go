@@ -112,6 +112,65 @@ func TestItemsReadSmallFieldsWithoutTheWholeOutput(t *testing.T) {
 	}
 }
 
+func TestItemsReadSmallFieldsFromFinallyAndFromTheLatestIteration(t *testing.T) {
+	t.Parallel()
+	const loop = `{id: b, foreach: "${{ range(500) }}", limit: 500, job: echo, with: "${{ steps.a.output.dir }}"}`
+	for _, steps := range []string{"{id: a, job: big, finally: [" + loop + "]}", "{retry: {}, steps: [{id: a, job: big}]}, " + loop} {
+		r, _ := runWithResults(t, "steps: ["+steps+"]\noutput: ${{ steps.b.outputs }}", map[string]string{"big": `{"dir":"d","data":` + largeString + `}`})
+		if wantRunOutput(t, r, "["+strings.Repeat(`"d",`, 499)+`"d"]`); r.TransitionCount > 5 {
+			t.Errorf("%s took %d transitions, want at most 5", steps, r.TransitionCount)
+		}
+	}
+}
+
+// The outputs are larger than 4 MiB together, so the second loop cannot use a copy of them.
+func TestLoopOverOutputsFromFinallyAndFromTheLatestIteration(t *testing.T) {
+	t.Parallel()
+	const (
+		source   = `id: a, foreach: "${{ range(6) }}", job: big`
+		repeated = `repeat: {until: "${{ index == 1 }}"}, steps: [{id: a, foreach: "${{ range(5 + index) }}", job: big}, {set: 0}]`
+		loop     = `{id: b, foreach: "${{ steps.a.outputs }}", steps: [{set: "${{ size(item) }}"}]}`
+	)
+	for _, steps := range []string{
+		"{" + source + ", finally: [" + loop + "]}",
+		"{" + repeated + "}, " + loop,
+		"{" + repeated + ", finally: [{retry: {}, steps: [" + loop + "]}]}",
+	} {
+		r, _ := runWithResults(t, "steps: ["+steps+"]\noutput: ${{ steps.b.outputs.sum() }}", map[string]string{"big": largeString})
+		wantRunOutput(t, r, "5400000")
+	}
+}
+
+func TestFinallyFiltersTheOutputsOfALongLoop(t *testing.T) {
+	t.Parallel()
+	r, _ := runWithResults(t, `
+steps:
+  - id: a
+    foreach: "${{ range(10000) }}"
+    limit: 1000
+    job: rows
+    finally:
+      - id: count
+        if: "${{ steps.a.outputs.all(rows, rows.all(r, r.stdout.trim() != '')) }}"
+        set: "${{ steps.a.outputs.map(rows, rows.map(r, size(r.stdout.trim())).sum()).sum() }}"
+output: "${{ steps.count.output }}"
+`, map[string]string{"rows": "[" + strings.Repeat(`{"exit_code":0,"stdout":"logs/2027/file-001.txt","stderr":""},`, 10) + `{"stdout":"a"}]`})
+	wantRunOutput(t, r, "2210000")
+}
+
+func TestUnlimitedRepeatFailsWhenItsValueGrowsTooLarge(t *testing.T) {
+	t.Parallel()
+	r, _ := runWithResults(t, `
+steps:
+  - repeat: {max: unlimited, initial: []}
+    steps: [{id: page, job: big}, {set: "${{ previous + [steps.page.output] }}"}]
+    finally: [{id: last, set: "${{ size(steps.page.output) }}"}]
+`, map[string]string{"big": largeString})
+	if r.State != job.RunFailed || !strings.Contains(r.Error.Message, "larger than 4 MiB") || string(r.Step("last").Output) != "900000" {
+		t.Errorf("got state %s, error %+v and the finally step %+v, want a size error and a completed finally step", r.State, r.Error, r.Step("last"))
+	}
+}
+
 func TestSmallFieldsDoNotChangeResults(t *testing.T) {
 	t.Parallel()
 	r, _ := runWithResults(t, `
