@@ -238,11 +238,14 @@ func (ev *evaluator) advanceRace(s *step, stop stopRequest) {
 	}
 	winner := s.selectedBranches(ev.state(s))
 	lost, open := stop.atLeast(model.StopCancel, "branch "+winner[0].name+" of "+s.id+" finished first"), false
+	result := ev.statusOf(winner, lost)
 	for i := range s.branches {
-		open = ev.advanceLists(s.branches[i:i+1], lost).open || open
+		status := ev.advanceLists(s.branches[i:i+1], lost)
+		// The winner decides the result, but the race finishes with the last branch that stops.
+		open, result.lastEndOrder = open || status.open, max(result.lastEndOrder, status.lastEndOrder)
 	}
 	if !open {
-		ev.endGroup(s, winner, ev.statusOf(winner, lost), stop)
+		ev.endGroup(s, winner, result, stop)
 	}
 }
 
@@ -280,7 +283,10 @@ func (ev *evaluator) endGroup(s *step, lists []branch, status listStatus, stop s
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
-	if st.State.Ended() && status.lastEndOrder > 0 {
+	// A group that only a cancellation has ended finishes now, not with its last step.
+	stoppedItself := status.exit != nil || status.failure != nil && s.failureDrains()
+	interrupted := stop.level == model.StopCancel && status.stopped && !stoppedItself
+	if st.State.Ended() && status.lastEndOrder > 0 && !interrupted {
 		st.EndOrder = status.lastEndOrder
 	}
 }

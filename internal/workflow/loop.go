@@ -180,6 +180,7 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 	st := ev.state(s)
 	l, lastItemOrder := st.Loop, st.EndOrder
 	failed, exited := s.tooManyFailures(l), st.Flags.Has(model.SucceededEarly)
+	interrupted := stop.level == model.StopCancel && s.wantsMoreItems(st) // see endGroup
 	switch {
 	case l.Running > 0:
 		if exited {
@@ -198,7 +199,7 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
-	if st = ev.state(s); st.State.Ended() && lastItemOrder > 0 {
+	if st = ev.state(s); st.State.Ended() && lastItemOrder > 0 && !interrupted {
 		st.EndOrder = lastItemOrder
 	}
 }
