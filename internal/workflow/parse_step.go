@@ -2,6 +2,8 @@ package workflow
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -148,7 +150,20 @@ func (p *parser) linkStepsAndNeeds(b *branch, within *step, number int, nodes *y
 	p.checkUnreachable(b, nodes)
 }
 
-var idPattern = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]{0,63}$`)
+const maxIDLength = 64
+
+var idPattern = regexp.MustCompile(fmt.Sprintf(`^[a-zA-Z_][a-zA-Z0-9_]{0,%d}$`, maxIDLength-1))
+
+// shortenID replaces the end of a generated ID with a hash if the ID is too long. A generated ID
+// contains the ID of the enclosing step, so it grows with each level of nesting.
+func shortenID(id string) string {
+	if len(id) <= maxIDLength {
+		return id
+	}
+	sum := sha256.Sum256([]byte(id))
+	suffix := fmt.Sprintf("_%x", sum[:6])
+	return id[:maxIDLength-len(suffix)] + suffix
+}
 
 // readStep parses one step. It returns nil if n is not a step or the workflow has too many steps.
 func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
@@ -169,7 +184,7 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		return nil
 	}
 	s := &step{kind: k.keyword, definition: p.currentDef, indexInDefinition: len(p.currentDef.steps), inFinally: p.inFinally, inRunFinally: p.inRunFinally}
-	s.id = p.readID(n, path, k.keyword+"_"+defaultID)
+	s.id = p.readID(n, path, shortenID(k.keyword+"_"+defaultID))
 	p.stepsByID[s.id] = s
 	p.stepAndFieldNameCount++
 	p.allSteps = append(p.allSteps, s)
