@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -16,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/processtest"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/rogpeppe/go-internal/testscript"
@@ -276,32 +276,14 @@ func cmdCaptureVariable(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(args[0], m[1])
 }
 
-// cmdFindFreePorts finds ports that are free for both TCP and UDP. The ports are in the ephemeral
-// range and are released on return, so another process could take one before the script uses it.
+// cmdFindFreePorts sets each named variable to a port that is free for both TCP and UDP.
 func cmdFindFreePorts(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: freeport NAME...")
 	}
-	var keep []io.Closer
-	defer func() {
-		for _, c := range keep {
-			_ = c.Close()
-		}
-	}()
-	for _, name := range args {
-		for {
-			l, err := net.Listen("tcp", "127.0.0.1:0")
-			ts.Check(err)
-			keep = append(keep, l)
-			p, err := net.ListenPacket("udp", l.Addr().String())
-			if err != nil {
-				continue
-			}
-			keep = append(keep, p)
-			_, port, err := net.SplitHostPort(l.Addr().String())
-			ts.Check(err)
-			ts.Setenv(name, port)
-			break
-		}
+	ports, err := processtest.FreePorts(len(args))
+	ts.Check(err)
+	for i, name := range args {
+		ts.Setenv(name, ports[i])
 	}
 }
