@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,6 +59,14 @@ func TestRecoveredInit(t *testing.T) {
 
 	_, err := h.machine.Feed().Subscribe(cursor).Next(t.Context())
 	wantCode(t, err, "events_trimmed")
+	problem, _ := errors.AsType[*job.Error](err)
+	resume, err := job.ParseEventID(strings.TrimPrefix(problem.Hint, "reload the current state, then resume after event "))
+	if err == nil {
+		_, err = h.machine.Feed().Subscribe(resume).Poll(t.Context())
+	}
+	if err != nil {
+		t.Errorf("following the hint %q: %v", problem.Hint, err)
+	}
 	events, err := h.machine.Feed().SubscribeIncludingTrimmed(job.EventID{}, job.JobSubmitted).Poll(t.Context())
 	if err != nil || len(events) != 1 || events[0].Job != id {
 		t.Errorf("trigger subscription returned %v, %v; want the submission of job %d", events, err, id)

@@ -156,14 +156,22 @@ func TestEventsTrimmed(t *testing.T) {
 	a.submitJob()
 	index := uint64(a.dispatchJob(a.submitJob()))
 	a.propose(&command.TrimFeed{ThroughIndex: index - 1})
-	p := a.get("/v1/events?after=1.0").wantProblem(404, "events_trimmed")
-	if p.Hint == "" {
-		t.Errorf("%+v", p)
-	}
 	var list api.EventList
 	a.get("/v1/events").wantStatus(200).decode(&list)
 	if len(list.Events) != 1 {
-		t.Errorf("%+v", list)
+		t.Fatalf("%+v", list)
+	}
+	for _, after := range []string{"1.0", "1"} {
+		p := a.get("/v1/events?after="+after).wantProblem(404, "events_trimmed")
+		cursor, ok := strings.CutPrefix(p.Hint, "resume after event ")
+		if !ok || !strings.Contains(p.Detail, "the events after "+after+" are") {
+			t.Fatalf("got %+v, want the cursor %s as it was sent, and a cursor to resume from", p, after)
+		}
+		var resumed api.EventList
+		a.get("/v1/events?after=" + cursor).wantStatus(200).decode(&resumed)
+		if len(resumed.Events) != 1 || resumed.Events[0].ID != list.Events[0].ID {
+			t.Errorf("after %s: got %+v, want the oldest retained event", cursor, resumed)
+		}
 	}
 	c := openStreamClient(t, a.startServer()+"/v1/events?after=1.0", "Accept", "text/event-stream")
 	if ev := c.wantEvent("error"); !strings.Contains(ev.data, "events_trimmed") {

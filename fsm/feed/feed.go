@@ -3,6 +3,7 @@ package feed
 import (
 	"errors"
 	"math"
+	"strconv"
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -69,6 +70,16 @@ func lastEventIDOfEntry(index uint64) job.EventID {
 	return job.EventID{Index: index, N: math.MaxUint32}
 }
 
+// FormatCursor formats a position in the feed for a client. The position after the last event of a
+// log entry is formatted as the entry's index alone, which job.ParseEventID converts back to the
+// same position.
+func FormatCursor(id job.EventID) string {
+	if id == lastEventIDOfEntry(id.Index) {
+		return strconv.FormatUint(id.Index, 10)
+	}
+	return id.String()
+}
+
 // OldestCursor returns the position before the oldest retained event.
 func (f *Feed) OldestCursor() job.EventID {
 	if t := f.trimmedThroughIndex.Load(); t > 0 {
@@ -95,7 +106,7 @@ func (f *Feed) CheckCursorAfterRestore(after job.EventID) error {
 		return nil
 	}
 	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer available: the cluster was restored or recovered, "+
-		"and earlier events may have been rolled back", after).
+		"and earlier events may have been rolled back", FormatCursor(after)).
 		WithHint("reload the current state, then resume after event %d", f.OldestCursor().Index)
 }
 
@@ -108,7 +119,7 @@ func IsTrimmed(err error) bool {
 }
 
 func errTrimmed(after job.EventID, trimmed uint64) error {
-	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer available", after).
+	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer available", FormatCursor(after)).
 		WithHint("resume after event %d", trimmed)
 }
 

@@ -7,13 +7,13 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -187,7 +187,7 @@ func (h *Handler) rejectFutureEventID(ctx context.Context, after job.EventID) er
 		return err
 	}
 	if applied, _ := h.Machine.AppliedPosition(); after.Index > applied {
-		return job.Errorf(job.NotFound, "events_trimmed", "event %s is not from this cluster, whose log ends at index %d", formatEventPosition(after), applied).
+		return job.Errorf(job.NotFound, "events_trimmed", "event %s is not from this cluster, whose log ends at index %d", feed.FormatCursor(after), applied).
 			WithHint("read the current state, then start again with after=oldest or after=latest")
 	}
 	return nil
@@ -290,21 +290,11 @@ func (h *Handler) forEachStoredEvent(ctx context.Context, after job.EventID, fil
 				continue
 			}
 			if more, err := each(&events[i]); err != nil || !more {
-				return formatEventPosition(after), err
+				return feed.FormatCursor(after), err
 			}
 		}
 	}
-	return formatEventPosition(after), nil
-}
-
-// formatEventPosition formats a position in the event feed. If id.N is math.MaxUint32, the position
-// is just after the last event of the log entry id.Index. Such a position is formatted as the index
-// alone, which ParseEventID converts back to the same position.
-func formatEventPosition(id job.EventID) string {
-	if id.N == math.MaxUint32 {
-		return strconv.FormatUint(id.Index, 10)
-	}
-	return id.String()
+	return feed.FormatCursor(after), nil
 }
 
 // eventIDSchema documents an event ID.
