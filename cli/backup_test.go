@@ -7,6 +7,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/server/servertest"
 )
 
 func TestBackupAndRestoreReportAnomalies(t *testing.T) {
@@ -26,6 +30,47 @@ func TestBackupAndRestoreReportAnomalies(t *testing.T) {
 				t.Errorf("%v with %s anomalies: got exit code %d and unexpected output:\n%s%s", args, count, code, out, errs)
 			}
 		}
+	}
+}
+
+// TestRestoreAllowDiverged follows the hint with which a node rejects a backup that was taken
+// during a divergence alarm.
+func TestRestoreAllowDiverged(t *testing.T) {
+	f, path := newFixture(t), filepath.Join(t.TempDir(), "backup.db")
+	f.env["ORRERY_ADDR"] = servertest.Start(t).URL
+	writeDivergedBackup(t, path)
+	if code, _, errs := f.runCLI("job", "submit", "echo"); code != 0 {
+		t.Fatal(errs)
+	}
+	code, _, errs := f.runCLI("restore", path, "--yes")
+	if code == 0 || !strings.Contains(errs, "diverged replicas") || !strings.Contains(errs, "restore with --allow-diverged") {
+		t.Fatalf("got exit code %d, want a rejection that names the flag:\n%s", code, errs)
+	}
+	if code, _, errs := f.runCLI("job", "show", "1"); code != 0 {
+		t.Fatalf("the rejected restore removed the job: %s", errs)
+	}
+	if code, _, errs := f.runCLI("restore", path, "--yes", "--allow-diverged"); code != 0 {
+		t.Fatalf("got exit code %d with --allow-diverged:\n%s", code, errs)
+	}
+	if code, out, _ := f.runCLI("job", "show", "1"); code == 0 {
+		t.Errorf("the job is not in the backup, but it exists after the restore:\n%s", out)
+	}
+	if code, _, errs := f.runCLI("job", "submit", "echo"); code != 0 {
+		t.Errorf("submit after the restore: %s", errs)
+	}
+}
+
+// writeDivergedBackup backs up an empty database that has a divergence alarm.
+func writeDivergedBackup(t *testing.T, path string) {
+	t.Helper()
+	m, err := fsm.Open(t.Context(), fsm.Config{Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	m.SetDivergenceAlarm(true)
+	if _, err := m.Backup(t.Context(), path, time.Now(), "test"); err != nil {
+		t.Fatal(err)
 	}
 }
 

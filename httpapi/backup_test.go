@@ -48,6 +48,17 @@ func TestBackup(t *testing.T) {
 	a.get("/v1/cluster/backup").wantProblem(405, "method_not_allowed")
 }
 
+func TestBackupReportsDivergence(t *testing.T) {
+	t.Parallel()
+	a, _ := newClusterTestAPI(t)
+	for _, want := range []string{"", "true", ""} {
+		a.cfg.Machine.SetDivergenceAlarm(want != "")
+		if got := a.post("/v1/cluster/backup", "").wantStatus(200).header.Get("Orrery-Diverged"); got != want {
+			t.Errorf("got Orrery-Diverged %q, want %q", got, want)
+		}
+	}
+}
+
 // TestBackupRejectsConcurrentBackup checks that only one backup runs at a time, because each keeps
 // a full copy of the database on disk until the client has read it.
 func TestBackupRejectsConcurrentBackup(t *testing.T) {
