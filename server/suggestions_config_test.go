@@ -193,6 +193,8 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		},
 		{"key file missing on one node", 3, true, provokeBadKeyFile(nil), "does not exist", suggestUndoAndRestart(`copy it from another node`)},
 		{"key file empty on one node", 3, true, provokeBadKeyFile([]byte("\n")), "there is no key", suggestUndoAndRestart(`copy the file from another node`)},
+		{"key malformed on one node", 3, true, provokeBadKeyFile([]byte("not a key\n")), "is not base64", suggestUndoAndRestart(`copy the file from another node`)},
+		{"key truncated on one node", 3, true, provokeBadKeyFile([]byte("AAAA\n")), "is 3 bytes long", suggestUndoAndRestart(`copy the file from another node`)},
 		{"key file missing on every node", 3, true, func(in *incident) string {
 			in.stop(in.nodes...)
 			in.must(os.Remove(in.nodes[0].testCluster.keyFile))
@@ -217,6 +219,11 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.stop(n)
 			return n.stderr.String()
 		}, "different cluster key", suggestRestartWithEnv(`all nodes need the same key file`)},
+		{"second cluster kept", 3, true, provokeSecondCluster, "this node has started a new cluster", suggestion{`to keep the new cluster, stop the other one`, func(in *incident, _ []string) {
+			in.stop(in.nodes[1:]...)
+			in.nodes = in.nodes[:1]
+			in.nodes[0].testCluster.eventually("ready", in.nodes[0].probeReadyz)
+		}}},
 		{"member of another cluster", 3, true, provokeForeignMember, "another cluster", suggestion{`then move that node's data directory aside`, func(in *incident, _ []string) {
 			in.rejoin(in.nodes[3], in.nodes[0])
 		}}},
@@ -228,6 +235,22 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			other.waitForJob(1)
 		}}},
 	})
+}
+
+// provokeSecondCluster makes the first node form a new cluster with a job of its own while the
+// other nodes are down. It then starts the others and returns the first node's /readyz response.
+func provokeSecondCluster(in *incident) string {
+	n := in.nodes[0]
+	in.stop(in.nodes...)
+	in.moveAside(n.dataDir)
+	n.spawn(bootstrapExpectEnvFor(1))
+	waitForNodesReady(in.t, n)
+	clear(in.ackedJobTypes)
+	in.submit(n)
+	in.spawn(in.nodes[1:]...)
+	n.waitUntilUnready("second_cluster")
+	_, body := n.probeReadyz()
+	return body
 }
 
 // provokeForeignMember tries to add a node that already belongs to another cluster and has a job of

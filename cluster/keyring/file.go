@@ -68,6 +68,10 @@ func readFile(path string) ([]*clusterKey, error) {
 	return parseFile(path, data)
 }
 
+// keyFileAdvice is the fix for a key file with unusable content. A new key comes second, because it
+// would lock the node out of an existing cluster.
+const keyFileAdvice = "copy the file from another node; if no node has a key, create one with `orrery cluster key` and copy it to every node"
+
 func parseFile(path string, data []byte) ([]*clusterKey, error) {
 	var keys []*clusterKey
 	line := 0
@@ -79,12 +83,12 @@ func parseFile(path string, data []byte) ([]*clusterKey, error) {
 		}
 		k, err := parseKey(text)
 		if err != nil {
-			return nil, fmt.Errorf("line %d of the cluster key file %s %w", line, path, err)
+			return nil, fmt.Errorf("line %d of the cluster key file %s %w; %s", line, path, err, keyFileAdvice)
 		}
 		keys = append(keys, k)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("there is no key in the cluster key file %s; copy the file from another node; if no node has a key, create one with `orrery cluster key` and copy it to every node", path)
+		return nil, fmt.Errorf("there is no key in the cluster key file %s; %s", path, keyFileAdvice)
 	}
 	return keys, nil
 }

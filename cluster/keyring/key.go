@@ -10,6 +10,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"math/big"
 	"strings"
@@ -46,9 +47,9 @@ func parseKey(text string) (*clusterKey, error) {
 	secret, err := base64.RawStdEncoding.Strict().DecodeString(strings.TrimRight(text, "="))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("is not a valid cluster key: it is not base64; create a key with `orrery cluster key`")
+		return nil, errors.New("is not a valid cluster key: it is not base64")
 	case len(secret) != keySizeBytes:
-		return nil, fmt.Errorf("is not a valid cluster key: it is %d bytes long instead of %d; create a key with `orrery cluster key`", len(secret), keySizeBytes)
+		return nil, fmt.Errorf("is not a valid cluster key: it is %d bytes long instead of %d", len(secret), keySizeBytes)
 	}
 	return deriveKey(secret)
 }

@@ -48,7 +48,7 @@ func (r *Ring) SetKeys(keys ...string) (changed bool, err error) {
 		parsed = append(parsed, k)
 	}
 	if len(parsed) == 0 {
-		return false, errors.New("no cluster key was provided; create one with `orrery cluster key`")
+		return false, errors.New("no cluster key was provided")
 	}
 	return r.replace(parsed), nil
 }
