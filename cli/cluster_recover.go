@@ -10,13 +10,14 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/server/recovery"
 	"github.com/spf13/cobra"
 )
 
 func newClusterRecoverCmd(a *app) *cobra.Command {
 	var cfg recovery.Config
-	var yes, dryRun bool
+	var yes bool
 	var logs logFlags
 	cmd := &cobra.Command{
 		Use:   "recover --data DIR",
@@ -40,7 +41,8 @@ renamed to NAME.aside-N in the data directory.
      way. If one from this incident is more recent than every node, do not recover.
      Start a new cluster and run "orrery restore" with that file. The command
      refuses to recover a node if it finds a more recent file on the same machine.
-  3  Run this command on that node, then start it as before.
+  3  Run this command on that node, as the user that runs the node. Then start the
+     node as before.
   4  When it is ready and has your data, move the data directories of the other
      nodes aside and start them with --join.`,
 		Example: `  orrery cluster recover --data /var/lib/orrery --dry-run
@@ -49,18 +51,18 @@ renamed to NAME.aside-N in the data directory.
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = logs.logger(a.out.Stderr)
 			cfg.Version = version()
-			return a.recoverCluster(cmd, cfg, yes, dryRun)
+			return a.recoverCluster(cmd, cfg, yes)
 		},
 	}
 	cmd.Flags().StringVar(&cfg.Data, "data", "", "data `directory` of the stopped node")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show how recent this node's data is and what may be missing, without recovering; like a normal start, this may repair the files after a crash")
+	cmd.Flags().BoolVar(&cfg.DryRun, "dry-run", false, "show how recent this node's data is and what may be missing, without changing any file")
 	_ = cmd.MarkFlagDirname("data")
 	logs.register(cmd, "warn")
 	return cmd
 }
 
-func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes, dryRun bool) (err error) {
+func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) (err error) {
 	ctx := cmd.Context()
 	rescueFiles := recovery.FindRescueFiles(cfg.Data)
 	r, err := recovery.Open(ctx, cfg)
@@ -73,13 +75,13 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes, dryRu
 	defer func() { err = errors.Join(err, r.Close()) }()
 	rescueFiles = slices.DeleteFunc(rescueFiles, func(f recovery.RescueFile) bool { return r.Cluster != "" && f.ClusterID != r.Cluster })
 	switch {
-	case dryRun && a.out.JSONMode:
+	case cfg.DryRun && a.out.JSONMode:
 		return a.out.PrintJSON(map[string]any{
 			"node": r.Node, "cluster_id": r.Cluster, "term": r.LastUsableTerm, "index": r.LastUsableIndex, "recorded_at": r.LastCommandTime,
 			"other_members": r.OtherServers, "log_problem": r.UnusableLogReason, "warnings": r.Warnings,
 			"rescue_files": append([]recovery.RescueFile{}, rescueFiles...),
 		})
-	case dryRun:
+	case cfg.DryRun:
 		a.out.Printf("%s%s", recoveryText(r), rescueFilesText(rescueFiles))
 		return nil
 	}
@@ -121,7 +123,7 @@ func recoveryText(r *recovery.Recovery) string {
 		fmt.Fprintf(&b, "The last change in its database was recorded at %s.\n", localTimeText(r.LastCommandTime))
 	}
 	if r.UnusableLogReason != "" {
-		fmt.Fprintf(&b, "The log will be moved aside: %s.\n", r.UnusableLogReason)
+		fmt.Fprintf(&b, "The log cannot be used: %s.\n", r.UnusableLogReason)
 		fmt.Fprintf(&b, "Changes after index %d may be missing, even if they were acknowledged. "+
 			"A node that was stopped cleanly has written all applied changes to its database; "+
 			"after a crash, the last few seconds of changes were only in the log.\n", r.LastUsableIndex)
@@ -163,8 +165,8 @@ func joinServerIDsAndAddrs(servers []api.Server) string {
 	names := make([]string, len(servers))
 	for i, s := range servers {
 		names[i] = s.ID
-		if s.Address != "" && s.Address != s.ID {
-			names[i] += " (" + s.Address + ")"
+		if address := membership.AddressUnlessPlaceholder(s); address != "" {
+			names[i] += " (" + address + ")"
 		}
 	}
 	return strings.Join(names, " and ")

@@ -64,7 +64,7 @@ func New(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, err := openNode(cfg)
+	n, err := openNode(cfg, logstore.Open)
 	if err == nil {
 		if n.startupChecker.plan, err = n.startupChecker.makePlan(); err != nil {
 			err = errors.Join(err, n.logStore.Close())
@@ -81,8 +81,8 @@ func New(cfg Config) (*Node, error) {
 
 // openNode opens the log and builds the node without comparing the log with the database. The
 // caller must already have applied the defaults to cfg.
-func openNode(cfg Config) (*Node, error) {
-	file, err := logstore.Open(cfg.LogDir)
+func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*Node, error) {
+	file, err := openLog(cfg.LogDir)
 	if err != nil {
 		return nil, err
 	}

@@ -60,8 +60,7 @@ var ErrNothingToRecover = errors.New("this node has no usable database, and its 
 	"recover another node of the cluster instead; if no node has an intact database, " + remedy.RestoreAdvice)
 
 // InspectForRecovery describes the stored data from which Recover would start the new cluster. It
-// takes the same configuration as Recover, and changes neither the database nor the entries of the
-// log.
+// takes the same configuration as Recover, and changes no files. The Machine may be read-only.
 func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 	cfg.recovering = true
 	if cfg, err = cfg.withDefaults(); err != nil {
@@ -71,7 +70,7 @@ func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 	if _, conf := cfg.Machine.Configuration(); conf != nil {
 		in.setOtherServers(raft.DecodeConfiguration(conf).Servers, cfg.ID)
 	}
-	n, err := openNode(cfg)
+	n, err := openNode(cfg, logstore.OpenReadOnly)
 	if err == nil {
 		defer n.Close()
 		err = n.inspectLog(&in)
@@ -177,7 +176,7 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 			return rec, err
 		}
 	}
-	n, err := openNode(cfg)
+	n, err := openNode(cfg, logstore.Open)
 	if err != nil {
 		return rec, err
 	}
@@ -210,7 +209,7 @@ func moveLogAside(dir string) (string, error) {
 // If the log is about to be moved aside, replayLog also makes the applied entries durable in the
 // database.
 func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
-	n, err := openNode(cfg)
+	n, err := openNode(cfg, logstore.Open)
 	if err != nil {
 		return err
 	}

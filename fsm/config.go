@@ -16,6 +16,9 @@ type Config struct {
 	// Dir is the directory that holds the CURRENT file and the gen-N subdirectory with the
 	// database. It is created if it does not exist.
 	Dir string
+	// ReadOnly opens the database for inspection, without changing or creating any file. A missing
+	// database appears empty. Do not call Run, Apply or any other method that changes the state.
+	ReadOnly bool
 	// Log receives the machine's log messages. If nil, they are discarded.
 	Log *slog.Logger
 	// Registerer is used to register metrics. If nil, metrics are not registered.

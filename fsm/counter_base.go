@@ -42,8 +42,8 @@ const (
 // the clock is clearly wrong, the result is at least known+minCounterBaseJump.
 func NextCounterBase(known uint64, now time.Time) (uint64, error) {
 	if known > maxRestorableID {
-		return 0, job.Errorf(job.Invalid, "ids_exhausted", "the state has reached ID or log index %d, which leaves too few IDs to continue", known).
-			WithHint("restore an earlier backup into a new cluster")
+		return 0, job.Errorf(job.Invalid, "ids_exhausted", "the state has reached ID or log index %d, which leaves too few IDs to continue; "+
+			"restore an earlier backup into a new cluster", known)
 	}
 	ticks := uint64(now.UnixMilli()-counterBaseEpochMillis) * counterBasePerMilli //nolint:gosec // a time before the epoch wraps to above maxClockCounterBase
 	if ticks > max(known, minCounterBaseJump) && ticks <= maxClockCounterBase {

@@ -92,14 +92,21 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 	m.feed = feed.New(&m.liveStore, cfg.MaxEventRingBytes)
 	m.queryReader = query.NewReader(&m.liveStore, m.Flush)
 	m.estimator = cost.NewEstimator(&m.liveStore, cfg.MaxResidentBytes, cfg.MaxTriggerBytes)
+	currentGeneration := database.CurrentGeneration
+	if cfg.ReadOnly {
+		currentGeneration = database.FindCurrentGeneration
+	}
 	var err error
-	if m.dbGeneration, err = database.CurrentGeneration(cfg.Dir); err != nil {
+	if m.dbGeneration, err = currentGeneration(cfg.Dir); err != nil {
 		return nil, err
 	}
 	if err := m.openGeneration(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.dbGeneration.FinishStartup(m.appliedIndex.Load() == 0); err != nil {
+	if err = m.dbGeneration.CheckCurrentFile(m.appliedIndex.Load() == 0); err == nil && !cfg.ReadOnly {
+		err = m.dbGeneration.FinishStartup()
+	}
+	if err != nil {
 		m.liveStore.DB.Close()
 		return nil, err
 	}
@@ -112,12 +119,16 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 // openGeneration opens the current database generation and loads the resident tables. The caller
 // must have exclusive use of the machine.
 func (m *Machine) openGeneration(ctx context.Context) error {
-	st, err := database.Open(ctx, m.dbGeneration.DatabasePath(), m.cfg.migrations)
+	open := database.Open
+	if m.cfg.ReadOnly {
+		open = database.OpenReadOnly
+	}
+	st, err := open(ctx, m.dbGeneration.DatabasePath(), m.cfg.migrations)
 	if err != nil {
 		return err
 	}
 	s, marker, feedBytes, err := loadState(ctx, st, &m.cfg)
-	if err == nil {
+	if err == nil && !m.cfg.ReadOnly {
 		err = st.SyncWAL()
 	}
 	if err != nil {

@@ -217,5 +217,5 @@ func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err
 	if err := m.openGeneration(ctx); err != nil {
 		return "", err
 	}
-	return quarantined, m.dbGeneration.FinishStartup(m.appliedIndex.Load() == 0)
+	return quarantined, m.dbGeneration.FinishStartup()
 }

@@ -77,7 +77,9 @@ func TestMain(m *testing.M) {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
-	run := map[string]func(context.Context) error{"node": runChildNode, "agent": runChildAgent, "worker": runChildExecAgent, "stepper": runChildStepAgent}[role]
+	run := map[string]func(context.Context) error{
+		"node": runChildNode, "agent": runChildAgent, "worker": runChildExecAgent, "stepper": runChildStepAgent, "recover": runChildRecovery,
+	}[role]
 	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

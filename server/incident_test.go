@@ -211,7 +211,7 @@ func (in *incident) recoverMostRecent([]string) {
 	var best *testNode
 	var latest logstore.Position
 	for _, n := range in.nodes {
-		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: n.dataDir})
+		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: n.dataDir, DryRun: true})
 		in.must(err)
 		if pos := (logstore.Position{Term: r.LastUsableTerm, Index: r.LastUsableIndex}); latest.Before(pos) {
 			best, latest = n, pos
@@ -227,9 +227,10 @@ func (in *incident) recoverNode(n *testNode) {
 	in.t.Helper()
 	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: n.dataDir})
 	in.must(err)
+	_, statErr := os.Stat(filepath.Join(n.dataDir, datadir.RaftDir))
 	done, err := r.Run(in.t.Context())
 	in.must(errors.Join(err, r.Close()))
-	if r.UnusableLogReason != "" && len(done.MovedAsidePaths) == 0 {
+	if r.UnusableLogReason != "" && statErr == nil && len(done.MovedAsidePaths) == 0 {
 		in.t.Errorf("the log was unusable (%s), but nothing was moved aside", r.UnusableLogReason)
 	}
 	for _, path := range done.MovedAsidePaths {

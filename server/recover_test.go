@@ -32,10 +32,23 @@ func TestRecovery(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := recovery.Open(t.Context(), recovery.Config{Data: dir}); err == nil || !strings.Contains(err.Error(), "in use by another node") {
-		t.Errorf("recovery of a running node: got %v, want an error that the directory is in use", err)
+	for _, dryRun := range []bool{false, true} {
+		if _, err := recovery.Open(t.Context(), recovery.Config{Data: dir, DryRun: dryRun}); err == nil || !strings.Contains(err.Error(), "in use by another node (process") {
+			t.Errorf("recovery of a running node (dry run: %t): got %v, want an error that the directory is in use", dryRun, err)
+		}
 	}
 	stop()
+
+	dry, err := recovery.Open(t.Context(), recovery.Config{Data: dir, DryRun: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := New(Config{Data: dir}); err == nil || !strings.Contains(err.Error(), "or a recovery dry run;") {
+		t.Errorf("start during a dry run: got %v, want an error that the directory is in use", err)
+	}
+	if err := dry.Close(); err != nil {
+		t.Fatal(err)
+	}
 
 	for range 2 { // a recovery can be repeated
 		r, err := recovery.Open(t.Context(), recovery.Config{Data: dir})

@@ -56,6 +56,9 @@ func TestSuggestions(t *testing.T) {
 		{"single node, log damaged", 1, false, damageAllNodes(truncateFile("raft/raft.db")), "raft.db is damaged", suggestRecoverStandalone},
 		{"single node, log cut", 1, false, damageAllNodes(truncateRaftLog), "is truncated: it ends at entry", suggestRecoverStandalone},
 		{"single node, log of another node", 1, false, damageAllNodes(changeRaftLogNodeID), "belongs to node n-other", suggestRecoverStandalone},
+		{"single node, log and database with different terms", 1, true, damageAllNodes(func(in *incident, dir string) {
+			in.queryStoppedDatabase(dir, "UPDATE meta SET applied_term = applied_term + 1")
+		}), "don't belong together", suggestRecoverStandalone},
 		{"single node, log file missing beside its journal", 1, true, damageAllNodes(removeFiles("raft/raft.db")), "log of this node is missing", suggestRecoverStandalone},
 		{"single node, database missing", 1, false, damageAllNodes(removeFiles("db")), "the log still has the missing entries", suggestRecoverStandalone},
 		{"single node, database missing and log compacted", 1, true, provokeAfterCompaction(damageAllNodes(removeFiles("db"))), "is missing", suggestRestoreBackup},

@@ -33,5 +33,5 @@
 //     the file first.
 //
 // cache.go keeps the latest entries in memory. quarantine.go saves a copy of the log before a node
-// discards the log to resynchronize.
+// discards the log to resynchronize. read_only.go opens a log for inspection.
 package logstore

@@ -50,16 +50,22 @@ func Open(dir string) (Backend, error) {
 			err = errors.Join(err, db.Close())
 		}
 	}
+	if err != nil {
+		return nil, explainOpenError(path, err)
+	}
+	return log, nil
+}
+
+// explainOpenError converts an error from opening the log file at path to one for the operator.
+func explainOpenError(path string, err error) error {
 	_, isErrno := errors.AsType[syscall.Errno](err)
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
-		return nil, fmt.Errorf("another process uses the log %s; stop that process first", path)
-	case err != nil && !isErrno && !errors.Is(err, errLegacyJournal):
-		return nil, &CorruptionError{fmt.Errorf("the log %s is damaged (%w)", path, err)}
-	case err != nil:
-		return nil, withStorageHint(fmt.Errorf("open the log %s: %w", path, err))
+		return fmt.Errorf("another process uses the log %s; stop that process first", path)
+	case !isErrno && !errors.Is(err, errLegacyJournal):
+		return &CorruptionError{fmt.Errorf("the log %s is damaged (%w)", path, err)}
 	}
-	return log, nil
+	return withStorageHint(fmt.Errorf("open the log %s: %w", path, err))
 }
 
 // FilePaths returns the files of the log in dir.

@@ -3,7 +3,6 @@ package logstore
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -78,15 +77,12 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 			err = errors.Join(err, j.closeFiles())
 		}
 	}()
-	if err := checkJournalExists(dir, log); err != nil {
+	missing, err := readUnflushedEntries(dir, log)
+	if err != nil {
 		return nil, err
 	}
-	var contents [2][]byte
 	for i, name := range journalFileNames {
 		if j.files[i], err = os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600); err != nil {
-			return nil, err
-		}
-		if contents[i], err = io.ReadAll(j.files[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -94,12 +90,7 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 	if err := atomicfs.SyncDir(dir); err != nil {
 		return nil, err
 	}
-	last, err := log.LastIndex()
-	if err != nil {
-		return nil, err
-	}
-	missing, err := recoverEntries(contents, last)
-	if err == nil && len(missing) > 0 {
+	if len(missing) > 0 {
 		err = log.StoreLogs(missing)
 	}
 	if err == nil {
@@ -113,6 +104,25 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 	}
 	go j.flushLoop()
 	return j, nil
+}
+
+// readUnflushedEntries returns the entries that the journal in dir holds and the given Backend
+// lacks. It changes no files.
+func readUnflushedEntries(dir string, log Backend) ([]*raft.Log, error) {
+	if err := checkJournalExists(dir, log); err != nil {
+		return nil, err
+	}
+	last, err := log.LastIndex()
+	if err != nil {
+		return nil, err
+	}
+	var contents [2][]byte
+	for i, name := range journalFileNames {
+		if contents[i], err = os.ReadFile(filepath.Join(dir, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return recoverEntries(contents, last)
 }
 
 // keyJournalInUse is set to 1 when the journal is opened, and to 0 when Close has flushed all

@@ -91,7 +91,7 @@ func OwnerNodeID(dir string) string {
 	if FileSize(dir) == 0 {
 		return ""
 	}
-	db, err := openBolt(filepath.Join(dir, FileName))
+	db, err := openBoltReadOnly(filepath.Join(dir, FileName))
 	if err != nil {
 		return ""
 	}

@@ -28,6 +28,7 @@ type DB struct {
 	Path          string
 	migrations    []schema.Migration
 	schemaVersion atomic.Int64
+	readOnly      bool // see OpenReadOnly
 
 	writerPool         *sql.DB
 	writerConn         *sql.Conn // the writer's only connection
@@ -102,19 +103,13 @@ func readerDSN(path string) (string, error) {
 //   - The file is damaged.
 //   - The file belongs to another program.
 //   - The file's schema is newer than the last migration in list.
-func Open(ctx context.Context, path string, list []schema.Migration) (_ *DB, err error) {
-	if err := checkOpenable(path); err != nil {
+func Open(ctx context.Context, path string, list []schema.Migration) (*DB, error) {
+	if err := checkOpenable(path, os.O_RDWR); err != nil {
 		return nil, err
 	}
 	if err := CheckWALMatches(path); err != nil {
 		return nil, err
 	}
-	d := &DB{Path: path, migrations: list, writerStatements: map[string]*Statement{}, lookupStatements: map[string]*sql.Stmt{}}
-	defer func() {
-		if err != nil {
-			d.Close()
-		}
-	}()
 	wdsn, err := writerDSN(path)
 	if err != nil {
 		return nil, err
@@ -123,6 +118,20 @@ func Open(ctx context.Context, path string, list []schema.Migration) (_ *DB, err
 	if err != nil {
 		return nil, err
 	}
+	d := &DB{Path: path, migrations: list}
+	return d.connect(ctx, wdsn, rdsn)
+}
+
+// connect opens the write connection and the read pools with the given DSNs, checks the database
+// and returns d.
+func (d *DB) connect(ctx context.Context, wdsn, rdsn string) (_ *DB, err error) {
+	path := d.Path
+	d.writerStatements, d.lookupStatements = map[string]*Statement{}, map[string]*sql.Stmt{}
+	defer func() {
+		if err != nil {
+			d.Close()
+		}
+	}()
 	if d.writerPool, err = sql.Open("sqlite", wdsn); err != nil {
 		return nil, err
 	}
@@ -130,7 +139,7 @@ func Open(ctx context.Context, path string, list []schema.Migration) (_ *DB, err
 	if d.writerConn, err = d.writerPool.Conn(ctx); err != nil {
 		return nil, ExplainError(path, err)
 	}
-	version, err := d.initOrCheckSchema(ctx, list)
+	version, err := d.initOrCheckSchema(ctx, d.migrations)
 	if err != nil {
 		return nil, ExplainError(path, err)
 	}
@@ -166,10 +175,11 @@ func openReaderPool(rdsn string, n int) (*sql.DB, error) {
 	return db, nil
 }
 
-// checkOpenable returns an error if the file exists but cannot be opened for writing. Without this
-// check, SQLite would report the problem with a misleading error, such as "out of memory".
-func checkOpenable(path string) error {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+// checkOpenable returns an error if the file exists but cannot be opened with the given flag.
+// Without this check, SQLite would report the problem with a misleading error, such as "out of
+// memory".
+func checkOpenable(path string, flag int) error {
+	f, err := os.OpenFile(path, flag, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -197,6 +207,9 @@ func (d *DB) initOrCheckSchema(ctx context.Context, list []schema.Migration) (in
 		}
 	}
 	if objects == 0 && version == 0 {
+		if d.readOnly {
+			return 0, errNoSchema
+		}
 		return 1, d.createInitialSchema(ctx, list)
 	}
 	if app != schema.ApplicationID {
@@ -247,9 +260,8 @@ func (d *DB) createInitialSchema(ctx context.Context, list []schema.Migration) e
 const maxCheckOnOpenBytes = 16 << 20
 
 func (d *DB) checkIntegrityIfSmall(ctx context.Context) error {
-	info, err := os.Stat(d.Path)
-	if err != nil || info.Size() > maxCheckOnOpenBytes {
-		return err
+	if size, _ := d.FileSizes(); size > maxCheckOnOpenBytes {
+		return nil
 	}
 	return IntegrityCheck(ctx, d.writerConn, d.Path)
 }

@@ -100,7 +100,7 @@ func OpenImmutable(path string) (*sql.DB, error) {
 // another node. It rebuilds damaged indexes. If all checks pass, it calls inspect with a connection
 // to the file and returns the error from inspect.
 func CheckReceivedFile(ctx context.Context, path string, migrations []schema.Migration, log *slog.Logger, inspect func(Queryer) error) error {
-	if err := checkOpenable(path); err != nil {
+	if err := checkOpenable(path, os.O_RDWR); err != nil {
 		return err
 	}
 	dsn, err := fileDSN(path, "rw", "journal_mode(DELETE)", "cache_size(-8000)")

@@ -38,12 +38,21 @@ func (g Generation) DatabasePath() string { return filepath.Join(g.DataDir, g.Di
 // CurrentGeneration returns the generation that is in use in dir. If dir has no generation yet,
 // CurrentGeneration creates the directory for generation 1 and returns that generation.
 func CurrentGeneration(dir string) (Generation, error) {
-	g := Generation{DataDir: dir}
 	if err := durable.MkdirAll(dir); err != nil {
-		return g, job.Errorf(job.Unavailable, "data_unreadable",
+		return Generation{}, job.Errorf(job.Unavailable, "data_unreadable",
 			"cannot create the directory %s (%s); make the data directory writable for the user that runs this node, "+
 				"and move any file with that name elsewhere", dir, PathErrorReason(err))
 	}
+	g, err := FindCurrentGeneration(dir)
+	if err == nil && g.currentFileUnwritten {
+		err = durable.MkdirAll(filepath.Join(dir, g.DirName()))
+	}
+	return g, err
+}
+
+// FindCurrentGeneration is like CurrentGeneration, but creates no directories.
+func FindCurrentGeneration(dir string) (Generation, error) {
+	g := Generation{DataDir: dir}
 	found, err := g.listGenerationNumbers()
 	if err != nil {
 		return g, err
@@ -56,7 +65,7 @@ func CurrentGeneration(dir string) (Generation, error) {
 				"the file %s is missing; %s", filepath.Join(dir, CurrentFileName), g.adviceForBadCurrentFile(found))
 		}
 		g.Number, g.currentFileUnwritten = 1, true
-		return g, durable.MkdirAll(filepath.Join(dir, g.DirName()))
+		return g, nil
 	case err != nil:
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
 			"cannot read the file %s (%s); make the data directory readable for the user that runs this node", filepath.Join(dir, CurrentFileName), PathErrorReason(err))
@@ -87,7 +96,7 @@ func (g Generation) adviceForBadCurrentFile(found []int) string {
 // listGenerationNumbers returns the numbers of the gen-N directories in ascending order.
 func (g Generation) listGenerationNumbers() ([]int, error) {
 	entries, err := os.ReadDir(g.DataDir)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, job.Errorf(job.Unavailable, "data_unreadable",
 			"cannot read the directory %s (%s); make it readable for the user that runs this node", g.DataDir, PathErrorReason(err))
 	}
@@ -178,18 +187,24 @@ func (g Generation) FilesToPin() []string {
 	return []string{db, db + "-wal", db + "-shm", filepath.Join(g.DataDir, CurrentFileName)}
 }
 
+// CheckCurrentFile returns an error if the CURRENT file is missing although the database has data.
+// The parameter "empty" must be true if no log entries have been applied to the database.
+func (g Generation) CheckCurrentFile(empty bool) error {
+	if !g.currentFileUnwritten || empty {
+		return nil
+	}
+	return job.Errorf(job.Unavailable, "current_missing",
+		"the file %s/%s is missing, but a database exists; %s", g.DataDir, CurrentFileName, g.adviceForBadCurrentFile([]int{g.Number}))
+}
+
 // FinishStartup completes the setup of the data directory. Call it after opening the generation's
-// database. The parameter "empty" must be true if no log entries have been applied to the database.
+// database and calling CheckCurrentFile.
 //
 // In a new data directory, FinishStartup writes the CURRENT file. In an existing directory, it
 // removes the generations that an interrupted snapshot installation left behind.
-func (g *Generation) FinishStartup(empty bool) error {
-	switch {
-	case !g.currentFileUnwritten:
+func (g *Generation) FinishStartup() error {
+	if !g.currentFileUnwritten {
 		return g.removeOtherGenerations()
-	case !empty:
-		return job.Errorf(job.Unavailable, "current_missing",
-			"the file %s/%s is missing, but a database exists; %s", g.DataDir, CurrentFileName, g.adviceForBadCurrentFile([]int{g.Number}))
 	}
 	if err := g.MakeCurrent(); err != nil {
 		return fmt.Errorf("write %s: %w", CurrentFileName, err)

@@ -22,6 +22,9 @@ import (
 type Config struct {
 	// Data is the node's data directory. The node must be stopped.
 	Data string
+	// DryRun opens the directory for inspection only. No file is changed or created, not even the
+	// lock file, and Run returns an error.
+	DryRun bool
 	// Version is the program's version.
 	Version string
 	// Log receives progress messages. Nil discards them.
@@ -46,8 +49,11 @@ type Recovery struct {
 	logFromOtherCluster bool   // the database and the log come from different clusters
 }
 
-// Open locks and inspects the data directory without changing its data. The caller must
-// close the result. Its errors are written for the operator.
+// Open locks and inspects the data directory. It changes no file except the lock file. The caller
+// must close the result. Its errors are written for the operator.
+//
+// Unless cfg.DryRun is set, Open returns an error if the process runs as root and the node's files
+// belong to another user.
 func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 	cfg.Version = cmp.Or(cfg.Version, "devel")
 	if cfg.Log == nil {
@@ -59,7 +65,7 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 			_ = r.Close()
 		}
 	}()
-	if r.dataDir, r.identityFileLost, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, logstore.OwnerNodeID); err != nil {
+	if r.dataDir, r.identityFileLost, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, cfg.DryRun, logstore.OwnerNodeID); err != nil {
 		return nil, err
 	}
 	r.Node = r.dataDir.NodeID()
@@ -115,7 +121,7 @@ func (r *Recovery) openDatabaseAndChooseLog(ctx context.Context, dbDir string) (
 	if err := r.closeMachine(); err != nil {
 		return err
 	}
-	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: dbDir, Log: r.cfg.Log}); err != nil {
+	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: dbDir, ReadOnly: true, Log: r.cfg.Log}); err != nil {
 		return err
 	}
 	r.dbDir, r.raftLogDir = dbDir, r.dataDir.EntryPath(datadir.RaftDir)
@@ -156,6 +162,9 @@ func (r *Recovery) CheckRescueFiles() error {
 // If the recovery is interrupted, call Open and Run again. Run changes nothing if CheckRescueFiles
 // returns an error.
 func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
+	if r.cfg.DryRun {
+		return cluster.RecoveryResult{}, errors.New("cannot recover a data directory that was opened for a dry run")
+	}
 	if err := r.CheckRescueFiles(); err != nil {
 		return cluster.RecoveryResult{}, err
 	}
@@ -183,7 +192,7 @@ func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
 }
 
 // moveFilesIntoPlace puts the selected database and log in their normal locations in the data
-// directory. It returns the paths that it moved aside.
+// directory, and reopens the database for writing. It returns the paths that it moved aside.
 func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err error) {
 	// The replace function moves the named entry of the data directory aside. If the "from"
 	// argument is not empty, it must be the path of a subdirectory of that entry. The subdirectory
@@ -201,11 +210,13 @@ func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err 
 			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.dataDir.EntryPath(name)), atomicfs.SyncDir(r.dataDir.Path()))
 		}
 	}
-	if live := r.dataDir.EntryPath(datadir.DatabaseDir); r.dbDir != live {
-		err = r.closeMachine()
-		if replace(datadir.DatabaseDir, r.dbDir); err == nil {
-			r.machine, err = fsm.Open(ctx, fsm.Config{Dir: live, Log: r.cfg.Log})
-		}
+	err = r.closeMachine()
+	live := r.dataDir.EntryPath(datadir.DatabaseDir)
+	if r.dbDir != live {
+		replace(datadir.DatabaseDir, r.dbDir)
+	}
+	if err == nil {
+		r.machine, err = fsm.Open(ctx, fsm.Config{Dir: live, Log: r.cfg.Log})
 	}
 	switch {
 	case r.logFromOtherCluster:

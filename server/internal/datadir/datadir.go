@@ -64,11 +64,20 @@ func Open(path, version string) (*Dir, error) {
 // node.json is missing or damaged, identityLost is true. OpenForRecovery then gets the node ID by
 // calling logOwner with the path of the Raft directory. If logOwner returns "", a new ID is
 // generated. OpenForRecovery does not save the new identity.
-func OpenForRecovery(path, version string, logOwner func(raftDir string) string) (d *Dir, identityLost bool, err error) {
+//
+// If readOnly is set, OpenForRecovery changes and creates no files, and the caller must not change
+// the directory either.
+func OpenForRecovery(path, version string, readOnly bool, logOwner func(raftDir string) string) (d *Dir, identityLost bool, err error) {
 	if err := checkIsDataDir(path); err != nil {
 		return nil, false, err
 	}
-	if d, err = lockDir(path, version, "stop that node, then run the recovery again"); err != nil {
+	lock := lockDir
+	if readOnly {
+		lock = lockDirReadOnly
+	} else if err := checkRecoveryUser(path); err != nil {
+		return nil, false, err
+	}
+	if d, err = lock(path, version, "stop that node, then run the recovery again"); err != nil {
 		return nil, false, err
 	}
 	err = d.loadIdentity()
@@ -107,13 +116,8 @@ func lockDir(path, version, inUseAdvice string) (*Dir, error) {
 		return nil, explainPathError(abs, err)
 	}
 	d := &Dir{path: abs, programVersion: version, lockFile: lock}
-	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		holder := d.describeLockHolder()
-		_ = lock.Close()
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("the data directory %s is in use by another node%s; %s", abs, holder, inUseAdvice)
-		}
-		return nil, explainPathError(abs, err)
+	if err := d.acquireLock(unix.LOCK_EX, inUseAdvice); err != nil {
+		return nil, err
 	}
 	// Write the process ID to the lock file, so that an operator can find the process that holds
 	// the lock. Write errors can be ignored, because the kernel enforces the lock regardless of the
@@ -124,8 +128,45 @@ func lockDir(path, version, inUseAdvice string) (*Dir, error) {
 	return d, nil
 }
 
+// lockDirReadOnly is like lockDir, but takes a shared lock and changes no files. If the lock file
+// is missing, it takes no lock. No node is running in that case, because a node stops when its lock
+// file is deleted.
+func lockDirReadOnly(path, version, inUseAdvice string) (*Dir, error) {
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return nil, fmt.Errorf("data directory %s: %w", path, err)
+	}
+	d := &Dir{path: abs, programVersion: version}
+	switch d.lockFile, err = os.Open(d.EntryPath("LOCK")); {
+	case errors.Is(err, fs.ErrNotExist):
+		return d, nil
+	case err != nil:
+		return nil, explainPathError(abs, err)
+	}
+	if err := d.acquireLock(unix.LOCK_SH, inUseAdvice); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// acquireLock locks the lock file in the given flock mode. It closes the file if that fails.
+func (d *Dir) acquireLock(mode int, inUseAdvice string) error {
+	err := unix.Flock(int(d.lockFile.Fd()), mode|unix.LOCK_NB)
+	if err == nil {
+		return nil
+	}
+	defer d.lockFile.Close()
+	if errors.Is(err, unix.EWOULDBLOCK) {
+		return fmt.Errorf("the data directory %s is in use by another node%s; %s", d.path, d.describeLockHolder(), inUseAdvice)
+	}
+	return explainPathError(d.path, err)
+}
+
 // describeLockHolder describes the process that holds the lock, for an error message.
 func (d *Dir) describeLockHolder() string {
+	if unix.Flock(int(d.lockFile.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil {
+		return " or a recovery dry run" // a dry run does not write its process ID, so the stored ID is stale
+	}
 	b, err := os.ReadFile(d.lockFile.Name())
 	if pid := strings.TrimSpace(string(b)); err == nil && pid != "" {
 		return " (process " + pid + ")"
@@ -196,7 +237,12 @@ func (d *Dir) IsNew() bool { return d.isNewNode }
 func (d *Dir) PinnedFiles() *atomicfs.FileIdentityChecker { return &d.pinnedFiles }
 
 // Close releases the lock.
-func (d *Dir) Close() error { return d.lockFile.Close() }
+func (d *Dir) Close() error {
+	if d.lockFile == nil {
+		return nil // see lockDirReadOnly
+	}
+	return d.lockFile.Close()
+}
 
 // explainPathError adds advice for the operator to a file system error. The advice must never lead
 // the operator to restart an existing node with an empty directory, because the directory that

@@ -1,0 +1,106 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/orrery-io/orrery/server/recovery"
+)
+
+// TestSuggestionsForRecovery carries out the advice in the errors with which a recovery refuses to
+// run.
+func TestSuggestionsForRecovery(t *testing.T) {
+	t.Parallel()
+	asOwner := suggestion{"run `orrery cluster recover --data (\\S+)` as that user, for example with `sudo -u (\\S+)`", recoverAsNamedUser}
+	const staleNode = "is more recent than this node"
+	runSuggestionCases(t, []suggestionCase{
+		{"as root", 1, false, provokeRecoveryAsRoot(removeFiles("raft")), "belong to the user", asOwner},
+		{"as root, node.json missing", 1, true, provokeRecoveryAsRoot(removeFiles("node.json")), "belong to the user", asOwner},
+		{
+			"newer rescue file, another node recovered", 3, true, provokeRecoveryBehindRescueFile, staleNode,
+			suggestion{`recover a node that is at least as recent`, (*incident).recoverMostRecent},
+		},
+		{
+			"newer rescue file, restored", 3, true, provokeRecoveryBehindRescueFile, staleNode,
+			suggestion{"start a new cluster and run `orrery restore` with the most recent rescue file", restoreMostRecentRescueFile},
+		},
+		{"IDs exhausted", 1, true, func(in *incident) string {
+			in.stop(in.nodes...)
+			in.queryStoppedDatabase(in.nodes[0].dataDir, "UPDATE meta SET last_id = (1 << 48) - 1")
+			return fmt.Sprint(recoverDir(in.t.Context(), in.nodes[0].dataDir))
+		}, "too few IDs", suggestion{`restore an earlier backup into a new cluster`, (*incident).restoreOntoEmptyNodes}},
+	})
+}
+
+func recoverDir(ctx context.Context, dir string) error {
+	r, err := recovery.Open(ctx, recovery.Config{Data: dir})
+	if err != nil {
+		return err
+	}
+	_, err = r.Run(ctx)
+	return errors.Join(err, r.Close())
+}
+
+// runChildRecovery recovers a data directory as another user.
+func runChildRecovery(ctx context.Context) error {
+	uid, err := strconv.Atoi(os.Getenv(runAsUIDEnv))
+	if err != nil {
+		return err
+	}
+	if err := syscall.Setuid(uid); err != nil {
+		return err
+	}
+	return recoverDir(ctx, os.Getenv(dataDirEnv))
+}
+
+// provokeRecoveryAsRoot gives the damaged data directory to another user and tries to recover it.
+// A dry run must still work, and neither attempt may change the directory.
+func provokeRecoveryAsRoot(d damageFunc) func(*incident) string {
+	return func(in *incident) string {
+		dir := in.nodes[0].dataDir
+		in.stop(in.nodes...)
+		d(in, dir)
+		makeRootOwned(".")(in, dir)
+		in.removeCause()
+		before := hashTree(in.t, dir)
+		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: dir, DryRun: true})
+		in.must(err)
+		in.must(r.Close())
+		message := in.openRecoveryExpectingError(in.nodes[0])
+		in.checkTreeUnchanged(dir, before)
+		return message
+	}
+}
+
+// recoverAsNamedUser recovers the directory in match[1] as the user in match[2], which has the
+// format of sudo's -u option. It then starts the node.
+func recoverAsNamedUser(in *incident, match []string) {
+	uid := strings.Trim(match[2], "'#")
+	if u, err := user.Lookup(match[2]); err == nil {
+		uid = u.Uid
+	}
+	in.runCommand("env", roleEnv+"=recover", dataDirEnv+"="+match[1], runAsUIDEnv+"="+uid, os.Args[0])
+	in.start(in.nodes[0])
+}
+
+// provokeRecoveryBehindRescueFile tries to recover the first node, which lacks an acknowledged job.
+// The second node has saved a rescue file with that job, and the third node is intact.
+func provokeRecoveryBehindRescueFile(in *incident) string {
+	lagging, rescued, intact := in.nodes[0], in.nodes[1], in.nodes[2]
+	in.stop(lagging)
+	in.submit(rescued)
+	in.moveAside(filepath.Join(rescued.dataDir, "raft"))
+	rescued.waitForOutput("can no longer keep its data")
+	<-rescued.Exited
+	in.stop(intact)
+	in.runCommand("sh", "-c", `cp "$0"/orrery-rescue-*/*.db "$1"`, filepath.Dir(rescued.dataDir), filepath.Dir(lagging.dataDir))
+	return fmt.Sprint(recoverDir(in.t.Context(), lagging.dataDir))
+}
