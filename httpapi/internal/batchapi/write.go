@@ -149,7 +149,8 @@ func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte,
 	var d rest.Decoder
 	c := &command.CreateBatch{}
 	var inner, deadlineErr error
-	d.ForEachField(rest.FieldPath{}, raw, batchRequestFieldNames, func(p rest.FieldPath, value []byte) {
+	d.ForEachFieldIndex(rest.FieldPath{}, raw, batchRequestFieldNames, func(n int, value []byte) {
+		p := rest.FieldAt("", batchRequestFieldNames[n])
 		var err error
 		switch s := &c.Spec; p.Name {
 		case "description":

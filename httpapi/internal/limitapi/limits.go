@@ -281,7 +281,8 @@ func limitFields(l *model.Limit) rest.Fields {
 		rest.String("description", &l.Description),
 		rest.Int("concurrency", &l.Concurrency, 1, job.MaxLimitUnits),
 		rest.Func("rate", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-			l.Rate = new(submission.DecodeRateLimit(d, p, value))
+			l.Rate = new(job.RateLimit)
+			d.Object(p, value, submission.RateLimitFields(l.Rate))
 		}),
 		rest.Int("weight", &l.Weight, 1, job.MaxFairnessWeight),
 	}

@@ -136,13 +136,6 @@ func (d *Decoder) ForEachFieldIndex(p FieldPath, raw []byte, names []string, set
 	}
 }
 
-// ForEachField is like ForEachFieldIndex, but passes each field's path to the callback instead of
-// its index. The path includes the field's name.
-func (d *Decoder) ForEachField(p FieldPath, raw []byte, names []string, set func(at FieldPath, value []byte)) {
-	parent := p.String()
-	d.ForEachFieldIndex(p, raw, names, func(n int, value []byte) { set(FieldAt(parent, names[n]), value) })
-}
-
 // unknownFieldMessage returns the error text for an unknown field. If a valid name is similar, the
 // text suggests that name. Otherwise, if FieldNoun is set, the text lists all valid names.
 func (d *Decoder) unknownFieldMessage(name string, names []string) string {

@@ -67,6 +67,14 @@ func Strings(name string, to *[]string, maxItems int) Field {
 	return Func(name, func(d *Decoder, p FieldPath, raw []byte) { *to = d.Strings(p, raw, maxItems) })
 }
 
+// Array returns a field for an array of at most maxItems elements, and calls each for every
+// element. The noun argument is the plural word that error messages use for the elements.
+func Array(name, noun string, maxItems int, each func(d *Decoder, p FieldPath, raw []byte)) Field {
+	return Func(name, func(d *Decoder, p FieldPath, raw []byte) {
+		d.ForEachElement(p, raw, noun, maxItems, func(p FieldPath, raw []byte) { each(d, p, raw) })
+	})
+}
+
 // Text returns a string field that is parsed by the destination's UnmarshalText method. Use it for
 // enum values, for example.
 func Text(name string, to encoding.TextUnmarshaler) Field {

@@ -110,19 +110,29 @@ func (f *submissionField) decode(d *rest.Decoder, p rest.FieldPath, value []byte
 	case *[]byte:
 		*to = d.Base64(p, value)
 	case *[]job.Concurrency:
-		*to = decodeConcurrency(d, p, value)
+		*to = decodeLimits(d, p, value, concurrencyFields)
 	case *[]job.Rate:
-		*to = decodeRates(d, p, value)
+		*to = decodeLimits(d, p, value, rateFields)
 	case *job.Retry:
-		*to = decodeRetry(d, p, value)
+		d.Object(p, value, retryFields(to))
 	case **model.Unique:
-		*to = decodeUnique(d, p, value)
+		*to = &model.Unique{}
+		if string(value) != "true" { // true selects the default policy
+			d.Object(p, value, uniqueFields(*to))
+		}
 	case **job.Debounce:
-		*to = decodeDebounce(d, p, value)
+		*to = &job.Debounce{}
+		d.Object(p, value, debounceFields(*to))
 	case **job.Collect:
-		*to = decodeCollect(d, p, value)
+		*to = &job.Collect{Max: job.DefaultCollectedPayloads}
+		d.Object(p, value, collectFields(*to))
 	case **job.DependsOn:
-		*to = decodeDependsOn(d, p, value)
+		*to = &job.DependsOn{}
+		if value[0] == '[' { // shorthand for {"jobs": [...]}
+			(*to).Jobs = decodeDependencyIDs(d, p, value)
+		} else {
+			d.Object(p, value, dependsOnFields(*to))
+		}
 	case *job.ID:
 		*to = job.ID(d.Integer(p, value, 1, 1<<62))
 	default:

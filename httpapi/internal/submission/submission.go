@@ -10,8 +10,6 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-var retryFields = [...]string{"backoff", "initial", "max", "multiplier", "delays", "no_jitter", "on", "except"}
-
 // Submission is a decoded job submission. Defaults have not been applied to it, and its relative
 // times have not been resolved; admission does both later.
 type Submission struct {
@@ -79,30 +77,19 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 	return d.Err()
 }
 
-func decodeRetry(d *rest.Decoder, p rest.FieldPath, raw []byte) (r job.Retry) {
-	d.ForEachField(p, raw, retryFields[:], func(at rest.FieldPath, value []byte) {
-		switch at.Name {
-		case "backoff":
-			d.DecodeTextValue(at, value, &r.Backoff)
-		case "initial":
-			r.Initial = d.Duration(at, value, false)
-		case "max":
-			r.Max = d.Duration(at, value, false)
-		case "multiplier":
-			r.Multiplier = d.Float(at, value)
-		case "delays":
-			d.ForEachElement(at, value, "durations", job.MaxAttempts, func(p rest.FieldPath, raw []byte) {
-				r.Delays = append(r.Delays, d.Duration(p, raw, true))
-			})
-		case "no_jitter":
-			r.NoJitter = d.Boolean(at, value)
-		case "on":
-			r.On = d.Strings(at, value, job.MaxErrorPatterns)
-		case "except":
-			r.Except = d.Strings(at, value, job.MaxErrorPatterns)
-		}
-	})
-	return r
+func retryFields(r *job.Retry) rest.Fields {
+	return rest.Fields{
+		rest.Text("backoff", &r.Backoff),
+		rest.Duration("initial", &r.Initial),
+		rest.Duration("max", &r.Max),
+		rest.Value("multiplier", &r.Multiplier, (*rest.Decoder).Float),
+		rest.Array("delays", "durations", job.MaxAttempts, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+			r.Delays = append(r.Delays, d.Duration(p, raw, true))
+		}),
+		rest.Bool("no_jitter", &r.NoJitter),
+		rest.Strings("on", &r.On, job.MaxErrorPatterns),
+		rest.Strings("except", &r.Except, job.MaxErrorPatterns),
+	}
 }
 
 // Template converts the submission to the model.Template that admission expects.

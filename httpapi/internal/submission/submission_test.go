@@ -132,12 +132,17 @@ func TestSubmissionFields(t *testing.T) {
 			t.Errorf("field %s was not decoded", f.Name)
 		}
 	}
-	for documented, read := range map[reflect.Type][]string{
-		reflect.TypeFor[api.RetryPolicy](): retryFields[:], reflect.TypeFor[api.UniquePolicy](): uniqueFields[:], reflect.TypeFor[api.DebouncePolicy](): debounceFields[:],
-		reflect.TypeFor[api.CollectPolicy](): collectFields[:], reflect.TypeFor[Dependencies](): dependsOnFields[:],
-		reflect.TypeFor[job.Concurrency](): concurrencyFields, reflect.TypeFor[job.Rate](): rateFields, reflect.TypeFor[job.RateLimit](): rateLimitFields,
+	for documented, fields := range map[reflect.Type]rest.Fields{
+		reflect.TypeFor[api.RetryPolicy]():    retryFields(new(job.Retry)),
+		reflect.TypeFor[api.UniquePolicy]():   uniqueFields(new(model.Unique)),
+		reflect.TypeFor[api.DebouncePolicy](): debounceFields(new(job.Debounce)),
+		reflect.TypeFor[api.CollectPolicy]():  collectFields(new(job.Collect)),
+		reflect.TypeFor[Dependencies]():       dependsOnFields(new(job.DependsOn)),
+		reflect.TypeFor[job.Concurrency]():    concurrencyFields(new(job.Concurrency)),
+		reflect.TypeFor[job.Rate]():           rateFields(new(job.Rate)),
+		reflect.TypeFor[job.RateLimit]():      RateLimitFields(new(job.RateLimit)),
 	} {
-		if got := resttest.JSONFieldNames(documented); !slices.Equal(got, read) {
+		if got, read := resttest.JSONFieldNames(documented), fields.Names(); !slices.Equal(got, read) {
 			t.Errorf("%s has fields %q, but the decoder accepts %q", documented, got, read)
 		}
 	}
