@@ -74,11 +74,9 @@ function Explanation({ job }) {
   const bad = ["failed", "timed_out"].includes(job.state);
   const e = job.error;
   // Hide two kinds of redundant text in the explanation:
-  //   - A reason that only repeats the state of a failed job.
+  //   - The first reason for a failed job, which only repeats the job's state.
   //   - A suggestion to send an API request. The page already has buttons for those requests.
-  const reasons = (data?.reasons ?? []).filter(
-    (/** @type {string} */ r) => !bad || !/^the job finished with state/.test(r),
-  );
+  const reasons = data?.reasons.slice(bad && data.state === job.state ? 1 : 0) ?? [];
   const next = (data?.suggestions ?? []).filter((/** @type {string} */ n) => !/^(POST|PUT|PATCH|DELETE) /.test(n));
   return html`<section
     class=${"card why " + (bad ? "bad" : data?.stuck ? "waiting" : "")}
