@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // asCommandGroup makes cmd a container for subcommands. If the user gives no arguments, cmd prints
@@ -38,10 +39,15 @@ func forEachWithClient[T any](ctx context.Context, a *app, list []T, do func(con
 	return nil
 }
 
-// emptyListFilterSuffix returns a suffix for a message such as "no jobs". If the user set any flag,
-// the suffix is " match the filters". Otherwise, the suffix is empty.
+// emptyListFilterSuffix returns a suffix for a message such as "no jobs". If the user set a filter
+// flag, the suffix is " match the filters". Otherwise, the suffix is empty. Every flag of a list
+// command is a filter, except for --limit and global flags such as --addr.
 func emptyListFilterSuffix(cmd *cobra.Command) string {
-	if cmd.Flags().NFlag() > 0 {
+	filtered := false
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		filtered = filtered || f.Name != "limit" && cmd.InheritedFlags().Lookup(f.Name) == nil
+	})
+	if filtered {
 		return " match the filters"
 	}
 	return ""

@@ -173,8 +173,16 @@ func TestJobLs(t *testing.T) {
 func TestJobLs_emptyList(t *testing.T) {
 	f := newFixture(t)
 	f.stubResponse("GET /v1/jobs", 200, `{"jobs":[]}`)
-	if code, out, errs := f.runCLI("job", "ls", "--type", "a"); code != 0 || out != "" || errs != "no jobs match the filters\n" {
-		t.Errorf("got exit code %d and unexpected output:\n%s%s", code, out, errs)
+	for flags, want := range map[string]string{
+		"":                          "no jobs\n",
+		"--limit 5":                 "no jobs\n",
+		"--namespace default":       "no jobs\n",
+		"--type a":                  "no jobs match the filters\n",
+		"--limit 5 --filter type=a": "no jobs match the filters\n",
+	} {
+		if code, out, errs := f.runCLI(strings.Fields("job ls " + flags)...); code != 0 || out != "" || errs != want {
+			t.Errorf("job ls %s: got exit code %d and output %q, want 0 and %q", flags, code, out+errs, want)
+		}
 	}
 }
 
