@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -55,7 +56,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if err != nil {
 		return err
 	}
-	if localCluster := d.g.clusterID(); isForeignCluster(localCluster, m.Meta.ClusterID) {
+	if localCluster := d.g.clusterID(); port.IsForeignCluster(localCluster, m.Meta.ClusterID) {
 		d.g.rejectForeignNode(n, m.Meta.ClusterID)
 		return foreignClusterError(localCluster, m.Meta.ClusterID)
 	}
@@ -74,7 +75,7 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 		if err != nil {
 			continue
 		}
-		if !isForeignCluster(localCluster, m.Meta.ClusterID) {
+		if !port.IsForeignCluster(localCluster, m.Meta.ClusterID) {
 			hasLocalPeer = true
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+	"github.com/orrery-io/orrery/cluster/port"
 )
 
 // Peer describes another node as seen through gossip.
@@ -115,7 +116,7 @@ func (r *peerRegistry) peers(self, cluster string) []Peer {
 	defer r.mu.Unlock()
 	best := make(map[string]*incarnation)
 	for _, s := range r.incarnations {
-		if s.peer.NodeID == self || isForeignCluster(cluster, s.peer.ClusterID) {
+		if s.peer.NodeID == self || port.IsForeignCluster(cluster, s.peer.ClusterID) {
 			continue
 		}
 		if b := best[s.peer.NodeID]; b == nil || s.supersedes(b) {
@@ -166,7 +167,3 @@ func (r *peerRegistry) findDuplicateIDs(minAge time.Duration) []duplicateNode {
 	}
 	return found
 }
-
-// isForeignCluster reports whether a and b identify different clusters. A new node has an empty
-// cluster ID and is never foreign.
-func isForeignCluster(a, b string) bool { return a != "" && b != "" && a != b }

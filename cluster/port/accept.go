@@ -98,7 +98,7 @@ func (p *Port) replyToHello(w *tcpConn, conn *tls.Conn, l *protocolListener, h h
 		peer.ExpectedNodeID = h.WantNodeID
 	}
 	switch {
-	case isForeignCluster(local.ClusterID, h.ClusterID):
+	case IsForeignCluster(local.ClusterID, h.ClusterID):
 		local.RejectReason = rejectForeignCluster
 		cause = fmt.Errorf("node %s belongs to cluster %s, but this node belongs to cluster %s", h.NodeID, h.ClusterID, local.ClusterID)
 		p.cfg.OnPeerMismatch(peer)
@@ -145,9 +145,9 @@ func (p *Port) reportIfClone(peer hello) {
 	}
 }
 
-// isForeignCluster reports whether a and b identify different clusters. A node without a cluster ID
+// IsForeignCluster reports whether a and b identify different clusters. A node without a cluster ID
 // may connect to any cluster.
-func isForeignCluster(a, b string) bool { return a != b && a != "" && b != "" }
+func IsForeignCluster(a, b string) bool { return a != b && a != "" && b != "" }
 
 // handshakeFailureReason returns the rejection reason for a failed inbound TLS handshake.
 func handshakeFailureReason(err error) string {

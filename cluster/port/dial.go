@@ -162,7 +162,7 @@ func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wan
 	// the error.
 	h, err := readHello(conn)
 	p.reportIfClone(h)
-	if err == nil && isForeignCluster(local.ClusterID, h.ClusterID) {
+	if err == nil && IsForeignCluster(local.ClusterID, h.ClusterID) {
 		p.cfg.OnPeerMismatch(PeerMismatch{NodeID: identity.NodeID, Address: addr, ClusterID: h.ClusterID})
 	}
 	switch {
@@ -174,7 +174,7 @@ func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wan
 		return nil, p.handshakeError(addr, identity.NodeID, err)
 	case incompatibilityReason(local, h) != "":
 		return nil, dialError(addr, ErrIncompatibleVersion, nil, "incompatible version at %s: %s", addr, incompatibilityReason(local, h))
-	case h.RejectReason == rejectForeignCluster, isForeignCluster(local.ClusterID, h.ClusterID):
+	case h.RejectReason == rejectForeignCluster, IsForeignCluster(local.ClusterID, h.ClusterID):
 		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s) than this one (%s); check --join; if a node is in the wrong cluster, first check that the right cluster is healthy, then move that node's data directory aside",
 			identity.NodeID, addr, h.ClusterID, local.ClusterID)
 	case !p.allowsPeer(local, h):

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 )
 
 // backupTimeout is how long to wait for a backup download to start. restoreTimeout is how long to
@@ -73,20 +74,10 @@ func (c *Client) Backup(ctx context.Context, path string, progress ProgressFunc)
 	if err = os.Rename(file.Name(), path); err != nil {
 		return info, fmt.Errorf("back up: %w", err)
 	}
-	return info, syncDir(dir)
-}
-
-// syncDir syncs a directory so that a rename in it is durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("back up: %w", err)
+	if err = atomicfs.SyncDir(dir); err != nil {
+		return info, fmt.Errorf("back up: %w", err)
 	}
-	defer d.Close()
-	if err := d.Sync(); err != nil {
-		return fmt.Errorf("back up: %w", err)
-	}
-	return nil
+	return info, nil
 }
 
 // BackupTo is like [Client.Backup] but writes the backup to w. If it returns an error, the data
