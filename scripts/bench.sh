@@ -195,7 +195,7 @@ ready() {
 start() {
 	local plan url words
 	rm -rf "$work"/n[0-9]* "$work"/node*.log "$work/cluster.key"
-	plan=$("$perf" cluster "$orrery" "$work" "$1")
+	plan=$(go run scripts/cluster-plan.go "$orrery" "$work" "$1")
 	urls=() nodes=() args=()
 	while read -r url words; do
 		urls+=("$url") args+=("$words")

@@ -29,19 +29,6 @@ const waitTimeout = 2 * time.Minute
 // more precisely than this.
 const pollInterval = time.Millisecond
 
-// printCluster prepares a cluster and prints one line per node, with the node's URL and arguments.
-func printCluster(args []string) error {
-	size, err := strconv.Atoi(args[2])
-	if err != nil {
-		return err
-	}
-	nodes, err := processtest.PrepareCluster(context.Background(), args[0], args[1], size)
-	for _, node := range nodes {
-		fmt.Println(node.URL, strings.Join(node.Args, " "))
-	}
-	return err
-}
-
 // awaitReady waits until every node is ready.
 func awaitReady(urls []string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)

@@ -3,7 +3,6 @@
 // Perf implements the parts of scripts/bench.sh that are easier to write in Go. It times node
 // startup, describes the machine, collects results, and renders them as tables and plots.
 //
-//	perf cluster PROGRAM DIR N         print the URL and arguments of each node of a new cluster
 //	perf await URL...                  wait until every node is ready
 //	perf launch PROGRAM DIR            print "ready_ms" and "first_job_ms" for `orrery dev`
 //	perf facts DIR REVISION            describe the machine as JSON
@@ -37,7 +36,6 @@ func run(args []string) error {
 		args int // minimum number of arguments
 		do   func([]string) error
 	}{
-		"cluster": {3, printCluster},
 		"await":   {1, awaitReady},
 		"launch":  {2, measureDevStartup},
 		"facts":   {2, printMachineInfo},

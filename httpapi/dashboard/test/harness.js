@@ -1,9 +1,8 @@
 // Runs real orrery nodes and agents on the loopback interface.
 
 import { execFileSync, spawn } from "node:child_process";
-import { randomInt, randomUUID } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -46,33 +45,26 @@ async function start(args, ready) {
   };
 }
 
-// Use ports below the ephemeral range, so that a killed node's ports are still free when it
-// restarts.
-let port = randomInt(21_000, 21_900);
-
-/** @returns {Promise<number>} */
-export const freePort = () =>
-  new Promise((resolve) => {
-    const mine = port++;
-    const server = createServer().once("error", () => resolve(freePort()));
-    server.listen(mine, "127.0.0.1", () => server.close(() => resolve(mine)));
-  });
-
-const freeAddress = async () => `127.0.0.1:${await freePort()}`;
+/**
+ * Prepares a cluster in dir without starting it. Returns each node's URL and command-line arguments.
+ * @param {string} dir
+ * @param {number} size
+ */
+export function planCluster(dir, size) {
+  const command = ["run", "scripts/cluster-plan.go", binaryPath, dir, String(size)];
+  const plan = execFileSync("go", command, { cwd: join(import.meta.dirname, "../../.."), encoding: "utf8" });
+  const lines = plan.trimEnd().split("\n");
+  return lines.map((line) => line.split("\t")).map(([url = "", ...args]) => ({ url, args }));
+}
 
 /** Starts a three-node cluster that requires token authentication. */
 export async function startCluster() {
   const data = mkdtempSync(join(tmpdir(), "orrery-dashboard-"));
-  const [key, tokenFile] = [join(data, "key"), join(data, "tokens")];
-  execFileSync(binaryPath, ["cluster", "key", "--out", key], { stdio: "ignore" });
+  const tokenFile = join(data, "tokens");
   writeFileSync(tokenFile, `ann: ${token}\n`, { mode: 0o600 });
-  const peers = await Promise.all([1, 2, 3].map(freeAddress));
   const nodes = await Promise.all(
-    peers.map(async (peer, i) => {
-      const http = await freeAddress();
-      const url = "http://" + http;
-      const args = ["server", "--data", join(data, `n${i}`), "--http", http, "--token-file", tokenFile];
-      args.push("--cluster", peer, "--cluster-key-file", key, "--bootstrap-expect", "3", "--join", peers.join(","));
+    planCluster(data, 3).map(async ({ url, args }) => {
+      args.push("--token-file", tokenFile);
       let kill = await start(args, url);
       await until(async () => (await fetch(url + "/readyz")).ok);
       const id = String((await apiClient(url)("GET", "/v1/cluster")).node);

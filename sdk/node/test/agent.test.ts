@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Agent, Client, hasEnded, JobError, Snooze, StopError, type AgentOptions, type LogLine } from "orrery";
 
-import { startNode, until, type Node } from "./cluster.js";
+import { launchNode, startNode, until, type Node } from "./cluster.js";
 
 const quiet = { info: () => {}, warn: () => {} };
 
@@ -279,7 +279,7 @@ describe("Agent", () => {
 				await end;
 				release();
 				await sleep(50); // let the handler return while the node is down
-				node = await startNode([], node);
+				node = await launchNode(node);
 				const job = await client.wait(id);
 				assert(hasEnded(job.state));
 				assert.deepEqual([job.state, job.result, job.attempts?.length], ["completed", "done", 1]);

@@ -27,7 +27,7 @@ describe("fault tolerance", () => {
 		const node = await startNode();
 		const client = new Client({ addrs: node.addr });
 		run("settings", "set", "lease=2s", "--addr", node.addr);
-		const { worker, events } = workerPool(node.addr, node.data);
+		const { worker, events } = workerPool(node.addr, node.dir);
 		const one = worker("one");
 		const { id } = await client.submit({ type: "rows", payload: 200 });
 		await until("the first agent has processed 10 rows", () => events().includes("one row 9"));
@@ -45,7 +45,7 @@ describe("fault tolerance", () => {
 		const node = await startNode();
 		const client = new Client({ addrs: node.addr });
 		run("settings", "set", "lease=2s", "--addr", node.addr);
-		const { worker, events } = workerPool(node.addr, node.data);
+		const { worker, events } = workerPool(node.addr, node.dir);
 		const one = worker("one");
 		const { id } = await client.submit({ type: "endless" });
 		await until("the first agent is running the job", () => events().includes("one works"));
@@ -65,7 +65,7 @@ describe("fault tolerance", () => {
 	it("serves calls without a quorum", async () => {
 		const [own, ...others] = await startCluster(3);
 		const client = new Client({ addrs: own!.addr });
-		workerPool(own!.addr, own!.data).worker("stays");
+		workerPool(own!.addr, own!.dir).worker("stays");
 		await client.wait((await client.submit({ type: "slow", payload: 0 })).id);
 		await Promise.all(others.map((node) => kill(node.child)));
 		await sleep(12_000); // longer than two heartbeat intervals
@@ -76,7 +76,7 @@ describe("fault tolerance", () => {
 	it("finishes running jobs and returns queued jobs on SIGTERM", async () => {
 		const node = await startNode();
 		const client = new Client({ addrs: node.addr });
-		const { worker, events } = workerPool(node.addr, node.data);
+		const { worker, events } = workerPool(node.addr, node.dir);
 		const one = worker("one");
 		const jobs = await Promise.all(Array.from({ length: 4 }, () => client.submit({ type: "slow", payload: 500 })));
 		await until("two jobs have started", () => events().filter((line) => line.includes("begins")).length === 2);
@@ -93,7 +93,7 @@ describe("fault tolerance", () => {
 		const nodes = await startCluster(3);
 		const addrs = nodes.map((node) => node.addr).join();
 		const client = new Client({ addrs });
-		const { worker, events } = workerPool(nodes[0]!.addr, nodes[0]!.data); // the agents discover the other nodes
+		const { worker, events } = workerPool(nodes[0]!.addr, nodes[0]!.dir); // the agents discover the other nodes
 		worker("one");
 		worker("two");
 		await until("both agents are connected", () => events().length === 2);

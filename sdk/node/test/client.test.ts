@@ -6,7 +6,7 @@ import { after, before, describe, it } from "node:test";
 
 import { Client, OrreryError, type Job } from "orrery";
 
-import { kill, startNode, type Node } from "./cluster.js";
+import { kill, launchNode, startNode, type Node } from "./cluster.js";
 
 describe("Client", () => {
 	let node: Node;
@@ -175,7 +175,7 @@ describe("Client", () => {
 		const { id } = await both.submit({ type: "patient" });
 		const waiting = both.wait(id);
 		await kill(other.child);
-		await startNode([], other);
+		await launchNode(other);
 		await both.cancel(id);
 		assert.equal((await waiting).state, "cancelled");
 		both.close();

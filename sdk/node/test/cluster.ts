@@ -1,7 +1,6 @@
 import { execFileSync, spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
-import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
@@ -11,6 +10,7 @@ import { fileURLToPath } from "node:url";
 /** The package's root directory. The compiled tests run from test/dist. */
 export const packageDir = join(dirname(fileURLToPath(import.meta.url)), "../..");
 
+const repositoryDir = join(packageDir, "../..");
 const tempDir = mkdtempSync(join(tmpdir(), "orrery-node-sdk-"));
 const children = new Set<ChildProcess>();
 
@@ -33,7 +33,7 @@ function binary(): string {
 	if (!built) {
 		built = join(tempDir, "orrery");
 		const env = { ...process.env, CGO_ENABLED: "0" };
-		execFileSync("go", ["build", "-trimpath", "-o", built, "."], { cwd: join(packageDir, "../.."), env, stdio: "inherit" });
+		execFileSync("go", ["build", "-trimpath", "-o", built, "."], { cwd: repositoryDir, env, stdio: "inherit" });
 	}
 	return built;
 }
@@ -59,56 +59,36 @@ export function start(command: string, args: readonly string[], env: Record<stri
 export interface Node {
 	addr: string;
 	child: ChildProcess;
-	data: string;
+	/** A temporary directory that holds the data of the node's cluster. Tests may add files to it. */
+	dir: string;
+	args: readonly string[];
 }
 
-let nodes = 0;
+/** Starts a cluster of `count` nodes and resolves when they are ready. */
+export function startCluster(count: number): Promise<Node[]> {
+	const dir = mkdtempSync(join(tempDir, "cluster-"));
+	const plan = execFileSync("go", ["run", "scripts/cluster-plan.go", binary(), dir, String(count)], { cwd: repositoryDir, encoding: "utf8" });
+	const nodes = plan.trimEnd().split("\n").map((line) => line.split("\t"));
+	return Promise.all(nodes.map(([addr, ...args]) => launchNode({ addr: addr!, dir, args })));
+}
 
-/**
- * Starts a node and resolves when it is ready. If the `old` argument is given, that node is
- * restarted instead, with the same address and data.
- */
-export async function startNode(args: readonly string[] = [], old?: Node): Promise<Node> {
-	const data = old?.data ?? join(tempDir, `data-${++nodes}`);
-	const http = old ? new URL(old.addr).host : "127.0.0.1:0";
-	const child = start(binary(), ["server", "--data", data, "--http", http, "--log-level", "warn", ...args]);
+/** Starts a cluster of one node and resolves when it is ready. */
+export async function startNode(): Promise<Node> {
+	return (await startCluster(1))[0]!;
+}
+
+/** Starts or restarts a node's process and resolves when the node is ready. */
+export async function launchNode(node: Omit<Node, "child">): Promise<Node> {
+	const child = start(binary(), node.args);
 	const stderrLines: string[] = [];
 	createInterface(child.stderr!).on("line", (line) => stderrLines.push(line));
 	for await (const line of createInterface(child.stdout!)) {
-		const addr = /^node ready at (\S+),/.exec(line)?.[1];
-		if (addr) {
+		if (line.startsWith("node ready at ")) {
 			child.stdout!.resume();
-			return { addr, child, data };
+			return { ...node, child };
 		}
 	}
 	throw new Error(`the node did not start:\n${stderrLines.join("\n")}`);
-}
-
-/** Starts a cluster of `count` nodes. */
-export async function startCluster(count: number): Promise<Node[]> {
-	const key = join(tempDir, `cluster-${++nodes}.key`);
-	run("cluster", "key", "--out", key);
-	const ports = await freePorts(count);
-	const others = ports.map((port) => `127.0.0.1:${port}`).join();
-	return Promise.all(
-		ports.map((port) =>
-			startNode(["--cluster", `127.0.0.1:${port}`, "--cluster-key-file", key, "--bootstrap-expect", String(count), "--join", others]),
-		),
-	);
-}
-
-/** Returns loopback ports that are currently free. */
-async function freePorts(count: number): Promise<number[]> {
-	const servers = await Promise.all(
-		Array.from({ length: count }, async () => {
-			const server = createServer();
-			await once(server.listen(0, "127.0.0.1"), "listening");
-			return server;
-		}),
-	);
-	const ports = servers.map((server) => (server.address() as AddressInfo).port);
-	await Promise.all(servers.map((server) => once(server.close(), "close")));
-	return ports;
 }
 
 /** Runs an orrery command and returns its standard output. */

@@ -46,10 +46,8 @@ def binary() -> str:
 
 
 def free_ports(count: int) -> list[int]:
-    """Returns `count` free ports.
-
-    The ports are below the ephemeral range, so the OS will not give one to another socket
-    while a node is restarting.
+    """Returns `count` unused ports. They are below the ephemeral range, so the OS will not assign
+    them to other sockets.
     """
     free: set[int] = set()
     while len(free) < count:
@@ -65,9 +63,6 @@ class Cluster:
     def __init__(self, size: int = 1) -> None:
         self.directory = Path(tempfile.mkdtemp(prefix="orrery-test-"))
         self._nodes: list[subprocess.Popen[bytes] | None] = [None] * size
-        if size > 1:
-            key = [binary(), "cluster", "key", "--out", str(self.directory / "key")]
-            subprocess.run(key, check=True, stdout=subprocess.DEVNULL)
         try:
             while not self._try_start(size):
                 pass  # another process probably took one of the ports, so try again
@@ -79,9 +74,11 @@ class Cluster:
         """Starts the nodes and waits for the cluster to accept a write. Returns False if a node
         exits.
         """
-        ports = free_ports(2 * size)
-        self._http, self._cluster = ports[:size], ports[size:]
-        self.addresses = [f"http://127.0.0.1:{port}" for port in self._http]
+        data = tempfile.mkdtemp(dir=self.directory)
+        command = ["go", "run", "scripts/cluster-plan.go", binary(), data, str(size)]
+        plan = [line.split("\t") for line in subprocess.check_output(command, cwd=ROOT, text=True).splitlines()]
+        self.addresses = [node[0] for node in plan]
+        self._arguments = [node[1:] for node in plan]
         for n in range(size):
             self.start(n)
         end = time.monotonic() + 2 * TIMEOUT
@@ -96,17 +93,11 @@ class Cluster:
             time.sleep(0.05)
         for n in range(size):
             self.kill(n)
-            shutil.rmtree(self.directory / f"n{n}", ignore_errors=True)
         return False
 
     def start(self, n: int) -> None:
-        command = [binary(), "server", "--data", str(self.directory / f"n{n}"), "--http", f"127.0.0.1:{self._http[n]}"]
-        if len(self.addresses) > 1:
-            others = ",".join(f"127.0.0.1:{port}" for port in self._cluster)
-            command += ["--cluster", f"127.0.0.1:{self._cluster[n]}", "--cluster-key-file", str(self.directory / "key")]
-            command += ["--bootstrap-expect", str(len(self.addresses)), "--join", others]
         with open(self.directory / f"n{n}.log", "ab") as log:
-            self._nodes[n] = subprocess.Popen(command, stdout=log, stderr=log)
+            self._nodes[n] = subprocess.Popen([binary(), *self._arguments[n]], stdout=log, stderr=log)
 
     def kill(self, n: int, sig: signal.Signals = signal.SIGKILL) -> None:
         node, self._nodes[n] = self._nodes[n], None

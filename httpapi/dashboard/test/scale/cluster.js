@@ -2,10 +2,9 @@
 
 import { once } from "node:events";
 import { request } from "node:http";
-import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { makeExamples } from "../examples.js";
-import { apiClient, freePort, until } from "../harness.js";
+import { apiClient, binaryPath, planCluster, until } from "../harness.js";
 import { launch } from "./processes.js";
 
 /**
@@ -14,7 +13,7 @@ import { launch } from "./processes.js";
  */
 
 /** @param {(string | number)[]} args */
-const orrery = (...args) => launch(process.env["ORRERY_BINARY"] ?? "orrery", args);
+const orrery = (...args) => launch(binaryPath, args);
 
 /**
  * Starts count nodes. If there is more than one, a follower serves the dashboard.
@@ -23,16 +22,10 @@ const orrery = (...args) => launch(process.env["ORRERY_BINARY"] ?? "orrery", arg
  * @returns {Promise<Cluster>}
  */
 export async function startNodes(dir, count) {
-  const key = join(dir, "key");
-  await orrery("cluster", "key", "--out", key).ended;
-  const free = await Promise.all(Array.from({ length: 2 * count }, async () => `127.0.0.1:${await freePort()}`));
-  const peers = free.slice(count);
-  const together = ["--cluster-key-file", key, "--bootstrap-expect", count, "--join", peers.join(",")];
-  const nodes = peers.map((peer, i) => {
-    const args = ["--data", join(dir, `n${i + 1}`), `--http=${free[i]}`, "--backup-every", "off"];
-    const { pid } = orrery("server", ...args, ...(count > 1 ? ["--cluster", peer, ...together] : []));
-    return { url: `http://${free[i]}`, pid };
-  });
+  const nodes = planCluster(dir, count).map(({ url, args }) => ({
+    url,
+    pid: orrery(...args, "--backup-every", "off").pid,
+  }));
   for (const { url } of nodes) await until(async () => (await fetch(url + "/readyz")).ok);
   for (const { url, pid } of nodes) {
     const { node, leader } = await apiClient(url)("GET", "/v1/cluster");

@@ -6,11 +6,12 @@
 
 import { once } from "node:events";
 import { get } from "node:http";
+import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { chromium } from "playwright-core";
-import { freePort, until } from "../harness.js";
+import { until } from "../harness.js";
 import { footprint, launch } from "./processes.js";
 import { checkBound, row } from "./report.js";
 
@@ -26,13 +27,14 @@ const samples = 6;
  * @param {string} dir
  */
 async function openTab(url, dir) {
-  const port = await freePort();
+  const profile = mkdtempSync(join(dir, "browser-"));
   launch(process.env["ORRERY_CHROMIUM"] ?? "chromium", [
     ...["--headless", "--no-sandbox", "--disable-gpu", "--window-size=1280,800", "--no-first-run"],
     ...["--disable-background-networking", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
-    ...[`--remote-debugging-port=${port}`, `--user-data-dir=${join(dir, "browser-" + port)}`, url],
+    ...["--remote-debugging-port=0", `--user-data-dir=${profile}`, url],
   ]);
-  await until(async () => (await fetch(`http://127.0.0.1:${port}/json/version`)).ok);
+  // Chromium writes the port that it chose to the first line of this file.
+  const port = await until(() => readFileSync(join(profile, "DevToolsActivePort"), "utf8").split("\n")[0]);
   return `http://127.0.0.1:${port}`;
 }
 
