@@ -36,7 +36,7 @@ type TypeDefaults struct {
 
 // ErrorRule selects the action for failures that match a pattern.
 type ErrorRule struct {
-	Match  string          `json:"match" doc:"An error kind such as timeout, or a pattern in which * matches any text. The value is compared with the error's kind and with the string \"kind: message\"." example:"smtp: 4*"`
+	Match  string          `json:"match" doc:"An error pattern, as in a retry policy: a kind such as timeout, a string of the form \"kind: message\", an exit code such as exit:75, or an HTTP status such as http:5xx. In a kind or message, * matches any text." example:"smtp: 4*"`
 	Action job.ErrorAction `json:"action" doc:"How to handle a matching error. With retry, the attempt counts as a failure and the job is retried after the rule's delay. With fail, the job fails immediately. With snooze, the job is retried after the rule's delay and no failure is counted."`
 	Delay  time.Duration   `json:"delay,omitzero" doc:"The time until the next attempt. By default, the job's retry policy sets the delay."`
 }

@@ -95,7 +95,7 @@ type RetryPolicy struct {
 	Multiplier float64         `json:"multiplier,omitempty" doc:"The growth factor for exponential backoff. The default is 2." minimum:"1" maximum:"100"`
 	Delays     []time.Duration `json:"delays,omitempty" doc:"The delay before each retry, for list backoff. The last delay is repeated for any further retries." maxItems:"100"`
 	NoJitter   bool            `json:"no_jitter,omitempty" doc:"Disables the random jitter of ±25%."`
-	On         []string        `json:"on,omitempty" doc:"Retry only the errors that match one of these patterns: an error kind such as timeout, an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. The default is all errors. A lost attempt is retried regardless of this field." maxItems:"32"`
+	On         []string        `json:"on,omitempty" doc:"Retry only the errors that match one of these patterns: an error kind such as timeout, a string of the form \"kind: message\", an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. In a kind or message, * matches any text. The default is all errors. A lost attempt is retried regardless of this field." maxItems:"32"`
 	Except     []string        `json:"except,omitempty" doc:"Never retry the errors that match one of these patterns, even if they match the on field." maxItems:"32"`
 }
 

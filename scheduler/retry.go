@@ -73,7 +73,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 // finishAfterFailure returns the Finish command for an attempt that its agent reported as failed or
 // timed out.
 func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.Finish {
-	return op.decideRetry(att, outcome, failure, att.retryPolicy.AllowsFailure(failure), retryAfter)
+	return op.decideRetry(att, outcome, failure, att.retryPolicy.Allows(failure), retryAfter)
 }
 
 // finishAfterInterruption is like finishAfterFailure for an attempt that ended without an error
@@ -81,7 +81,7 @@ func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, f
 // job that lists only the errors of its handler.
 func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.Finish {
 	filter := job.Retry{Except: att.retryPolicy.Except}
-	return op.decideRetry(att, outcome, failure, filter.AllowsFailure(failure), retryAfter)
+	return op.decideRetry(att, outcome, failure, filter.Allows(failure), retryAfter)
 }
 
 // decideRetry returns the Finish command for an unsuccessful attempt. The job's next state is

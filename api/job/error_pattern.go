@@ -10,42 +10,76 @@ import (
 // MaxErrorPatterns is the maximum number of patterns in one list, such as Retry.On.
 const MaxErrorPatterns = 32
 
-var numericErrorPattern = regexp.MustCompile(`^(exit:[1-9]\d{0,9}|http:[1-5](\d\d|xx))$`)
+var (
+	// startsLikeCode leaves out patterns such as "exit: status 3" and "http:*", which match a message.
+	startsLikeCode      = regexp.MustCompile(`^(exit|http):([^ *]|$)`)
+	numericErrorPattern = regexp.MustCompile(`^(exit:[1-9]\d{0,9}|http:[1-5](\d\d|xx))$`)
+)
 
 // ValidateErrorPattern returns a description of the problem with an error pattern, or "" if the
-// pattern is valid. See [MatchesError] for the syntax.
+// pattern is valid. See [Failure.Matches] for the syntax.
 func ValidateErrorPattern(pattern string) string {
-	isNumeric := strings.HasPrefix(pattern, "exit:") || strings.HasPrefix(pattern, "http:")
 	switch {
 	case pattern == "" || len(pattern) > MaxKeyBytes:
 		return "must have 1 to " + strconv.Itoa(MaxKeyBytes) + " bytes"
-	case isNumeric && !numericErrorPattern.MatchString(pattern), strings.Trim(pattern, "0123456789") == "":
+	case startsLikeCode.MatchString(pattern) && !numericErrorPattern.MatchString(pattern), strings.Trim(pattern, "0123456789") == "":
 		return "must be an error kind such as timeout, an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx"
 	}
 	return ""
 }
 
-// MatchesError reports whether any of the patterns matches an error with the given kind, exit code
-// and HTTP status. Pass zero for a missing exit code or status. A pattern is one of:
+// Matches reports whether f matches any of the patterns. Retry filters, the error rules of job types
+// and the catch handlers of workflows all use these patterns. A pattern is one of:
 //
 //   - an error kind, such as "timeout"
+//   - a kind and a message, such as "smtp: 4*"
 //   - an exit code, such as "exit:75"
 //   - an HTTP status or class of statuses, such as "http:429" or "http:5xx"
-func MatchesError(patterns []string, kind string, exitCode, httpStatus int) bool {
-	return slices.Contains(patterns, kind) ||
-		exitCode != 0 && slices.Contains(patterns, "exit:"+strconv.Itoa(exitCode)) ||
-		httpStatus != 0 && (slices.Contains(patterns, "http:"+strconv.Itoa(httpStatus)) || slices.Contains(patterns, "http:"+strconv.Itoa(httpStatus/100)+"xx"))
+//
+// The first two forms must match the whole kind or the whole string "kind: message". In them, *
+// matches zero or more characters.
+func (f *Failure) Matches(patterns ...string) bool {
+	if len(patterns) == 0 {
+		return false
+	}
+	var codes []string
+	if code := f.ExitCodeOrZero(); code != 0 {
+		codes = append(codes, "exit:"+strconv.Itoa(code))
+	}
+	if f.HTTPStatus != 0 {
+		codes = append(codes, "http:"+strconv.Itoa(f.HTTPStatus), "http:"+strconv.Itoa(f.HTTPStatus/100)+"xx")
+	}
+	text := f.Kind + ": " + f.Message
+	return slices.ContainsFunc(patterns, func(p string) bool {
+		return slices.Contains(codes, p) || matchWildcard(p, f.Kind) || matchWildcard(p, text)
+	})
 }
 
-// Allows reports whether r.On and r.Except permit a retry after the given error. The arguments are
-// those of [MatchesError].
-func (r *Retry) Allows(kind string, exitCode, httpStatus int) bool {
-	return (len(r.On) == 0 || MatchesError(r.On, kind, exitCode, httpStatus)) && !MatchesError(r.Except, kind, exitCode, httpStatus)
+// matchWildcard reports whether text matches pattern, in which * matches zero or more characters.
+func matchWildcard(pattern, text string) bool {
+	first, rest, star := strings.Cut(pattern, "*")
+	text, ok := strings.CutPrefix(text, first)
+	if !ok || !star {
+		return ok && text == ""
+	}
+	for {
+		part, more, star := strings.Cut(rest, "*")
+		if !star {
+			return strings.HasSuffix(text, part)
+		}
+		// Use the first occurrence of this part. It leaves the most text for the rest of the
+		// pattern, so there is never a need to backtrack.
+		i := strings.Index(text, part)
+		if i < 0 {
+			return false
+		}
+		text, rest = text[i+len(part):], more
+	}
 }
 
-// AllowsFailure is like [Retry.Allows] for the failure of a job's attempt.
-func (r *Retry) AllowsFailure(f *Failure) bool {
-	return r.Allows(f.Kind, f.ExitCodeOrZero(), f.HTTPStatus)
+// Allows reports whether r.On and r.Except permit a retry after the failure.
+func (r *Retry) Allows(f *Failure) bool {
+	return (len(r.On) == 0 || f.Matches(r.On...)) && !f.Matches(r.Except...)
 }
 
 // ExitCodeOrZero returns the failure's exit code, or zero if it has none.

@@ -7,19 +7,19 @@ import (
 
 func TestValidateErrorPattern(t *testing.T) {
 	t.Parallel()
-	for _, pattern := range []string{"timeout", "exit", "smtp:4", "exit:1", "exit:255", "http:100", "http:429", "http:5xx"} {
+	for _, pattern := range []string{"timeout", "exit", "smtp:4", "exit:1", "exit:255", "http:100", "http:429", "http:5xx", "smtp: 4*", "exit: status 3", "http:*"} {
 		if problem := ValidateErrorPattern(pattern); problem != "" {
 			t.Errorf("%q was rejected: %s", pattern, problem)
 		}
 	}
-	for _, pattern := range []string{"", "429", "exit:", "exit:0", "exit:075", "exit:-1", "exit:x", "http:42", "http:600", "http:50x", "http:5XX", strings.Repeat("k", MaxKeyBytes+1)} {
+	for _, pattern := range []string{"", "429", "exit:", "exit:0", "exit:075", "exit:-1", "exit:x", "http:42", "http:600", "http:50x", "http:5XX", "http:5*", strings.Repeat("k", MaxKeyBytes+1)} {
 		if ValidateErrorPattern(pattern) == "" {
 			t.Errorf("%q was accepted", pattern)
 		}
 	}
 }
 
-func TestRetryAllowsFailure(t *testing.T) {
+func TestRetryAllows(t *testing.T) {
 	t.Parallel()
 	exit75, busy := Failure{Kind: "exit", ExitCode: new(75)}, Failure{Kind: "status", HTTPStatus: 503}
 	for _, tt := range []struct {
@@ -36,13 +36,41 @@ func TestRetryAllowsFailure(t *testing.T) {
 		{"http:503", "", busy, true},
 		{"http:5xx", "", busy, true},
 		{"http:4xx http:500", "", busy, false},
+		{"stat*", "", busy, true},
+		{"smtp", "*quota*", Failure{Kind: "smtp", Message: "over quota"}, false},
 		{"", "status", busy, false},
 		{"", "http:501", busy, true},
 		{"http:5xx", "http:503", busy, false},
 	} {
 		r := Retry{On: strings.Fields(tt.on), Except: strings.Fields(tt.except)}
-		if got := r.AllowsFailure(&tt.failure); got != tt.want {
+		if got := r.Allows(&tt.failure); got != tt.want {
 			t.Errorf("on %q, except %q, failure %+v: got %t, want %t", tt.on, tt.except, tt.failure, got, tt.want)
+		}
+	}
+}
+
+func TestMatchWildcard(t *testing.T) {
+	t.Parallel()
+	tests := []struct {
+		pattern, text string
+		want          bool
+	}{
+		{"timeout", "timeout", true},
+		{"timeout", "timeouts", false},
+		{"timeout", "a timeout", false},
+		{"*", "", true},
+		{"smtp: 4*", "smtp: 450 try later", true},
+		{"smtp: 4*", "smtp: 550 no", false},
+		{"*refused*", "error: connection refused by peer", true},
+		{"a*b*c", "a-b-b-c", true},
+		{"a*b*c", "a-c-b", false},
+		{"a*a", "a", false},
+		{"*ab", "aab", true},
+		{"a**b", "ab", true},
+	}
+	for _, tt := range tests {
+		if got := matchWildcard(tt.pattern, tt.text); got != tt.want {
+			t.Errorf("matchWildcard(%q, %q) = %t, want the opposite", tt.pattern, tt.text, got)
 		}
 	}
 }

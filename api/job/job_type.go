@@ -58,8 +58,7 @@ const (
 // ErrorPolicy is an error rule. It selects the action for failures that have a particular kind or
 // message.
 type ErrorPolicy struct {
-	// Match is a pattern in which * matches zero or more characters. The rule applies if the
-	// pattern matches either the failure's kind alone or the string "kind: message".
+	// Match is an error pattern. See [Failure.Matches] for the syntax.
 	Match  string      `json:"match" msg:"m"`
 	Action ErrorAction `json:"action" msg:"d"`
 	// Delay is the time until the next attempt. If it is zero, the job's retry policy sets the

@@ -1,10 +1,6 @@
 package model
 
-import (
-	"strings"
-
-	"github.com/orrery-io/orrery/api/job"
-)
+import "github.com/orrery-io/orrery/api/job"
 
 // DefaultsOf builds a job type's defaults from s. The "named" argument is the set of fields that
 // the user specified explicitly. If that set is empty, DefaultsOf returns nil.
@@ -77,40 +73,10 @@ func ApplyDefaults(d *job.Defaults, s *Spec, omitted FieldSet) {
 
 // ErrorPolicyFor returns the first error rule that matches a failure, or nil.
 func ErrorPolicyFor(s *job.TypeSpec, f *job.Failure) *job.ErrorPolicy {
-	full := ""
 	for i := range s.ErrorRules {
-		p := &s.ErrorRules[i]
-		if MatchWildcard(p.Match, f.Kind) {
-			return p
-		}
-		if full == "" {
-			full = f.Kind + ": " + f.Message
-		}
-		if MatchWildcard(p.Match, full) {
+		if p := &s.ErrorRules[i]; f.Matches(p.Match) {
 			return p
 		}
 	}
 	return nil
-}
-
-// MatchWildcard reports whether text matches pattern, in which * matches zero or more characters.
-func MatchWildcard(pattern, text string) bool {
-	first, rest, star := strings.Cut(pattern, "*")
-	text, ok := strings.CutPrefix(text, first)
-	if !ok || !star {
-		return ok && text == ""
-	}
-	for {
-		part, more, star := strings.Cut(rest, "*")
-		if !star {
-			return strings.HasSuffix(text, part)
-		}
-		// Use the first occurrence of this part. It leaves the most text for the rest of the
-		// pattern, so there is never a need to backtrack.
-		i := strings.Index(text, part)
-		if i < 0 {
-			return false
-		}
-		text, rest = text[i+len(part):], more
-	}
 }

@@ -6,34 +6,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func TestMatchWildcard(t *testing.T) {
-	tests := []struct {
-		pattern, text string
-		want          bool
-	}{
-		{"timeout", "timeout", true},
-		{"timeout", "timeouts", false},
-		{"timeout", "a timeout", false},
-		{"*", "", true},
-		{"smtp: 4*", "smtp: 450 try later", true},
-		{"smtp: 4*", "smtp: 550 no", false},
-		{"*refused*", "error: connection refused by peer", true},
-		{"a*b*c", "a-b-b-c", true},
-		{"a*b*c", "a-c-b", false},
-		{"a*a", "a", false},
-		{"*ab", "aab", true},
-		{"a**b", "ab", true},
-	}
-	for _, tt := range tests {
-		if got := MatchWildcard(tt.pattern, tt.text); got != tt.want {
-			t.Errorf("MatchWildcard(%q, %q) = %t, want the opposite", tt.pattern, tt.text, got)
-		}
-	}
-}
-
 func TestErrorPolicies(t *testing.T) {
 	s := job.TypeSpec{ErrorRules: []job.ErrorPolicy{
 		{Match: "smtp: 4*", Action: job.ErrorSnooze}, {Match: "smtp", Action: job.ErrorFail}, {Match: "*quota*", Action: job.ErrorRetry, Delay: job.Hour},
+		{Match: "http:5xx", Action: job.ErrorSnooze}, {Match: "exit:2", Action: job.ErrorFail},
 	}}
 	for _, tt := range []struct {
 		failure job.Failure
@@ -42,6 +18,8 @@ func TestErrorPolicies(t *testing.T) {
 		{job.Failure{Kind: "smtp", Message: "450 busy"}, job.ErrorSnooze},
 		{job.Failure{Kind: "smtp", Message: "550 no"}, job.ErrorFail},
 		{job.Failure{Kind: "error", Message: "over quota"}, job.ErrorRetry},
+		{job.Failure{Kind: "status", HTTPStatus: 503}, job.ErrorSnooze},
+		{job.Failure{Kind: "exit", ExitCode: new(2)}, job.ErrorFail},
 		{job.Failure{Kind: "error", Message: "boom"}, 0},
 	} {
 		got := job.ErrorAction(0)

@@ -88,6 +88,8 @@ func ValidateTypeSpec(s *job.TypeSpec) []job.FieldError {
 		at := fmt.Sprintf("/error_rules/%d", i)
 		if p.Match == "" || len(p.Match) > job.MaxErrorMatchBytes || !isPrintable(p.Match) {
 			bad(at+"/match", "must be an error kind such as \"timeout\" or a pattern with *, in 1 to %d bytes of printable text", job.MaxErrorMatchBytes)
+		} else if problem := job.ValidateErrorPattern(p.Match); problem != "" {
+			bad(at+"/match", "%s", problem)
 		}
 		if p.Action < job.ErrorRetry || p.Action > job.ErrorSnooze {
 			bad(at+"/action", "must be retry, fail or snooze")

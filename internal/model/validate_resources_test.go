@@ -58,9 +58,9 @@ func TestTypeSpecValidate(t *testing.T) {
 	}
 	bad := job.TypeSpec{
 		Description: "\a", Schema: job.JSON(strings.Repeat("[", job.MaxJSONDepth+1)), Defaults: &job.Defaults{Priority: new(10), Lease: job.Second},
-		ErrorRules: []job.ErrorPolicy{{}, {Match: "a", Action: job.ErrorFail, Delay: 1}}, Retention: &job.Retention{Failed: job.MaxDuration + 1},
+		ErrorRules: []job.ErrorPolicy{{}, {Match: "http:5", Action: job.ErrorFail, Delay: 1}}, Retention: &job.Retention{Failed: job.MaxDuration + 1},
 	}
-	want := []string{"/description", "/schema", "/defaults/priority", "/defaults/lease", "/error_rules/0/match", "/error_rules/0/action", "/error_rules/1/delay", "/retention/failed"}
+	want := []string{"/description", "/schema", "/defaults/priority", "/defaults/lease", "/error_rules/0/match", "/error_rules/0/action", "/error_rules/1/match", "/error_rules/1/delay", "/retention/failed"}
 	fieldErrs := ValidateTypeSpec(&bad)
 	for i, f := range fieldErrs {
 		if i >= len(want) || f.Pointer != want[i] {

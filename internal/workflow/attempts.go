@@ -235,6 +235,12 @@ func applyOwnTimeout(s *step, st *model.RunStep, state job.RunStepState, e *job.
 	return job.StepTimedOut, &job.RunError{Step: s.id, Kind: timeoutErrorKind, Message: s.timeoutMessage()}
 }
 
+// asFailure returns the parts of e that error patterns match. The message is truncated as it is when
+// the step stores it, so that "retry" and "catch" see the same text.
+func asFailure(e *job.RunError) *job.Failure {
+	return &job.Failure{Kind: e.Kind, Message: truncateErrorTo(e, maxStepMessageBytes).Message, ExitCode: &e.ExitCode, HTTPStatus: e.HTTPStatus}
+}
+
 // retryOrFail schedules another attempt of a step if its retry policy allows one. Otherwise it
 // fails the step.
 func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunError) {
@@ -243,7 +249,7 @@ func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunErro
 	if !wasStopped(state, e) {
 		st.ConsecutiveFailures++
 	}
-	if wasStopped(state, e) || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(e.Kind, e.ExitCode, e.HTTPStatus) {
+	if wasStopped(state, e) || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(e)) {
 		ev.failStep(s, state, e)
 		return
 	}
@@ -278,7 +284,7 @@ func (ev *evaluator) failStep(s *step, state job.RunStepState, e *job.RunError) 
 func (ev *evaluator) findCatch(s *step, e *job.RunError) (int, *evalError) {
 	for i := range s.catches {
 		handler := &s.catches[i]
-		if len(handler.errorPatterns) > 0 && !job.MatchesError(handler.errorPatterns, e.Kind, e.ExitCode, e.HTTPStatus) {
+		if len(handler.errorPatterns) > 0 && !asFailure(e).Matches(handler.errorPatterns...) {
 			continue
 		}
 		if handler.condition == nil {

@@ -42,7 +42,7 @@ func (p *parser) readCatch(s *step, n *yaml.Node, path string) {
 	}
 }
 
-// readErrorPatterns parses an error pattern or a list of them. See job.MatchesError.
+// readErrorPatterns parses an error pattern or a list of them. See job.Failure.Matches.
 func (p *parser) readErrorPatterns(n *yaml.Node, path string) (patterns []string) {
 	nodes := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {

@@ -84,7 +84,7 @@ func (e *Explainer) explainRetryFilters(j *model.Job) {
 	}
 	last := &j.Attempts[len(j.Attempts)-1]
 	f := last.Error
-	if f == nil || last.Outcome != job.OutcomeFailed && last.Outcome != job.OutcomeTimedOut || j.Retry.AllowsFailure(f) {
+	if f == nil || last.Outcome != job.OutcomeFailed && last.Outcome != job.OutcomeTimedOut || j.Retry.Allows(f) {
 		return
 	}
 	failure := "kind " + f.Kind
@@ -94,7 +94,7 @@ func (e *Explainer) explainRetryFilters(j *model.Job) {
 	if f.HTTPStatus != 0 {
 		failure += fmt.Sprintf(", HTTP status %d", f.HTTPStatus)
 	}
-	if job.MatchesError(j.Retry.Except, f.Kind, f.ExitCodeOrZero(), f.HTTPStatus) {
+	if f.Matches(j.Retry.Except...) {
 		e.AddReason("the job was not retried because its error (%s) matches retry.except: %s", failure, strings.Join(j.Retry.Except, ", "))
 	} else {
 		e.AddReason("the job was not retried because its error (%s) does not match retry.on: %s", failure, strings.Join(j.Retry.On, ", "))

@@ -265,14 +265,14 @@ type RetryDefinition struct {
 	Multiplier  float64         `workflow:"multiplier"`
 	Delays      []time.Duration `workflow:"delays"`
 	// On limits retries to the errors that match one of its patterns, and Except excludes errors. See
-	// [job.MatchesError] for the patterns.
+	// [job.Failure.Matches] for the patterns.
 	On     []string `workflow:"on"`
 	Except []string `workflow:"except"`
 }
 
 // CatchHandler handles a failure of a step. Its expressions can read the variable "error".
 type CatchHandler struct {
-	// On lists error patterns; see [job.MatchesError]. If is a further condition. A handler with
+	// On lists error patterns; see [job.Failure.Matches]. If is a further condition. A handler with
 	// neither catches every error.
 	On    []string         `workflow:"on"`
 	If    string           `workflow:"if"`

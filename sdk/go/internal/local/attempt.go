@@ -166,7 +166,7 @@ func (e *tickEntry) countOutcomeAndPlanRetry(result *wire.Result) (job.Duration,
 	switch {
 	case e.FailureCount >= e.Spec.MaxAttempts, f != nil && f.Permanent:
 		return 0, false
-	case f != nil && !filter.AllowsFailure(f.Public()):
+	case f != nil && !filter.Allows(f.Public()):
 		return 0, false
 	case f != nil && f.RetryAfterMillis > 0:
 		return job.Duration(f.RetryAfterMillis), true
