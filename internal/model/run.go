@@ -165,6 +165,9 @@ type RunCause struct {
 //apigen:public
 type RunStatus struct {
 	State job.RunState `json:"state" msg:"s"`
+	// StateVersion is the workflow.StateVersion of the engine that computed the run's transitions.
+	// It is zero before the first transition.
+	StateVersion int `json:"-" msg:"sv,omitempty"`
 	// Outcome is the terminal state that the run will reach. It is zero until that is decided.
 	Outcome job.RunState `json:"outcome,omitempty,omitzero" msg:"o,omitempty"`
 	Output  job.JSON     `json:"output,omitempty" msg:"ou,omitempty"`

@@ -2384,112 +2384,116 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(27)
-	var zb0001Mask uint32 /* 27 bits */
+	zb0001Len := uint32(28)
+	var zb0001Mask uint32 /* 28 bits */
 	_ = zb0001Mask
-	if z.Outcome == 0 {
+	if z.StateVersion == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if len(z.Output) == 0 {
+	if z.Outcome == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.OutputOmitted == false {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Flags == 0 {
+	if z.OutputOmitted == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.EventCursor == nil {
+	if z.Flags == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Error == nil {
+	if z.EventCursor == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.WakeAt == 0 {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.StartedAt == 0 {
+	if z.WakeAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.FinishedAt == 0 {
+	if z.StartedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Deadline == 0 {
+	if z.FinishedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.PausedAt == 0 {
+	if z.Deadline == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.PausedBy == "" {
+	if z.PausedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.PausedByParent == false {
+	if z.PausedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.ResumeState == 0 {
+	if z.PausedByParent == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.StopLevel == 0 {
+	if z.ResumeState == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.StopReason == "" {
+	if z.StopLevel == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Reason == "" {
+	if z.StopReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.LastSequence == 0 {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.NeedsLeader == false {
+	if z.LastSequence == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if len(z.Signals) == 0 {
+	if z.NeedsLeader == false {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if len(z.Input) == 0 {
+	if len(z.Signals) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Retries == 0 {
+	if len(z.Input) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.CompensationRequested == false {
+	if z.Retries == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.OutcomeBeforeRollback == 0 {
+	if z.CompensationRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.ErrorBeforeRollback == nil {
+	if z.OutcomeBeforeRollback == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if len(z.Seed) == 0 {
+	if z.ErrorBeforeRollback == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
+	}
+	if len(z.Seed) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2500,26 +2504,31 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x73)
 		o = msgp.AppendUint8(o, uint8(z.State))
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "sv"
+			o = append(o, 0xa2, 0x73, 0x76)
+			o = msgp.AppendInt(o, z.StateVersion)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.Outcome))
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "ou"
 			o = append(o, 0xa2, 0x6f, 0x75)
 			o = msgp.AppendBytes(o, []byte(z.Output))
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "oo"
 			o = append(o, 0xa2, 0x6f, 0x6f)
 			o = msgp.AppendBool(o, z.OutputOmitted)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendUint8(o, uint8(z.Flags))
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -2549,7 +2558,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -2562,72 +2571,72 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "wk"
 			o = append(o, 0xa2, 0x77, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.WakeAt))
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.StartedAt))
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "ea"
 			o = append(o, 0xa2, 0x65, 0x61)
 			o = msgp.AppendInt64(o, int64(z.FinishedAt))
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "dl"
 			o = append(o, 0xa2, 0x64, 0x6c)
 			o = msgp.AppendInt64(o, int64(z.Deadline))
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			o = msgp.AppendInt64(o, int64(z.PausedAt))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "pb"
 			o = append(o, 0xa2, 0x70, 0x62)
 			o = msgp.AppendString(o, z.PausedBy)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "pp"
 			o = append(o, 0xa2, 0x70, 0x70)
 			o = msgp.AppendBool(o, z.PausedByParent)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "rs"
 			o = append(o, 0xa2, 0x72, 0x73)
 			o = msgp.AppendUint8(o, uint8(z.ResumeState))
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			o = msgp.AppendUint8(o, uint8(z.StopLevel))
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "sr"
 			o = append(o, 0xa2, 0x73, 0x72)
 			o = msgp.AppendString(o, z.StopReason)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "en"
 			o = append(o, 0xa2, 0x65, 0x6e)
 			o = msgp.AppendInt(o, z.LastSequence)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "ac"
 			o = append(o, 0xa2, 0x61, 0x63)
 			o = msgp.AppendBool(o, z.NeedsLeader)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "sg"
 			o = append(o, 0xa2, 0x73, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
@@ -2639,27 +2648,27 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "ip"
 			o = append(o, 0xa2, 0x69, 0x70)
 			o = msgp.AppendBytes(o, []byte(z.Input))
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendInt(o, z.Retries)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "ud"
 			o = append(o, 0xa2, 0x75, 0x64)
 			o = msgp.AppendBool(o, z.CompensationRequested)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.OutcomeBeforeRollback))
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "be"
 			o = append(o, 0xa2, 0x62, 0x65)
 			if z.ErrorBeforeRollback == nil {
@@ -2672,7 +2681,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -2708,6 +2717,12 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 				z.State = job.RunState(zb0002)
+			}
+		case "sv":
+			z.StateVersion, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "StateVersion")
+				return
 			}
 		case "o":
 			{
@@ -3002,7 +3017,7 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunStatus) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3
+	s = 3 + 2 + msgp.Uint8Size + 3 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {

@@ -7,6 +7,11 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// StateVersion identifies the meaning of the state that the engine stores in a run. Increase it when
+// the engine would misinterpret the state that an earlier build stored. Advance records it in each
+// run, and callers must not pass in a run whose transitions recorded another version.
+const StateVersion = 1
+
 // Advance computes the next transition of a run. Call it when the run starts, receives a message or
 // reaches its WakeAt time.
 //
@@ -22,6 +27,7 @@ func Advance(d *Definition, r *model.Run, w Env) *Transition {
 func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	ev := newEvaluator(d, r, w, w.Now(), starts)
 	defer ev.largeWork.close()
+	ev.status.StateVersion = StateVersion
 	// Inside the evaluator, State is the run's phase, and only PausedAt shows a pause.
 	if ev.status.State == job.RunPaused {
 		ev.status.State, ev.status.ResumeState = cmp.Or(ev.status.ResumeState, job.RunRunning), 0

@@ -11,7 +11,10 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-const codeDefinitionUnreadable = "definition_unreadable"
+const (
+	codeDefinitionUnreadable = "definition_unreadable"
+	codeIncompatibleRun      = "incompatible_run"
+)
 
 var (
 	errTransitionPanicked = errors.New("internal error while computing the run's next step; the leader's log has the details")
@@ -21,7 +24,12 @@ var (
 
 // isPermanentTransitionError reports whether computing a transition again would return the same error.
 func isPermanentTransitionError(err error) bool {
-	return leader.IsPermanent(err) || isDefinitionError(err)
+	return leader.IsPermanent(err) || isDefinitionError(err) || isIncompatibleRunError(err)
+}
+
+func isIncompatibleRunError(err error) bool {
+	e, ok := errors.AsType[*job.Error](err)
+	return ok && e.Code == codeIncompatibleRun
 }
 
 // maxConsecutivePanics is the number of consecutive panics after which a run is aborted. The first
@@ -61,6 +69,9 @@ func isDefinitionError(err error) bool {
 func (t *leaderTerm) buildAbortTransition(ctx context.Context, r *model.Run, cause error) (*transition, error) {
 	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}}
 	e := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
+	if r.TransitionCount == 0 { // the run has no state yet, so a retry cannot misinterpret any
+		c.Transition.Status.StateVersion = workflow.StateVersion
+	}
 	if s := &c.Transition.Status; !s.State.Ended() || r.HasMessage(model.RunCompensate) || r.HasMessage(model.RunRetry) {
 		s.State, s.Outcome, s.FinishedAt, s.Error = job.RunFailed, job.RunFailed, e.now, runErrorForAbort(cause)
 		s.NeedsLeader, s.WakeAt, s.Deadline, s.PausedAt, s.PausedBy, s.Signals, s.Output = false, 0, 0, 0, "", nil, nil
@@ -83,6 +94,8 @@ func runErrorForAbort(cause error) *job.RunError {
 	switch {
 	case isDefinitionError(cause):
 		e.Kind = "definition"
+	case isIncompatibleRunError(cause):
+		e.Kind = codeIncompatibleRun
 	case job.KindOf(cause) == job.TooLarge:
 		e.Kind = "too_large"
 	}

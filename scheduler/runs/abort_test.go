@@ -147,3 +147,47 @@ func TestUnreadableDefinitionAbortsTheRun(t *testing.T) {
 		h.executeJobsAndWantOutcome(id, job.RunFailed, "cannot parse version 2")
 	})
 }
+
+// removeStateVersion makes a run look as if an engine without state versions had started it.
+func (h *harness) removeStateVersion(id job.ID) {
+	h.t.Helper()
+	synctest.Wait()
+	r := h.getRun(id)
+	status := r.RunStatus
+	status.StateVersion = 0
+	h.MustApply(&command.AdvanceRun{Run: id, ExpectedTransitionCount: r.TransitionCount, Transition: model.RunTransition{Status: status}})
+}
+
+func TestRunOfAnIncompatibleEngineIsAbortedAndCannotBeRetried(t *testing.T) {
+	const source = "{workflow: w, on_failure: compensate, steps: [{job: one, compensate: {job: undo}}, {job: two}]}"
+	runTestInBothModes(t, source, func(h *harness) {
+		id := h.startRun("{}")
+		h.executePendingJobs()
+		h.removeStateVersion(id)
+		h.failingJobTypes["two"] = true
+		h.executeJobsAndWant("[two ]")
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "incompatible version of Orrery")
+		if kind := h.getRun(id).Error.Kind; kind != codeIncompatibleRun {
+			h.t.Errorf("error kind = %s, want %s", kind, codeIncompatibleRun)
+		}
+		if _, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &model.RunMessage{Kind: model.RunRetry}); !isIncompatibleRunError(err) {
+			h.t.Errorf("retry: got %v, want %s", err, codeIncompatibleRun)
+		}
+		h.retryRun(id) // a retry that was accepted before the upgrade
+		h.executeJobsAndWant("[]")
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "incompatible version of Orrery")
+	})
+}
+
+func TestRunAbortedBeforeItsFirstTransitionCanBeRetried(t *testing.T) {
+	runTestOnce(t, "{workflow: w, steps: [{agents: env=prod, job: one}]}", false, func(h *harness) {
+		agents := h.service.SelectAgents
+		h.service.SelectAgents = func(string, string) []string { panic("bug") }
+		id := h.startRun("{}")
+		time.Sleep(maxConsecutivePanics * runRetryDelay)
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "internal error")
+		h.service.SelectAgents = agents
+		h.retryRun(id)
+		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+	})
+}

@@ -159,8 +159,13 @@ func (d *Definitions) usesRunID(name model.Key, version int) bool {
 }
 
 // ForRun returns the definition that r executes. If r is an iteration of a loop, ForRun returns the
-// loop's body.
+// loop's body. It returns an error if the engine cannot interpret the run's state.
 func (d *Definitions) ForRun(ctx context.Context, r *model.Run) (*workflow.Definition, error) {
+	if r.TransitionCount > 0 && r.StateVersion != workflow.StateVersion {
+		// The fix is part of the message, because the error of a run has no hint.
+		return nil, job.Errorf(job.Conflict, codeIncompatibleRun, "run %d cannot be continued, retried or rolled back, because an incompatible version of Orrery started it "+
+			"(state version %d instead of %d); undo its completed steps manually if necessary, and start a new run", r.ID, r.StateVersion, workflow.StateVersion)
+	}
 	key := model.KeyOf(r.Namespace, r.Workflow)
 	if w := d.machine.Workflow(key); w != nil && !w.OwnsRun(r) {
 		return nil, job.Errorf(job.NotFound, "workflow_not_found", "the run's workflow %q was deleted, and a new workflow was created with the same name", r.Workflow)
