@@ -9,8 +9,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // ProposeTimeout limits how long a request waits for its commands to be committed.
@@ -131,11 +133,8 @@ func (b *Backend) RequestAlreadyRecorded(response *rest.Response, r *http.Reques
 	if err != nil || q == nil && key == "" {
 		return false
 	}
-	if !response.CaughtUpWithLeader {
-		if b.CatchUpWithLeader(r.Context()) != nil {
-			return false
-		}
-		response.CaughtUpWithLeader = true
+	if !b.catchUpOnce(response, r) {
+		return false
 	}
 	if q != nil {
 		// If the lookup fails, which can mean that a different request has used this ID, treat the
@@ -145,10 +144,24 @@ func (b *Backend) RequestAlreadyRecorded(response *rest.Response, r *http.Reques
 			return true
 		}
 	}
-	if key == "" {
-		return false
-	}
-	found, err := b.machine.HasIdempotencyKey(r.Context(), response.NamespacedKey(key))
+	return key != "" && b.hasIdempotencyKey(r.Context(), response.NamespacedKey(key))
+}
+
+// RunAlreadyStarted reports whether a workflow run has the given idempotency key, which may be "".
+// See RequestAlreadyRecorded.
+func (b *Backend) RunAlreadyStarted(response *rest.Response, r *http.Request, key string) bool {
+	return key != "" && b.catchUpOnce(response, r) && b.hasIdempotencyKey(r.Context(), record.RunIdempotencyKey(response.Namespace, key))
+}
+
+// catchUpOnce catches up with the leader, unless the request has already done so. It returns false
+// if that fails.
+func (b *Backend) catchUpOnce(response *rest.Response, r *http.Request) bool {
+	response.CaughtUpWithLeader = response.CaughtUpWithLeader || b.CatchUpWithLeader(r.Context()) == nil
+	return response.CaughtUpWithLeader
+}
+
+func (b *Backend) hasIdempotencyKey(ctx context.Context, key model.Key) bool {
+	found, err := b.machine.HasIdempotencyKey(ctx, key)
 	return found && err == nil
 }
 

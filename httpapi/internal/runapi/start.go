@@ -57,6 +57,9 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 
 // decodeStartRun decodes and validates a request to start a workflow run. The argument p is the
 // location of raw within the HTTP body. If raw is empty, it is treated as an empty JSON object.
+//
+// If the request is well formed but the current workflow rejects it, the error is returned together
+// with a command that has no spec. See isRepeatedStart.
 func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name string, p rest.FieldPath, raw []byte) (*command.StartRun, error) {
 	c, version, parent := new(command.StartRun), 0, p.String()
 	var input job.JSON
@@ -76,15 +79,6 @@ func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name str
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	spec, err := h.Definitions.NewRunSpecWithin(ctx, r.Namespace, name, version, input, r.AdmissionWorkBudget)
-	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
-		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt(parent, "input"), inputErr.Fields))
-	}
-	if err != nil {
-		return nil, err
-	}
-	spec.Tags = tags
-	c.Spec = *spec
 	if len(c.IdempotencyKey) > job.MaxKeyBytes {
 		return nil, rest.InvalidField("invalid_value", parent+"/idempotency_key", "is too long; the limit is "+strconv.Itoa(job.MaxKeyBytes)+" bytes")
 	}
@@ -92,7 +86,23 @@ func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name str
 		hash := sha256.Sum256(append([]byte(name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
 		c.BodyHash = hash[:]
 	}
+	spec, err := h.Definitions.NewRunSpecWithin(ctx, r.Namespace, name, version, input, r.AdmissionWorkBudget)
+	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
+		return c, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt(parent, "input"), inputErr.Fields))
+	}
+	if err != nil {
+		return c, err
+	}
+	spec.Tags = tags
+	c.Spec = *spec
 	return c, nil
+}
+
+// isRepeatedStart reports whether c, which decodeStartRun returned with an error, repeats an earlier
+// request. The workflow may have been changed or deleted since then. The caller proposes c anyway to
+// get the original result; without a spec, c cannot start a new run.
+func (h *Handler) isRepeatedStart(response *rest.Response, r *http.Request, part uint32, c *command.StartRun) bool {
+	return c != nil && (h.Backend.RunAlreadyStarted(response, r, c.IdempotencyKey) || h.Backend.RequestAlreadyRecorded(response, r, part, ""))
 }
 
 // ReadStartRunRequest decodes the body and the idempotency key of a request to start the named workflow.
@@ -156,7 +166,7 @@ func (h *Handler) startRun(response *rest.Response, r *http.Request, q *rest.Que
 		return err
 	}
 	c, err := h.ReadStartRunRequest(response, r, name)
-	if err != nil {
+	if err != nil && !h.isRepeatedStart(response, r, 0, c) {
 		return err
 	}
 	res, err := h.Backend.ProposeCommand(response, r, c)

@@ -61,11 +61,12 @@ func (h *Handler) startRuns(response *rest.Response, r *http.Request, _ *rest.Qu
 		if stopErr = budget.ChargeRun(c, err); stopErr != nil {
 			return
 		}
-		if err != nil {
+		part := rest.DedupPartNumber(false, index)
+		if err != nil && !h.isRepeatedStart(response, r, part, c) {
 			resp.Runs[index].Problem = response.ToProblem(r.Context(), err)
 			return
 		}
-		items = append(items, command.Item{Request: request, RequestPart: rest.DedupPartNumber(false, index), Command: c})
+		items = append(items, command.Item{Request: request, RequestPart: part, Command: c})
 	})
 	if err := cmp.Or(stopErr, d.Err()); err != nil {
 		return err

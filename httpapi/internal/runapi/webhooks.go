@@ -72,26 +72,43 @@ func (h *Handler) receiveWebhook(response *rest.Response, r *http.Request, _ *re
 	if s := trigger.Webhook.Scheme; (s == "" || s == webhook.GitHub) && webhook.IsGitHubPing(r.Header, body) {
 		return response.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookPing})
 	}
-	data := workflow.TriggerData{Payload: body, Headers: webhook.HeadersJSON(r.Header)}
-	if accepted, failed := trigger.Webhook.Accepts(data); failed != nil {
-		return rest.Invalid("invalid_webhook", "cannot evaluate the condition of webhook %s for this request: %s", name, failed.Message)
-	} else if !accepted {
-		return response.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookFiltered})
-	}
-	spec, err := h.Definitions.TriggeredRunSpec(r.Context(), response.Namespace, owner, trigger, data, nil)
-	if err != nil {
-		return rest.Invalid("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
-	}
-	spec.Cause = model.RunCause{Kind: "webhook", Name: name, ID: textutil.Excerpt(delivery.ID)}
-	c := &command.StartRun{Spec: *spec}
+	c := new(command.StartRun)
 	if delivery.DedupKey != "" {
 		c.IdempotencyKey = "webhook/" + name + "/" + delivery.DedupKey
+	}
+	spec, err := h.webhookRunSpec(r.Context(), response.Namespace, owner, trigger, workflow.TriggerData{Payload: body, Headers: webhook.HeadersJSON(r.Header)})
+	switch {
+	case err != nil:
+		// The workflow may have changed since the first delivery. See isRepeatedStart.
+		if !h.Backend.RunAlreadyStarted(response, r, c.IdempotencyKey) {
+			return err
+		}
+	case spec == nil:
+		return response.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookFiltered})
+	default:
+		c.Spec = *spec
+		c.Spec.Cause = model.RunCause{Kind: "webhook", Name: name, ID: textutil.Excerpt(delivery.ID)}
 	}
 	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, command.Item{Command: c})
 	if err != nil {
 		return err
 	}
 	return response.WriteJSON(http.StatusAccepted, &api.WebhookResult{Run: res.Job, Existing: res.Existing})
+}
+
+// webhookRunSpec returns the spec of the run that a delivery starts, or nil if the trigger's
+// condition is false. owner is the name of the trigger's workflow.
+func (h *Handler) webhookRunSpec(ctx context.Context, namespace, owner string, trigger *workflow.Trigger, data workflow.TriggerData) (*model.RunSpec, error) {
+	if accepted, failed := trigger.Webhook.Accepts(data); failed != nil {
+		return nil, rest.Invalid("invalid_webhook", "cannot evaluate the condition of webhook %s for this request: %s", trigger.Webhook.Name, failed.Message)
+	} else if !accepted {
+		return nil, nil //nolint:nilnil // the delivery starts no run
+	}
+	spec, err := h.Definitions.TriggeredRunSpec(ctx, namespace, owner, trigger, data, nil)
+	if err != nil {
+		return nil, rest.Invalid("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
+	}
+	return spec, nil
 }
 
 // readDelivery reads a webhook request and checks its signature. It returns the JSON payload.
