@@ -2,12 +2,9 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -23,8 +20,9 @@ func newScheduleEditCmd(a *app) *cobra.Command {
 empty value clears a field. If you change when the schedule fires, its ticks are planned
 from the current time.
 
---input replaces the whole input of a schedule that starts a workflow. To switch between a
-job and a workflow, specify --type or --workflow.`,
+A flag replaces the whole value of its field, such as the payload, input or metadata. A
+command after -- replaces only the argv of the payload. To switch between a job and a
+workflow, specify --type or --workflow.`,
 		Example: `  orrery schedule edit nightly '30 3 * * *'
   orrery schedule edit nightly --overlap skip --description 'Nightly import'
   orrery schedule edit nightly --jitter 0s
@@ -46,7 +44,12 @@ job and a workflow, specify --type or --workflow.`,
 			if err != nil {
 				return err
 			}
-			s, err := editSchedule(cmd.Context(), c, args[0], patch, d.Input)
+			if len(d.Input) > 0 && d.Workflow == "" {
+				if err := checkScheduleTakesInput(cmd.Context(), c, args[0]); err != nil {
+					return err
+				}
+			}
+			s, err := c.PatchSchedule(cmd.Context(), args[0], patch, client.Precondition{}, replacedScheduleFields(cmd)...)
 			if err != nil {
 				return annotateCronError(err, d.Expressions, d.Exclude)
 			}
@@ -57,29 +60,22 @@ job and a workflow, specify --type or --workflow.`,
 	return cmd
 }
 
-// editSchedule applies a merge patch to a schedule. If input is not empty, it replaces the input of
-// the schedule's runs. A patch would merge it with the old input instead, so editSchedule then reads
-// the schedule and stores the complete new definition.
-func editSchedule(ctx context.Context, c *client.Client, name string, patch map[string]any, input job.JSON) (*api.Schedule, error) {
-	if len(input) == 0 {
-		return c.PatchSchedule(ctx, name, patch, client.Precondition{})
+// replacedScheduleFields returns the objects that the user's flags set as a whole. A merge patch
+// would combine them with their old values.
+func replacedScheduleFields(cmd *cobra.Command) (paths []string) {
+	for _, flag := range []string{"input", "payload", "meta", "unique"} {
+		if cmd.Flags().Changed(flag) {
+			paths = append(paths, scheduleFieldPathsByFlag()[flag])
+		}
 	}
-	old, err := c.Schedule(ctx, name)
-	if err != nil {
-		return nil, err
+	return paths
+}
+
+// checkScheduleTakesInput returns a usage error unless the schedule starts a workflow.
+func checkScheduleTakesInput(ctx context.Context, c *client.Client, name string) error {
+	s, err := c.Schedule(ctx, name)
+	if err == nil && s.Workflow == "" {
+		return exit.Usagef("--input requires --workflow, because schedule %s submits jobs; use --payload for a job", name)
 	}
-	if old.Workflow == "" && patch["workflow"] == nil {
-		return nil, exit.Usagef("--input requires --workflow, because schedule %s submits jobs; use --payload for a job", name)
-	}
-	current, currentErr := json.Marshal(old.ScheduleSpec)
-	changes, changesErr := json.Marshal(patch)
-	var definition map[string]job.JSON
-	if err = errors.Join(currentErr, changesErr); err == nil {
-		err = json.Unmarshal(job.JSON(current).MergePatch(changes), &definition)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("edit the definition of schedule %s: %w", name, err)
-	}
-	definition["input"] = input
-	return c.PutScheduleBody(ctx, name, definition, client.Precondition{Revision: old.Rev})
+	return err
 }

@@ -182,8 +182,11 @@ func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, d *api.ScheduleDefin
 	} else if cmd.Flags().Changed("type") {
 		patch["workflow"], patch["input"] = nil, nil
 	}
-	// Put the original payload into the patch. The copy that was decoded into a map stores numbers
-	// as float64, so it may have lost precision.
+	// Put the original payload and input into the patch. The copies that were decoded into a map
+	// store numbers as float64, so they may have lost precision.
+	if patch["input"] != nil {
+		patch["input"] = d.Input
+	}
 	if t, ok := patch["template"].(map[string]any); ok && t["payload"] != nil {
 		t["payload"] = d.Template.Payload
 	}

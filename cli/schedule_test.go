@@ -130,21 +130,26 @@ func TestScheduleEdit(t *testing.T) {
 		args []string
 		want string
 	}{
-		"times":           {[]string{"0 4 * * *", "--every", "1h"}, `{"expressions":["0 4 * * *","@every 1h"]}`},
-		"overlap policy":  {[]string{"--overlap", "skip"}, `{"overlap":"skip"}`},
-		"default values":  {[]string{"--overlap", "allow", "--catch-up", "last"}, `{"catch_up":{"policy":null},"overlap":null}`},
-		"cleared fields":  {[]string{"--jitter", "0s", "--description", "", "--tag", ""}, `{"description":null,"jitter":null,"template":{"tags":null}}`},
-		"template fields": {[]string{"--priority", "0", "--payload", `{"n":1.0}`, "--queue", "q"}, `{"template":{"payload":{"n":1.0},"priority":0,"queue":"q"}}`},
-		"new command":     {[]string{"--", "ls", "-l"}, `{"template":{"payload":{"argv":["ls","-l"]}}}`},
-		"catch-up fields": {[]string{"--catch-up-max", "7", "--catch-up-window", "1h"}, `{"catch_up":{"max":7,"window":"1h"}}`},
+		"times":           {[]string{"0 4 * * *", "--every", "1h"}, ` {"expressions":["0 4 * * *","@every 1h"]}`},
+		"overlap policy":  {[]string{"--overlap", "skip"}, ` {"overlap":"skip"}`},
+		"default values":  {[]string{"--overlap", "allow", "--catch-up", "last"}, ` {"catch_up":{"policy":null},"overlap":null}`},
+		"cleared fields":  {[]string{"--jitter", "0s", "--description", "", "--tag", ""}, ` {"description":null,"jitter":null,"template":{"tags":null}}`},
+		"template fields": {[]string{"--priority", "0", "--payload", `{"n":1.0}`, "--queue", "q"}, `?replace=template.payload {"template":{"payload":{"n":1.0},"priority":0,"queue":"q"}}`},
+		"replaced objects": {
+			[]string{"--meta", "k=v", "--unique"},
+			`?replace=template.metadata%2Ctemplate.unique {"template":{"metadata":{"k":"v"},"unique":{"by":["payload"]}}}`,
+		},
+		"input":           {[]string{"--workflow", "w", "--input", `{"id":9007199254740993}`}, `?replace=input {"input":{"id":9007199254740993},"template":null,"workflow":"w"}`},
+		"new command":     {[]string{"--", "ls", "-l"}, ` {"template":{"payload":{"argv":["ls","-l"]}}}`},
+		"catch-up fields": {[]string{"--catch-up-max", "7", "--catch-up-window", "1h"}, ` {"catch_up":{"max":7,"window":"1h"}}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
 			f.stubResponse("PATCH /v1/schedules/s", 200, nightlyScheduleJSON)
 			f.stubResponse("GET /v1/schedules/{name}/next", 200, plannedTimesJSON)
 			code, _, errs := f.runCLI(append([]string{"schedule", "edit", "s"}, tt.args...)...)
-			if code != 0 || f.requestLog[0] != "PATCH /v1/schedules/s "+tt.want {
-				t.Errorf("got exit code %d and stderr:\n%s\ngot request %s, want body %s", code, errs, f.requestLog[0], tt.want)
+			if code != 0 || f.requestLog[0] != "PATCH /v1/schedules/s"+tt.want {
+				t.Errorf("got exit code %d and stderr:\n%s\ngot request %s, want query and body %s", code, errs, f.requestLog[0], tt.want)
 			}
 		})
 	}

@@ -60,6 +60,24 @@ func TestPatchSchedule(t *testing.T) {
 	}
 }
 
+func TestPatchScheduleReplacesListedFields(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	a.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"t","payload":{"old":1},"metadata":{"k":"v"},"unique":{"by":["queue"],"period":"10s"}}}`).wantStatus(201)
+	want := a.storedSchedule("s").ScheduleSpec
+	want.Template.Payload, want.Template.Metadata = job.JSON(`{"new":{"x":null},"html":"<&>"}`), job.Labels{{Key: "l", Value: "w"}}
+	a.patch("/v1/schedules/s?replace=template.payload,template.metadata,template.unique,input",
+		`{"template":{"payload":{"new":{"x":null},"html":"<&>"},"metadata":{"l":"w"}}}`).wantStatus(200)
+	if got := a.storedSchedule("s").ScheduleSpec; !reflect.DeepEqual(got, want) {
+		t.Errorf("got\n%+v, want\n%+v", got, want)
+	}
+	a.patch("/v1/schedules/s?replace=template.metadata", `{"template":{"metadata":null}}`).wantStatus(200)
+	if got := a.storedSchedule("s").Template.Metadata; len(got) != 0 {
+		t.Errorf("null left the metadata %v", got)
+	}
+	a.patch("/v1/schedules/s?replace=payload", `{}`).wantProblem(400, "invalid_value")
+}
+
 func TestPatchScheduleRejectsBadInput(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)

@@ -83,7 +83,7 @@ func FuzzDecodeSchedule(f *testing.F) {
 			t.Fatalf("%q changed to %q in a round trip", raw, b.Bytes())
 		}
 		if rest.CheckJSON("the body", patch) == nil && rejectUnknownPatchFields(patch) == nil {
-			if _, err := applySchedulePatch(spec, patch); err != nil && job.KindOf(err) != job.Invalid && job.KindOf(err) != job.TooLarge {
+			if _, err := applySchedulePatch(spec, patch, replaceableFields()); err != nil && job.KindOf(err) != job.Invalid && job.KindOf(err) != job.TooLarge {
 				t.Fatalf("applySchedulePatch(%q): %v", patch, err)
 			}
 		}

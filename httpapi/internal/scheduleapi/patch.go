@@ -2,7 +2,10 @@ package scheduleapi
 
 import (
 	"bytes"
+	"encoding/json"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api/job"
@@ -25,7 +28,28 @@ func (schedulePatchSchema) Schema(huma.Registry) *huma.Schema {
 	}
 }
 
-func (h *Handler) patchSchedule(response *rest.Response, r *http.Request, _ *rest.Query) error {
+// replaceableFields lists the fields of a definition whose values can be objects.
+func replaceableFields() []string {
+	return []string{"input", "catch_up", "template.payload", "template.metadata", "template.retry", "template.unique"}
+}
+
+func replaceParam() rest.Param {
+	return rest.Param{
+		Name: "replace", Kind: "list", Enum: replaceableFields(), Example: "template.payload",
+		Doc: "Fields whose value in the patch replaces the old value, instead of being merged with it. Nulls inside such a value are kept.",
+	}
+}
+
+func (h *Handler) patchSchedule(response *rest.Response, r *http.Request, q *rest.Query) error {
+	replace := q.List("replace")
+	for _, path := range replace {
+		if !slices.Contains(replaceableFields(), path) {
+			q.AddErrorf("invalid_value", "replace", "has the value %.100q; use one of %s", path, strings.Join(replaceableFields(), ", "))
+		}
+	}
+	if err := q.Err(); err != nil {
+		return err
+	}
 	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
 		return err
 	}
@@ -56,7 +80,7 @@ func (h *Handler) patchSchedule(response *rest.Response, r *http.Request, _ *res
 		if size := old.Msgsize(); size > rest.UnmeteredBodyBytes && !response.TryReserveBodyMemory(int64(2*len(patch)+6*size)) {
 			return nil, rest.ErrNoMemory
 		}
-		return applySchedulePatch(&old.ScheduleSpec, patch)
+		return applySchedulePatch(&old.ScheduleSpec, patch, replace)
 	})
 }
 
@@ -85,14 +109,20 @@ func rejectUnknownPatchFields(patch []byte) error {
 	return d.Err()
 }
 
-// applySchedulePatch applies a merge patch to a definition.
-func applySchedulePatch(old *model.ScheduleSpec, patch []byte) (*model.ScheduleSpec, error) {
+// applySchedulePatch applies a merge patch to a definition. The fields in replace are not merged.
+func applySchedulePatch(old *model.ScheduleSpec, patch []byte, replace []string) (*model.ScheduleSpec, error) {
 	var b bytes.Buffer
 	if err := rest.EncodeJSON(&b, old); err != nil {
 		return nil, err
 	}
 	current := job.JSON(b.Bytes()).MergePatch(submission.PatchRemovingInheritedFields(old.Template.OmittedFields))
-	spec, err := DecodeSchedule(current.MergePatch(patch))
+	merged := current.MergePatch(patch)
+	for _, path := range replaceableFields() {
+		if slices.Contains(replace, path) {
+			merged = replaceField(merged, patch, strings.Split(path, "."))
+		}
+	}
+	spec, err := DecodeSchedule(merged)
 	if err != nil {
 		return nil, err
 	}
@@ -100,4 +130,20 @@ func applySchedulePatch(old *model.ScheduleSpec, patch []byte) (*model.ScheduleS
 		spec.Template.Payload = p // the payload is unchanged, so keep its original formatting
 	}
 	return spec, nil
+}
+
+// replaceField copies the value at path from patch to merged, which is the result of applying the
+// patch. It returns merged unchanged if the patch omits or removes that field.
+func replaceField(merged, patch job.JSON, path []string) job.JSON {
+	if len(path) == 0 {
+		return patch
+	}
+	var from, to map[string]json.RawMessage
+	if json.Unmarshal(patch, &from) != nil || json.Unmarshal(merged, &to) != nil || from[path[0]] == nil || to[path[0]] == nil {
+		return merged // DecodeSchedule rejects a value that should be an object but is not
+	}
+	to[path[0]] = json.RawMessage(replaceField(job.JSON(to[path[0]]), job.JSON(from[path[0]]), path[1:]))
+	var b bytes.Buffer
+	_ = rest.EncodeJSON(&b, to) // every value is valid JSON
+	return bytes.TrimSpace(b.Bytes())
 }

@@ -42,7 +42,7 @@ func (h *Handler) scheduleWriteRoutes() []rest.Route {
 			Method: http.MethodPatch, Path: "/v1/schedules/{name}", OperationID: "patchSchedule", Tag: "schedules", Permission: access.Operate,
 			Summary:         "Update a schedule",
 			Description:     "Applies a JSON merge patch (RFC 7396) to the schedule's definition. Only the fields in the patch change, and null removes a field.",
-			Params:          []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
+			Params:          []rest.Param{replaceParam(), scheduleIfMatchParam(), rest.RequestIDParam()},
 			RequestBodyType: reflect.TypeFor[schedulePatchSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
 			SuccessResponses: scheduleResponses("The updated schedule."), ErrorStatuses: append([]int{http.StatusNotFound}, errorStatuses...),
 			CurlExample: `-X PATCH $ORRERY/v1/schedules/nightly --json '{"overlap":"skip"}'`,

@@ -54,6 +54,9 @@ func (c LimitChange) MarshalJSON() ([]byte, error) {
 	addToPatch(patch, "description", c.Description)
 	addToPatch(patch, "concurrency", c.Concurrency)
 	addToPatch(patch, "rate", c.Rate)
+	if r := c.Rate; patch["rate"] != nil && r.Burst == 0 { // without the null, the old burst would remain
+		patch["rate"] = map[string]any{"n": r.N, "per": r.Per, "burst": nil}
+	}
 	addToPatch(patch, "weight", c.Weight)
 	return json.Marshal(patch)
 }

@@ -101,9 +101,14 @@ func (c *Client) PutScheduleBody(ctx context.Context, name string, body any, whe
 }
 
 // PatchSchedule updates some fields of a schedule. patch must encode to a JSON merge patch (RFC
-// 7396) for an [api.ScheduleDefinition].
-func (c *Client) PatchSchedule(ctx context.Context, name string, patch any, when Precondition) (*api.Schedule, error) {
-	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPatch, path: schedulePath(name, ""), body: patch, header: when.header(), idempotent: true})
+// 7396) for an [api.ScheduleDefinition]. An object in the patch is merged with the old one, unless
+// replace lists its field, such as "input" or "template.payload".
+func (c *Client) PatchSchedule(ctx context.Context, name string, patch any, when Precondition, replace ...string) (*api.Schedule, error) {
+	query := url.Values{}
+	if len(replace) > 0 {
+		query.Set("replace", strings.Join(replace, ","))
+	}
+	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPatch, path: schedulePath(name, ""), query: query, body: patch, header: when.header(), idempotent: true})
 }
 
 // DeleteSchedule deletes a schedule and its history. It does not delete the jobs that the schedule
