@@ -50,3 +50,22 @@ func TestEmitStepEmitsOnceAndWakesWaitingSteps(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoreKeepsUnprocessedCustomEvents(t *testing.T) {
+	const source = `{workflow: w, triggers: [{event: {type: order.paid}, input: "${{ event.data }}"}],
+		steps: [{id: sent, wait: {event: {type: order.sent}}}, {job: one, with: "${{ [input.n, steps.sent.output.data] }}"}]}`
+	runTestInBothModes(t, source, func(h *harness) {
+		h.emitEvent("order.paid", `{"n":1}`)
+		synctest.Wait()
+		h.stopTerm()
+		h.emitEvent("order.sent", `"a"`)
+		h.emitEvent("order.paid", `{"n":2}`)
+		backup := h.Backup()
+		h.emitEvent("order.paid", `{"n":3}`) // lost in the restore
+		h.Restore(backup)
+		h.startTerm()
+		h.executeJobsAndWant(`[one [1,"a"]]`)
+		h.emitEvent("order.sent", `"b"`)
+		h.executeJobsAndWant(`[one [2,"b"]]`)
+	})
+}

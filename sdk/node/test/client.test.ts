@@ -103,6 +103,17 @@ describe("Client", () => {
 		assert.deepEqual(types, ["job.submitted", "job.cancelled"]);
 	});
 
+	it("emits custom events", async () => {
+		const first = await client.emitEvent("order.paid", { total: 7, id: 8 }, { subject: "order-17" });
+		const second = await client.emitEvent("order.paid");
+		const events: unknown[] = [];
+		for await (const event of client.events({ after: "oldest", types: "order.paid", stored: true })) {
+			events.push([event.id, event.subject.name, event.data]);
+		}
+		assert.deepEqual(events, [[first, "order-17", { total: 7, id: 8 }], [second, undefined, undefined]]);
+		await assert.rejects(client.emitEvent("job.completed"), { kind: "invalid" });
+	});
+
 	it("throws descriptive errors", async () => {
 		const error = await client.submit({ type: "x", priority: 12 }).catch((e: unknown) => e);
 		assert(error instanceof OrreryError);

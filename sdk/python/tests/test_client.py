@@ -128,6 +128,17 @@ class ClientTest(NodeTest):
         self.assertEqual((await follow.__anext__())["job"], later.id)
         await follow.aclose()
 
+    async def test_custom_events_round_trip(self) -> None:
+        first = await self.client.emit_event("order.paid", {"total": 7, "note": "grüße"}, subject="order-17")
+        second = await self.client.emit_event("order.paid")
+        events = [event async for event in self.client.events("oldest", follow=False, types="order.paid")]
+        self.assertEqual(
+            [(event["id"], event["subject"].get("name"), event.get("data")) for event in events],
+            [(first, "order-17", {"total": 7, "note": "grüße"}), (second, None, None)],
+        )
+        with self.assertRaisesRegex(orrery.Invalid, "built-in event type"):
+            await self.client.emit_event("job.completed")
+
     async def test_namespaces_are_isolated(self) -> None:
         await self.client.request("PUT", "/v1/namespaces/tenant", {})
         tenant = orrery.Client(self.address, namespace="tenant")

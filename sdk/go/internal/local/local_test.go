@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,6 +32,8 @@ type runnerFixture struct {
 	// Each attempt takes jobDuration, and the first failuresPerJob attempts of each job fail.
 	jobDuration    time.Duration
 	failuresPerJob int
+	// failure is the result of an attempt that fails. By default, the result has no error.
+	failure *wire.Result
 
 	mu                 sync.Mutex
 	executedTickLabels []string
@@ -67,11 +70,11 @@ func (f *runnerFixture) fakeExecuteAttempt(ctx context.Context, a *Attempt) {
 			a.Finish(&wire.Result{Outcome: "cancelled"}, nil)
 		}
 	case <-time.After(f.jobDuration):
-		outcome := "completed"
+		result := wire.Result{Outcome: "completed"}
 		if a.Number <= f.failuresPerJob {
-			outcome = "failed"
+			result = *cmp.Or(f.failure, &wire.Result{Outcome: "failed"})
 		}
-		a.Finish(&wire.Result{Outcome: outcome}, nil)
+		a.Finish(&result, nil)
 	}
 }
 
@@ -157,6 +160,14 @@ func TestRunner(t *testing.T) {
 		}
 	}
 	wait := func(f *runnerFixture) { f.advancePastMinute(6) }
+	firstTick := func(f *runnerFixture) { f.advancePastMinute(1) }
+	// filters makes the first attempt end with the given outcome, exit code 75 and HTTP status 503.
+	filters := func(outcome, on, except string) func(*runnerFixture) {
+		return func(f *runnerFixture) {
+			f.failuresPerJob, f.failure = 1, &wire.Result{Outcome: outcome, Error: &wire.Failure{Kind: "busy", ExitCode: new(75), HTTPStatus: 503}}
+			f.scheduleRow.Template.Retry.On, f.scheduleRow.Template.Retry.Except = strings.Fields(on), strings.Fields(except)
+		}
+	}
 	for _, tt := range []struct {
 		name        string
 		setup, play func(*runnerFixture)
@@ -201,6 +212,12 @@ func TestRunner(t *testing.T) {
 			setup: func(f *runnerFixture) { f.failuresPerJob, f.scheduleRow.Template.MaxAttempts = 9, 2 }, play: func(f *runnerFixture) { f.advancePastMinute(1) },
 			executed: "1 1+", reported: "1 failed failed",
 		},
+		{name: "retry.on matches the exit code", setup: filters("failed", "exit:75", ""), play: firstTick, executed: "1 1+", reported: "1 failed completed"},
+		{name: "retry.on does not match", setup: filters("failed", "timeout exit:1", ""), play: firstTick, executed: "1", reported: "1 failed"},
+		{name: "retry.except does not match", setup: filters("failed", "", "http:4xx"), play: firstTick, executed: "1 1+", reported: "1 failed completed"},
+		{name: "retry.except overrides retry.on", setup: filters("failed", "busy", "http:5xx"), play: firstTick, executed: "1", reported: "1 failed"},
+		{name: "retry.on ignores an interruption", setup: filters("cancelled", "timeout", ""), play: firstTick, executed: "1 1+", reported: "1 cancelled completed"},
+		{name: "retry.except applies to an interruption", setup: filters("cancelled", "", "busy"), play: firstTick, executed: "1", reported: "1 cancelled"},
 		{name: "overlap allow", setup: overlap(job.OverlapAllow), play: wait, executed: "1 2 3", reported: "1 completed, 2 completed, 3 completed"},
 		{name: "overlap skip", setup: overlap(job.OverlapSkip), play: wait, executed: "1", reported: "1 completed, 2 skipped, 3 skipped"},
 		{name: "overlap queue_one", setup: overlap(job.OverlapQueueOne), play: wait, executed: "1 2", reported: "1 completed, 2 completed, 3 skipped"},
