@@ -170,6 +170,9 @@ func TestSuggestions(t *testing.T) {
 		}, "this data directory is a copy", suggestion{"`orrery cluster recover` turns it into a separate cluster", func(in *incident, _ []string) {
 			in.recoverNode(in.nodes[0])
 		}}},
+		{"member replaced by a copy that ran separately", 3, true, provokeCopyWithOwnHistory, "committed changes that the current leader lacks", suggestion{
+			`if the copy is this node and the others have a leader, move this directory aside and start the node again with --join`, suggestRejoin.followAdvice,
+		}},
 		{"member started without the key", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
 			return in.startExpectingError(in.nodes[0], clusterKeyFileEnv+"=")
@@ -203,6 +206,32 @@ func TestSuggestions(t *testing.T) {
 			}},
 		},
 	})
+}
+
+// provokeCopyWithOwnHistory runs a copy of the whole cluster and submits a job to it, as an operator
+// might during a rehearsal. It then starts the real cluster, but with the first node's copy.
+func provokeCopyWithOwnHistory(in *incident) string {
+	in.stop(in.nodes...)
+	for _, n := range in.nodes {
+		in.must(os.CopyFS(n.dataDir+"-copy", os.DirFS(n.dataDir)))
+		n.dataDir += "-copy"
+	}
+	in.start(in.nodes...)
+	rehearsal, err := in.nodes[0].client.Submit(timeoutContext(in.t), api.Submission{Type: "rehearsal"})
+	in.must(err)
+	in.nodes[0].waitForJob(rehearsal.ID)
+	in.stop(in.nodes...)
+	members := in.nodes[1:]
+	for _, n := range members {
+		n.dataDir = strings.TrimSuffix(n.dataDir, "-copy")
+	}
+	// Each restart starts a new term, so the real cluster ends in a later term than the copy.
+	for range 5 {
+		in.stop(members...)
+		in.start(members...)
+		in.submit(members[0])
+	}
+	return in.startExpectingError(in.nodes[0])
 }
 
 func runSuggestionCases(t *testing.T, tests []suggestionCase) {
