@@ -8,7 +8,7 @@
 //
 //	LOCK           held while a node runs, so that two nodes never share a directory
 //	node.json      the node's identity and the layout version
-//	founding.json  the state of the bootstrap protocol
+//	bootstrap.json the state of the bootstrap protocol
 //	db/            the state machine's database, by generation
 //	raft/          the Raft log and votes
 //	backups/       automatic backups

@@ -373,7 +373,7 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 			in.nodes[0].waitUntilUnready("start all of them with the same number")
 			in.stop(in.nodes...)
 		},
-		"founding.json damaged": func(in *incident) {
+		"bootstrap.json damaged": func(in *incident) {
 			n := withBootstrapFile(in, "garbage")
 			if got := in.startExpectingError(n); !strings.Contains(got, "if the cluster has never started, stop all its nodes, move their data directories aside") {
 				in.t.Fatalf("unexpected error: %s", got)

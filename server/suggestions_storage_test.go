@@ -139,7 +139,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		// These cases restore the original version number, to show that the failed start did not
 		// change the data.
 		{"newer layout", 1, true, damageAllNodes(damageByReplacingText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", suggestUndoAndRestart(`start the node with that version or a newer one`)},
-		{"newer founding.json", 3, true, damageFirstNode(damageByReplacingText(datadir.BootstrapFile, `"layout": 1`, `"layout": 2`)), "newer version", suggestUndoAndRestart(`start this node with that version`)},
+		{"newer bootstrap.json", 3, true, damageFirstNode(damageByReplacingText(datadir.BootstrapFile, `"layout": 1`, `"layout": 2`)), "newer version", suggestUndoAndRestart(`start this node with that version`)},
 
 		{"database of another program, original put back", 1, true, damageAllNodes(installForeignDatabase), "another program", suggestUndoAndRestart(`put the original file back`)},
 		{"database of another program, original lost", 1, true, damageAllNodes(installForeignDatabase), "another program", suggestRestoreBackup},

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
@@ -131,7 +132,7 @@ func TestSuggestions(t *testing.T) {
 		{"one node.json damaged", 3, true, damageFirstNode(overwriteWithGarbage("node.json")), "node.json is damaged", suggestRejoin},
 		{"one database of another cluster", 3, true, damageFirstNode(changeClusterID), "two clusters were mixed", suggestRejoin},
 		{
-			"one founding.json damaged", 3, true, damageFirstNode(overwriteWithGarbage(datadir.BootstrapFile)), "founding.json is damaged",
+			"one bootstrap.json damaged", 3, true, damageFirstNode(overwriteWithGarbage(datadir.BootstrapFile)), "bootstrap.json is damaged",
 			suggestion{`(\S+) is damaged; if this node has already joined its cluster, move the file aside and start the node again`, func(in *incident, m []string) {
 				in.moveAside(m[1])
 				in.start(in.nodes[0])

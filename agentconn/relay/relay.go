@@ -28,9 +28,9 @@ const (
 	methodUserMessageStream   = "agents.listen"   // stream: user messages from an agent
 	methodAgentLoad           = "agents.load"     // to the leader: the load of all agents
 	methodExplain             = "jobs.explain"    // to the leader: why a job is waiting
-	methodDryRun              = "jobs.foresee"    // to the leader: a dry run of a submission
+	methodDryRun              = "jobs.dry_run"    // to the leader: a dry run of a submission
 	methodKeyUsage            = "keys.use"        // to the leader: the usage of concurrency and rate limit keys
-	methodTenants             = "queues.turns"    // to the leader: a queue's tenants
+	methodTenants             = "queues.tenants"  // to the leader: a queue's tenants
 	methodCall                = "agents.call"     // stream: agents' replies to a call
 	methodCallInput           = "agents.input"    // stream: a caller's input
 )

@@ -12,7 +12,7 @@ import (
 )
 
 func TestFileStoreSaveIsAtomic(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "founding.json")
+	path := filepath.Join(t.TempDir(), "bootstrap.json")
 	f := fileStore{path: path}
 	if state, err := f.load(); err != nil || !reflect.DeepEqual(state, durableState{}) {
 		t.Fatalf("load of a missing file = %+v, %v; want the zero state", state, err)
@@ -69,7 +69,7 @@ func TestFileStoreRejectsInvalidFiles(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			path := filepath.Join(t.TempDir(), "founding.json")
+			path := filepath.Join(t.TempDir(), "bootstrap.json")
 			if err := os.WriteFile(path, []byte(tt.content), 0o600); err != nil {
 				t.Fatal(err)
 			}

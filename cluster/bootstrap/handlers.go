@@ -10,9 +10,9 @@ import (
 
 // RPC methods of the bootstrap protocol.
 const (
-	methodCheckReady     = "founding.ready"
-	methodPromise        = "founding.promise"
-	methodProposalStatus = "founding.status"
+	methodCheckReady     = "bootstrap.ready"
+	methodPromise        = "bootstrap.promise"
+	methodProposalStatus = "bootstrap.status"
 )
 
 // readyRequest asks whether a node would choose the same initial voters.

@@ -20,12 +20,12 @@ import (
 
 // The entries of a data directory, apart from LOCK.
 const (
-	IdentityFile  = "node.json"     // the node ID, the cluster ID and the known peers
-	BootstrapFile = "founding.json" // the state of the bootstrap protocol
-	DatabaseDir   = "db"            // the state machine's database, by generation
-	RaftDir       = "raft"          // the Raft log and votes
-	BackupsDir    = "backups"       // automatic backups
-	ScratchDir    = "scratch"       // temporary files, deleted at startup
+	IdentityFile  = "node.json"      // the node ID, the cluster ID and the known peers
+	BootstrapFile = "bootstrap.json" // the state of the bootstrap protocol
+	DatabaseDir   = "db"             // the state machine's database, by generation
+	RaftDir       = "raft"           // the Raft log and votes
+	BackupsDir    = "backups"        // automatic backups
+	ScratchDir    = "scratch"        // temporary files, deleted at startup
 )
 
 // Dir is an open data directory, locked until Close. It is safe for concurrent use.
