@@ -43,6 +43,9 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 		return results, err
 	}
 	if !n.lifecycle.tryBeginInflightCall() {
+		if outcomeUnknown {
+			return nil, err
+		}
 		return nil, job.ErrClosed
 	}
 	defer n.lifecycle.inflightCallsWG.Done()
