@@ -29,7 +29,6 @@ var admissionTestByEntryPoint = map[string]string{
 	"batchapi.decodeBatch":               "TestAdmission",
 	"scheduleapi.NewSetScheduleCommand":  "TestAdmission",
 	"scheduleapi.newRunScheduleCommand":  "TestAdmission",
-	"scheduleapi.runSchedule":            "TestAdmission",
 	"jobapi.patchJob":                    "TestAdmission",
 	"operationapi.redriveDeadLetters":    "TestAdmission",
 	"callapi.readCallRequest":            "TestAdmission",

@@ -3,9 +3,11 @@ package agentapi
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -182,14 +184,12 @@ func (h *Handler) singleAgentActionHandler(read agentActionDecoder) rest.Handler
 		if err != nil {
 			return err
 		}
-		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
+		if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
 			return err
 		}
 		key := response.NamespacedKey(id)
-		if _, err := h.Machine.Agent(key); err != nil {
-			return WrapAgentNotFound(id, err)
-		}
-		if _, err := h.Backend.ProposeCommand(response, r, newCommand([]string{string(key)})); err != nil {
+		_, err = h.Machine.Agent(key)
+		if _, err := h.Backend.ProposeChecked(response, r, 0, newCommand([]string{string(key)}), WrapAgentNotFound(id, err)); err != nil {
 			return err
 		}
 		agent, err := h.Machine.Agent(key)
@@ -223,7 +223,7 @@ func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int
 		if err != nil {
 			return err
 		}
-		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
+		if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
 			return err
 		}
 		agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(response.Namespace))
@@ -243,26 +243,52 @@ func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int
 		// copy of the change, and the memory limit is checked only between commands. A single large
 		// command could therefore exceed the limit by a wide margin.
 		perCommand := max(1, min(perCommand, maxAgentCommandBytes/newCommand(nil).Msgsize()))
-		part := uint32(0)
-		for chunk := range slices.Chunk(keys, perCommand) {
-			item, err := response.NewCommandItem(r, newCommand(chunk))
-			if err != nil {
-				return err
-			}
-			item.RequestPart = part
-			part++
-			res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, item)
-			if e, ok := errors.AsType[*job.Error](err); ok && result.Changed > 0 && e.Kind != job.Unknown {
-				partial := *e
-				partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", result.Changed, len(keys), e.Message)
-				return &partial
-			} else if err != nil {
-				return err
-			}
-			result.Changed += int64(res.AffectedCount)
+		result.Changed, err = h.proposeAgentChunks(response, r, slices.Collect(slices.Chunk(keys, perCommand)), newCommand)
+		if e, ok := errors.AsType[*job.Error](err); ok && result.Changed > 0 && e.Kind != job.Unknown {
+			partial := *e
+			partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", result.Changed, len(keys), e.Message)
+			return &partial
+		} else if err != nil {
+			return err
 		}
 		return response.WriteJSON(http.StatusOK, result)
 	}
+}
+
+// errRequestFinished prevents a resent request from changing agents that its first try did not select.
+var errRequestFinished = errors.New("an earlier try of the request has finished")
+
+// proposeAgentChunks proposes one command for each chunk of agent keys, and returns the number of
+// agents that changed.
+//
+// The selector can match different agents when the request is resent, so a chunk's position does not
+// identify it. Its part number is a checksum of its keys instead. The last chunk is always part 0,
+// which therefore records that the request has finished.
+func (h *Handler) proposeAgentChunks(response *rest.Response, r *http.Request, chunks [][]string, newCommand func(ids []string) command.Command) (changed int64, _ error) {
+	_, finished, err := h.Backend.RecordedResult(response, r, 0)
+	if err != nil {
+		return 0, err
+	}
+	var rejection error
+	if finished {
+		rejection = errRequestFinished
+		if len(chunks) == 0 {
+			chunks = [][]string{nil}
+		}
+	}
+	for i, chunk := range chunks {
+		var part uint32
+		if i < len(chunks)-1 {
+			// The low bits hold the position, so that the chunks of one try never share a part.
+			part = crc32.ChecksumIEEE([]byte(strings.Join(chunk, "\n")))<<16 | uint32(i+1) //nolint:gosec // a small index
+		}
+		res, err := h.Backend.ProposeChecked(response, r, part, newCommand(chunk), rejection)
+		if err != nil && !errors.Is(err, errRequestFinished) {
+			return changed, err
+		}
+		changed += int64(res.AffectedCount)
+	}
+	return changed, nil
 }
 
 func (h *Handler) deleteAgent(response *rest.Response, r *http.Request, _ *rest.Query) error {

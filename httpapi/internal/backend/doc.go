@@ -3,7 +3,8 @@
 //
 // Main files:
 //
-//   - propose.go: proposes commands and recognizes repeated requests
+//   - propose.go: proposes commands
+//   - replay.go: gives a resent request its original result
 //   - read.go: the consistency and min_index parameters
 //   - jobs.go: finds, awaits and responds with a job
 //   - watch.go: wakes requests that wait for a job, batch or run

@@ -55,7 +55,11 @@ func (b *Backend) ReadPauseRequest(response *rest.Response, r *http.Request, pau
 			setUntil(d, p, now.Add(d.Duration(p, value, false)))
 		}),
 	})
-	if err == nil && inPast && !b.RequestAlreadyRecorded(response, r, 0, "") {
+	if err != nil || !inPast {
+		return request, err
+	}
+	_, resent, err := b.RecordedResult(response, r, 0)
+	if err == nil && !resent {
 		err = rest.InvalidField("invalid_value", "/until", "is in the past")
 	}
 	return request, err

@@ -9,10 +9,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/model"
 )
 
 // ProposeTimeout limits how long a request waits for its commands to be committed.
@@ -22,11 +20,7 @@ const ProposeTimeout = 30 * time.Second
 // ID and digest to the command, and then calls ProposeItemAndAwaitApply. The caller must read the
 // request body first, so that the digest can be computed.
 func (b *Backend) ProposeCommand(response *rest.Response, r *http.Request, c command.Command) (command.Result, error) {
-	item, err := response.NewCommandItem(r, c)
-	if err != nil {
-		return command.Result{}, err
-	}
-	return b.ProposeItemAndAwaitApply(r.Context(), response, item)
+	return b.ProposeChecked(response, r, 0, c, nil)
 }
 
 // ProposeItemAndAwaitApply proposes one item, waits until this node has applied it, and sets the
@@ -37,18 +31,22 @@ func (b *Backend) ProposeItemAndAwaitApply(ctx context.Context, r *rest.Response
 	if err != nil {
 		return command.Result{}, err
 	}
-	res := results[0]
+	return b.awaitResult(ctx, r, &results[0])
+}
+
+// awaitResult waits until this node has applied a successful result, and sets the response headers.
+func (b *Backend) awaitResult(ctx context.Context, r *rest.Response, res *command.Result) (command.Result, error) {
 	if res.Replayed {
 		r.SetReplayedHeader()
 	}
 	if err := res.Error(); err != nil {
-		return res, err
+		return *res, err
 	}
 	if err := b.machine.WaitApplied(ctx, res.Index); err != nil {
-		return res, err
+		return *res, err
 	}
 	r.SetIndexHeader(res.Index)
-	return res, nil
+	return *res, nil
 }
 
 // ProposeItems proposes items in the request's namespace and returns one result per item. It
@@ -62,7 +60,7 @@ func (b *Backend) ProposeItems(ctx context.Context, r *rest.Response, items ...c
 		}
 	}
 	if err := b.CheckRelatedJobsSize(items...); err != nil {
-		return nil, err
+		return b.replayItems(ctx, r, items, err)
 	}
 	if size := b.startedRunAndJobBytes(items); size > rest.UnmeteredBodyBytes && !r.TryReserveBodyMemory(size) {
 		return nil, rest.ErrNoMemory
@@ -75,6 +73,9 @@ func (b *Backend) ProposeItems(ctx context.Context, r *rest.Response, items ...c
 			return nil, job.ErrOutcomeUnknown
 		}
 		return nil, err
+	}
+	for i := range results {
+		r.Committed = r.Committed || results[i].Err == nil
 	}
 	return results, nil
 }
@@ -121,48 +122,6 @@ func (b *Backend) startedRunAndJobBytes(items []command.Item) (size int64) {
 		}
 	}
 	return size
-}
-
-// RequestAlreadyRecorded reports whether the cluster has already recorded a result for the given
-// part of the request, under either the request ID or the idempotency key.
-//
-// A request may have become invalid by the time it is retried. If its result was already recorded,
-// callers propose the request anyway, so that the client receives the original result.
-func (b *Backend) RequestAlreadyRecorded(response *rest.Response, r *http.Request, part uint32, key string) bool {
-	q, err := response.RequestIDAndDigest(r)
-	if err != nil || q == nil && key == "" {
-		return false
-	}
-	if !b.catchUpOnce(response, r) {
-		return false
-	}
-	if q != nil {
-		// If the lookup fails, which can mean that a different request has used this ID, treat the
-		// request as already recorded. The caller then proposes the command, and the client gets
-		// the same error from that proposal.
-		if _, found, err := b.machine.RecordedRequestResult(q, part); found || err != nil {
-			return true
-		}
-	}
-	return key != "" && b.hasIdempotencyKey(r.Context(), response.NamespacedKey(key))
-}
-
-// RunAlreadyStarted reports whether a workflow run has the given idempotency key, which may be "".
-// See RequestAlreadyRecorded.
-func (b *Backend) RunAlreadyStarted(response *rest.Response, r *http.Request, key string) bool {
-	return key != "" && b.catchUpOnce(response, r) && b.hasIdempotencyKey(r.Context(), record.RunIdempotencyKey(response.Namespace, key))
-}
-
-// catchUpOnce catches up with the leader, unless the request has already done so. It returns false
-// if that fails.
-func (b *Backend) catchUpOnce(response *rest.Response, r *http.Request) bool {
-	response.CaughtUpWithLeader = response.CaughtUpWithLeader || b.CatchUpWithLeader(r.Context()) == nil
-	return response.CaughtUpWithLeader
-}
-
-func (b *Backend) hasIdempotencyKey(ctx context.Context, key model.Key) bool {
-	found, err := b.machine.HasIdempotencyKey(ctx, key)
-	return found && err == nil
 }
 
 // ProposeAndWriteNoContent serves a request without a body by proposing c and responding with status 204.

@@ -160,7 +160,8 @@ func (ws *watcherSet) close() {
 
 // AwaitRow waits until isDone returns true for the row with the given ID, and returns that row. A
 // row is a job, a batch or a workflow run. If d elapses first or the API closes, AwaitRow returns
-// the row in its current state.
+// the row in its current state. It does the same if the node has no capacity for another waiting
+// request and r has already committed a command.
 //
 // AwaitRow reads the row again after each event for that ID. If terminalOnly is set, it does so
 // only after an event that reports that the row has finished or was deleted.
@@ -168,6 +169,9 @@ func AwaitRow[T any](ctx context.Context, b *Backend, r *rest.Response, id job.I
 	watch := b.watchers.addWatcher(id, terminalOnly)
 	defer watch.Close()
 	waiting, stop, err := r.RegisterLongRequest(ctx, rest.WaitingRequestMemoryBytes)
+	if err != nil && r.Committed {
+		return read(ctx, id)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -119,11 +119,10 @@ func (h *Handler) createBatch(response *rest.Response, r *http.Request, q *rest.
 	}
 	defer rest.PutBuffer(b)
 	c, err := h.decodeBatch(r.Context(), response, b.Bytes(), job.TimeOf(time.Now()))
-	if err != nil && (c == nil || !h.Backend.RequestAlreadyRecorded(response, r, 0, "")) {
-		return err
+	if err == nil {
+		c.CallerAttempt = from
 	}
-	c.CallerAttempt = from
-	res, err := h.Backend.ProposeCommand(response, r, c)
+	res, err := h.Backend.ProposeChecked(response, r, 0, c, err)
 	if err != nil {
 		return err
 	}
@@ -141,14 +140,10 @@ func (h *Handler) createBatch(response *rest.Response, r *http.Request, q *rest.
 
 // decodeBatch decodes and validates a request to create a batch. The result shares no memory with
 // raw.
-//
-// If the only problem is that a job's deadline has passed, decodeBatch returns both the command and
-// the error. The request may be a retry of a request that succeeded before the deadline, and in
-// that case the caller still needs the command.
 func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte, now job.Time) (*command.CreateBatch, error) {
 	var d rest.Decoder
 	c := &command.CreateBatch{}
-	var inner, deadlineErr error
+	var inner error
 	d.ForEachFieldIndex(rest.FieldPath{}, raw, batchRequestFieldNames, func(n int, value []byte) {
 		p := rest.FieldAt("", batchRequestFieldNames[n])
 		var err error
@@ -164,7 +159,7 @@ func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte,
 		case "open":
 			c.KeepOpen = d.Boolean(p, value)
 		case "jobs":
-			c.Jobs, deadlineErr, err = h.decodeBatchJobs(ctx, r, &d, p, value, now)
+			c.Jobs, err = h.decodeBatchJobs(ctx, r, &d, p, value, now)
 		case "on_success":
 			s.OnSuccess, err = h.decodeCallbackTemplate(r, p, value)
 		case "on_failure":
@@ -202,7 +197,7 @@ func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte,
 			break // the state machine checks the remaining dependencies and reports any that is missing
 		}
 	}
-	return c, deadlineErr
+	return c, nil
 }
 
 // decodeCallbackTemplate decodes the job template of a batch callback and runs the admission checks
@@ -216,10 +211,8 @@ func (h *Handler) decodeCallbackTemplate(r *rest.Response, p rest.FieldPath, raw
 	return &t, err
 }
 
-// decodeBatchJobs decodes the jobs of a new batch and runs the admission checks on them. If a job's
-// only problem is that its deadline has passed, the job is still included in the jobs result, and
-// the error is returned as deadlineErr.
-func (h *Handler) decodeBatchJobs(ctx context.Context, r *rest.Response, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, deadlineErr, err error) {
+// decodeBatchJobs decodes the jobs of a new batch and runs the admission checks on them.
+func (h *Handler) decodeBatchJobs(ctx context.Context, r *rest.Response, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, err error) {
 	budget := h.SubmitHandler.NewExpansionBudget(ctx, r, "jobs", rest.MaxAtomicBodyBytes)
 	var stopErr error
 	d.ForEachElement(p, raw, "jobs", job.MaxBatchJobs, func(p rest.FieldPath, raw []byte) {
@@ -239,11 +232,7 @@ func (h *Handler) decodeBatchJobs(ctx context.Context, r *rest.Response, d *rest
 		if stopErr = budget.ChargeJob(c, itemErr); stopErr != nil {
 			return
 		}
-		switch {
-		case itemErr == nil:
-		case c != nil:
-			deadlineErr = itemErr
-		default:
+		if itemErr != nil {
 			if itemErr = rest.MergeFieldErrors(d, itemErr); itemErr != nil && err == nil {
 				err = itemErr
 			}
@@ -251,7 +240,7 @@ func (h *Handler) decodeBatchJobs(ctx context.Context, r *rest.Response, d *rest
 		}
 		jobs = append(jobs, *c)
 	})
-	return jobs, deadlineErr, cmp.Or(stopErr, err)
+	return jobs, cmp.Or(stopErr, err)
 }
 
 func (h *Handler) addJobsToBatch(response *rest.Response, r *http.Request, q *rest.Query) error {

@@ -34,7 +34,7 @@ func (h *Handler) jobActionHandler(newCommand func(id job.ID, rev uint64) comman
 		if err := response.RequireEmptyBody(r); err != nil {
 			return err
 		}
-		return h.proposeJobAction(response, r, newCommand)
+		return h.proposeJobAction(response, r, nil, newCommand)
 	}
 }
 
@@ -43,12 +43,14 @@ func (h *Handler) cancelJob(response *rest.Response, r *http.Request, _ *rest.Qu
 	if err != nil {
 		return err
 	}
-	return h.proposeJobAction(response, r, func(id job.ID, rev uint64) command.Command {
+	return h.proposeJobAction(response, r, nil, func(id job.ID, rev uint64) command.Command {
 		return &command.Cancel{Job: id, Reason: reason, ExpectedRev: rev}
 	})
 }
 
-func (h *Handler) proposeJobAction(response *rest.Response, r *http.Request, newCommand func(id job.ID, rev uint64) command.Command) error {
+// proposeJobAction proposes a command for the job in the URL path, and responds with the job. See
+// backend.Backend.ProposeChecked for the meaning of rejection.
+func (h *Handler) proposeJobAction(response *rest.Response, r *http.Request, rejection error, newCommand func(id job.ID, rev uint64) command.Command) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
@@ -57,7 +59,7 @@ func (h *Handler) proposeJobAction(response *rest.Response, r *http.Request, new
 	if err != nil {
 		return err
 	}
-	res, err := h.Backend.ProposeCommand(response, r, newCommand(id, rev))
+	res, err := h.Backend.ProposeChecked(response, r, 0, newCommand(id, rev), rejection)
 	switch {
 	case rest.IsRevisionConflict(err):
 		return h.jobRevisionConflictError(r, id, rev, res.Index)
@@ -117,7 +119,7 @@ func (h *Handler) jobPauseRoutes() []rest.Route {
 }
 
 func (h *Handler) setJobPaused(response *rest.Response, r *http.Request, p backend.PauseRequest) error {
-	return h.proposeJobAction(response, r, func(id job.ID, rev uint64) command.Command {
+	return h.proposeJobAction(response, r, nil, func(id job.ID, rev uint64) command.Command {
 		return &command.PauseJob{Job: id, Paused: p.Paused, Reason: p.Reason, Until: p.Until, ExpectedRev: rev}
 	})
 }
@@ -146,7 +148,7 @@ func (h *Handler) signalJob(response *rest.Response, r *http.Request, _ *rest.Qu
 	if err != nil {
 		return err
 	}
-	return h.proposeJobAction(response, r, func(id job.ID, rev uint64) command.Command {
+	return h.proposeJobAction(response, r, nil, func(id job.ID, rev uint64) command.Command {
 		return &command.SignalJob{Job: id, Name: name, Payload: payload, ExpectedRev: rev}
 	})
 }

@@ -110,10 +110,7 @@ func (h *Handler) patchJob(response *rest.Response, r *http.Request, _ *rest.Que
 	if err == nil {
 		err = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&c), j)
 	}
-	if err != nil && !h.Backend.RequestAlreadyRecorded(response, r, 0, "") {
-		return backend.WrapJobNotFound(id, err)
-	}
-	return h.proposeJobAction(response, r, func(id job.ID, rev uint64) command.Command {
+	return h.proposeJobAction(response, r, err, func(id job.ID, rev uint64) command.Command {
 		return &command.SetJob{Job: id, ExpectedRev: rev, Change: c}
 	})
 }
@@ -126,21 +123,11 @@ func (h *Handler) deleteJob(response *rest.Response, r *http.Request, _ *rest.Qu
 	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	item, err := response.NewCommandItem(r, &command.Delete{Jobs: []job.ID{id}})
-	if err != nil {
-		return err
-	}
 	// Check the job's namespace here, because the Delete command ignores namespaces.
-	//
-	// The lookup also fails if this request is a retry and the original request has already deleted
-	// the job. In that case, propose the command anyway so that the client gets the original
-	// response.
-	if _, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id); err != nil && !h.Backend.RequestAlreadyRecorded(response, r, 0, "") {
-		return backend.WrapJobNotFound(id, err)
-	}
-	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, item)
+	_, err = h.Backend.FindJobWithCatchUp(r.Context(), response, id)
+	res, err := h.Backend.ProposeChecked(response, r, 0, &command.Delete{Jobs: []job.ID{id}}, err)
 	if err != nil {
-		return err
+		return backend.WrapJobNotFound(id, err)
 	}
 	if res.AffectedCount == 0 {
 		j, err := h.Machine.Job(r.Context(), id)

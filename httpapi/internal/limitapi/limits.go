@@ -272,7 +272,14 @@ func (h *Handler) putLimit(response *rest.Response, r *http.Request, _ *rest.Que
 	if err != nil {
 		return err
 	}
-	return h.proposeAndWriteLimit(response, r, c, c.ExpectedRev)
+	if err := validateLimit(&c.Limit); err != nil {
+		return err
+	}
+	res, err := h.Backend.ProposeCommand(response, r, c)
+	if err != nil {
+		return preconditionError(err, c.ExpectedRev)
+	}
+	return h.writeSavedLimit(r.Context(), response, key, &res)
 }
 
 // limitFields returns the rest.Fields that decode a request body into l.
@@ -288,21 +295,20 @@ func limitFields(l *model.Limit) rest.Fields {
 	}
 }
 
-// proposeAndWriteLimit validates and proposes c, and responds with the limit. The rev argument is
-// the revision from the If-Match header, or 0 if any revision is acceptable.
-func (h *Handler) proposeAndWriteLimit(response *rest.Response, r *http.Request, c *command.SetLimit, rev uint64) error {
-	if fieldErrs := model.ValidateLimit(&c.Limit); len(fieldErrs) > 0 {
+func validateLimit(l *model.Limit) error {
+	if fieldErrs := model.ValidateLimit(l); len(fieldErrs) > 0 {
 		return rest.InvalidFields("invalid_value", fieldErrs)
 	}
-	res, err := h.proposeLimitChange(r, response, c, rev)
-	if err != nil {
-		return err
-	}
+	return nil
+}
+
+// writeSavedLimit responds with the limit that a SetLimit command has created or replaced.
+func (h *Handler) writeSavedLimit(ctx context.Context, r *rest.Response, key string, res *command.Result) error {
 	status := http.StatusCreated
 	if res.Existing {
 		status = http.StatusOK
 	}
-	return h.writeLimit(r.Context(), response, status, c.Limit.Key)
+	return h.writeLimit(ctx, r, status, key)
 }
 
 func (h *Handler) deleteLimit(response *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -317,20 +323,19 @@ func (h *Handler) deleteLimit(response *rest.Response, r *http.Request, _ *rest.
 	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	if _, err := h.proposeLimitChange(r, response, c, c.ExpectedRev); err != nil {
-		return err
+	if _, err := h.Backend.ProposeCommand(response, r, c); err != nil {
+		return preconditionError(err, c.ExpectedRev)
 	}
 	response.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-// proposeLimitChange proposes c. If the request had an If-Match revision, a revision conflict
-// becomes a 412 error.
-func (h *Handler) proposeLimitChange(r *http.Request, response *rest.Response, c command.Command, rev uint64) (command.Result, error) {
-	res, err := h.Backend.ProposeCommand(response, r, c)
+// preconditionError converts a revision conflict to a 412 error if rev, the revision from the
+// If-Match header, is not zero. It returns other errors unchanged.
+func preconditionError(err error, rev uint64) error {
 	if rev != 0 && rest.IsRevisionConflict(err) {
 		e, _ := errors.AsType[*job.Error](err)
-		return res, &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed}
+		return &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed}
 	}
-	return res, err
+	return err
 }

@@ -49,17 +49,20 @@ func (h *Handler) patchLimit(response *rest.Response, r *http.Request, _ *rest.Q
 	if e := rest.CheckJSON("the body", b.Bytes()); e != nil {
 		return e
 	}
-	for attempt := 1; ; attempt++ {
+	for attempt := uint32(0); ; attempt++ { // each attempt is a separate part of the request
 		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
 		c, err := h.commandFromLimitPatch(response.NamespacedKey(key), key, b.Bytes())
-		if err != nil {
-			return err
+		if err == nil {
+			c.ExpectedRev, err = cmp.Or(rev, c.ExpectedRev), validateLimit(&c.Limit)
 		}
-		c.ExpectedRev = cmp.Or(rev, c.ExpectedRev)
-		if err := h.proposeAndWriteLimit(response, r, c, rev); !rest.IsRevisionConflict(err) || rev != 0 || attempt == maxPatchAttempts {
-			return err
+		res, err := h.Backend.ProposeChecked(response, r, attempt, c, err)
+		if err == nil {
+			return h.writeSavedLimit(r.Context(), response, key, &res)
+		}
+		if !rest.IsRevisionConflict(err) || rev != 0 || attempt == maxPatchAttempts-1 {
+			return preconditionError(err, rev)
 		}
 	}
 }

@@ -46,8 +46,8 @@ func (h *Handler) setLimitPaused(response *rest.Response, r *http.Request, p bac
 	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	if _, err := h.proposeLimitChange(r, response, c, c.ExpectedRev); err != nil {
-		return err
+	if _, err := h.Backend.ProposeCommand(response, r, c); err != nil {
+		return preconditionError(err, c.ExpectedRev)
 	}
 	view, err := h.limitView(r.Context(), response, c.Key)
 	if err != nil {

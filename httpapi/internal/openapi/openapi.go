@@ -196,7 +196,7 @@ func allErrorStatuses(rt *rest.Route) []int {
 		all = append(all, http.StatusServiceUnavailable)
 	}
 	if slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader }) {
-		all = append(all, http.StatusUnprocessableEntity, http.StatusTooManyRequests)
+		all = append(all, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout)
 	}
 	if slices.ContainsFunc(rt.SuccessResponses, func(s rest.ResponseSpec) bool { return s.JSONBodyType != nil }) && rt.Method == http.MethodGet && rt.Permission != access.Public {
 		all = append(all, http.StatusNotAcceptable)

@@ -254,6 +254,9 @@ func (re *Response) WriteError(r *http.Request, err error) {
 		re.server.log.DebugContext(r.Context(), "response aborted", obs.Err(err))
 		return
 	}
+	if re.Committed {
+		err = errorAfterCommit(r.Method, err)
+	}
 	p, ok := PublicProblem(err)
 	if !ok {
 		p = re.logAndHideInternalError(r.Context(), err, MethodAttr(r.Method), URLPathAttr(r.URL.Path))
@@ -293,6 +296,23 @@ func (re *Response) WriteError(r *http.Request, err error) {
 	if unread {
 		re.drainBody(r)
 	}
+}
+
+// errorAfterCommit returns the error to report if a request fails with err after one of its commands
+// was committed. Clients treat 429 and 503 as proof that a request had no effect, so those errors
+// become outcome_unknown.
+func errorAfterCommit(method string, err error) error {
+	p, ok := PublicProblem(err)
+	switch {
+	case !ok:
+	case p.Status == http.StatusTooManyRequests, p.Status == http.StatusServiceUnavailable:
+		e := *job.ErrOutcomeUnknown
+		e.Message = "some or all of the request took effect before it failed: " + p.Detail
+		return &e
+	case p.Status == http.StatusNotFound && method != http.MethodDelete: // a delete command also succeeds if it finds nothing
+		return job.Errorf(job.NotFound, p.Code, "%s", p.Detail).WithHint("the request took effect, but the resource no longer exists; do not send it again")
+	}
+	return err
 }
 
 // InvalidHeader returns a 400 error for a request header.

@@ -103,12 +103,8 @@ func IsRequestIDError(err error) bool {
 	return ok && (p.Code == "request_id_reused" || p.Code == "request_ids_full")
 }
 
-// DedupPartNumber returns the part number for the item at the given index of a bulk request. The
-// cluster deduplicates each part of a request separately. In an atomic request, all items belong to
-// part 0. Otherwise each item is a separate part.
-func DedupPartNumber(atomic bool, index int) uint32 {
-	if atomic {
-		return 0
-	}
+// ItemPartNumber returns the part number for the item at the given index of a non-atomic bulk
+// request. The cluster deduplicates each part of a request separately.
+func ItemPartNumber(index int) uint32 {
 	return uint32(index) //nolint:gosec // at most job.MaxBatchJobs
 }

@@ -50,6 +50,9 @@ type Response struct {
 	// CaughtUpWithLeader is set once this node has applied every write that was acknowledged before
 	// this request started.
 	CaughtUpWithLeader bool
+	// Committed is set once a command of this request is known to have been committed and accepted.
+	// From then on, WriteError never reports that the request had no effect.
+	Committed bool
 	// AdmissionWorkBudget limits the work spent on validating the jobs of a bulk request. It is nil
 	// for other requests.
 	AdmissionWorkBudget *budget.Budget

@@ -1,10 +1,10 @@
 package runapi
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -138,34 +138,44 @@ func (h *Handler) sendRunMessage(response *rest.Response, r *http.Request, m *mo
 	if err != nil {
 		return err
 	}
-	run, err := h.findRun(r.Context(), response, id)
+	target, err := h.routeRunMessage(r.Context(), response, id, m)
+	res, err := h.Backend.ProposeChecked(response, r, 0, &command.TellRun{Run: target, Message: *m}, err)
 	if err != nil {
 		return err
 	}
-	target, err := h.Definitions.RouteMessage(r.Context(), run, m)
+	if res.Job != id { // a loop iteration received the message
+		if _, err := h.awaitEmptyInbox(r.Context(), response, res.Job); err != nil && job.KindOf(err) != job.NotFound {
+			return err
+		}
+	}
+	run, err := h.awaitEmptyInbox(r.Context(), response, id)
 	if err != nil {
-		// The message may be valid and have failed validation only because this node is lagging.
-		// Catch up with the leader and validate the message again.
-		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
-			return err
-		}
-		if run, err = h.findRun(r.Context(), response, id); err != nil {
-			return err
-		}
-		if target, err = h.Definitions.RouteMessage(r.Context(), run, m); err != nil {
-			return err
-		}
-	}
-	if _, err := h.Backend.ProposeCommand(response, r, &command.TellRun{Run: target, Message: *m}); err != nil {
 		return err
-	}
-	for _, id := range slices.Compact([]job.ID{target, id}) {
-		run, err = backend.AwaitRow(r.Context(), h.Backend, response, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(r *model.Run) (bool, error) { return len(r.Inbox) == 0, nil })
-		if err != nil {
-			return err
-		}
 	}
 	applied, _ := h.Machine.AppliedPosition()
 	response.RaiseIndexHeader(applied)
 	return h.WriteRun(response, r, http.StatusOK, run, false)
+}
+
+// routeRunMessage validates m against the state of run id, and returns the run that must receive m.
+// A valid message can fail validation because this node is lagging, so routeRunMessage catches up
+// with the leader before it rejects one.
+func (h *Handler) routeRunMessage(ctx context.Context, r *rest.Response, id job.ID, m *model.RunMessage) (job.ID, error) {
+	for {
+		run, err := h.findRun(ctx, r, id)
+		if err != nil {
+			return 0, err
+		}
+		if target, err := h.Definitions.RouteMessage(ctx, run, m); err == nil || r.CaughtUpWithLeader {
+			return target, err
+		}
+		if err := h.Backend.CatchUpOnce(ctx, r); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// awaitEmptyInbox waits briefly for the leader to process the messages of a run, and returns the run.
+func (h *Handler) awaitEmptyInbox(ctx context.Context, r *rest.Response, id job.ID) (*model.Run, error) {
+	return backend.AwaitRow(ctx, h.Backend, r, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(run *model.Run) (bool, error) { return len(run.Inbox) == 0, nil })
 }

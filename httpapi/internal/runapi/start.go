@@ -98,11 +98,11 @@ func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name str
 	return c, nil
 }
 
-// isRepeatedStart reports whether c, which decodeStartRun returned with an error, repeats an earlier
-// request. The workflow may have been changed or deleted since then. The caller proposes c anyway to
-// get the original result; without a spec, c cannot start a new run.
-func (h *Handler) isRepeatedStart(response *rest.Response, r *http.Request, part uint32, c *command.StartRun) bool {
-	return c != nil && (h.Backend.RunAlreadyStarted(response, r, c.IdempotencyKey) || h.Backend.RequestAlreadyRecorded(response, r, part, ""))
+// isRepeatedStart reports whether c, which decodeStartRun returned with an error, repeats the
+// idempotency key of an earlier request. The workflow may have been changed or deleted since then.
+// The caller proposes c anyway to get the existing run; without a spec, c cannot start a new one.
+func (h *Handler) isRepeatedStart(response *rest.Response, r *http.Request, c *command.StartRun) bool {
+	return c != nil && h.Backend.RunAlreadyStarted(response, r, c.IdempotencyKey)
 }
 
 // ReadStartRunRequest decodes the body and the idempotency key of a request to start the named workflow.
@@ -166,10 +166,10 @@ func (h *Handler) startRun(response *rest.Response, r *http.Request, q *rest.Que
 		return err
 	}
 	c, err := h.ReadStartRunRequest(response, r, name)
-	if err != nil && !h.isRepeatedStart(response, r, 0, c) {
-		return err
+	if err != nil && h.isRepeatedStart(response, r, c) {
+		err = nil
 	}
-	res, err := h.Backend.ProposeCommand(response, r, c)
+	res, err := h.Backend.ProposeChecked(response, r, 0, c, err)
 	if err != nil {
 		return err
 	}

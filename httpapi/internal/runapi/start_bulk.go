@@ -2,6 +2,7 @@ package runapi
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"reflect"
 
@@ -49,6 +50,7 @@ func (h *Handler) startRuns(response *rest.Response, r *http.Request, _ *rest.Qu
 	var d rest.Decoder
 	resp := api.StartRunsResult{Runs: []api.StartRunResult{}}
 	var items []command.Item
+	resultByIndex := map[int]command.Result{}
 	budget := h.SubmitHandler.NewExpansionBudget(r.Context(), response, "runs", maxBulkStartBodyBytes)
 	var stopErr error
 	d.ForEachElement(rest.FieldPath{}, b.Bytes(), "runs", MaxRunsPerRequest, func(p rest.FieldPath, raw []byte) {
@@ -61,12 +63,17 @@ func (h *Handler) startRuns(response *rest.Response, r *http.Request, _ *rest.Qu
 		if stopErr = budget.ChargeRun(c, err); stopErr != nil {
 			return
 		}
-		part := rest.DedupPartNumber(false, index)
-		if err != nil && !h.isRepeatedStart(response, r, part, c) {
-			resp.Runs[index].Problem = response.ToProblem(r.Context(), err)
+		part := rest.ItemPartNumber(index)
+		if err == nil || h.isRepeatedStart(response, r, c) {
+			items = append(items, command.Item{Request: request, RequestPart: part, Command: c})
 			return
 		}
-		items = append(items, command.Item{Request: request, RequestPart: part, Command: c})
+		res, found, lookupErr := h.Backend.RecordedResult(response, r, part)
+		if stopErr = lookupErr; found {
+			resultByIndex[index] = res
+		} else {
+			resp.Runs[index].Problem = response.ToProblem(r.Context(), err)
+		}
 	})
 	if err := cmp.Or(stopErr, d.Err()); err != nil {
 		return err
@@ -76,14 +83,32 @@ func (h *Handler) startRuns(response *rest.Response, r *http.Request, _ *rest.Qu
 		return err
 	}
 	for i := range results {
-		result := &resp.Runs[items[i].RequestPart]
-		if e := results[i].Err; e != nil {
-			result.Problem = response.ToProblem(r.Context(), e)
-			continue
-		}
-		result.ID, result.Existing = results[i].Job, results[i].Existing
+		resultByIndex[int(items[i].RequestPart)] = results[i]
+	}
+	if err := addStartResults(r.Context(), response, &resp, resultByIndex); err != nil {
+		return err
 	}
 	applied, _ := h.Machine.AppliedPosition()
 	response.RaiseIndexHeader(applied)
 	return response.WriteJSON(http.StatusOK, &resp)
+}
+
+// addStartResults copies the results of the StartRun commands to their positions in resp.
+func addStartResults(ctx context.Context, r *rest.Response, resp *api.StartRunsResult, resultByIndex map[int]command.Result) error {
+	allReplayed := len(resultByIndex) > 0
+	for index, res := range resultByIndex {
+		allReplayed = allReplayed && res.Replayed
+		switch err := res.Error(); {
+		case err == nil:
+			resp.Runs[index].ID, resp.Runs[index].Existing = res.Job, res.Existing
+		case rest.IsRequestIDError(err):
+			return err
+		default:
+			resp.Runs[index].Problem = r.ToProblem(ctx, err)
+		}
+	}
+	if allReplayed {
+		r.SetReplayedHeader()
+	}
+	return nil
 }

@@ -103,7 +103,7 @@ func (h *Handler) runSchedule(response *rest.Response, r *http.Request, q *rest.
 	}
 	// Catch up with the leader before reading the schedule. The command includes the schedule's
 	// revision, and fails if that revision is out of date.
-	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
+	if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
 		return err
 	}
 	var c *command.RunSchedule
@@ -111,13 +111,7 @@ func (h *Handler) runSchedule(response *rest.Response, r *http.Request, q *rest.
 	if err == nil {
 		c, err = h.newRunScheduleCommand(r.Context(), response, row, reason)
 	}
-	if err != nil {
-		if !h.Backend.RequestAlreadyRecorded(response, r, 0, "") {
-			return wrapScheduleNotFound(name, err)
-		}
-		c = &command.RunSchedule{Schedule: name} // a placeholder; the proposal will just return the result of the original request
-	}
-	res, err := h.Backend.ProposeCommand(response, r, c)
+	res, err := h.Backend.ProposeChecked(response, r, 0, c, err)
 	if err != nil {
 		return wrapScheduleNotFound(name, err)
 	}

@@ -36,7 +36,7 @@ func (h *Handler) backfillSchedule(response *rest.Response, r *http.Request, _ *
 		return err
 	}
 	// Catch up so that the ticks are computed from the latest committed definition.
-	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
+	if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
 		return err
 	}
 	if done, err := h.replayRecordedBackfill(response, r, b); done || err != nil {
@@ -85,11 +85,10 @@ func (h *Handler) backfillSchedule(response *rest.Response, r *http.Request, _ *
 // The stored result is used because computing the ticks again could give a different answer. By
 // default the range ends at the current time, so the range may contain more ticks by now.
 func (h *Handler) replayRecordedBackfill(response *rest.Response, r *http.Request, b *backfillRequest) (bool, error) {
-	request, err := response.RequestIDAndDigest(r)
-	if request == nil || err != nil || b.dryRun {
-		return false, err
+	if b.dryRun {
+		return false, nil
 	}
-	res, found, err := h.Machine.RecordedRequestResult(request, 0)
+	res, found, err := h.Backend.RecordedResult(response, r, 0)
 	if err == nil {
 		err = res.Error()
 	}

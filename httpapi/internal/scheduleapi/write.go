@@ -91,32 +91,13 @@ func (h *Handler) setSchedule(response *rest.Response, r *http.Request, buildSpe
 	if err != nil {
 		return err
 	}
-	for attempt := range uint32(maxSetScheduleAttempts) {
-		part := command.Item{Request: request, RequestPart: attempt}
-		if known, done, err := h.replayRecordedSetSchedule(response, r, name, &part); done || err != nil {
-			return err
-		} else if known {
-			continue
-		}
+	for attempt := range uint32(maxSetScheduleAttempts) { // each attempt is a separate part of the request
 		old, err := h.findScheduleWithPrecondition(r.Context(), response, name, precondition)
-		var spec *model.ScheduleSpec
-		var run *model.RunSpec
+		var c *command.SetSchedule
 		if err == nil {
-			spec, err = buildSpec(old)
+			c, err = h.admitSchedule(r.Context(), response, name, old, buildSpec)
 		}
-		if err == nil {
-			run, err = h.admitScheduleTarget(r.Context(), response, spec)
-		}
-		if err != nil {
-			// Before returning the error, check once more whether this request is a retry with a
-			// stored result. The first check could have missed the original request, because this
-			// node may have applied it only while catching up with the leader in the steps above.
-			if _, done, e := h.replayRecordedSetSchedule(response, r, name, &part); done {
-				return e
-			}
-			return err
-		}
-		if old != nil && request == nil && model.ScheduleSpecsEqual(&old.ScheduleSpec, spec) {
+		if err == nil && old != nil && request == nil && model.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec) {
 			// The definition seems unchanged, so the write can probably be skipped. However, this
 			// node may have compared the definition with a stale copy. Catch up with the leader,
 			// and skip the write only if the revision is still the same.
@@ -128,31 +109,37 @@ func (h *Handler) setSchedule(response *rest.Response, r *http.Request, buildSpe
 			}
 			continue
 		}
-		c, err := NewSetScheduleCommand(name, old, spec, job.TimeOf(time.Now()))
-		if err != nil {
+		res, err := h.Backend.ProposeChecked(response, r, attempt, c, err)
+		if err == nil {
+			return h.writeSetScheduleResult(response, r, name, &res)
+		}
+		if !rest.IsRevisionConflict(res.Error()) && !errors.Is(res.Error(), job.ErrScheduleNotFound) {
 			return err
 		}
-		c.QueuedRunSpec, part.Command = run, c
-		done, err := h.trySetSchedule(response, r, name, part)
-		if done || err != nil {
+		// Another request changed or deleted the schedule. Wait for that change and try again.
+		if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
 			return err
 		}
 	}
 	return job.Errorf(job.Conflict, "revision_conflict", "cannot update schedule %s because of repeated conflicts with concurrent changes", name).WithHint("retry the request")
 }
 
-// trySetSchedule proposes a schedule definition and, on success, writes the response. It returns
-// false if another request changed or deleted the schedule in the meantime. The caller should then
-// try again.
-func (h *Handler) trySetSchedule(response *rest.Response, r *http.Request, name string, item command.Item) (bool, error) {
-	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, item)
-	switch {
-	case rest.IsRevisionConflict(err), errors.Is(err, job.ErrScheduleNotFound):
-		return false, h.Machine.WaitApplied(r.Context(), res.Index)
-	case err != nil:
-		return true, err
+// admitSchedule validates the definition from buildSpec and returns the command that saves it.
+func (h *Handler) admitSchedule(ctx context.Context, r *rest.Response, name string, old *model.Schedule, buildSpec scheduleSpecBuilder) (*command.SetSchedule, error) {
+	spec, err := buildSpec(old)
+	if err != nil {
+		return nil, err
 	}
-	return true, h.writeSetScheduleResult(response, r, name, &res)
+	run, err := h.admitScheduleTarget(ctx, r, spec)
+	if err != nil {
+		return nil, err
+	}
+	c, err := NewSetScheduleCommand(name, old, spec, job.TimeOf(time.Now()))
+	if err != nil {
+		return nil, err
+	}
+	c.QueuedRunSpec = run
+	return c, nil
 }
 
 func (h *Handler) writeSetScheduleResult(response *rest.Response, r *http.Request, name string, res *command.Result) error {
@@ -162,41 +149,6 @@ func (h *Handler) writeSetScheduleResult(response *rest.Response, r *http.Reques
 		response.Header().Set("Location", response.NamespacedURL(scheduleURLPath(name)))
 	}
 	return h.writeSchedule(response, r, status, name)
-}
-
-// replayRecordedSetSchedule handles a client's retry of a request to save a schedule. Each attempt
-// in setSchedule is recorded as a separate part of the request. This function looks up the stored
-// result for the given part.
-//
-// Call it before checking the request against the current schedule. The original request may have
-// changed the schedule, so the retry could fail those checks.
-//
-// The results are:
-//   - known is true if the part has a stored result.
-//   - done is true if the response has been written or an error is returned.
-//
-// If the stored result is a conflict with a concurrent change, known is true and done is false. The
-// caller should then move on to the next attempt.
-func (h *Handler) replayRecordedSetSchedule(response *rest.Response, r *http.Request, name string, part *command.Item) (known, done bool, _ error) {
-	if part.Request == nil {
-		return false, false, nil
-	}
-	res, known, err := h.Machine.RecordedRequestResult(part.Request, part.RequestPart)
-	if err != nil || !known {
-		return false, err != nil, err
-	}
-	err = res.Error()
-	if rest.IsRevisionConflict(err) || errors.Is(err, job.ErrScheduleNotFound) {
-		return true, false, nil
-	}
-	response.SetReplayedHeader()
-	if err == nil {
-		if err = h.Machine.WaitApplied(r.Context(), res.Index); err == nil {
-			response.SetIndexHeader(res.Index)
-			err = h.writeSetScheduleResult(response, r, name, &res)
-		}
-	}
-	return true, true, err
 }
 
 func scheduleURLPath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }

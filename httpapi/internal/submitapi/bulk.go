@@ -27,8 +27,12 @@ type bulkSubmission struct {
 	// in response.Items[responseIndexBySubmit[i]].
 	admittedSubmits       []*command.Submit
 	responseIndexBySubmit []int
-	batchTarget           BatchTarget
-	scratchSubmission     submission.Submission // reused for each item
+	// recordedResults holds the results of the items that are invalid now, but that an earlier try
+	// of the request proposed. responseIndexByRecorded holds their positions in response.Items.
+	recordedResults         []command.Result
+	responseIndexByRecorded []int
+	batchTarget             BatchTarget
+	scratchSubmission       submission.Submission // reused for each item
 	// itemsNeedJSONCheck is set for NDJSON, whose lines have not yet been validated as JSON.
 	itemsNeedJSONCheck bool
 }
@@ -74,31 +78,26 @@ func (h *Handler) SubmitBulk(response *rest.Response, r *http.Request, q *rest.Q
 	}
 	b, err := h.decodeBulk(response, r, bulkBody{body.Bytes(), media == rest.MediaNDJSON, atomic}, to)
 	rest.PutBuffer(body)
-	if err != nil {
-		return err
-	}
-	request, err := response.RequestIDAndDigest(r)
-	if err != nil {
-		return err
-	}
-	if atomic {
-		err = h.proposeAtomic(r.Context(), response, b, request)
-	} else {
-		err = h.proposeEach(r.Context(), response, b, request)
+	var result *api.BatchResult
+	switch {
+	case atomic:
+		result, err = h.proposeAtomic(response, r, b, err)
+	case err == nil:
+		result, err = &b.response, h.proposeEach(response, r, b)
 	}
 	if err != nil {
 		return err
 	}
 	if rest.WantsRepresentation(r) {
-		jobs := h.readSubmittedJobs(r.Context(), response, b.response.Items)
-		if allItemsCreated(&b.response) && !slices.Contains(jobs, nil) && strings.HasPrefix(r.Header.Get("Accept"), model.RowsMediaType+",") {
+		jobs := h.readSubmittedJobs(r.Context(), response, result.Items)
+		if allItemsCreated(result) && !slices.Contains(jobs, nil) && strings.HasPrefix(r.Header.Get("Accept"), model.RowsMediaType+",") {
 			return h.writeBinaryJobRows(response, jobs)
 		}
 		for i, j := range jobs {
-			b.response.Items[i].Job = j.Public()
+			result.Items[i].Job = j.Public()
 		}
 	}
-	return response.WriteJSON(http.StatusOK, &b.response)
+	return response.WriteJSON(http.StatusOK, result)
 }
 
 // allItemsCreated reports whether every submission created a new job.
@@ -161,7 +160,7 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 		if err == nil {
 			err = h.ResolveDependencies(r.Context(), response, p, submit, states)
 		}
-		if err != nil && submit != nil && h.Backend.RequestAlreadyRecorded(response, r, rest.DedupPartNumber(body.atomic, i), submit.Spec.IdempotencyKey) {
+		if err != nil && submit != nil && h.Backend.JobAlreadySubmitted(response, r, submit.Spec.IdempotencyKey) {
 			err = nil
 		}
 		if err := expansion.ChargeJob(submit, err); err != nil {
@@ -176,7 +175,9 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 			}
 			fieldErrs = append(fieldErrs, fieldErrorsOf(err, p)...)
 		default:
-			b.rejectItem(i, response.ToProblem(r.Context(), err))
+			if err := h.replayOrRejectItem(response, r, b, i, err); err != nil {
+				return nil, err
+			}
 		}
 	}
 	if first != nil {
@@ -186,6 +187,18 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 		return nil, err
 	}
 	return b, nil
+}
+
+// replayOrRejectItem rejects an item of a non-atomic request, unless an earlier try of the request
+// recorded a result for it.
+func (h *Handler) replayOrRejectItem(response *rest.Response, r *http.Request, b *bulkSubmission, index int, rejection error) error {
+	res, found, err := h.Backend.RecordedResult(response, r, rest.ItemPartNumber(index))
+	if found {
+		b.recordedResults, b.responseIndexByRecorded = append(b.recordedResults, res), append(b.responseIndexByRecorded, index)
+	} else if err == nil {
+		b.rejectItem(index, response.ToProblem(r.Context(), rejection))
+	}
+	return err
 }
 
 // readSubmittedJobs returns the job of each item. An element of the result is nil in these cases:
@@ -297,42 +310,52 @@ func atomicBulkError(first error, fieldErrs []job.FieldError) error {
 	return &rest.HTTPError{Cause: e, FieldErrors: fieldErrs}
 }
 
-// proposeAtomic proposes all jobs in one command, so that either all or none are created.
-func (h *Handler) proposeAtomic(ctx context.Context, r *rest.Response, b *bulkSubmission, request *command.Request) error {
-	all := &command.SubmitAll{Jobs: make([]command.Submit, len(b.admittedSubmits))}
-	for i, s := range b.admittedSubmits {
-		all.Jobs[i] = *s
+// proposeAtomic proposes all jobs in one command, so that either all or none are created. The
+// arguments b and rejection are the results of decodeBulk.
+func (h *Handler) proposeAtomic(response *rest.Response, r *http.Request, b *bulkSubmission, rejection error) (*api.BatchResult, error) {
+	all := &command.SubmitAll{}
+	if rejection == nil {
+		all.Jobs = make([]command.Submit, len(b.admittedSubmits))
+		for i, s := range b.admittedSubmits {
+			all.Jobs[i] = *s
+		}
 	}
-	res, err := h.Backend.ProposeItemAndAwaitApply(ctx, r, command.Item{Request: request, Command: all})
+	res, err := h.Backend.ProposeChecked(response, r, 0, all, rejection)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if len(res.Jobs) != len(b.admittedSubmits) {
-		return fmt.Errorf("atomic submission of %d jobs returned %d IDs", len(b.admittedSubmits), len(res.Jobs))
-	}
+	result := &api.BatchResult{Items: make([]api.BatchItem, len(res.Jobs)), Accepted: len(res.Jobs)}
 	for i, jobID := range res.Jobs {
-		b.response.Items[i] = api.BatchItem{Index: i, Status: http.StatusCreated, ID: jobID}
+		result.Items[i] = api.BatchItem{Index: i, Status: http.StatusCreated, ID: jobID}
 	}
-	b.response.Accepted = len(res.Jobs)
-	return nil
+	return result, nil
 }
 
 // proposeEach proposes one command for each job, so that jobs are accepted or rejected
 // independently.
-func (h *Handler) proposeEach(ctx context.Context, r *rest.Response, b *bulkSubmission, request *command.Request) error {
-	if len(b.admittedSubmits) == 0 {
-		return nil
-	}
-	items := make([]command.Item, len(b.admittedSubmits))
-	for i, s := range b.admittedSubmits {
-		items[i] = command.Item{Request: request, RequestPart: rest.DedupPartNumber(false, b.responseIndexBySubmit[i]), Command: s}
-	}
-	results, err := h.Backend.ProposeItems(ctx, r, items...)
+func (h *Handler) proposeEach(response *rest.Response, r *http.Request, b *bulkSubmission) error {
+	request, err := response.RequestIDAndDigest(r)
 	if err != nil {
 		return err
 	}
+	items := make([]command.Item, len(b.admittedSubmits))
+	for i, s := range b.admittedSubmits {
+		items[i] = command.Item{Request: request, RequestPart: rest.ItemPartNumber(b.responseIndexBySubmit[i]), Command: s}
+	}
+	var results []command.Result
+	if len(items) > 0 {
+		if results, err = h.Backend.ProposeItems(r.Context(), response, items...); err != nil {
+			return err
+		}
+	}
+	b.responseIndexBySubmit = append(b.responseIndexBySubmit, b.responseIndexByRecorded...)
+	return h.addResults(r.Context(), response, b, append(results, b.recordedResults...))
+}
+
+// addResults adds each result to the response, at the position given by b.responseIndexBySubmit.
+func (h *Handler) addResults(ctx context.Context, r *rest.Response, b *bulkSubmission, results []command.Result) error {
 	var last uint64
-	allReplayed := true
+	allReplayed := len(results) > 0
 	for i, res := range results {
 		index := b.responseIndexBySubmit[i]
 		allReplayed = allReplayed && res.Replayed

@@ -29,10 +29,10 @@ func (h *Handler) submitJob(response *rest.Response, r *http.Request, q *rest.Qu
 		return err
 	}
 	submit, err := h.admitSingleSubmission(r.Context(), response, s, job.TimeOf(time.Now()))
-	if err != nil && (submit == nil || !h.Backend.RequestAlreadyRecorded(response, r, 0, submit.Spec.IdempotencyKey)) {
-		return err
+	if err != nil && submit != nil && h.Backend.JobAlreadySubmitted(response, r, submit.Spec.IdempotencyKey) {
+		err = nil
 	}
-	res, err := h.Backend.ProposeCommand(response, r, submit)
+	res, err := h.Backend.ProposeChecked(response, r, 0, submit, err)
 	if err != nil {
 		return err
 	}
@@ -113,9 +113,9 @@ func (h *Handler) admitSingleSubmission(ctx context.Context, r *rest.Response, s
 // command.
 //
 // If the only problem is that a deadline has passed, AdmitSubmission returns both the command and
-// the error. The request may be a retry of a request that was accepted before the deadline. In that
-// case the caller still proposes the command, so that the client gets the original result. See
-// backend.Backend.RequestAlreadyRecorded.
+// the error. The request may repeat the idempotency key of a job that was accepted before the
+// deadline. In that case the caller still proposes the command, so that the client gets the job. See
+// backend.Backend.JobAlreadySubmitted.
 func (h *Handler) AdmitSubmission(r *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
 	t := s.Template()
 	c, rejection := h.Admitter.WithBudget(r.AdmissionWorkBudget).AdmitJob(r.Namespace, &t, now)

@@ -362,14 +362,12 @@ func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.
 	if d.Name != "" && d.Name != name {
 		return rest.InvalidField("invalid_workflow", "workflow", fmt.Sprintf("%q differs from the name in the URL, %q; the names must match", d.Name, name))
 	}
-	if err := h.RunHandler.CheckWebhooksUnique(r.Context(), response.Namespace, d); err != nil {
-		return err
-	}
+	rejection := h.RunHandler.CheckWebhooksUnique(r.Context(), response.Namespace, d)
 	set := command.SetWorkflow{
 		Name: name, Description: d.Description, Source: source, HasTriggers: len(d.Triggers) > 0, TriggerMemoryBytes: d.HeapBytesIfEventTriggered(),
 		Precondition: precondition,
 	}
-	res, err := h.proposeWorkflowChange(response, r, name, precondition, new(set))
+	res, err := h.proposeWorkflowChange(response, r, name, precondition, new(set), rejection)
 	if errors.Is(err, command.ErrDiskFull) && !set.HasTriggers && !precondition.MustExist && !precondition.MustNotExist {
 		// The disk is full, but an update that removes a workflow's triggers is still allowed.
 		// However, such an update is accepted only if MustExist is set, because that guarantees
@@ -377,7 +375,7 @@ func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.
 		// set MustExist and propose the command again.
 		if old := h.Machine.Workflow(response.NamespacedKey(name)); old != nil && old.HasTriggers {
 			set.Precondition.MustExist = true
-			res, err = h.proposeWorkflowChange(response, r, name, precondition, &set)
+			res, err = h.proposeWorkflowChange(response, r, name, precondition, &set, rejection)
 		}
 	}
 	if err != nil {
@@ -408,7 +406,7 @@ func (h *Handler) deleteWorkflow(response *rest.Response, r *http.Request, _ *re
 		return err
 	}
 	c := &command.DeleteWorkflow{Name: name, Precondition: precondition}
-	if _, err := h.proposeWorkflowChange(response, r, name, precondition, c); err != nil {
+	if _, err := h.proposeWorkflowChange(response, r, name, precondition, c, nil); err != nil {
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "workflow_has_active_runs" {
 			return h.addOpenRunsHint(r.Context(), e, model.KeyOf(response.Namespace, name))
 		}
@@ -447,9 +445,10 @@ func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, workflow mo
 	return e.WithHint("cancel them or wait until they finish; they include %s", strings.Join(names, ", "))
 }
 
-// proposeWorkflowChange proposes c and converts a failed precondition to a 412 error.
-func (h *Handler) proposeWorkflowChange(response *rest.Response, r *http.Request, name string, precondition command.Condition, c command.Command) (command.Result, error) {
-	res, err := h.Backend.ProposeCommand(response, r, c)
+// proposeWorkflowChange proposes c and converts a failed precondition to a 412 error. See
+// backend.Backend.ProposeChecked for the meaning of rejection.
+func (h *Handler) proposeWorkflowChange(response *rest.Response, r *http.Request, name string, precondition command.Condition, c command.Command, rejection error) (command.Result, error) {
+	res, err := h.Backend.ProposeChecked(response, r, 0, c, rejection)
 	p, ok := rest.PublicProblem(err)
 	if !ok || p.Code != "revision_conflict" && !(precondition.MustExist && p.Code == "workflow_not_found") {
 		return res, err
