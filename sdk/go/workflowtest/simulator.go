@@ -509,8 +509,10 @@ func (r *simulatedRun) deliverEvent(a *workflow.Action) {
 // The argument e is the event's JSON object, in the format that the API uses. PublishEvent sets its
 // "id" field.
 func (si *Simulator) PublishEvent(e job.JSON) {
-	fields := make(map[string]json.RawMessage)
-	_ = json.Unmarshal(e, &fields) // an event that is not an object has no type, and matches no step
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(e, &fields) != nil || fields == nil {
+		return // an event that is not an object has no type, and matches no step
+	}
 	fields["id"] = fmt.Appendf(nil, `"%d.0"`, len(si.events)+1)
 	e, _ = json.Marshal(fields) //nolint:errchkjson // the fields are valid JSON
 	si.events = append(si.events, e)
