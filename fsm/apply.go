@@ -96,7 +96,9 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 		}
 		*r = command.Result{Index: a.index, Err: no.cause}
 	}
-	if it.Request != nil {
+	// Clients repeat a request that was rejected as overloaded, with the same ID. Storing that
+	// rejection would make every repeat fail too.
+	if it.Request != nil && (r.Err == nil || r.Err.Kind != job.Overloaded) {
 		a.requestLog.Add(it, r, a.now)
 	}
 	return nil

@@ -92,6 +92,28 @@ func TestRequestReplay(t *testing.T) {
 			t.Errorf("got %+v", r)
 		}
 	})
+	t.Run("a request that was rejected as overloaded is applied when it is repeated", func(t *testing.T) {
+		h := newHarnessWithLatestSchema(t)
+		h.mustApply(submitCommand(nil))
+		dependent := func() *command.Submit {
+			return submitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{1}} })
+		}
+		h.mustApply(&command.SubmitAll{Jobs: slices.Repeat([]command.Submit{*dependent()}, job.MaxDependents)})
+		items := submitsSharingRequestID("a", 3)
+		items[1].Command = dependent()
+		first := h.applyItems(items...)
+		if e := first[1].Err; e == nil || e.Kind != job.Overloaded {
+			t.Fatalf("got %+v, want too_many_dependents", first[1])
+		}
+		h.mustApply(&command.Cancel{Job: 2})
+		for _, replayed := range []bool{false, true} {
+			again := h.applyItems(items...)
+			if again[1].Err != nil || again[1].Replayed != replayed || again[0].Job != first[0].Job || again[2].Job != first[2].Job {
+				t.Errorf("got %+v after %+v, want the second job to be created once", again, first)
+			}
+			h.reopen()
+		}
+	})
 	t.Run("a different request with the same ID is rejected and has no effect", func(t *testing.T) {
 		h := newHarness(t, Config{})
 		h.applyItems(submitWithRequestID("a"))
