@@ -35,8 +35,9 @@ linters:
   settings:
     depguard:
       rules:
-        # Apply must be a pure function of the state and the log entry. internal/layering
-        # also checks its statements and the packages that it calls.
+        # The state machine's apply code must be a pure function of the state and the log entry.
+        # This rule restricts the imports of that code. Package internal/layering also checks the
+        # code's statements and the packages that it calls.
         apply:
           list-mode: lax
           files:
@@ -105,7 +106,8 @@ linters:
           msg: use slog or the command's output writer
         - pattern: ^yaml\.(Unmarshal|NewDecoder|Node\.Decode)$
           msg: read YAML with internal/yamldoc
-        # The exclusions below limit these two rules to fsm/apply*.go.
+        # These two rules apply only to fsm/apply*.go. An exclusion below turns them off for other
+        # files.
         - pattern: ^time\.(Now|Since|Until|Sleep|After|AfterFunc|Tick|NewTimer|NewTicker|Local|LoadLocation)$
           pkg: ^time$
           msg: apply must not use the clock; pass the time in the command

@@ -24,7 +24,7 @@ const (
 	attemptRunning
 	attemptResultPending // the agent sent the result, and the leader has not acknowledged it
 	attemptDispatched    // written to the socket but not yet acknowledged by the agent
-	attemptUnlisted      // was queued or running, but is missing from the latest heartbeat
+	attemptUnlisted      // the attempt was queued or running, but the latest heartbeat did not list it
 )
 
 // maxTrackedAttempts is the maximum number of attempts tracked per agent. It is far more than a
@@ -38,9 +38,9 @@ const maxRecentlyReleased = 256
 // attemptTracker tracks the attempts that an agent holds. It is guarded by session.mu.
 type attemptTracker struct {
 	states map[attemptKey]attemptState
-	// unverifiedClaims holds the tracked attempts that the agent has mentioned but that may not
-	// belong to it. These attempts were not dispatched in this session, and the agent's hello
-	// message did not list them as held.
+	// unverifiedClaims holds attempts that the agent has mentioned but that this node cannot
+	// confirm as the agent's own. An attempt is confirmed only if it was dispatched in this
+	// session, or if the agent's hello message listed it as held.
 	unverifiedClaims map[attemptKey]struct{}
 	// recentlyReleased is a ring buffer of the attempts that the agent released most recently. The
 	// agent may still resend their results and is not penalized for doing so. nextReleasedRingIndex
@@ -101,7 +101,7 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 	case m.Heartbeat != nil:
 		for a, h := range t.states {
 			if h == attemptQueued || h == attemptRunning {
-				t.states[a] = attemptUnlisted // tracked until the leader has processed this heartbeat
+				t.states[a] = attemptUnlisted // keep tracking the attempt until the leader has processed this heartbeat
 			}
 		}
 		for _, h := range m.Heartbeat.HeldAttempts {
@@ -117,9 +117,9 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 
 // markResultsPending records the attempts for which the agent reports an unacknowledged result.
 //
-// An attempt that is not tracked yet is marked as unverified, so that isAssigned returns false for
-// it. Otherwise a false claim would go uncorrected: the leader never revokes an attempt that is
-// reported this way, and only rejects its result.
+// The agent could be reporting another agent's attempt. The leader would reject that result but
+// would not revoke the attempt, so the false claim would go uncorrected. An attempt that is not
+// tracked yet is therefore marked as unverified, which makes isAssigned return false.
 func (t *attemptTracker) markResultsPending(list []wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
@@ -254,8 +254,8 @@ func (s *session) lastAckedHeartbeat() uint64 {
 }
 
 // listTrackedAttempts returns every attempt that the agent may have received and has not released.
-// The list is complete only after the writer goroutine has stopped, because the writer adds each
-// dispatch that it sends.
+// To get a complete list, call it after the writer goroutine has stopped. Until then, the writer
+// can still send dispatches, and each dispatch adds an attempt.
 func (s *session) listTrackedAttempts() (list []wire.HeldAttempt) {
 	s.mu.Lock()
 	for a := range s.attempts.states {

@@ -86,7 +86,7 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 			good, bad := f.connectWelcomed(t, "good"), f.connectWelcomed(t, "bad")
 			x, call := f.startCall(t, bad, "bad")
 			defer x.Close("")
-			out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2}) // this reader never reads
+			out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2}) // the test never reads from this reader
 			defer out.Close()
 			for range 10 {
 				bad.send(t, wire.Message{Chunk: flood(call)})
@@ -116,8 +116,8 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 	}
 }
 
-// If a job's output has no reader, only a limited amount of it is retained. If a reader is
-// attached, it receives all of the output.
+// The hub retains only a limited amount of a job's output while no reader is attached. Once a
+// reader attaches, it receives all later output.
 func TestUnreadOutputIsBounded(t *testing.T) {
 	t.Parallel()
 	f := newHubFixture(t)

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// callFlowWindowBytes is the flow control window of a call, in each direction. The amount of
-	// unread data may exceed the window by one chunk.
+	// callFlowWindowBytes limits how much data one side of a call can send before the other side
+	// reads it. Each direction has its own window. The sender may exceed the window by one chunk.
 	callFlowWindowBytes = 256 << 10
 	// maxConcurrentCallsPerAgent is the maximum number of open RPCs to one agent.
 	maxConcurrentCallsPerAgent = 1000
@@ -33,14 +33,15 @@ type ActiveCall struct {
 	mu               sync.Mutex
 	unreadMessages   []wire.Message
 	unreadChunkBytes int64 // flow-control credit used up by the chunks in unreadMessages
-	// unreadBytes is the total size of unreadMessages plus lastReturnedBytes. lastReturnedBytes is
-	// the size of the message that Next returned most recently.
+	// unreadBytes is the size of the messages that the call holds in memory. It covers
+	// unreadMessages and also the message that Next returned most recently. lastReturnedBytes is
+	// the size of that last message.
 	unreadBytes, lastReturnedBytes int64
 	// inputCreditBytes is the remaining credit for sending input to the agent, at most
 	// callFlowWindowBytes.
 	inputCreditBytes int64
-	// finished is set when the reply has arrived, the call has failed (see the err field), or Close
-	// was called.
+	// finished is set when the reply arrives, when the call fails or when Close is called. If the
+	// call failed, err holds the cause.
 	finished bool
 	err      error
 	// chunkDropped is set if the call failed because a chunk did not fit in the node's memory
@@ -149,7 +150,8 @@ func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 	}
 }
 
-// grantReplyCredit grants the agent more credit each time half of the window has been read.
+// grantReplyCredit records that the caller has read m. Each time the caller has read half of the
+// flow control window, the agent receives credit to send that many more bytes.
 func (a *ActiveCall) grantReplyCredit(m *wire.Message) {
 	if m.Chunk == nil {
 		return
@@ -231,7 +233,8 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 	return nil
 }
 
-// wakeWaiters wakes Next and, if the call has finished, SendInput. a.mu must be held.
+// wakeWaiters wakes the goroutine that is blocked in Next. If the call has finished, it also wakes
+// the goroutine that is blocked in SendInput. a.mu must be held.
 func (a *ActiveCall) wakeWaiters() {
 	chanutil.Notify(a.messageAvailable)
 	if !a.finished {
@@ -258,10 +261,10 @@ func (s *session) failOpenCalls() {
 	}
 }
 
-// reservedErrorKinds are the error kinds that a node uses to report that it could not deliver a
-// call. Most of these kinds make the caller retry. If an agent's handler could return one of them,
-// the retry would run the handler a second time. sanitizeReply therefore renames these kinds when
-// they appear in an agent's reply.
+// reservedErrorKinds are the error kinds with which a node reports that it could not deliver a
+// call. An agent's handler must not return them: most of them make the caller retry, and the
+// handler would then run twice. sanitizeReply renames these kinds if they appear in an agent's
+// reply.
 var reservedErrorKinds = []string{"agent_busy", "agent_gone", "agent_not_connected", "too_many_streams"}
 
 // sanitizeReply turns an invalid or oversized reply into a failure. If the reply's error kind is

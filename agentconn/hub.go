@@ -49,10 +49,10 @@ type Config struct {
 	// MaxMissedHeartbeats is the number of consecutive missed heartbeats after which a connection
 	// is closed. The default is 3.
 	MaxMissedHeartbeats int
-	// InboundMemory limits the memory for large frames. The hub reserves memory as soon as it
-	// detects that a frame is large. It releases the memory after it has forwarded the frame's
-	// messages. While the hub waits for this memory, it does not read from the agent. Nil means no
-	// limit.
+	// InboundMemory limits the memory used to read large frames from agents. If it is nil, there is
+	// no limit. The hub reserves memory as soon as it detects that a frame is large, and releases
+	// the memory after forwarding the frame's messages. If no memory is available, the hub stops
+	// reading from that agent and waits.
 	InboundMemory *memory.Pool
 	// LeaderCongested reports whether results are piling up, either at the leader or on the link to
 	// the leader. While it returns true, the hub pauses after each large frame that it reads. If
@@ -70,12 +70,12 @@ type Config struct {
 	// read yet. The default is 256 MiB. One namespace can use at most half of the limit. A call
 	// fails if its reply does not fit.
 	MaxUnreadReplyBytes int
-	// MaxRetainedOutputBytes limits the job output that is retained for late readers. The default
-	// is 64 MiB.
+	// MaxRetainedOutputBytes limits the streamed job output that the hub keeps for readers that
+	// attach later. The default is 64 MiB.
 	MaxRetainedOutputBytes int
-	// MaxSendQueueMessages is the base limit on the number of messages queued for one agent. The
-	// default is 16,384. The effective limit is this value plus two for each of the agent's job
-	// slots. An agent whose queue exceeds the limit is disconnected as too slow.
+	// MaxSendQueueMessages limits the number of messages queued for one agent. The default is
+	// 16,384. The hub raises the limit by two for each of the agent's job slots. If the queue
+	// exceeds the limit, the hub disconnects the agent for reading too slowly.
 	MaxSendQueueMessages int
 }
 
@@ -298,9 +298,9 @@ func (h *Hub) upgradeRejectionReason() (code, reason string) {
 	}
 }
 
-// otherNodeHintText returns text that suggests another node to an agent whose connection was
-// rejected. It suggests the first URL from Config.NodeURLs. That URL is not this node's own,
-// because the list excludes draining nodes.
+// otherNodeHintText returns a phrase such as "another node, such as URL". A draining node includes
+// the phrase in the error with which it rejects an agent. The URL is the first one from
+// Config.NodeURLs. That list excludes draining nodes, so this node does not suggest itself.
 func (h *Hub) otherNodeHintText() string {
 	if nodes := h.cfg.NodeURLs(); len(nodes) > 0 {
 		return "another node, such as " + nodes[0]

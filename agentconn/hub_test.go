@@ -254,7 +254,8 @@ func TestShutdown(t *testing.T) {
 	f.stopHub()
 	for _, a := range peers {
 		assertJSONEqual(t, "final frame", a.mustReadFrame(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
-		// The hub still forwards a result that was in flight.
+		// Send a result after the hub has started to shut down. The hub must still forward the
+		// result.
 		a.send(t, wire.Message{Result: &wire.Result{Job: 1, Fence: 2, Outcome: "completed"}})
 		a.conn.Close(websocket.StatusNormalClosure, "")
 	}
@@ -415,7 +416,8 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 		if got == 0 || got == 100 {
 			t.Errorf("got %d of 100 dispatches, want some but not all", got)
 		}
-		// Writing a dispatch frees its space in the queue.
+		// The queue is empty again, so new dispatches must fit. Each one frees its space when it is
+		// written.
 		for range 10 {
 			f.deliverToSession(up, big)
 			if msgs := a.mustReadFrame(t); len(msgs) != 1 || msgs[0].Dispatch == nil {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxRetainedBytesPerAttempt limits how much of an attempt's output is kept after all current
-	// readers have read it. The retained output serves readers that attach late or reconnect.
+	// maxRetainedBytesPerAttempt limits how much of an attempt's output stays in memory after it
+	// has been read. The output is kept for readers that attach later or reconnect.
 	// Config.MaxRetainedOutputBytes limits the total for all attempts.
 	maxRetainedBytesPerAttempt = 1 << 20
 	// outputOverheadBytes is the memory charged for an attemptOutput, excluding its chunks.
@@ -37,7 +37,7 @@ type outputRegistry struct {
 	byAttempt  map[attemptKey]*attemptOutput
 	totalBytes int64
 	// maxTotalBytes is Config.MaxRetainedOutputBytes. While the buffered output exceeds this limit,
-	// only unread output is kept.
+	// chunks are discarded as soon as they have been read.
 	maxTotalBytes int64
 }
 
@@ -47,8 +47,8 @@ type attemptOutput struct {
 
 	// session is the session that sent the latest chunk, or nil if that session has ended.
 	//
-	// creditUsedBytes is the flow control credit that the agent has spent and the hub has not yet
-	// returned. If creditUsedBytes exceeds creditWindowBytes, the agent must not send another
+	// Each chunk from the agent increases creditUsedBytes, and each grant of credit to the agent
+	// reduces it. While creditUsedBytes exceeds creditWindowBytes, the agent must not send another
 	// chunk.
 	session                            *session
 	creditUsedBytes, creditWindowBytes int64
@@ -60,9 +60,10 @@ type attemptOutput struct {
 	// the agent.
 	firstUncreditedChunk int
 	readers              map[*OutputReader]struct{}
-	// readerCountByChunkIndex maps a chunk index to the number of readers that will read that chunk
-	// next. Lossy readers are not counted (see OutputOptions.Lossy). The job's handler can write
-	// output only as fast as the slowest counted reader reads.
+	// readerCountByChunkIndex records where the readers are in the stream. For example, {7: 2}
+	// means that two readers will read chunk 7 next. The job's handler can write output only as
+	// fast as the slowest of these readers reads. Lossy readers are left out (see
+	// OutputOptions.Lossy).
 	readerCountByChunkIndex map[int]int
 	attemptEnded            bool
 	// stateChanged is closed and replaced when a chunk arrives or the stream ends.
@@ -285,9 +286,10 @@ func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
 	return r
 }
 
-// adjustReaderCountAtChunk adjusts the number of readers that are positioned at r's next chunk, and
-// reports whether that number is now zero. Lossy readers are not counted, so if r is lossy, the
-// method does nothing and returns false. outputRegistry.mu must be held.
+// adjustReaderCountAtChunk updates the count of readers that are waiting to read r's next chunk.
+// Pass +1 when r moves to that chunk and -1 when r leaves it. The method returns true if no reader
+// remains at the chunk. For a lossy reader, it does nothing and returns false. outputRegistry.mu
+// must be held.
 func (r *OutputReader) adjustReaderCountAtChunk(by int) (last bool) {
 	if r.lossy {
 		return false
@@ -366,7 +368,7 @@ func (r *OutputReader) Close() {
 	}
 	delete(o.readers, r)
 	registry.grantCreditAndTrim(o)
-	if len(o.readers) == 0 && o.endChunkIndex() == 0 { // no output was ever received
+	if len(o.readers) == 0 && o.endChunkIndex() == 0 { // the output is empty and has no readers left, so discard it
 		registry.remove(o)
 	}
 }

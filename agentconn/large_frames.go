@@ -28,7 +28,7 @@ const (
 type frameReservation struct {
 	reservedBytes int64     // reserved from Config.InboundMemory
 	frameBytes    int       // set once the whole frame has been read
-	readDeadline  time.Time // after this time, arriving data no longer extends the socket's read deadline
+	readDeadline  time.Time // the time until which each arriving part of the frame extends the socket's read deadline
 }
 
 // reserveLargeFrame reserves memory for a large frame, waiting if necessary.

@@ -40,7 +40,7 @@ type logBuffer struct {
 	lines          []wire.LogLine
 	bufferedBytes  int
 	latestProgress *wire.Progress
-	burstBytesUsed int // bytes sent, minus logBytesPerInterval for each elapsed logFlushInterval
+	burstBytesUsed int // grows with each byte sent; shrinks by logBytesPerInterval every logFlushInterval
 }
 
 // bufferLogsAndProgress buffers the log lines and progress in msgs, and returns the messages to

@@ -28,14 +28,12 @@ type payloadBudget struct {
 	encodedCopyMemory *memory.Pool
 }
 
-// reserveEncodedCopy reserves memory for one encoded copy of payload or raw, whichever is larger.
-// It waits for memory if necessary, so that a broadcast proceeds only as fast as the agents read.
+// reserveEncodedCopy reserves memory for encoding a message's payload. The payload is either JSON
+// (the payload argument) or bytes (the raw argument), and the larger size is reserved. The method
+// waits for memory if necessary, so a broadcast proceeds only as fast as the agents read.
 //
-// The caller must then do one of two things:
-//   - Call p.acquire. If acquire succeeds, the reservation is freed later by
-//     p.release.
-//   - Call the returned cancel function. This is required if acquire fails or
-//     is never called.
+// The caller should call p.acquire next. If that succeeds, p.release later frees the reservation.
+// If p.acquire fails or is not called, the caller must call the returned cancel function.
 func (p *payloadBudget) reserveEncodedCopy(ctx context.Context, payload, raw []byte) (cancel func(), err error) {
 	size := int64(max(len(payload), len(raw)))
 	if size <= maxUnbudgetedPayloadBytes {
@@ -59,11 +57,13 @@ type payloadKey struct {
 	sizeBytes   int
 }
 
-// acquire charges the longer of payload and raw to the budget, and appends a key that identifies
-// the charged data to *held. Data of up to maxUnbudgetedPayloadBytes is accepted without a charge.
+// acquire counts a message's payload against the budget. The payload is either JSON (the payload
+// argument) or bytes (the raw argument), and the larger one is counted. acquire appends the
+// payload's key to *held, for use by p.release. A payload of up to maxUnbudgetedPayloadBytes is
+// accepted without being counted.
 //
-// acquire returns false if the total would exceed limit bytes. As an exception, if nothing is
-// charged to the budget yet, a payload of any size is accepted.
+// acquire returns false if the total would exceed limit bytes. However, an empty budget accepts a
+// payload of any size.
 func (p *payloadBudget) acquire(held *[]payloadKey, payload, raw []byte, limit int) bool {
 	if len(raw) > len(payload) {
 		payload = raw

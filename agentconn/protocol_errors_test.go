@@ -63,7 +63,8 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 			})
 		}
 	})
-	// None of the rejected hellos opened a session at the leader.
+	// The leader's first session must be the valid agent's. This shows that the rejected hellos
+	// opened no session.
 	_, up := fixture.connect(t, wire.JSON, "good")
 	if up.Agent != "good" {
 		t.Errorf("leader received %s, want only the valid agent's session", formatAsJSON(up))
@@ -83,7 +84,7 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		format wire.Format
-		first  bool // send the frame instead of a hello
+		first  bool // if set, the frame is sent first, in place of the hello
 		binary bool
 		frame  []byte
 		code   string

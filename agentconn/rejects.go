@@ -11,8 +11,9 @@ import "github.com/orrery-io/orrery/internal/wire"
 // The node therefore resends the reject before each heartbeat and with each announcement of the
 // session. It stops when the leader acknowledges a heartbeat that was sent after the reject.
 
-// maxRejectsWithReason is the maximum number of reject messages that are stored with their reason
-// text. Further reject messages are stored without a reason, up to a total of maxTrackedAttempts.
+// maxRejectsWithReason limits the memory used by rejectTracker. Once the tracker holds this many
+// reject messages, it stores further ones without their reason text. It holds at most
+// maxTrackedAttempts messages in total.
 const maxRejectsWithReason = 4096
 
 // rejectTracker holds the reject messages that the leader may not have received yet. It is guarded

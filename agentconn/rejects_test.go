@@ -45,7 +45,8 @@ func TestRejectsAreResentUntilAcked(t *testing.T) {
 			t.Errorf("step %d: got %q, want %q", i, got, step.want)
 		}
 	}
-	// An agent with many slots may reject all of its attempts together.
+	// An agent with many slots may reject thousands of attempts at once. The tracker must keep all
+	// of these reject messages, but it drops the reason text after the first maxRejectsWithReason.
 	for i := range maxRejectsWithReason + 9 {
 		m := reject(job.ID(i + 1))
 		m.Reject.Reason = "drains"

@@ -33,7 +33,7 @@ func TestUnreadRepliesAreLimited(t *testing.T) {
 	reply := func(n int) wire.Message {
 		return wire.Message{Reply: &wire.Reply{Outcome: "completed", ResultBytes: make([]byte, n)}}
 	}
-	first := call(reply(size), nil) // stays in the budget until the next call to Next or Close
+	first := call(reply(size), nil) // this reply counts against the budget until first.Next or first.Close is called
 	call(reply(size), errReplyBudgetFull).Close("")
 	call(reply(100), nil).Close("")
 	call(wire.Message{Chunk: &wire.Chunk{Bytes: make([]byte, size)}}, errReplyBudgetFull).Close("")

@@ -47,8 +47,8 @@ func TestGoSDK(t *testing.T) {
 			Job: 7, Fence: 9, Type: "greet", Queue: "default", Attempt: 1, MaxAttempts: 1, Payload: job.JSON(`{"Name":"you"}`),
 			Schedule: "nightly", PlannedTickMillis: 1798761600000,
 		}})
-		// The "until" helper returns the first matching message, and the kinds of the messages that
-		// preceded it.
+		// The "until" helper reads the messages that the leader receives until one satisfies the
+		// predicate. It returns that message, and the kinds of the messages that came before it.
 		until := func(is func(wire.Message) bool) (wire.Message, map[string]bool) {
 			before := map[string]bool{}
 			for {

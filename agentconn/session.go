@@ -49,14 +49,14 @@ type session struct {
 	mu        sync.Mutex
 	attempts  attemptTracker
 	sendQueue sendQueue
-	// queuedPayloads and writingPayloads identify the payloads that this session has charged to
-	// Hub.payloadBudget. queuedPayloads covers the send queue. writingPayloads covers the batch
-	// that is being written.
+	// queuedPayloads and writingPayloads identify the payloads that this session counts against
+	// Hub.payloadBudget. The payloads in queuedPayloads are still in the send queue. Those in
+	// writingPayloads are being written to the agent.
 	queuedPayloads, writingPayloads []payloadKey
 	undeliverableDispatches         undeliverableDispatches
 	heartbeats                      heartbeatState
 	calls                           callTable
-	unexpectedKindsBitmask          uint64 // one bit for each kind already reported as unexpected
+	unexpectedKindsBitmask          uint64 // has one bit per message kind, set once the agent has been told that the kind is unexpected
 	welcomeSent                     bool
 	closeReason                     *closeReason // set once, when the session starts to close
 }
@@ -104,8 +104,9 @@ type closeReason struct {
 	webSocketStatus websocket.StatusCode
 	// finalMessage is sent to the agent before the close, unless it is empty.
 	finalMessage wire.Message
-	// waitForAgentToClose gives the agent time to send its remaining messages and close the
-	// connection itself. The node waits for at most min(CloseTimeout, StopTimeout)/2.
+	// waitForAgentToClose makes the node wait for the agent to close the connection, so that the
+	// agent can first send its remaining messages. The wait is limited to half of CloseTimeout or
+	// half of StopTimeout, whichever is shorter.
 	waitForAgentToClose bool
 	// skipCloseHandshake closes the socket without writing anything more.
 	skipCloseHandshake bool
@@ -221,7 +222,7 @@ func (s *session) announceToLeader() {
 	s.takeAndTrackQueuedRejects()
 	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
 	hello.HeldAttempts, hello.UnackedResults = snapshot.queuedOrRunningAttempts, snapshot.pendingResults
-	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // a new leader must continue with higher dispatch sequence numbers
+	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // report the highest dispatch sequence number, so that a new leader continues above it
 	s.sendToLeader(wire.Envelope{OpenSessionHello: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.rejectTracker.unackedMessages()})
 }
 

@@ -30,12 +30,15 @@ const (
 	unknownAttemptPenalty = 20
 	// protocolErrorPenalty is the penalty for a connection that is closed with a protocol error.
 	protocolErrorPenalty = 1000
-	// maxThrottlePause limits the length of a single pause, so that the agent's messages are still
-	// read occasionally. maxPenaltyDebt caps an accumulated penalty, measured as the time needed to
-	// pay it off.
+	// maxThrottlePause limits the length of a single pause, so that the node still reads a
+	// throttled agent's messages occasionally.
+	//
+	// maxPenaltyDebt caps an agent's accumulated penalty. The penalty never grows beyond the amount
+	// that is paid off in this time.
 	maxThrottlePause = 2 * time.Second
 	maxPenaltyDebt   = time.Minute
-	// debtPruneThreshold is the number of entries at which expired penalties are pruned.
+	// debtPruneThreshold is the size at which abuseThrottle removes the penalties that have been
+	// paid off.
 	debtPruneThreshold = 1000
 	// minHeartbeatInterval is the shortest interval between heartbeats that is not penalized.
 	minHeartbeatInterval = 100 * time.Millisecond

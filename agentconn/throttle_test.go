@@ -106,7 +106,7 @@ func TestExcessiveLoggingIsThrottled(t *testing.T) {
 	if e := a.mustReadFrame(t)[0].Error; e == nil || e.Code != "unexpected_message" {
 		t.Fatalf("got %+v, want an unexpected_message error for the message after the log lines", e)
 	}
-	if elapsed := time.Since(start); elapsed < time.Second/2 { // only a minimum is checked, so a slow machine cannot fail the test
+	if elapsed := time.Since(start); elapsed < time.Second/2 { // check only the lower bound, so that a slow machine cannot fail the test
 		t.Errorf("read %d excess bytes in %s, want at least 500ms", surplus, elapsed)
 	}
 }

@@ -151,7 +151,7 @@ func (r *transcriptReplay) replayAgentFrame(t *testing.T, msgs []wire.Message) {
 	}
 	msgs = slices.DeleteFunc(msgs, func(m wire.Message) bool { return m.Kind().Route()&wire.ToLeader == 0 })
 	r.sentByAgent = append(r.sentByAgent, msgs...)
-	waits := 0 // number of messages that the hub may buffer
+	waits := 0 // counts the log and progress messages, which the hub may hold back instead of forwarding immediately
 	for _, m := range msgs {
 		switch {
 		case m.Log != nil, m.Progress != nil:

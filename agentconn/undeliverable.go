@@ -28,14 +28,14 @@ const (
 // undeliverableDispatches tracks the dispatches that the node has rejected on the agent's behalf.
 // It is guarded by session.mu.
 type undeliverableDispatches struct {
-	// heartbeatSeqAtReject maps each rejected attempt to a heartbeat sequence number: the latest
-	// one that the node had received when it rejected the attempt.
+	// heartbeatSeqAtReject records when each attempt was rejected. The value is the sequence number
+	// of the agent's latest heartbeat at that time. See pruneBeforeHeartbeat.
 	heartbeatSeqAtReject map[attemptKey]uint64
 	// unsentRejects are the rejects that have not been sent to the leader yet.
 	unsentRejects []wire.Message
-	// warningLogged ensures that at most one warning about undeliverable dispatches is logged for
-	// each batch written to the agent. queueReject sets it after logging a warning, and
-	// takeSendQueue clears it.
+	// warningLogged limits the logging of undeliverable dispatches. queueReject sets it after
+	// logging a warning, and logs no further warnings while it is set. takeSendQueue clears it when
+	// the next batch is written to the agent.
 	warningLogged bool
 }
 

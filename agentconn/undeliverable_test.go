@@ -37,7 +37,8 @@ func TestDispatchIsRejectedWhenQueueIsFull(t *testing.T) {
 	s.sendToAgent([]wire.Message{dispatchMessage(1, 5, 600), dispatchMessage(2, 5, 600), dispatchMessage(3, 5, 600)})
 	assertJSONEqual(t, "queue is full", takeRejectSummaries(l), []string{"2 of 5", "3 of 5"})
 
-	// The leader may resend a dispatch that it considers lost.
+	// The leader resends a dispatch if it suspects that the dispatch was lost. The node must not
+	// reject a duplicate of a dispatch that is already queued.
 	s.sendToAgent([]wire.Message{dispatchMessage(1, 5, 600)})
 	assertJSONEqual(t, "duplicate of a queued dispatch", takeRejectSummaries(l), nil)
 	if msgs, _ := s.takeSendQueue(); len(msgs) != 1 {
@@ -99,7 +100,7 @@ func TestClosedSessionsAreReannounced(t *testing.T) {
 	assertJSONEqual(t, "after a leader change", ended("after a leader change"), first)
 	f.deliverToSession(up, dispatchMessage(2, 6, 10))
 	assertJSONEqual(t, "after a late dispatch", ended("after a late dispatch"), first)
-	f.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}}) // not a dispatch, so it gets no response
+	f.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}}) // the hub ignores a message for a closed session unless the message is a dispatch
 
 	f.hub.closedSessions.sessions[0].closedAt = time.Now().Add(-2 * closedSessionTTL)
 	f.hub.ReannounceSessions()

@@ -113,9 +113,9 @@ type hijackRecorder struct {
 type discardLimitedConn struct {
 	net.Conn
 
-	// discardingInput is set when the session is being closed for a protocol violation. From then
-	// on, the WebSocket library discards all input while it waits for the agent's close frame.
-	// discardedBytes counts the discarded input.
+	// discardingInput is set when the session is being closed for a protocol violation. The
+	// WebSocket library then keeps reading, and discards all input until it finds the agent's close
+	// frame. discardedBytes counts that input.
 	discardingInput atomic.Bool
 	discardedBytes  atomic.Int64
 }
@@ -133,7 +133,7 @@ func (s *discardLimitedConn) Read(p []byte) (int, error) {
 	if all > maxDiscardedBytes {
 		return 0, net.ErrClosed
 	}
-	if all%(droppedLogBytesPerSecond/1000) < int64(n) { // throttle to droppedLogBytesPerSecond, in 1 ms steps
+	if all%(droppedLogBytesPerSecond/1000) < int64(n) { // limit the read rate to droppedLogBytesPerSecond: sleep for 1 ms after each thousandth of that amount
 		time.Sleep(time.Millisecond)
 	}
 	return n, err
@@ -159,7 +159,7 @@ func (r *hijackRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 
 // enableTCPKeepAlive lets the kernel detect a dead peer independently of the heartbeat timeout.
 func enableTCPKeepAlive(c net.Conn) {
-	for { // unwrap TLS and connection-counting wrappers
+	for { // unwrap the TLS and connection-counting wrappers to reach the TCP connection
 		t, ok := c.(interface{ NetConn() net.Conn })
 		if !ok {
 			break

@@ -20,8 +20,8 @@ const (
 	maxStackBytes        = 32 << 10
 	maxReasonBytes       = 1 << 10
 	maxErrorKindBytes    = 100
-	// maxTwinErrorBytes limits the error message in an agent's reported state. It is 100 bytes
-	// below the stored limit, to leave space for the truncation marker.
+	// maxTwinErrorBytes is the length to which the error in an agent's reported state is truncated.
+	// It is 100 bytes less than the cluster stores, which leaves space for the truncation marker.
 	maxTwinErrorBytes = job.MaxTwinErrorBytes - 100
 	maxGauges         = 64
 	maxProgressSteps  = 1 << 31
@@ -88,7 +88,7 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 	case wire.KindBye:
 		m.Bye.Reason = sanitizeText(m.Bye.Reason, maxReasonBytes)
 		return nil
-	default: // never forward an unvalidated message to the leader
+	default: // a kind without a validation rule must not reach the leader
 		return protocolViolation("unexpected_message", "this node cannot validate messages of kind "+kind.String(), websocket.StatusInternalError, false)
 	}
 	if !isValidAttempt(id, fence) {
@@ -258,7 +258,7 @@ func sanitizeText(s string, n int) string {
 	if excess > 0 {
 		s = s[:n]
 	}
-	if !utf8.ValidString(s) { // skip ToValidUTF8 for valid strings; this check is much faster
+	if !utf8.ValidString(s) { // check first, because ValidString is much faster than ToValidUTF8
 		s = strings.ToValidUTF8(s, "\uFFFD")
 	}
 	if excess > 0 {

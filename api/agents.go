@@ -47,8 +47,8 @@ type AgentBackoff struct {
 	Reason string `json:"reason"`
 	// Failures is the number of consecutive failed dispatches.
 	Failures int `json:"failures"`
-	// Window is the number of jobs that the agent may hold in addition to its running jobs. The
-	// leader dispatches no jobs to the agent before the Until time.
+	// Window limits how many jobs the leader assigns to the agent beyond those that are already
+	// running. Until is when dispatching may resume: the agent receives no jobs before that time.
 	Window int      `json:"window"`
 	Until  job.Time `json:"until,omitempty,omitzero"`
 }

@@ -48,8 +48,8 @@ type MultiplexedCall struct {
 	Type         string   `json:"type" doc:"The job type whose handler runs the call."`
 	Payload      job.JSON `json:"payload,omitempty"`
 	PayloadBytes []byte   `json:"payload_bytes,omitempty" doc:"The payload as base64-encoded bytes, instead of the payload field."`
-	// Timeout counts milliseconds, whereas a time.Duration counts nanoseconds. To get the correct
-	// unit, use a constant such as [job.Minute] or convert with [job.DurationOf].
+	// Timeout is in milliseconds, unlike a time.Duration. Set it with a constant such as
+	// [job.Minute], or convert a time.Duration with [job.DurationOf].
 	Timeout job.Duration `json:"timeout,omitempty" doc:"The time limit for the handler. The default is 30s and the maximum is 24h."`
 	Cancel  bool         `json:"cancel,omitempty" doc:"Cancel the in-flight call with this ID. Set no other field except id."`
 }

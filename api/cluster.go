@@ -51,16 +51,18 @@ type Member struct {
 	LastContact time.Time `json:"last_contact,omitzero"`
 	// DiskProblem describes a problem with the node's disk, or is "" if none is known.
 	DiskProblem string `json:"disk_problem,omitempty"`
-	// Divergence is set while this node's state differs from another node's state and no majority
-	// of nodes confirms either state. The string contains the log index and each node's checksum.
+	// Divergence is set while this node's data differs from another node's data, and neither
+	// version is shared by a majority of nodes. The string contains the log index and each node's
+	// checksum.
 	Divergence string `json:"divergence,omitempty"`
 	// Stuck describes why the node's writes are stalled, or is "" if they are not.
 	Stuck string `json:"stuck,omitempty"`
 	// Conflicts describes the misconfigured nodes that this node has seen recently, such as nodes
 	// with a duplicate ID. Each entry includes the fix.
 	Conflicts []string `json:"conflicts,omitempty"`
-	// Stale is true if there was no leader to query. In that case, the node that handled the
-	// request filled in this Member, and that node has little information about other nodes.
+	// Stale is true if this information does not come from the leader, because there was no leader
+	// to query. It comes instead from the node that handled the request, which has little
+	// information about other nodes.
 	Stale bool `json:"stale,omitempty"`
 	// Applied is the highest log index that the node has applied. Lag is the number of entries by
 	// which it trails the leader.
@@ -86,11 +88,11 @@ const (
 	MemberInstalling  MemberState = "installing"  // receiving a database snapshot
 	MemberRestoring   MemberState = "restoring"   // restoring a backup
 	MemberDraining    MemberState = "draining"    // moving its agents to other nodes
-	MemberDegraded    MemberState = "degraded"    // see DiskProblem, Divergence, Stuck and Conflicts of Member
+	MemberDegraded    MemberState = "degraded"    // the node has a problem, described in Member.DiskProblem, Divergence, Stuck or Conflicts
 	MemberStopping    MemberState = "stopping"    // shutting down
 	MemberStopped     MemberState = "stopped"     // shut down cleanly
 	MemberUnreachable MemberState = "unreachable" // not responding, for an unknown reason
-	MemberUnknown     MemberState = "unknown"     // there is no leader to query
+	MemberUnknown     MemberState = "unknown"     // the state is unknown because there is no leader to query
 )
 
 // Memory is a node's memory limit and heap usage in bytes. While Full is set, the node rejects new
@@ -117,15 +119,15 @@ type Verification struct {
 	// not respond.
 	Hashes  map[string]string `json:"hashes"`
 	Missing []string          `json:"missing,omitempty"`
-	// Inconsistencies lists the nodes whose own database contains inconsistent rows. It maps each
-	// node ID to a description of the problem. These nodes have no entry in Hashes. If any node is
-	// listed, Equal is false.
+	// Inconsistencies lists the nodes whose database is internally inconsistent. It maps each node
+	// ID to a description of the problem. These nodes have no entry in Hashes. If the map is not
+	// empty, Equal is false.
 	Inconsistencies map[string]string `json:"inconsistencies,omitempty"`
 	// Anomalies reports rows that are intact but break a validation or consistency rule, or is nil
 	// if there are none. Anomalies do not affect the Equal field.
 	Anomalies *job.AnomalyReport `json:"anomalies,omitempty"`
-	// Resyncing lists the nodes whose state differs from the state that a majority of the voters
-	// have. Each of these nodes quarantines its database and fetches the state from the leader.
+	// Resyncing lists the nodes whose data differs from the data on a majority of the voting nodes.
+	// Each listed node quarantines its database and fetches a new copy from the leader.
 	Resyncing []string `json:"resyncing,omitempty"`
 }
 

@@ -70,9 +70,9 @@ type LogLine struct {
 	job.LogLine
 }
 
-// LogGap describes lines that are missing from an attempt's log. Lines are dropped if they exceed
-// the log's size limit or rate limit. Lines can also be lost if they cannot be stored while the
-// cluster has no leader.
+// LogGap describes lines that are missing from an attempt's log. Lines are dropped when the log
+// exceeds its size limit or rate limit. They can also be lost while the cluster has no leader to
+// store them.
 type LogGap struct {
 	Attempt int   `json:"attempt"`
 	Lines   int64 `json:"lines" doc:"The number of missing lines."`

@@ -28,8 +28,8 @@ var requestJSONOptions = jsonv2.JoinOptions(
 		jsonv2.MarshalToFunc(func(enc *jsontext.Encoder, d *time.Duration) error {
 			return enc.WriteToken(jsontext.String(job.DurationOf(*d).String()))
 		}),
-		// Encode a user's payload without the duration marshaler above. Durations inside the
-		// payload then remain numbers, as they would with encoding/json.
+		// Do not apply the duration marshaler above to a user's payload. A time.Duration inside the
+		// payload must be encoded as a number, as encoding/json would encode it.
 		jsonv2.MarshalToFunc(func(enc *jsontext.Encoder, payload *any) error {
 			// Pass an empty Marshalers instead of nil. If the payload contains an interface value,
 			// json/v2 dereferences the *Marshalers, so nil would cause a panic.

@@ -173,9 +173,9 @@ func TestSubmissionRawPayload(t *testing.T) {
 	}
 }
 
-// TestMessagePackRowsMatchJSON checks that encoding and decoding a job gives the same result with
-// MessagePack rows as with JSON. It fails if a new field is omitted from JSON but included in
-// MessagePack.
+// TestMessagePackRowsMatchJSON checks that a job is the same after a round trip through MessagePack
+// rows as after a round trip through JSON. The test fails if you add a field that JSON omits but
+// MessagePack includes.
 func TestMessagePackRowsMatchJSON(t *testing.T) {
 	var j, before model.Job
 	fillEveryField(reflect.ValueOf(&j).Elem())

@@ -26,9 +26,9 @@ type LimitList struct {
 // KeyUsage is the current usage of a limit key.
 type KeyUsage struct {
 	Key string `json:"key"`
-	// Concurrency and Rate are the limits in effect. If limits were declared for the key, those
-	// limits apply. Otherwise the limits come from the most recent jobs that use the key. A zero
-	// Concurrency or a nil Rate means no limit.
+	// Concurrency and Rate are the limits in effect for the key. Limits declared with PUT
+	// /v1/limits/{key} take precedence. Without them, the limits are the ones set on the most
+	// recent jobs that use the key. A zero Concurrency or a nil Rate means no limit.
 	Concurrency int            `json:"concurrency,omitempty"`
 	Rate        *job.RateLimit `json:"rate,omitempty"`
 	// RunningUnits is the number of units of the concurrency limit that are in use.

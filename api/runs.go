@@ -72,8 +72,8 @@ type RetryRunRequest struct {
 	From  string `json:"from,omitempty" doc:"The ID of a step to run again even if it completed, together with all steps that follow it."`
 }
 
-// WebhookResult identifies the run that a webhook delivery started, or gives the reason that it
-// started none.
+// WebhookResult is the response to a webhook delivery. It identifies the run that the delivery
+// started, or explains why no run was started.
 type WebhookResult struct {
 	Run      job.ID `json:"run,omitempty" doc:"The ID of the run. Absent if the delivery was skipped."`
 	Existing bool   `json:"existing,omitempty" doc:"True if the delivery was a duplicate and the run had already been started."`

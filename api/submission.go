@@ -55,9 +55,9 @@ type Submission struct {
 	Batch           job.ID            `json:"batch,omitempty" doc:"The ID of the batch that the job belongs to. The batch must be open when the job is submitted." template:"-"`
 }
 
-// ScheduleTemplate is a stored submission that is submitted later, when a schedule fires or a batch
-// finishes. A template cannot use the Submission fields that have the tag template:"-", so leave
-// those fields zero.
+// ScheduleTemplate describes a job that is submitted later, when a schedule fires or a batch
+// finishes. It has the same fields as [Submission], but the fields tagged template:"-" are not
+// allowed and must be left zero.
 type ScheduleTemplate Submission
 
 // SubmissionField describes one field of [Submission].

@@ -58,8 +58,8 @@ type WorkflowStep struct {
 	Name string `json:"name,omitempty"`
 	// Needs lists the IDs of the steps that this step waits for.
 	Needs []string `json:"needs,omitempty"`
-	// ParentStep is the ID of the step that contains this step, and Branch identifies which branch
-	// of the parent it is in. Both are "" for a top-level step.
+	// ParentStep is the ID of the step that contains this step. Branch names the parent's branch
+	// that this step belongs to. Both are "" for a top-level step.
 	ParentStep string `json:"parent,omitempty"`
 	Branch     string `json:"branch,omitempty"`
 	// IsLoop is set if the step runs once per item. HasCompensation is set if the step can be

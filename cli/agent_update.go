@@ -27,11 +27,12 @@ type selfUpdateConfig struct {
 }
 
 // runUpdaterIfEnabled enables self-update if --update-key is set. Self-update uses two processes,
-// and each process calls this function:
-//   - The original process becomes the updater and starts the agent as a child process. The call
-//     blocks until the updater exits, and then returns with ended set to true.
-//   - In the child process, the call returns immediately. The returned context is cancelled when
-//     the updater asks the agent to stop.
+// the updater and the agent. Both call this function:
+//   - The process that the user started becomes the updater, and runs the agent
+//     as its child. The call blocks until the updater is done. Its "ended"
+//     result is then true.
+//   - In the agent process, the call returns immediately. The returned context
+//     is cancelled when the updater asks the agent to stop.
 func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, log *slog.Logger) (_ context.Context, ended bool, err error) {
 	if u.publicKeyFile == "" {
 		return ctx, false, nil

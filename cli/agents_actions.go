@@ -21,7 +21,8 @@ type agentActionCmdSpec struct {
 	addFlags                          func(cmd *cobra.Command)
 	applyToOne                        func(ctx context.Context, c *client.Client, id string) (*api.Agent, error)
 	applyToSelected                   func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error)
-	// resultText returns the confirmation that is printed after "agent ID".
+	// resultText returns the end of the confirmation message. The command prints it after the word
+	// "agent" and the agent's ID.
 	resultText func(ag *api.Agent) string
 }
 

@@ -48,7 +48,7 @@ which keeps this command running until the agents have stopped.`)
 		case len(args) > 0:
 			return a.awaitDrained(cmd.Context(), "id="+strings.Join(args, "|"), args)
 		case len(selected) > 0:
-			return a.awaitDrained(cmd.Context(), "", selected) // poll all agents: the IDs may not fit in a selector
+			return a.awaitDrained(cmd.Context(), "", selected) // poll all agents, because a selector that lists every ID might be too long
 		}
 		return nil
 	}

@@ -41,7 +41,8 @@ func noArgsExceptFileFlag(cmd *cobra.Command, args []string) error {
 		WithHint(fmt.Sprintf("pass each file with -f: `%s -f %s`", cmd.CommandPath(), file))
 }
 
-// requireNameArg requires at least one argument before "--".
+// requireNameArg returns a validator that requires at least one positional argument. Arguments
+// after "--" are not counted.
 func requireNameArg(usage string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if dash := cmd.ArgsLenAtDash(); dash >= 0 {

@@ -35,9 +35,9 @@ Keep some copies on another machine.`,
 	}
 }
 
-// warnBackupDivergence prints a warning if any cluster member has a divergence alarm, and reports
-// whether it printed one. It checks all members because, behind a load balancer, the client may not
-// know which member served the backup. If the cluster status is unavailable, it prints nothing.
+// warnBackupDivergence prints a warning if any node's data has diverged from the other nodes, and
+// reports whether it printed one. It checks every node, because a load balancer may hide which node
+// served the backup. If the cluster status is unavailable, it prints nothing.
 func (a *app) warnBackupDivergence(ctx context.Context, c *client.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

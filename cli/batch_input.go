@@ -20,8 +20,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// batchInputFlags holds the flags that control how input lines are parsed into jobs. If the command
-// is run from inside a job, the flags also identify that job's current attempt.
+// batchInputFlags holds the flags that control how input lines are parsed into jobs. When a running
+// job uses the command to add jobs to a batch, submitterAttempt identifies that job's attempt.
 type batchInputFlags struct {
 	jobType, defaultQueue string
 	submitterAttempt      client.Attempt

@@ -138,11 +138,11 @@ func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobr
 	return cmd
 }
 
-// validateBenchFlags checks the count flags, such as --connections and --agents. It returns an
-// error if the user set a count flag to zero.
+// validateBenchFlags checks the flags that specify counts, such as --connections and --agents. It
+// returns an error if the user set one of them to zero.
 //
-// If the user omitted a count flag, validateBenchFlags clears the corresponding field of cfg.
-// Package bench then derives a default for that field from the other flags.
+// For each of these flags that the user omitted, it sets the field in cfg to zero. Package bench
+// then chooses a default that suits the other flags.
 func validateBenchFlags(cmd *cobra.Command, cfg *bench.Config) error {
 	for name, n := range map[string]*int{
 		"connections": &cfg.Connections, "batch": &cfg.BatchSize, "agents": &cfg.AgentCount, "slots": &cfg.SlotsPerAgent, "in-flight": &cfg.MaxJobsInFlight,

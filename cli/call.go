@@ -48,7 +48,7 @@ func (f *callFlags) callOptions() client.CallOptions {
 	if f.allAgents {
 		opts.Target = "all"
 	}
-	if opts.Agent != "" && job.ValidateName(opts.Agent) != "" { // not a valid agent ID, so treat --on as a selector
+	if opts.Agent != "" && job.ValidateName(opts.Agent) != "" { // the --on value is not a valid agent ID, so treat it as a selector
 		opts.Agent, opts.Selector, opts.Target = "", opts.Agent, cmp.Or(opts.Target, "all")
 	}
 	return opts
@@ -185,7 +185,7 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 type callPrinter struct {
 	app            *app
 	multipleAgents bool
-	isExec         bool // if set, the result is not printed, because exec already streamed the output
+	isExec         bool // set for the exec command, which streams its output and so does not print the result
 	failedReplies  []*api.CallReply
 	successCount   int
 	endSummary     api.CallEnd
@@ -248,7 +248,7 @@ func (c *callPrinter) printLines(agent, text string, toStderr bool) {
 // reportFailures reports failed replies and unresponsive agents, and returns the command's error.
 func (c *callPrinter) reportFailures() error {
 	if !c.endSummary.TimedOut() {
-		c.endSummary.UnresponsiveAgents = nil // missing replies count as failures only after a timeout
+		c.endSummary.UnresponsiveAgents = nil // an agent that did not reply counts as a failure only if the call timed out
 	}
 	if len(c.failedReplies) == 0 && len(c.endSummary.UnresponsiveAgents) == 0 {
 		return nil

@@ -118,8 +118,9 @@ func membersTable(w io.Writer, members []api.Member, hasLeader bool, now time.Ti
 		if m.Applied > 0 {
 			applied = fmt.Sprint(m.Applied)
 		}
-		// Show the lag only if the node is reachable and its report is current. A restore makes the
-		// log index jump ahead, so a report from before a restore would show a misleading lag.
+		// Show the lag only if the node is reachable and its information is not stale. Stale
+		// information could show a misleading lag, for example after a restore has made the log
+		// index jump ahead.
 		if m.Alive && !m.Stale {
 			lag = fmt.Sprint(m.Lag)
 		}
@@ -151,7 +152,7 @@ func memberState(m api.Member) string {
 		return "receiving " + snapshotProgressText(m.Installing)
 	case m.State != "":
 		return string(m.State)
-	case m.Alive: // membersOrLocalView sets Alive but leaves State empty
+	case m.Alive: // this member comes from membersOrLocalView, which sets Alive but not State
 		return "ready"
 	}
 	return "unknown"

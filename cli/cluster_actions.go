@@ -161,8 +161,8 @@ warnings. Neither anomalies nor conflicts affect the exit code.`,
 }
 
 // warnAboutConflicts prints the conflicts that cluster members report, such as a node that is
-// missing from the leader's member list. Verification compares only the nodes in that list, so
-// verification alone could miss such a conflict.
+// missing from the leader's member list. Verification would not detect such a node, because it
+// compares only the nodes in that list.
 //
 // If the cluster status is unavailable, warnAboutConflicts prints nothing.
 func (a *app) warnAboutConflicts(ctx context.Context, c *client.Client) {
@@ -197,7 +197,9 @@ func (a *app) showVerification(v *api.Verification) error {
 	switch {
 	case v.Anomalies == nil:
 	case verificationError(v) != nil:
-		// Some repairs restore a backup, which could spread a diverged node's data to all nodes.
+		// Verification failed, so advise against repairing the anomalies now. Some repairs involve
+		// restoring a backup. A backup from a diverged node would spread that node's data to all
+		// nodes.
 		a.out.Printf("\nanomalies: %d (do not repair them until all nodes have identical data)\n", v.Anomalies.Count)
 		for _, anomaly := range v.Anomalies.List {
 			a.out.Printf("\n%s %s\n", anomaly.Resource, anomaly.Problem)

@@ -203,7 +203,8 @@ func TestClusterAdminCommands(t *testing.T) {
 		}
 	}
 
-	// No change is requested if the prompt is declined, or if the node ID is unknown or ambiguous.
+	// The command must not send a change request if the user declines the prompt, or if the node ID
+	// is unknown or ambiguous.
 	for _, tt := range []struct{ args, in, want string }{
 		{"cluster remove n-three", "n\n", "nothing was changed"},
 		{"cluster remove n-three", "", "nothing was changed"},

@@ -25,7 +25,8 @@ func asCommandGroup(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// forEachWithClient creates a client and calls do for each item of list. It stops at the first error.
+// forEachWithClient creates a client, and then calls the callback with that client and each item of
+// list. It stops at the first error.
 func forEachWithClient[T any](ctx context.Context, a *app, list []T, do func(context.Context, *client.Client, T) error) error {
 	c, err := a.newClient()
 	if err != nil {
@@ -56,7 +57,8 @@ func emptyListFilterSuffix(cmd *cobra.Command) string {
 // runFunc is the type of cobra.Command.RunE.
 type runFunc = func(cmd *cobra.Command, args []string) error
 
-// withClient returns a RunE that calls run with a client for the configured nodes.
+// withClient adapts a callback for use as a command's RunE. The returned function creates a client
+// for the configured nodes and passes it to the callback.
 func (a *app) withClient(run func(ctx context.Context, c *client.Client, args []string) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		c, err := a.newClient()
@@ -67,8 +69,9 @@ func (a *app) withClient(run func(ctx context.Context, c *client.Client, args []
 	}
 }
 
-// withID returns a RunE that parses the first argument as an ID of the given kind. The RunE then
-// calls run with that ID and a client.
+// withID adapts a callback for use as a command's RunE. The returned function parses the command's
+// first argument as an ID of the given kind, such as "job". It passes that ID and a client to the
+// callback.
 func (a *app) withID(kind string, run func(ctx context.Context, c *client.Client, id job.ID) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		id, c, err := a.parseIDAndNewClient(kind, args[0])

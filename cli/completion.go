@@ -111,7 +111,7 @@ func (a *app) registerCompletions(root *cobra.Command) {
 	walkCommands(root, func(cmd *cobra.Command) {
 		for flag, list := range flags {
 			if f := cmd.Flags().Lookup(flag); f != nil && !slices.Contains([]string{"int", "N", "N/DURATION"}, f.Value.Type()) {
-				_ = cmd.RegisterFlagCompletionFunc(flag, a.completionFunc(-1, list)) // ignore the error: if the flag already has a completion function, it stays in place
+				_ = cmd.RegisterFlagCompletionFunc(flag, a.completionFunc(-1, list)) // this fails only if the flag already has a completion function, which should then be kept
 			}
 		}
 	})

@@ -26,8 +26,8 @@ func TestArgumentsAreCompleted(t *testing.T) {
 	})
 }
 
-// TestCompleteFlags checks shell completion for limit keys, for namespaces, and for the option
-// names inside a flag's value, such as "wait" in --debounce key=a,wait=10s.
+// TestCompleteFlags checks shell completion of flag values: limit keys, namespaces and option
+// names. An example of an option name is "wait" in --debounce key=a,wait=10s.
 func TestCompleteFlags(t *testing.T) {
 	f := newFixture(t)
 	f.stubResponse("GET /v1/limits", 200, `{"limits":[{"key":"tenant:acme","concurrency":3,"declared":true}]}`)

@@ -26,13 +26,13 @@ type daemonOutput struct {
 }
 
 // initDaemonOutput sets up the output of a long-running command and returns the command's logger.
-// After the call, writes to stdout and stderr go through queues. A blocked or closed stream
-// therefore cannot stall or kill the process.
+// After the call, writes to stdout and stderr go through queues, so a blocked or closed stream
+// cannot stall or kill the process.
 //
-// initDaemonOutput also begins the startup phase. During startup, the command might be stuck
-// reading a file and not notice that ctx was cancelled. If the command is still starting up
-// startupInterruptGrace after the cancellation, the process is forced to exit. The command must
-// call a.markStarted as soon as it can react to cancellation by itself.
+// It also makes sure that an interrupt ends the process during startup, when the command might be
+// stuck reading a file. If ctx is cancelled and startup does not finish within
+// startupInterruptGrace, the process is forced to exit. The command must call a.markStarted as soon
+// as it can react to cancellation by itself.
 func (a *app) initDaemonOutput(ctx context.Context, logs *logFlags) *slog.Logger {
 	// Catch SIGPIPE so that a closed pipe does not kill the process. Do not use signal.Ignore,
 	// because child processes would then ignore the signal too.

@@ -164,11 +164,12 @@ Unless you pass IDs or --yes, the command shows how many match and asks for conf
 
 type redriveOrPurgeFunc func(*client.Client, context.Context, client.DeadLetterSelection) (api.DeadLetterResult, error)
 
-// redriveOrPurgeDeadLetters calls the do function for the selected dead letters. The user selects
-// dead letters either by passing job IDs in args or by setting flags. For a selection by flags, the
-// function first shows the number of matches and asks for confirmation, unless --yes is set.
+// redriveOrPurgeDeadLetters implements the redrive and purge commands. The callback performs the
+// action. The done argument is the verb to use in messages, such as "redriven".
 //
-// The done argument is the verb to use in messages, such as "redriven".
+// The user selects dead letters either with job IDs in args or with flags. With flags, the command
+// shows the number of matches and asks for confirmation first. The --yes flag skips the
+// confirmation.
 func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string, done string, do redriveOrPurgeFunc) error {
 	ids, err := parseIDs("job", args)
 	if err != nil {

@@ -27,8 +27,8 @@ func reportError(w io.Writer, err error, rewriteHint func(string) string) int {
 		return e.Code
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
-		// Callers may have wrapped the client error to add context. Extract that added text, and
-		// print it before the client error's message.
+		// If err wraps the client error with extra context, as in "schedule nightly: ...", keep
+		// that prefix. Print it before the client error's message.
 		prefix, _ := strings.CutSuffix(err.Error(), e.Error())
 		printError(w, prefix+e.Message(), rewriteHint(clientErrorHint(e)))
 		if e.Kind() == job.Invalid && e.Status <= http.StatusBadRequest {

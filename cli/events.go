@@ -144,8 +144,8 @@ func parseEventTypes(names []string) (list []job.EventType, err error) {
 
 // checkNamespacesExist returns an error if one of the namespaces does not exist.
 //
-// Without --follow, the events command calls this function only after finding no events. This order
-// lets users still view the events of a deleted namespace.
+// Without --follow, the events command calls this function only if it found no events. Checking
+// earlier would prevent users from viewing the events of a deleted namespace.
 func (a *app) checkNamespacesExist(ctx context.Context, names []string) error {
 	c, err := a.newClient()
 	if err != nil {

@@ -44,7 +44,7 @@ func rewriteRequestsAsCommands(text string) string {
 		text = x.request.ReplaceAllStringFunc(text, func(request string) string {
 			command := x.request.ReplaceAllString(request, x.command)
 			if plain, err := url.PathUnescape(command); err == nil {
-				command = plain // limit keys are percent-encoded in URL paths
+				command = plain // the request's path may contain a percent-encoded limit key; show the key decoded
 			}
 			return "`" + command + "`"
 		})

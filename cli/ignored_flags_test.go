@@ -8,8 +8,9 @@ import (
 )
 
 // TestIneffectiveFlagsAreRejected checks that a command fails with a usage error, and sends no
-// request, if one of its flags would have no effect. It checks the same for an empty filter value,
-// which would select every job.
+// request, in two cases:
+//   - One of its flags would have no effect.
+//   - A filter flag has an empty value, which would select every job.
 func TestIneffectiveFlagsAreRejected(t *testing.T) {
 	for line, want := range map[string]string{
 		"agents cordon a1 --dry-run":                                "--dry-run requires --selector",

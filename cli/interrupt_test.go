@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
-// runInterrupted runs a command line. As soon as the command sends a request for which no response
-// was stubbed, runInterrupted interrupts the command.
+// runInterrupted runs a command line and simulates Ctrl-C when the command first sends a request
+// that has no stubbed response.
 func (f *stubNodeFixture) runInterrupted(stdin string, args ...string) (code int, out, errs string) {
 	f.t.Helper()
 	ctx, cancel := context.WithCancelCause(f.t.Context())

@@ -110,8 +110,8 @@ func newJobResumeCmd(a *app) *cobra.Command {
 	}
 }
 
-// applyToEachJob calls the do function for each job ID in args and prints the result. If the call
-// fails for one job, it reports the error and continues with the remaining jobs.
+// applyToEachJob runs an action on each job ID in args and prints the job's new state. If the
+// action fails for one job, applyToEachJob reports the error and continues with the remaining jobs.
 func (a *app) applyToEachJob(ctx context.Context, args []string, do func(context.Context, *client.Client, job.ID) (*job.Job, error)) error {
 	ids, err := parseIDs("job", args)
 	if err != nil {

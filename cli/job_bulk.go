@@ -62,11 +62,13 @@ func (f *bulkFlags) checkFilterOrIDs(cmd *cobra.Command, args []string) (bool, e
 	return false, nil
 }
 
-// runBulkOperation performs a bulk operation in four steps. It counts the matching jobs, asks for
-// confirmation, starts the operation, and waits for the operation to finish.
+// runBulkOperation counts the matching jobs, asks for confirmation, starts the bulk operation, and
+// waits for it to finish. These flags skip some of the steps:
+//   - --dry-run stops after counting the jobs.
+//   - --yes skips the count and the confirmation.
+//   - --background skips the wait.
 //
-// --dry-run stops after the count, --yes skips the count and the confirmation, and --background
-// skips the wait. The done argument is the verb to use in messages, such as "cancelled".
+// The last argument is the past-tense verb for messages, such as "cancelled".
 func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk, done string) error {
 	// Reject an empty filter, which usually comes from an unset shell variable. An empty filter
 	// would select every job.

@@ -70,8 +70,8 @@ func flagForSubmissionField(field api.SubmissionField) submissionFlag {
 	return submissionFlag{strings.ReplaceAll(field.Name, "_", "-"), field.Doc}
 }
 
-// register adds the flags that set the fields of s. If s is the job template of a schedule, set the
-// template argument to true. Flags for fields that are not allowed in a template are then omitted.
+// register adds the flags that set the fields of s. Pass template=true if s is the job template of
+// a schedule. This omits the flags for fields that a template cannot have.
 func (f *jobFlags) register(cmd *cobra.Command, s *api.Submission, template bool) {
 	fields := map[string]any{} // pointers into s, by JSON field name
 	for field, value := range reflect.ValueOf(s).Elem().Fields() {

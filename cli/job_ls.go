@@ -60,10 +60,9 @@ func newJobLsCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-// rejectFilterOverlap returns an error if a flag and the query string both filter on the same
-// parameter. A user would expect the second filter to narrow the selection. However, when a
-// parameter is repeated, the API selects the jobs that match any of the values. The second filter
-// would therefore widen the selection.
+// rejectFilterOverlap returns an error if a flag and the query string set the same filter
+// parameter, as in --queue a together with queue=b. The user would expect both conditions to apply,
+// but the API would select the jobs that match either value.
 func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 	values, _ := url.ParseQuery(query) // already validated
 	cmd.Flags().Visit(func(f *pflag.Flag) {

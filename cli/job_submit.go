@@ -130,7 +130,7 @@ func deduplicationText(outcome job.DedupOutcome) string {
 // reportSubmittedJob prints a submitted job. With --wait, it also waits for the job to finish. With
 // --follow, it streams the job's log while it waits.
 func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.Job, f submitFlags) (err error) {
-	known := f.waitForEnd && !f.followLog && j.State.Terminal() // true if the submission's idempotency key matched a job that has already finished
+	known := f.waitForEnd && !f.followLog && j.State.Terminal() // true if the job has already finished, because the idempotency key matched an earlier job
 	if !a.out.JSONMode && !f.printOnlyID && !known {
 		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, jobReadyAtSuffix(j))
 		if err := a.out.Err(); err != nil {
@@ -138,7 +138,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.J
 		}
 	}
 	if !a.out.JSONMode && !f.printOnlyID || f.waitForEnd || f.followLog {
-		a.warnStuckJob(ctx, c, j) // if the command will wait, warn even in JSON or quiet mode: the wait might never end
+		a.warnStuckJob(ctx, c, j) // a stuck job could make the command wait forever, so a waiting command warns even with --json or --quiet
 	}
 	if f.followLog {
 		if err := a.followLog(ctx, c, j.ID); err != nil {
@@ -181,13 +181,9 @@ func (a *app) warnStuckJob(ctx context.Context, c *client.Client, j *job.Job) {
 	}
 }
 
-// warnWhyBlocked prints warnings about why a job or batch is waiting. It prints all the reasons in
-// two cases:
-//   - The stuck argument is true.
-//   - Every reason says that an agent is cordoned.
-//
-// Otherwise, it prints only the reasons that describe a pause. That includes a pause that will end
-// by itself.
+// warnWhyBlocked prints warnings about why a job or batch is waiting. It prints all the reasons if
+// the caller passes stuck=true, or if every reason is about a cordoned agent. Otherwise, it prints
+// only the reasons that describe a pause, even if the pause is temporary.
 func (a *app) warnWhyBlocked(stuck bool, reasons []string) {
 	// Reasons are plain text, so cordons and pauses are recognized by substring. The substrings
 	// below must match the wording of the scheduler's explanations.

@@ -49,9 +49,9 @@ cancelled.`,
 	return cmd
 }
 
-// reportJobOutcome returns nil if the job completed successfully, and otherwise an error with the
-// exit code exit.JobFailed. If the shown argument is true, it also prints the outcome and the
-// result.
+// reportJobOutcome converts a job's outcome into the command's result. It returns nil if the job
+// completed successfully, and otherwise an error with the exit code exit.JobFailed. Pass shown=true
+// to also print the job's state and result.
 func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 	if shown {
 		a.out.Printf("job %d %s%s%s\n", j.ID, jobStatePhrase(j.State), jobElapsedSuffix(j), retryAttemptSuffix(j))
@@ -71,7 +71,7 @@ func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 			e.Hint = fmt.Sprintf("retry it with a corrected payload: `orrery dead redrive %d --payload JSON`", j.ID)
 		case j.Error.Stack != "":
 			e.Hint = fmt.Sprintf("view its stack trace with `orrery job show %d`, or retry it with `orrery job retry %d`", j.ID, j.ID)
-		case j.Error.Kind == "error": // the handler returned an error, and may not have logged anything
+		case j.Error.Kind == "error": // a handler that returns an error may have an empty log, so suggest `job show` instead of `job logs`
 			e.Hint = fmt.Sprintf("view the details with `orrery job show %d`, or retry it with `orrery job retry %d`", j.ID, j.ID)
 		}
 	}

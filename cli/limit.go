@@ -84,9 +84,9 @@ func effectiveLimitTexts(l *api.Limit) (concurrency, rate string) {
 	return output.NumberOrEmpty(n), rate
 }
 
-// limitRunningText formats the number of concurrency units in use for a limit key. If the key
-// identifies a tenant that has no concurrency limit, the result is the number of the tenant's
-// running jobs instead.
+// limitRunningText formats the number of concurrency units in use for a limit key. A key can also
+// identify a tenant that has no concurrency limit. In that case, the result is the number of jobs
+// that the tenant is running.
 func limitRunningText(u *api.KeyUsage) string {
 	n := u.RunningUnits
 	if u.Concurrency == 0 {

@@ -53,9 +53,8 @@ type nodeExitError struct{ error }
 
 func (e *nodeExitError) Unwrap() error { return e.error }
 
-// minUptimeForRestart is how long a restarted node must stay up to be restarted automatically
-// again. If the node stops sooner, it is left stopped, because a node that fails repeatedly needs
-// an operator's attention.
+// minUptimeForRestart prevents restart loops. If a restarted node stops again within this time, it
+// is not restarted a second time, because it needs an operator's attention.
 const minUptimeForRestart = time.Minute
 
 // runWithRestartOnResync calls the run function to run a node. A node sometimes stops so that it
@@ -106,8 +105,8 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	}
 	stop()
 	if nodeErr := <-ended; nodeErr != nil {
-		// Report the node's error rather than the error from body. A node failure cancels body's context,
-		// so if both failed, the node's failure is usually the cause.
+		// Prefer the node's error to the callback's error. A node failure cancels the callback's
+		// context, so it is usually the reason that the callback failed too.
 		return &nodeExitError{nodeErr}
 	}
 	return err

@@ -97,8 +97,7 @@ func writeCommandReference(b *strings.Builder, cmd *cobra.Command) {
 }
 
 // describeFlagForReference returns the three cells of a flag's row in the reference table. If the
-// flag's default is computed at run time, the text for the default cell is taken from the end of
-// the flag's usage text.
+// usage text ends with "(default: ...)", that part is moved to the cell for the default value.
 func describeFlagForReference(f *pflag.Flag) (name, defaultValue, usage string) {
 	argument, usage := pflag.UnquoteUsage(f)
 	name = strings.TrimSpace("--" + f.Name + " " + argument)

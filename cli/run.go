@@ -141,7 +141,8 @@ func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 
 const omittedOutputText = "the output was discarded because it is too large"
 
-// runStateText formats a run's state. A run can be paused in another state, such as pending.
+// runStateText formats a run's state. A paused run does not always have the state "paused". For
+// example, a run that was paused while pending is formatted as "pending (paused)".
 func runStateText(r *api.Run) string {
 	if r.PausedAt != 0 && r.State != job.RunPaused {
 		return r.State.String() + " (paused)"

@@ -36,11 +36,11 @@ func (a *app) newRunActionCmds() []*cobra.Command {
 	}
 }
 
-// newRunActionCmd returns a command that takes workflow run IDs and calls the do function for each
-// ID. The command stops at the first error.
+// newRunActionCmd returns a command that applies an action to each workflow run ID on the command
+// line. The command stops at the first error.
 //
-// After each successful call, the command prints a confirmation such as "run 7 is paused". The done
-// argument is the text after the ID, which is "is paused" in this example.
+// After each successful action, the command prints a confirmation. For example, if the done
+// argument is "is paused", it prints "run 7 is paused".
 func (a *app) newRunActionCmd(use, short, done string, do func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
@@ -169,8 +169,10 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Clien
 }
 
 // pendingApprovalStep returns the ID of the step that is waiting for approval. It returns an error
-// unless there is exactly one such step. If that step is waiting in several iterations of a loop,
-// the server rejects the vote and lists them.
+// if no step or more than one step is waiting.
+//
+// A step that is waiting in several iterations of a loop counts as one step here. The server then
+// rejects the vote and lists the iterations.
 func (a *app) pendingApprovalStep(ctx context.Context, c *client.Client, id job.ID) (string, error) {
 	r, err := c.GetRun(ctx, id)
 	if err != nil {

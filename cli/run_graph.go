@@ -93,9 +93,8 @@ func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
 	return lines
 }
 
-// stepDescriptionText describes a step's definition, including the step's dependencies. The before
-// argument is the ID of the preceding step. If the preceding step is the only dependency, the
-// description does not mention the dependency.
+// stepDescriptionText describes a step's definition, including the step's dependencies. It omits
+// them if the only dependency is the preceding step, whose ID is the second argument.
 func stepDescriptionText(s *api.WorkflowStep, before string) string {
 	text := s.Kind
 	if s.Name != "" {
@@ -135,8 +134,9 @@ func waitingInLoopText(r *api.Run, step string) string {
 	return output.CollapseAndTruncate("waiting "+strings.Join(parts, ", "), maxStepStatusLength)
 }
 
-// raceWinner returns the name of the branch that won the race of step s, whose status is st. It
-// returns "" if s is not a race or no branch has won.
+// raceWinner returns the name of the winning branch if s is a race. A race is a parallel step whose
+// branches compete to finish first. It returns "" if s is not a race, or if the step's status st
+// shows no winner.
 func raceWinner(steps []api.WorkflowStep, s *api.WorkflowStep, st *job.RunStep) string {
 	if s.Kind != "parallel" || st.Branch == 0 {
 		return ""

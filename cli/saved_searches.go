@@ -97,9 +97,9 @@ func (a *app) expandAndJoinFilters(parts []string) (string, error) {
 		if err != nil {
 			return "", exit.Usagef("invalid filter %q (expected a query string such as \"state=failed&type=email.send\"): %s", output.CollapseAndTruncate(part, 40), err)
 		}
-		// Reject a parameter that appears in two filters. A user would expect the second filter to
-		// narrow the selection. However, when a parameter is repeated, the API selects the jobs
-		// that match any of the values. The second filter would therefore widen the selection.
+		// Reject a parameter that appears in two filters, such as queue=a and queue=b. The user
+		// would expect both conditions to apply, but the API would select the jobs that match
+		// either value.
 		for _, name := range slices.Sorted(maps.Keys(query)) {
 			if other, duplicate := from[name]; duplicate {
 				return "", exit.Usagef("%s is set in both %q and %q; set it once, and separate alternatives with commas", name, output.CollapseAndTruncate(other, 40), output.CollapseAndTruncate(part, 40))
@@ -175,9 +175,9 @@ Relative times, such as 1h, are evaluated each time you use the search.`,
 	}
 }
 
-// splitFilterParams splits arguments that contain several parameters, such as state=failed&type=a.
-// It splits at an "&" only if a known parameter follows. Any other "&" is treated as part of the
-// preceding value.
+// splitFilterParams splits an argument such as "state=failed&type=a" into one string per parameter.
+// An "&" is a separator only if the name of a filter parameter and "=" follow it. For example,
+// "type=a&b" is not split.
 func splitFilterParams(args []string) (list []string) {
 	for _, arg := range args {
 		for i, part := range strings.Split(arg, "&") {

@@ -178,8 +178,8 @@ func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillR
 	return nil
 }
 
-// scheduledWorkNoun returns "run" for a schedule that starts the given workflow, and "job" if the
-// name is empty.
+// scheduledWorkNoun returns the noun for what a schedule creates on each tick: "run" if the
+// schedule has a workflow, and "job" otherwise.
 func scheduledWorkNoun(workflow string) string {
 	if workflow != "" {
 		return "run"

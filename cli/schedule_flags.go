@@ -123,9 +123,9 @@ func (f *scheduleFlags) fillWorkflowInput(cmd *cobra.Command, d *api.ScheduleDef
 	return nil
 }
 
-// looksLikeUnquotedCron reports whether parts look like one cron expression that the shell split
-// into fields because the user did not quote it. A complete expression always contains a space or
-// "@". So if no part contains either character, the parts are probably fields.
+// looksLikeUnquotedCron reports whether the user probably forgot to quote a cron expression, so
+// that the shell split it into separate arguments. It returns true if no argument contains a space
+// or "@", because a complete expression contains one of these characters.
 func looksLikeUnquotedCron(parts []string) bool {
 	for _, p := range parts {
 		if strings.ContainsAny(p, " @") {
@@ -135,11 +135,11 @@ func looksLikeUnquotedCron(parts []string) bool {
 	return true
 }
 
-// buildMergePatch returns a JSON merge patch for editing a schedule. The patch contains each field
-// of d whose flag the user set. If d has expressions, the patch contains those too.
+// buildMergePatch returns a JSON merge patch for editing a schedule. For each flag that the user
+// set, it copies the corresponding field from d into the patch. It also copies d's expressions, if
+// there are any.
 //
-// If the user set a flag to an empty value, the field is null in the patch. A null value clears
-// that field of the schedule.
+// A flag with an empty value becomes null in the patch, which clears that field of the schedule.
 func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, d *api.ScheduleDefinition) (map[string]any, error) {
 	text, err := json.Marshal(d)
 	if err != nil {

@@ -76,7 +76,7 @@ override environment variables, which override the file.`,
 			cfg.TokenFile, cfg.Insecure = a.tokenPath(), a.isInsecure()
 			cfg.Version, cfg.Watchdog = version(), nodeWatchdogTimeout
 			if cfg.MetricsLabelLimit == 0 {
-				cfg.MetricsLabelLimit = -1 // in server.Config, 0 selects the default, so pass -1 for a limit of zero
+				cfg.MetricsLabelLimit = -1 // the user asked for a limit of 0, which server.Config spells as -1 because 0 selects the default
 			}
 			return a.runWithLocalNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {
 				port := ""

@@ -35,8 +35,9 @@ func (a *app) showStats(s *api.Stats, now time.Time) error {
 	return a.showTypeStats(s.Types, s.OmittedTypeCount, &all, now)
 }
 
-// showTypeStats prints a table of statistics by job type. If the argument named all is not nil, it
-// is printed as the total row. The argument named more is the number of types that were omitted.
+// showTypeStats prints a table of statistics by job type. The more argument is the number of types
+// that were left out of the list. The all argument holds the totals for the last row, or is nil to
+// omit that row.
 func (a *app) showTypeStats(types []api.TypeStats, more int, all *api.TypeStats, now time.Time) error {
 	if all != nil {
 		types = append(slices.Clip(types), *all)

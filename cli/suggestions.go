@@ -45,9 +45,9 @@ func unknownFlagError(cmd *cobra.Command, e *exit.Error, unknown *pflag.NotExist
 	name, dashes := unknown.GetSpecifiedName(), "--"
 	if group := unknown.GetSpecifiedShortnames(); group != "" {
 		// The user wrote a single dash, so pflag parsed the word as a group of short flags. There
-		// are two likely mistakes. The word may be a long flag with a dash missing, as in
-		// "-payload". It may also be a flag of another program that should have come after "--", as
-		// in "ls -la".
+		// are two likely mistakes:
+		//   - The user wrote "-payload" instead of "--payload".
+		//   - The user forgot "--" before another program's command line, such as "ls -la".
 		if dashes = "-"; len(group) > 1 {
 			name, _, _ = strings.Cut(group, "=")
 		}
@@ -120,11 +120,11 @@ func unknownCommandError(cmd *cobra.Command, word string) error {
 	return e
 }
 
-// nearestCommands returns the paths of the commands to suggest for an unknown word. If a subcommand
-// of cmd has a similar name, the result is just the most similar subcommand.
+// nearestCommands returns the paths of the commands to suggest for an unknown word. It first looks
+// for the subcommand of cmd with the most similar name.
 //
-// Otherwise, nearestCommands searches the whole command tree. It returns every command that has the
-// word as its name, as an alias or as a synonym.
+// If no subcommand is similar, it searches the whole command tree, and returns every command whose
+// name, alias or synonym is exactly the word.
 func nearestCommands(cmd *cobra.Command, word string) []string {
 	var known []string
 	paths := map[string]string{}

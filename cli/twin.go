@@ -242,8 +242,8 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 // addTwinDiffRows adds one row for each leaf value in the desired state. Each row shows the field's
 // path, the reported value and the desired value.
 //
-// The function calls itself for nested objects. The at argument is the dotted path of the current
-// field, and is empty at the top level.
+// The function calls itself for nested objects. Its second argument is the path of the current
+// field, such as "config.port", or "" at the top level.
 func addTwinDiffRows(t *output.Table, at string, reported, desired job.JSON) {
 	var got, want map[string]job.JSON
 	if json.Unmarshal(desired, &want) != nil || len(want) == 0 {

@@ -357,8 +357,8 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-// reportStartedRun prints a new run, or waits for it if f requests that. With f.followLog, it shows the
-// run's progress while it waits.
+// reportStartedRun prints a run that was just started. With --wait, it waits for the run to finish
+// instead. With --follow, it also shows the run's progress while it waits.
 func (a *app) reportStartedRun(ctx context.Context, c *client.Client, r *api.Run, f submitFlags) error {
 	switch {
 	case f.followLog:

@@ -93,12 +93,12 @@ func (a *app) printDiff(from, old, to, next string) {
 	a.out.StderrPrintf("%s and %s are identical\n", from, to)
 }
 
-// previousWorkflowVersion returns the number of the version before w.Version. If w.Version is the
-// first version, it returns w.Version.
+// previousWorkflowVersion returns the number of the version before w.Version. If there is no
+// earlier version, it returns w.Version.
 //
-// Subtracting one is not always correct, because version numbers skip ahead after a restore. The
-// function therefore looks at the node's list of versions. It subtracts one only if that list does
-// not reach back far enough.
+// Version numbers skip ahead after a restore, so the function looks up the number in the node's
+// list of versions. That list has only the latest 100 versions. If it is full and contains no
+// earlier version, the function falls back to subtracting one.
 func previousWorkflowVersion(ctx context.Context, c *client.Client, w *api.Workflow) (int, error) {
 	const listed = 100 // the maximum number of versions that the node lists, newest first
 	list, err := c.WorkflowVersions(ctx, w.Name)

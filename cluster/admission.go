@@ -68,9 +68,10 @@ type admissionControl struct {
 	throttlingNewJobs atomic.Bool
 	// throttledByOwnQueue is set if throttling is due to the leader's own queue.
 	throttledByOwnQueue atomic.Bool
-	// quorumDiskLevelByOwnLevel maps the leader's own disk.Level to the resulting disk level of the
-	// cluster. The periodic check computes an entry for every possible level. If the leader's own
-	// level changes between checks, the cluster's level can therefore be looked up immediately.
+	// quorumDiskLevelByOwnLevel holds the cluster's disk level for each level that the leader's own
+	// disk could have. The periodic check computes all entries from the followers' reports. If the
+	// leader's disk fills up between two checks, the cluster's new level is therefore available
+	// immediately.
 	quorumDiskLevelByOwnLevel [disk.Full + 1]atomic.Int32
 	// cleanupBytesByDiskLevel is the part of cleanupAllowanceBytes that has been used at each disk level.
 	cleanupBytesByDiskLevel [disk.Full + 1]atomic.Int64
@@ -92,10 +93,12 @@ type logSample struct {
 	finishedWriteBytes int64 // value of unmeasuredWrites.finishedBytes at that time
 }
 
-// lagToLimitRatio is a follower's lag as a fraction of the high watermark.
+// lagToLimitRatio is a follower's lag divided by the limit in lagLimits. A value above 1 means that
+// the follower is too far behind.
 type lagToLimitRatio float64
 
-// lagLimits holds the high watermarks for follower lag. The low watermarks are half as large.
+// lagLimits specifies how far a follower may lag before the leader throttles new jobs. Once
+// throttling has started, the lag must fall to half of these limits.
 type lagLimits struct {
 	maxLagEntries, maxLagBytes float64
 	catchUpGrace               time.Duration // time that a lagging follower has to catch up
@@ -173,8 +176,9 @@ func (a *admissionControl) followerLag(f *membership.Follower, l lagLimits) lagT
 	return lagToLimitRatio(max(entries/l.maxLagEntries, size/l.maxLagBytes))
 }
 
-// updateThrottle decides whether to reject new jobs. The now argument is the latest log sample, and
-// the queued argument is the number of commands in the proposer's queue.
+// updateThrottle decides whether to reject new jobs, based on the followers' lag and the delay in
+// the proposer's queue. Its first two arguments are the latest log sample and the number of
+// commands in that queue.
 func (a *admissionControl) updateThrottle(now logSample, queued uint64, others []membership.Follower, l lagLimits) {
 	a.addLogSample(now)
 	a.newlyTooSlowFollowers = a.newlyTooSlowFollowers[:0]
@@ -290,9 +294,9 @@ func (a *admissionControl) proposalQueueDelayed(now logSample, queued uint64) bo
 	return i >= 0 && queued > 0 && now.totalQueuedCommands-queued < a.logSamples[i].totalQueuedCommands
 }
 
-// currentLagLimits returns the high watermarks for follower lag. A follower may lag by half of the
-// log that is retained after a snapshot. The number of retained entries is estimated from the
-// current average entry size.
+// currentLagLimits returns how far a follower may lag before the leader throttles new jobs. The
+// limit is half of the log that is retained after a snapshot. To express that limit as a number of
+// entries, it uses the average entry size between the two samples.
 func (a *admissionControl) currentLagLimits(s logSample, first logSample) lagLimits {
 	average := int64(1)
 	if s.lastIndex > first.lastIndex {
@@ -360,9 +364,9 @@ func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 // commandFilter rejects commands before they are proposed. The zero value accepts all commands.
 type commandFilter struct {
 	newWorkRejection *job.Error // rejects commands that create work; nil if they are accepted
-	// machineIfResidentFull is used to find and reject commands that would add resident rows, which
-	// are rows that always stay in memory. It is nil unless the resident rows have used up their
-	// memory budget.
+	// machineIfResidentFull is the state machine if resident rows have used up their memory budget,
+	// and nil otherwise. Resident rows, such as schedules and job types, always stay in memory. The
+	// filter uses the machine to find and reject commands that would add such rows.
 	machineIfResidentFull Machine
 	// machineIfHasTriggers is set only if the commands include a workflow with event triggers. The
 	// filter uses it to check that the triggers fit in memory.
@@ -370,9 +374,9 @@ type commandFilter struct {
 	// olderClusterSchema is the cluster's schema version if it is older than this node's, and zero
 	// otherwise.
 	olderClusterSchema int
-	// machineIfDiskFull is nil unless the disk is treated as full. In that state, the filter
-	// accepts only commands on an allow-list. To check a StepOperation command against the list,
-	// the filter looks up the command's bulk operation in this machine.
+	// machineIfDiskFull is the state machine if the disk is treated as full, and nil otherwise.
+	// While it is set, the filter accepts only commands on an allow-list. The filter needs the
+	// machine to look up which bulk operation a StepOperation command belongs to.
 	machineIfDiskFull Machine
 	// cleanupBytesUsed is set while disk space is low; see chargeCleanupAllowance.
 	cleanupBytesUsed *atomic.Int64
@@ -382,9 +386,10 @@ type commandFilter struct {
 	fromLeaderService bool
 }
 
-// currentCommandFilter returns the current restrictions for a call that writes size bytes. The
-// unmeasured argument is the number of admitted bytes that the measured disk usage does not show
-// yet. That number includes the bytes of this call.
+// currentCommandFilter returns the current restrictions for a call that writes size bytes.
+//
+// Disk usage is measured periodically, so it does not show the latest writes. The unmeasured
+// argument is the total size of those writes, including this call.
 func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured int64) (f commandFilter) {
 	allowance := a.unmeasuredWrites.diskAllowance.Load()
 	switch level := a.node.DiskLevel(); {

@@ -30,7 +30,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 			}
 		}
 		c.stop(t, old)
-		l := c.awaitLeaderIndex(t) // one of the upgraded nodes
+		l := c.awaitLeaderIndex(t) // the old node is stopped, so an upgraded node becomes the leader
 		c.start(t, old)
 		c.submitJob(t, old, `"x"`)
 		c.verifyReplicasEqual(t)
@@ -59,7 +59,8 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 
 func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
-	// Passing the check for event triggers must not exempt a command from the other checks.
+	// The filter has the event trigger check enabled. A command that passes this check must still
+	// be rejected if memory is full.
 	f := commandFilter{newWorkRejection: errMemoryFull, machineIfHasTriggers: &machinetest.Machine{}}
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{

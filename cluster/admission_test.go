@@ -171,7 +171,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 		h := newAdmissionHarness()
 		for range 20 {
 			h.currentSample.totalQueuedCommands += 100
-			h.queuedCommands = 100 // these commands were only just queued
+			h.queuedCommands = 100 // the queue holds only new commands, so it is not delayed
 			if h.tick(100); h.throttlingNewJobs.Load() {
 				t.Fatal("throttling started unexpectedly")
 			}

@@ -189,7 +189,7 @@ func (re *restorer) runRestoreRequest(ctx context.Context, r *raft.Raft, req *re
 	}
 	done, before := make(chan error, 1), r.LastIndex()
 	re.node.applier.SetRestoringBackup(true)
-	go func() { // this goroutine exits no later than Raft's shutdown
+	go func() { // Raft's shutdown ends this goroutine if the restore is still running
 		err := re.restoreThroughRaft(ctx, r, req, f)
 		re.node.applier.SetRestoringBackup(false)
 		_ = f.Close()
@@ -226,8 +226,7 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 		go re.abandonRestoreIfStalled(monitorCtx, r)
 	}
 	re.log.InfoContext(ctx, "restoring a backup", obs.LogIndex(before))
-	// Raft adds 1 to the index that it is given, so pass base-1 to install the snapshot at index
-	// base.
+	// Raft installs the snapshot at the given index plus 1, so subtract 1 here.
 	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.backupInfo.AppliedTerm, Size: req.backupInfo.SizeBytes}, file, 0)
 	applied, _ := re.cfg.Machine.AppliedPosition()
 	switch {
@@ -247,14 +246,14 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 }
 
 // logIndexAfterRestore returns the log index at which the cluster continues after a restore or
-// recovery. The result is greater than the known argument. It is also greater than the last ID that
-// this node's state machine has assigned.
+// recovery. The result is greater than both the given index and the last ID that this node's state
+// machine has assigned.
 func (cfg *Config) logIndexAfterRestore(known uint64) (uint64, error) {
 	return cfg.nextCounterBase(max(known, uint64(cfg.Machine.LastID())), wallclock.Now()) //nolint:gosec // IDs are positive
 }
 
-// copyBackupToSnapshotDir copies the file into the snapshot directory and returns the path of the
-// copy. In that directory, the snapshot sink can take over the file by renaming it.
+// copyBackupToSnapshotDir copies a backup file into the snapshot directory and returns the path of
+// the copy. The snapshot store can then install the backup by renaming the copy.
 func (re *restorer) copyBackupToSnapshotDir(ctx context.Context, path string, size int64) (_ string, err error) {
 	from, err := os.Open(path)
 	if err != nil {

@@ -120,8 +120,9 @@ func TestRestore(t *testing.T) {
 		path, before, after := backUpBetweenSubmissions(t, c)
 		for i := range 2 {
 			l := c.awaitLeaderIndex(t)
-			// The followers must receive a new snapshot, not the one retained from the previous
-			// restore.
+			// The leader keeps the previous restore's snapshot for SnapshotLogRetention. Use a
+			// shorter timeout, to check that the followers get the new snapshot without waiting for
+			// the old one to expire.
 			ctx, cancel := context.WithTimeout(t.Context(), c.node(l).cfg.SnapshotLogRetention/2)
 			if _, err := c.node(l).Restore(ctx, path, RestoreOptions{}); err != nil {
 				t.Fatalf("restore %d: %v", i, err)
@@ -255,7 +256,7 @@ func TestRestore(t *testing.T) {
 				}
 				cfg.failpoint = func(step string) error {
 					if step == "restore" {
-						c.setRaftIsolated(i, true) // the node still acts as the leader
+						c.setRaftIsolated(i, true) // the isolated node does not notice yet, and continues the restore as the leader
 					}
 					return nil
 				}
@@ -343,7 +344,7 @@ func TestRestore(t *testing.T) {
 						cut = true
 					}
 					if step == "noted" && cut {
-						time.Sleep(5 * time.Second) // lose leadership before appending an entry after the snapshot
+						time.Sleep(5 * time.Second) // stall here, so that the node loses leadership before it appends an entry after the snapshot
 					}
 					return nil
 				}

@@ -59,8 +59,8 @@ func TestBootstrap(t *testing.T) {
 	})
 
 	run("any initial voter can be the first leader", func(t *testing.T) {
-		// Simulate a bootstrap in which all nodes received the first entry, and the node that wrote
-		// it then stopped.
+		// Simulate a bootstrap in which the proposer stops after all nodes have received the first
+		// log entry. The remaining nodes must still use the agreed cluster ID.
 		c := newThreeNodeCluster(t, func(cfg *Config) {
 			initialVoters := cfg.InitialVoters
 			cfg.InitialVoters = nil

@@ -86,12 +86,12 @@ func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 			return
 		case <-n.wake:
 		}
-		for range 4 { // yield, so that callers that just got a result can propose again
+		for range 4 { // yield, so that callers can propose their next entry; that entry makes a notification unnecessary
 			runtime.Gosched()
 		}
 		now := n.commitPosition(r)
 		if now.Term == 0 || now.Index != r.LastIndex() {
-			continue // not the leader, or the next entry will carry the commit index
+			continue // this node is not the leader, or it has a newer entry that will carry the commit index
 		}
 		for _, other := range membership.Servers(r) {
 			if other.ID != n.cfg.ID && n.claimSendIfNeeded(other.ID, now) {
@@ -121,8 +121,12 @@ func (n *commitNotifier) updateFollowerState(id string, change func(*followerNot
 	change(n.stateByFollower[id])
 }
 
-// claimSendIfNeeded reports whether the follower needs a separate notification. If so, the caller
-// must send it with notifyFollower.
+// claimSendIfNeeded reports whether the caller must send a notification to the follower with
+// notifyFollower. If so, it marks the notification as in flight.
+//
+// It returns false if the follower was already sent this position, or if another notification is in
+// flight. It also returns false while the leader is handling a request from the follower, because
+// the response will carry the notification.
 func (n *commitNotifier) claimSendIfNeeded(id string, now commitNotification) (needs bool) {
 	n.updateFollowerState(id, func(f *followerNotifyState) {
 		if needs = !f.sending && f.unansweredForwardCount == 0 && f.lastSent.Before(now); needs {
@@ -138,7 +142,7 @@ func (n *commitNotifier) notifyFollower(ctx context.Context, r *raft.Raft, id st
 	_, err := n.cfg.Peers.Call(ctx, id, methodNotifyCommit, appendNotification(nil, now))
 	n.updateFollowerState(id, func(f *followerNotifyState) { f.sending = false })
 	if err == nil && now.Before(n.commitPosition(r)) {
-		n.onCommit() // a newer commit may have been skipped while this notification was in flight
+		n.onCommit() // wake the sender, which skipped this follower while the notification was in flight
 	}
 }
 
@@ -156,7 +160,7 @@ func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 			}
 		})
 		if err != nil {
-			n.onCommit() // a notification may have been skipped during this request
+			n.onCommit() // an error response carries no notification, so wake the sender to send one separately
 			return nil, err
 		}
 		return append(appendNotification(nil, now), resp...), nil
@@ -205,13 +209,13 @@ func (n *commitNotifier) receiveNotification(from string, b []byte) (rest []byte
 		n.latestReceived, n.awaitingLogEntry = got, true
 	}
 	n.mu.Unlock()
-	n.onLogStored(n.node.logStore.LastPosition().Index) // if a log write is in progress, Raft finishes it before handling the notification
+	n.onLogStored(n.node.logStore.LastPosition().Index) // the entry may still be being written; Raft finishes that write before it handles the notification
 	return rest, nil
 }
 
-// onLogStored passes the latest commit notification to Raft, provided that the local log contains
-// the entry that the notification refers to. It is called from several goroutines, including Raft's
-// own.
+// onLogStored is called with the local log's last index. If the latest commit notification was
+// waiting for the log to reach its entry, onLogStored now passes the notification to Raft. It is
+// called from several goroutines, including Raft's own.
 func (n *commitNotifier) onLogStored(last uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

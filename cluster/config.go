@@ -119,7 +119,8 @@ type Config struct {
 	// WasMember reports whether this node has ever seen the given node as a cluster member; see
 	// [membership.Config].
 	WasMember func(id string) bool
-	// CheckSplitBrain keeps new nodes from joining while it returns an error; see [membership.Config].
+	// CheckSplitBrain returns an error if this node may be leading a second cluster alongside the
+	// real one. New nodes cannot join while it returns an error; see [membership.Config].
 	CheckSplitBrain func() error
 	// Conflicts is the set of conflicts that this node includes in its status. If it is nil, the
 	// node creates an empty set.
@@ -170,26 +171,31 @@ type Config struct {
 	// SnapshotThresholdBytes triggers a snapshot once this many bytes have been written to the log.
 	// The default is 64 MiB.
 	SnapshotThresholdBytes int64
-	// TrailingLogs is the number of log entries that are kept from before the latest snapshot. A
-	// follower that lags slightly can catch up from these entries. Their total size is limited to
-	// half of SnapshotThresholdBytes. The default is 8192. A standalone node keeps only a few
-	// entries.
+	// TrailingLogs is the number of old log entries to keep when the log is compacted after a
+	// snapshot. A follower that lags slightly can catch up from these entries. Their total size is
+	// limited to half of SnapshotThresholdBytes. The default is 8192. A standalone node keeps only
+	// a few entries.
 	TrailingLogs uint64
-	// SnapshotLogRetention is how long the leader keeps the log entries that come after a snapshot,
-	// measured from the time when the snapshot was sent to a follower. The default is 30s.
+	// SnapshotLogRetention gives a follower time to catch up after it was sent a snapshot. For this
+	// long after sending the snapshot, the leader keeps the log entries that follow the snapshot.
+	// The default is 30s.
 	SnapshotLogRetention time.Duration
 
 	// MaxEntryItems and MaxEntryBytes limit the size of a log entry. The defaults are 4000 and 1
 	// MiB. A larger command gets an entry of its own.
 	MaxEntryItems, MaxEntryBytes int
 	// MaxEntryTouchedRowBytes limits the total size of the rows that are loaded into memory to
-	// apply one log entry. The default is 32 MiB. A command that exceeds the limit by itself gets
-	// its own entry. The rows of related jobs, such as dependencies, have a separate budget and do
-	// not count toward this limit. See cost.Estimator.ItemsFittingInEntry.
+	// apply one log entry. The default is 32 MiB. If a single command exceeds the limit, it is
+	// placed in a log entry of its own.
+	//
+	// The rows of related jobs, such as dependencies, are counted against a separate budget. See
+	// cost.Estimator.ItemsFittingInEntry.
 	MaxEntryTouchedRowBytes int
-	// MaxAppendEntries is the number of entries read from the log in one batch to be replicated or
-	// applied (default 64). MaxAppendBytes limits the size of one request to a follower (default 32
-	// MiB). MaxLogCacheBytes limits the in-memory cache of recent entries (default 32 MiB).
+	// These fields limit replication and caching:
+	//   - MaxAppendEntries is the number of log entries that are read in one batch to be replicated
+	//     or applied (default 64).
+	//   - MaxAppendBytes limits the size of one request to a follower (default 32 MiB).
+	//   - MaxLogCacheBytes limits the in-memory cache of recent entries (default 32 MiB).
 	MaxAppendEntries, MaxAppendBytes, MaxLogCacheBytes int
 	// MaxQueuedItems and MaxQueuedBytes limit the proposer's queue. Callers block while it is full.
 	// The defaults are 65536 and 64 MiB.

@@ -127,8 +127,9 @@ func TestCrashDuringRestore(t *testing.T) {
 				c.dataDirs[l] = *left.Load()
 				more := c.submitJob(t, c.awaitLeaderIndex(t), `"more"`) // the other nodes continue without the restore
 				c.start(t, l)
-				// The restarted node may find that its state conflicts with the leader's log. It
-				// then stops, and resynchronizes at the next start.
+				// The restarted node may have the restored state, which conflicts with the new
+				// leader's log. In that case, the node stops itself. Start it again so that it
+				// resynchronizes.
 				n := c.node(l)
 				n.expectRunError = true
 				select {

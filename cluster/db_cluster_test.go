@@ -194,7 +194,8 @@ func (c *dbCluster) verifyReplicasEqual(t *testing.T) api.Verification {
 		case len(v.Hashes) >= running:
 			return v
 		}
-		// Retry, because a node that is installing a snapshot skips the Verify entry.
+		// Retry, because a node that is installing a snapshot skips the Verify log entry and
+		// reports no hash.
 	}
 }
 

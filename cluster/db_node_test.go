@@ -249,8 +249,8 @@ func TestSnapshotInstallWithRealDatabase(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	nodes := make([]*dbNode, 3)
 	begin := func(i int) {
-		// Sending a snapshot to a stopped node blocks for ten times the transport's timeout. Keep
-		// the timeout short, so that this wait is shorter than raftShutdownTimeout.
+		// Raft's attempt to send a snapshot to a stopped node blocks for ten times the transport's
+		// timeout. Use a short timeout, so that the attempt ends within raftShutdownTimeout.
 		_, trans := raft.NewInmemTransportWithTimeout(initialVoters[i].Address, 300*time.Millisecond)
 		if i < len(transports) {
 			transports[i] = trans

@@ -25,8 +25,8 @@ var errWriteBurstExceedsDisk = job.Errorf(job.Overloaded, "overloaded", "the clu
 var errRequestExceedsDisk = job.Errorf(job.Overloaded, "disk_low", "the cluster does not have enough disk space for a request of this size").
 	WithHint("send a smaller batch, delete finished jobs and runs, or add disk space")
 
-// errCleanupAllowanceUsed rejects a cleanup command if accepting it would take the total size of
-// such commands above cleanupAllowanceBytes.
+// errCleanupAllowanceUsed rejects a command that configures cleanup, such as a retention change, if
+// the command does not fit in the remaining cleanupAllowanceBytes.
 var errCleanupAllowanceUsed = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and cannot store more settings, retention changes or bulk deletions").
 	WithHint("delete jobs and runs by ID, or add disk space; `orrery cluster status` names the nodes")
 
@@ -83,15 +83,16 @@ func (n *Node) DiskLevel() disk.Level {
 	return disk.Level(n.admission.quorumDiskLevelByOwnLevel[n.cfg.DiskLevel()].Load())
 }
 
-// quorumDiskLevel returns the disk level of the cluster. This is the best level such that a
-// majority of the voters are at that level or better. The cluster therefore tolerates full disks on
-// a minority of its nodes, just as it tolerates the failure of a minority.
+// quorumDiskLevel returns the disk level of the cluster, which is the best level that a majority of
+// the voters reach. For example, three voters at OK, OK and Full give OK, while OK, Full and Full
+// give Full. The cluster thus tolerates full disks on a minority of its nodes, just as it tolerates
+// the failure of a minority.
 func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level {
 	return quorumValue(own, followers, func(r *membership.StatusReport) disk.Level { return r.DiskLevel })
 }
 
-// quorumDiskAllowance returns the largest allowance such that a majority of voters have at least
-// that much.
+// quorumDiskAllowance returns the largest allowance that a majority of the voters can accommodate.
+// For example, if three voters allow 1, 5 and 9 GiB, the result is 5 GiB.
 func quorumDiskAllowance(own disk.Allowance, followers []membership.Follower) disk.Allowance {
 	return disk.Allowance{
 		NewWorkBytes:  -quorumValue(-own.NewWorkBytes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.NewWorkBytes }),
@@ -99,8 +100,9 @@ func quorumDiskAllowance(own disk.Allowance, followers []membership.Follower) di
 	}
 }
 
-// quorumValue returns the smallest v such that a majority of voters have a value of at most v. If
-// less than a majority of voters are alive, it returns the highest value among the live voters.
+// quorumValue sorts the live voters' values and returns the lowest value that covers a majority of
+// all voters. For example, it returns the second lowest value if there are three voters, and the
+// third lowest if there are five. If fewer than a majority are alive, it returns the highest value.
 func quorumValue[T cmp.Ordered](own T, followers []membership.Follower, value func(*membership.StatusReport) T) T {
 	values, voters := []T{own}, 1
 	for i := range followers {
@@ -123,9 +125,9 @@ const diskMeasurementDelay = 4 * membership.PollInterval
 // unmeasuredWrites tracks the size of the commands that were admitted but are not yet reflected in
 // the measured disk usage. It is safe for concurrent use.
 type unmeasuredWrites struct {
-	// These fields are running totals of the bytes passed to addAdmitted and addFinished.
-	// measuredBytes is a copy of finishedBytes that is diskMeasurementDelay old, so the measured
-	// disk usage already includes those bytes.
+	// admittedBytes and finishedBytes are running totals of the sizes passed to addAdmitted and
+	// addFinished. measuredBytes is the value that finishedBytes had diskMeasurementDelay ago.
+	// Writes of that age are already included in the measured disk usage.
 	admittedBytes, finishedBytes, measuredBytes atomic.Int64
 	// diskAllowance is the limit for admittedBytes minus measuredBytes.
 	diskAllowance atomic.Pointer[disk.Allowance]

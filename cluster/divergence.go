@@ -51,8 +51,10 @@ type checksumComparison struct {
 }
 
 // majorityChecksum returns the checksum that more than half of all voters have, or "" if there is
-// none. If the nodes disagree, at least two voters must have the checksum. A single node therefore
-// never outvotes another node, even if it is the only voter.
+// none.
+//
+// If the nodes disagree, a majority also needs at least two voters. For example, if the only voter
+// disagrees with a non-voter, there is no majority.
 func (c checksumComparison) majorityChecksum(voters []string) string {
 	need := len(voters)/2 + 1
 	if !c.unanimous() {
@@ -121,9 +123,9 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 	return map[string]Handler{
 		methodGetDigest: peers.JSONHandler(func(_ context.Context, _ string, r digestRequest) (digestReply, error) {
 			if d.cfg.Machine.HasCorruptSnapshot() {
-				// This node received a corrupt snapshot, so return no digest. Otherwise, this node
-				// and the corrupt node that sent the snapshot could together outvote the only
-				// intact node.
+				// This node's database came from a corrupt snapshot, so return no digest. Its
+				// digest could match that of the corrupt node that sent the snapshot. Together, the
+				// two nodes could outvote the only intact node.
 				return digestReply{}, nil
 			}
 			return digestReply{Digest: d.cfg.Machine.Digest(r.Index), ClusterID: d.cfg.Machine.ClusterID()}, nil
@@ -193,7 +195,7 @@ func (d *divergenceDetector) run(ctx context.Context) {
 			if disputes++; disputes >= noMajorityRoundsBeforeAlarm {
 				d.raiseAlarm(&d.digestAlarm, "apply results differ "+c.String())
 			}
-		case majority == "" || c.Index < disputed && majority == c.ChecksumByNode[d.cfg.ID]: // inconclusive
+		case majority == "" || c.Index < disputed && majority == c.ChecksumByNode[d.cfg.ID]: // inconclusive: too few voters responded, or the match is at an entry before the disputed one
 		case majority != c.ChecksumByNode[d.cfg.ID]:
 			d.stopForResync("apply results differ " + c.String())
 		default:
@@ -206,11 +208,12 @@ func (d *divergenceDetector) run(ctx context.Context) {
 	}
 }
 
-// compareDigests returns the digests that this node and the voters had at one common log entry.
-// That entry is at or before the given index.
+// compareDigests compares this node's digest with the voters' digests. The nodes may have applied
+// different numbers of entries, so it chooses one log entry at or before the given index, and
+// returns the digests at that entry.
 //
-// If any voter differs from this node, compareDigests uses the earliest entry with a known
-// difference. Otherwise, it uses the latest entry that a majority has applied.
+// If a voter's digest differs from this node's, it chooses the earliest entry with a known
+// difference. Otherwise, it chooses the latest entry that a majority has applied.
 func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string, index uint64) checksumComparison {
 	replies := d.fetchDigests(ctx, voters, index)
 	var agreed, differing []uint64
@@ -239,7 +242,7 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 	replies[d.cfg.ID] = local
 	for id, remote := range replies {
 		if remote.Index > index && remote == d.cfg.Machine.Digest(remote.Index) {
-			remote = local // digests that match at a later entry also match at this one
+			remote = local // this voter matches at a later entry, so it must also have matched at the chosen entry
 		}
 		if sameLogPosition(local, remote) {
 			c.ChecksumByNode[id] = fmt.Sprintf("%016x", remote.Sum)
@@ -250,11 +253,11 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 
 // sameLogPosition reports whether two digests cover the same log entries and can therefore be
 // compared. Equal indexes are not enough:
-//   - The terms must match. If a restore never reached a majority, one node has
-//     different entries at the same indexes.
-//   - The origins must match. Different origins mean that the logs have forked. A node
-//     with a forked log may hold the only copy of its entries, so it must not be
-//     resynchronized.
+//   - The terms must match. After a restore that never reached a majority, the node that ran the
+//     restore has different entries at the same indexes.
+//   - The origins must match (see fsm.TermSpan). Different origins mean that the logs have forked.
+//     Comparing such digests could make a node resynchronize, and destroy the only copy of its
+//     entries.
 func sameLogPosition(a, b fsm.Digest) bool {
 	return a.Index == b.Index && a.Term == b.Term && a.Origin == b.Origin
 }
@@ -338,15 +341,15 @@ func (d *divergenceDetector) handleVerification(ctx context.Context, c checksumC
 }
 
 // stopForResync stops the node so that it can replace its diverged state. At its next start, the
-// node moves its database to a quarantine directory and sets a vote floor. It then fetches the
-// state from the leader. See resetForResync.
+// node moves its database to a quarantine directory and fetches the state from the leader. Its
+// voting is restricted until it has caught up. See resetForResync and vote_floor.go.
 //
 // If this node is the leader, it stops without transferring leadership. A diverged leader must not
 // make any more decisions.
 func (d *divergenceDetector) stopForResync(reason string) {
 	d.resyncOnce.Do(func() {
 		d.log.Error("this node has diverged from the majority; stopping to quarantine its database and resynchronize", obs.Reason(reason))
-		d.cfg.Machine.SetDivergenceAlarm(true) // a backup may start before the node has stopped
+		d.cfg.Machine.SetDivergenceAlarm(true) // mark any backup that starts before the node has stopped as diverged
 		// If this write fails, the log store stops the node, so the error needs no handling here.
 		if d.node.logStore.SetUint64(logstore.KeyDiscardDatabase, 1) != nil {
 			return

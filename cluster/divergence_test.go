@@ -77,8 +77,8 @@ func (c *dbCluster) assertStopsThenResyncs(t *testing.T, i int) {
 	c.assertDivergenceAlarm(t, false)
 }
 
-// assertDivergenceAlarm waits for several comparisons. It then checks that no node has stopped, and
-// that every node has an alarm if want is true and none otherwise.
+// assertDivergenceAlarm waits long enough for the nodes to raise a divergence alarm. It then checks
+// that no node has stopped, and that each running node's alarm is on or off as expected.
 func (c *dbCluster) assertDivergenceAlarm(t *testing.T, want bool) {
 	t.Helper()
 	time.Sleep(2 * noMajorityRoundsBeforeAlarm * digestCompareInterval)
@@ -163,7 +163,7 @@ func TestDivergence(t *testing.T) {
 		c.submitIdempotentJob(t)
 		c.assertDivergenceAlarm(t, true)
 	})
-	const editCounter = "UPDATE meta SET feed_trimmed = 1" // a verification detects this edit, but it changes no command's result
+	const editCounter = "UPDATE meta SET feed_trimmed = 1" // Verify detects this edit, but digests do not, because it changes no command's result
 	run("a leader that verify finds diverged resynchronizes", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitIdempotentJob(t)
@@ -176,8 +176,8 @@ func TestDivergence(t *testing.T) {
 		}
 		c.assertStopsThenResyncs(t, 0)
 	})
-	// An old copy of a data directory can list different cluster members at the same log index and
-	// term.
+	// This helper starts a cluster in which the third node has a wrong list of members. That can
+	// happen if a node starts from an old copy of a data directory.
 	withOtherMembers := func(t *testing.T) *dbCluster {
 		t.Helper()
 		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) {

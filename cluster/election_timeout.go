@@ -9,10 +9,11 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// electionTimeoutWriteFactor is the number of stable-store writes that must fit into the election
-// timeout. The candidate needs three writes to store its term and vote. Each voter then needs three
-// writes as well, so an election takes up to six writes in sequence. The time for four more writes
-// is a safety margin against split votes.
+// electionTimeoutWriteFactor sets the minimum election timeout, as a multiple of the time for one
+// write to Raft's stable store.
+//
+// An election takes up to six writes in sequence: three for the candidate to store its term and
+// vote, and then three on each voter. The other four are a safety margin against split votes.
 const electionTimeoutWriteFactor = 10
 
 // electionTimeoutTuner extends the time that a candidate waits for votes when the disk is slow. With a

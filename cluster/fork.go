@@ -15,9 +15,13 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 )
 
-// This file protects a follower from a leader whose log has forked from the follower's log. The
-// follower rejects entries and snapshots from such a leader. See
-// docs/decisions/0031-term-history.md.
+// This file protects a follower from a leader whose log has forked from the follower's log. Logs
+// have forked if they have different entries at the same index and term. That can happen after
+// nodes start from old copies of their data directories.
+//
+// To detect a fork, nodes compare their term histories, which record the range of commands in each
+// term. The follower rejects entries and snapshots from a leader whose history conflicts with its
+// own. See docs/decisions/0031-term-history.md.
 
 // methodGetTermHistory returns a node's current term and the term history of its log.
 const methodGetTermHistory = "cluster.terms"
@@ -40,10 +44,10 @@ func (n *Node) termHistoryHandlers() map[string]Handler {
 		if err != nil {
 			return termHistoryReply{}, err
 		}
-		// Read the history first and the current term second, so that the caller can tell whether
-		// the history is reliable. A leader's log is never truncated during its own term. So if the
-		// term read here is still the one in which this node was the leader, the log was not
-		// truncated while the history was being read.
+		// Read the current term after the history, so that the caller can tell whether the history
+		// is reliable. The history is unreliable if the log was truncated while it was being read.
+		// A leader's log is not truncated during its own term, so the caller accepts the history
+		// only if the term is unchanged.
 		term, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
 		return termHistoryReply{Term: term, History: history}, err
 	})}
@@ -53,9 +57,9 @@ func (n *Node) termHistoryHandlers() map[string]Handler {
 // that are not applied yet. The second result is the last span of the state machine's history,
 // which covers only applied commands. logTermHistory can fail if the log is truncated concurrently.
 func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, err error) {
-	// Read the log's index range first and the state machine's history second. If an entry is
-	// compacted out of the log between the two reads, the state machine's history then includes
-	// that entry.
+	// Read the log's index range before the state machine's history, so that a concurrent
+	// compaction cannot hide an entry. A compacted entry has been applied, so the state machine's
+	// history includes it.
 	next, err := n.logStore.FirstIndex()
 	if err != nil {
 		return nil, applied, err
@@ -134,7 +138,7 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, field []byte) error {
 		return err
 	}
 	if current, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm); err != nil || term < current {
-		return err // Raft rejects the request of a deposed leader
+		return err // the request is from a deposed leader, so let Raft reject it
 	}
 	if n.cfg.Peers == nil {
 		return errForkedLog
@@ -152,12 +156,16 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, field []byte) error {
 	return nil
 }
 
-// checkForMaskedCommand detects a fork in a term in which this node has stored no commands, only
-// entries such as membership changes. If one of those entries has the index and term of one of the
-// leader's commands, Raft would never send that command to this node.
+// checkForMaskedCommand detects a kind of fork that term histories do not show, because they cover
+// only commands.
 //
-// This node has no commands of its own to preserve, so it resynchronizes. No second comparison is
-// needed, because an index and a term identify the same entry in all logs that have not forked.
+// Suppose that this node has a membership change at index 7 of term 3, and the leader has a command
+// at the same index and term. Raft assumes that the two entries are equal, and never sends the
+// command to this node.
+//
+// The check applies only to terms in which this node has no commands. No commands from that term
+// can be lost, so the node resynchronizes. Unlike checkForFork, it does not ask the leader for
+// confirmation, because such a mismatch cannot occur without a fork.
 func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64) error {
 	for _, span := range leader {
 		hasCommands := func(own fsm.TermSpan) bool { return own.Term == span.Term && !own.IsEmpty() }
@@ -169,7 +177,7 @@ func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64)
 			continue
 		}
 		if current, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm); err != nil || term < current {
-			return err // Raft rejects the request of a deposed leader
+			return err // the request is from a deposed leader, so let Raft reject it
 		}
 		n.divergenceDetector.stopForResync(fmt.Sprintf("the leader has a different entry at log index %d of term %d", span.First, span.Term))
 		return errForkedLog
@@ -177,9 +185,10 @@ func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64)
 	return nil
 }
 
-// hasForked reports whether the leader's term history contradicts a follower's local history.
-// leaderTerm is the leader's current term, and the applied argument is the follower's latest span
-// of applied commands. Commands from before the start of the leader's history are ignored.
+// hasForked reports whether the leader's term history contradicts a follower's local history. The
+// applied argument is the follower's applied commands in the latest term that it has applied.
+// leaderTerm is the leader's current term. Commands that are older than the start of the leader's
+// history are ignored.
 func hasForked(local fsm.TermHistory, applied fsm.TermSpan, leader fsm.TermHistory, leaderTerm uint64) bool {
 	if len(leader) == 0 {
 		return false

@@ -47,9 +47,9 @@ func (c *dbCluster) assertStopsWithLostCommits(t *testing.T, i int) {
 	}
 }
 
-// Nodes 0 and 1 acknowledge some jobs, and node 0's data is then rolled back to an earlier state.
-// Node 2 has never seen those jobs. Nodes 0 and 2 then elect a leader for a term that already had a
-// leader.
+// TestForkedLog creates a fork in which one term has two leaders. First, nodes 0 and 1 acknowledge
+// some jobs while node 2 is down. Node 0's data is then rolled back to before those jobs. Finally,
+// nodes 0 and 2, which know nothing of the jobs, elect another leader for the same term.
 func TestForkedLog(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -162,7 +162,8 @@ func TestForkedLog(t *testing.T) {
 	}
 }
 
-// Node 1 has a membership change at the index and term at which the other nodes have a job.
+// TestForkWithOnlyMembershipChanges creates a fork in which node 1 has a membership change, and the
+// other nodes have a job at the same index and term. Node 1 must resynchronize and receive the job.
 func TestForkWithOnlyMembershipChanges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

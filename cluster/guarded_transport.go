@@ -118,10 +118,12 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 			return true
 		}
 		if last := g.lastIndex(); req.Term >= g.currentTerm() && req.LastLogIndex < last {
-			// This node has entries after the snapshot's index, and the leader lacks those entries,
-			// so reject the snapshot and resynchronize. Installing the snapshot would make Raft
-			// clear the log but keep its old last index. Raft would then reject every new entry,
-			// and the leader would resend the snapshot forever.
+			// The leader's snapshot ends before this node's last entry, which means that the leader
+			// lacks some of this node's entries. Reject the snapshot and resynchronize.
+			//
+			// If Raft installed the snapshot, it would clear the log but keep its old last index.
+			// It would then reject every new entry, and the leader would resend the snapshot
+			// forever.
 			rpc.Respond(nil, errForkedLog)
 			g.node.stopAndResyncOnRestart(logstore.Position{Index: last})
 			return true
@@ -140,13 +142,13 @@ func (g *guardedTransport) lastIndex() uint64 {
 	return max(g.node.logStore.LastPosition().Index, g.node.snapshotStore.MarkerIndex())
 }
 
-// checkLeaderLogHasMarker verifies in the background that the leader has the entry at this node's
-// snapshot marker. If the leader lacks the entry, this node stops. The check runs only if the data
-// that the leader sent ends before the marker.
+// checkLeaderLogHasMarker verifies in the background that the leader has the last entry of this
+// node's snapshot, which the snapshot marker identifies. That entry is committed, so every leader
+// must have it. If the leader lacks the entry, this node stops.
 //
-// A leader must have every committed entry. Its log must therefore reach the marker's index and
-// have the marker's term at that index. The check is needed even if the leader's term equals the
-// marker's term. Nodes that were rolled back can hold a second election for the same term.
+// The term and index come from a request that the leader sent. The check runs only if that
+// request's data ends before the marker. It also runs if the leader's term equals the marker's
+// term, because nodes that were rolled back can elect a second leader for the same term.
 func (g *guardedTransport) checkLeaderLogHasMarker(leader []byte, term, index uint64) {
 	p := g.node.snapshotStore.MarkerPosition()
 	if index >= p.Index || term < p.Term || g.node.cfg.Peers == nil || !g.leaderLogCheckActive.CompareAndSwap(false, true) {
@@ -221,10 +223,9 @@ func (g *guardedTransport) Close() error {
 	return nil
 }
 
-// conflictsWithMarker reports whether the request shows that the leader's log disagrees with the
-// snapshot marker p. They disagree if they have different terms at the marker's index. This happens
-// if this node restored a backup as the leader, but lost leadership before another node received
-// the snapshot.
+// conflictsWithMarker reports whether the request shows that the leader has a different term at
+// index p.Index, where this node's snapshot ends. This happens if this node restored a backup as
+// the leader, but lost leadership before another node received the snapshot.
 func conflictsWithMarker(req *raft.AppendEntriesRequest, p logstore.Position) bool {
 	if p.Index == 0 {
 		return false
@@ -238,13 +239,13 @@ func conflictsWithMarker(req *raft.AppendEntriesRequest, p logstore.Position) bo
 	return req.Entries[p.Index-req.Entries[0].Index].Term != p.Term
 }
 
-// stopOnLogConflict stops the node because the leader's log lacks the entry at p, the position of
-// this node's snapshot marker.
-//
-// If the marker belongs to an installed snapshot, the conflict is attributed to a restore that
-// never reached a majority. The node then resynchronizes at its next start. If the marker is past
-// the installed snapshot, the leader has lost committed entries, and the node fails with
-// logstore.ErrLostCommits.
+// stopOnLogConflict stops the node because the leader's log lacks the entry at p, where this node's
+// snapshot ends. There are two cases:
+//   - If p is past the last snapshot that this node installed, the node got the entry through the
+//     log. The leader has then lost committed entries, and the node fails with
+//     logstore.ErrLostCommits.
+//   - Otherwise, the cause is assumed to be a restore that never reached a majority. The node
+//     resynchronizes at its next start.
 func (n *Node) stopOnLogConflict(p logstore.Position) {
 	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); err == nil && p.Index > installed {
 		n.lifecycle.fail(logstore.ErrLostCommits)

@@ -32,11 +32,11 @@ func newTermGuard(store raft.StableStore) *termGuard {
 	return &termGuard{StableStore: store, fastPath: make(chan struct{}, 1)}
 }
 
-// SetUint64 implements raft.StableStore. A write that raises the term first waits for the fastPath
-// semaphore. Only Raft's main goroutine makes such writes.
+// SetUint64 implements raft.StableStore. Before it stores a higher term, it waits for any heartbeat
+// on the fast path to finish. Only Raft's main goroutine raises the term.
 //
-// Other writes must not wait. A heartbeat on the fast path already holds the semaphore, and it may
-// store the current term again. Waiting would deadlock that heartbeat.
+// Other writes do not wait, because a heartbeat on the fast path may itself store the current term
+// again. That heartbeat holds the fastPath semaphore, so waiting for the semaphore would deadlock.
 func (t *termGuard) SetUint64(key []byte, value uint64) error {
 	if bytes.Equal(key, logstore.KeyCurrentTerm) && value > t.term.Load() {
 		t.fastPath <- struct{}{}
@@ -46,9 +46,9 @@ func (t *termGuard) SetUint64(key []byte, value uint64) error {
 	return t.StableStore.SetUint64(key, value)
 }
 
-// SetHeartbeatHandler implements raft.Transport. A heartbeat is passed to the handle function (the
-// fast path) only if that is safe. Other heartbeats go to Raft's main goroutine like any other
-// request.
+// SetHeartbeatHandler implements raft.Transport. The given handler is Raft's fast path, which is
+// used only for heartbeats that cannot change the term. Other heartbeats go to Raft's main
+// goroutine like any other request.
 func (g *guardedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	g.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if !g.tryFastPath(rpc, handle) {

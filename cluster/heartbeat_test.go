@@ -15,7 +15,7 @@ import (
 type fastPathTransport struct {
 	*raft.InmemTransport
 	handler    func(raft.RPC)
-	decodePeer pausePoint // can pause Raft in DecodePeer, which it calls while handling a heartbeat
+	decodePeer pausePoint // pauses Raft in the middle of a heartbeat, when it calls DecodePeer
 }
 
 func (f *fastPathTransport) SetHeartbeatHandler(h func(raft.RPC)) { f.handler = h }
@@ -25,7 +25,8 @@ func (f *fastPathTransport) DecodePeer(b []byte) raft.ServerAddress {
 	return f.InmemTransport.DecodePeer(b)
 }
 
-// pausePoint blocks the first goroutine that reaches it after its arm method has been called.
+// pausePoint lets a test pause a goroutine at a chosen place. After the test calls arm, the next
+// goroutine to reach that place blocks until the test calls the returned resume function.
 type pausePoint struct{ resume atomic.Pointer[chan struct{}] }
 
 func (p *pausePoint) arm() (resume func()) {
@@ -92,7 +93,8 @@ func newHeartbeatTarget(t *testing.T, leader bool) *heartbeatTarget {
 	return h
 }
 
-// send passes a request to the deliver function and returns when all goroutines are blocked.
+// send calls deliver with the request in a new goroutine, and waits until all goroutines in the
+// synctest bubble are blocked. It returns the channel that receives the response.
 func (*heartbeatTarget) send(deliver func(raft.RPC), command any) <-chan raft.RPCResponse {
 	response := make(chan raft.RPCResponse, 1)
 	go deliver(raft.RPC{Command: command, RespChan: response})
@@ -145,7 +147,7 @@ func TestHeartbeatDoesNotLowerTerm(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := newHeartbeatTarget(t, false)
 				r, heartbeatTerm := h.raft.Load(), h.term+1
-				if candidate { // a candidate stores its term again when it becomes a follower
+				if candidate { // the heartbeat turns a candidate into a follower, which makes Raft store the current term again
 					for heartbeatTerm = h.term; r.State() != raft.Candidate; {
 						time.Sleep(time.Millisecond)
 					}

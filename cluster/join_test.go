@@ -379,7 +379,8 @@ func TestAddressChange(t *testing.T) {
 		if c.runningNode("n4").Status().JoinPendingReason == "" {
 			t.Error("JoinPendingReason is empty although the node is not a voter")
 		}
-		// The record that n4 replaces n3 must survive a leader change.
+		// Transfer leadership before n4 is promoted. The new leader must still remove n3, whose
+		// address n4 has taken.
 		if _, err := c.runningNode("n1").TransferLeadership(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}

@@ -30,9 +30,9 @@ func (l *leaderLoop) run(ctx context.Context, r *raft.Raft) {
 		case isLeader = <-r.LeaderCh():
 		case req = <-l.node.restorer.requests:
 		}
-		// Stop the work of the current term first, even if this node is still the leader. If
-		// LeaderCh delivers true twice in a row, leadership was lost and regained in between, so
-		// the work must restart.
+		// Stop the leader's work after every event, even if this node is still the leader. LeaderCh
+		// can deliver true twice in a row. That means that the node lost and regained leadership,
+		// so the work must restart for the new term.
 		end()
 		end = func() {}
 		if req != nil {
@@ -102,9 +102,10 @@ func (l *leaderLoop) startAcceptingProposals(ctx context.Context, term uint64) b
 	return true
 }
 
-// stopAcceptingProposals makes the proposer reject new proposals. The caller must cancel the term's
-// context first. Otherwise, a concurrent startAcceptingProposals could undo this call, and the
-// proposer would keep accepting proposals.
+// stopAcceptingProposals makes the proposer reject new proposals.
+//
+// The caller must cancel the term's context first. A concurrent startAcceptingProposals may turn
+// the proposer back on, and turns it off again only if it sees that the context is cancelled.
 func (l *leaderLoop) stopAcceptingProposals() {
 	l.node.activeLeaderTerm.Store(0)
 	l.node.proposer.StopAccepting(job.ErrNotLeader)
@@ -133,8 +134,9 @@ func (l *leaderLoop) awaitBarrier(ctx context.Context, r *raft.Raft) bool {
 }
 
 // initializeCluster commits the schema version and cluster ID of a new cluster, before any other
-// command is committed. In an existing single-node cluster, it migrates an older schema to the
-// newest version. Larger clusters migrate only when all nodes support the new version.
+// command is committed. If the cluster already exists and has only one node, initializeCluster
+// migrates its schema to the newest version. A cluster with several nodes is migrated separately,
+// once all of its nodes support the new version.
 func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error {
 	var items []command.Item
 	empty := l.cfg.Machine.ClusterID() == ""

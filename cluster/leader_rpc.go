@@ -9,9 +9,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// callLeader sends an RPC to the leader, or calls the handler directly if this node is the leader.
-// While there is no reachable leader, it retries until the wait duration has elapsed. The method's
-// handler must return job.ErrNotLeader on a follower.
+// callLeader sends an RPC to the leader. If this node is the leader, it calls the handler directly.
+// While no leader is reachable, callLeader retries for up to the given duration.
+//
+// The RPC's handler must return job.ErrNotLeader when it runs on a follower, because that error
+// makes callLeader retry.
 func (n *Node) callLeader(ctx context.Context, wait time.Duration, method string, body []byte) (b []byte, err error) {
 	err = n.retryWithLeader(ctx, wait, func(leader string) error {
 		switch {

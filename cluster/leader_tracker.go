@@ -29,8 +29,8 @@ func (l *leaderTracker) current() (id string, changed <-chan struct{}) {
 	return l.leaderID, l.changed
 }
 
-// leaderlessDuration returns the time since the last leader change, and reports whether there is
-// currently no known leader.
+// leaderlessDuration returns how long this node has been without a known leader. If a leader is
+// known, the second result is false and the duration is the time since the last leader change.
 func (l *leaderTracker) leaderlessDuration() (time.Duration, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,8 +87,8 @@ func (n *Node) OnLeaderChange(f func(id string)) {
 
 // watchLeader keeps n.leaderTracker up to date until ctx is cancelled.
 func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
-	// A buffer of one is enough. Dropped observations do no harm, because the loop below looks up
-	// the current leader each time it wakes.
+	// Raft drops observations while this channel is full. That is harmless, because an observation
+	// only wakes the loop below, which then asks Raft for the current leader.
 	seen := make(chan raft.Observation, 1)
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
 		switch o.Data.(type) {

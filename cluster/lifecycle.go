@@ -102,8 +102,8 @@ const (
 )
 
 // resignAndDrain shuts the node down gracefully when Run ends. If the node is the leader, it first
-// finishes its in-flight proposals and transfers leadership. The node then waits for the next
-// leader to respond to the calls that the node has already accepted. Every step has a timeout.
+// finishes its in-flight proposals and transfers leadership. The node then rejects new calls, and
+// waits for responses to the calls that it is forwarding to the leader. Every step has a timeout.
 //
 // The caller closes termDone when this node's term as leader has ended.
 func (n *Node) resignAndDrain(r *raft.Raft, termDone <-chan struct{}) {

@@ -147,8 +147,8 @@ func (po *portCluster) await(description string, is func() bool) {
 	}
 }
 
-// awaitMember waits until the member with the given ID satisfies the condition. It repeatedly
-// requests the member list from the "by" node.
+// awaitMember waits until the member with the given ID satisfies the condition. It polls the member
+// list through the given node, and ignores stale results.
 func (po *portCluster) awaitMember(by *portNode, id string, is func(api.Member) bool) {
 	po.t.Helper()
 	po.await("member "+id, func() bool {
@@ -236,7 +236,7 @@ func TestMembershipOverRealPorts(t *testing.T) {
 		c.awaitMember(n4, "n2", func(m api.Member) bool { return m.Voter && m.Address == c.address("n2") && m.Address != before })
 	}
 
-	// Remove the leader through another node.
+	// Ask a follower to remove the leader.
 	leader, caller := c.nodes[n4.Leader()], n4
 	if leader == nil {
 		t.Fatalf("no leader: %q", n4.Leader())

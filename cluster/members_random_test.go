@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// seedsEnv is the environment variable that sets the number of seeds for
-// TestRandomMembershipChanges, and optionally the first seed. Its format is N or N:FIRST.
+// seedsEnv names the environment variable that selects the seeds for TestRandomMembershipChanges.
+// For example, "20" runs 20 seeds, and "20:100" runs 20 seeds starting at seed 100.
 const seedsEnv = "ORRERY_TEST_SEEDS"
 
 // TestRandomMembershipChanges randomly adds, removes, stops, moves and partitions nodes. It then

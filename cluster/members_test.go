@@ -53,8 +53,9 @@ func testMembershipLifecycle(t *testing.T) {
 	c.submitJob("3")
 	c.awaitConvergence(rest...)
 
-	// The first dead node is removed from the cluster automatically, which leaves three voters. A
-	// second dead node is not removed, because three voters is the minimum.
+	// Stop two nodes, one after the other. The leader removes the first node automatically, which
+	// leaves three voters. It keeps the second node, because automatic removal must leave at least
+	// three voters.
 	l := c.awaitLeader().cfg.ID
 	dead := withoutID(rest, l)[0]
 	if err := c.stop(dead); err != nil {
@@ -75,7 +76,7 @@ func testMembershipLifecycle(t *testing.T) {
 	c.start("n6")
 	c.awaitMember("n6", func(m api.Member) bool { return m.Voter })
 	if err := c.awaitLeader().Remove(t.Context(), next, false); err != nil {
-		if e := (&job.Error{}); !errors.As(err, &e) || e.Code != "member_not_found" { // already removed automatically
+		if e := (&job.Error{}); !errors.As(err, &e) || e.Code != "member_not_found" { // the leader may already have removed the dead node automatically
 			t.Fatal(err)
 		}
 	}

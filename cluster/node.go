@@ -37,7 +37,7 @@ type Node struct {
 	divergenceDetector *divergenceDetector
 
 	raft             atomic.Pointer[raft.Raft]         // nil until Run has started Raft
-	activeLeaderTerm atomic.Uint64                     // the term in which this node accepts proposals as the leader, or zero
+	activeLeaderTerm atomic.Uint64                     // this node's term while it is the leader and accepts proposals; zero otherwise
 	voteFloor        atomic.Pointer[logstore.Position] // see vote_floor.go; nil if there is no floor
 	storedRunCtx     atomic.Pointer[context.Context]
 	leaderLoop       *leaderLoop
@@ -161,7 +161,8 @@ func (n *Node) forwarderConfig() proposer.ForwarderConfig {
 }
 
 // StartupChecked returns a channel that is closed when [Node.Run] has checked the database. Do not
-// serve the database's contents before then, because the check may quarantine the database.
+// serve data from the database before then, because the check may find the database unusable and
+// move it aside.
 func (n *Node) StartupChecked() <-chan struct{} { return n.startupChecker.databaseChecked }
 
 // loopbackTransport returns the transport for a standalone node, which connects only to itself.
@@ -223,8 +224,9 @@ type Status struct {
 	// that the state machine has applied.
 	CommitIndex  uint64 `json:"commit"`
 	AppliedIndex uint64 `json:"applied"`
-	// SyncedIndex is the highest log index that is durable in the database. SnapshotIndex is the
-	// index of the database's snapshot marker, which Raft treats as its latest snapshot.
+	// SyncedIndex is the index of the last applied entry that the database has synced to disk.
+	// SnapshotIndex is the index of Raft's latest snapshot, which is stored in the database as a
+	// snapshot marker.
 	SyncedIndex   uint64 `json:"synced"`
 	SnapshotIndex uint64 `json:"snapshot"`
 	// FirstLogIndex and LastLogIndex are the range of entries in the log. Both are zero if it is empty.

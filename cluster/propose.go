@@ -113,7 +113,7 @@ func splitBySize(items []command.Item, maxBytes int) iter.Seq[[]command.Item] {
 		start, size := 0, 0
 		for i := range items {
 			if items[i].Command == nil {
-				continue // an item without a command makes its chunk fail validation later
+				continue // skip the size calculation; validation later rejects the chunk that contains this item
 			}
 			n := items[i].MaxEncodedSize()
 			if i > start && size+n > maxBytes {
@@ -159,8 +159,9 @@ type backgroundContextKey struct{}
 // leaderTermContextKey marks the context that is passed to Config.OnLeadership.
 type leaderTermContextKey struct{}
 
-// canRetryElsewhere reports whether a call that failed locally may be retried through the current
-// or next leader.
+// canRetryElsewhere reports whether a call that failed on this node may be forwarded to the current
+// or next leader. The result is false if the node is standalone or closed, or if ctx is done. It is
+// also false if ctx comes from Config.OnLeadership, because such a call must not outlive its term.
 func (n *Node) canRetryElsewhere(ctx context.Context) bool {
 	return n.cfg.Peers != nil && ctx.Err() == nil && ctx.Value(leaderTermContextKey{}) == nil && !n.lifecycle.isClosed()
 }
@@ -183,9 +184,10 @@ const (
 	maxRetryBackoff = 250 * time.Millisecond
 )
 
-// retryWithLeader calls the try function with the leader's ID. If there is no leader, or if try
-// returns a retryable error, it retries until the wait duration has elapsed. If this node is the
-// leader, retryWithLeader does not call try until the node accepts proposals.
+// retryWithLeader calls the given function with the leader's ID. It retries for up to the given
+// duration while no leader is known, or while the function returns an error that
+// isRetryableOnNewLeader accepts. If this node has just won the election, the call is delayed until
+// the node accepts proposals.
 func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func(leader string) error) error {
 	timeout := time.NewTimer(wait)
 	defer timeout.Stop()

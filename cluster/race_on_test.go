@@ -2,8 +2,7 @@
 
 package cluster
 
-// raceDetector is true if the race detector is enabled. Tests then skip address changes, because
-// these trigger a harmless data race in Raft v1.8. When a follower's address changes, Raft
-// overwrites the follower's ID with the same value, while updateLastAppended in replication.go may
-// be reading that ID.
+// raceDetector is true if the race detector is enabled. Tests then skip address changes, which
+// trigger a harmless data race in Raft v1.8: Raft overwrites the follower's ID with the same value
+// while updateLastAppended (replication.go) reads it.
 const raceDetector = true

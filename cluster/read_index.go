@@ -23,9 +23,9 @@ type readIndexBatcher struct {
 // readIndexRequest is one caller's request for a read index.
 type readIndexRequest struct {
 	index uint64
-	// confirmedLeaderTerm is the term in which a quorum confirmed this node's leadership. The
-	// confirmation happened after the request was made. The field is 0 if the index came from
-	// another node.
+	// confirmedLeaderTerm is the term for which a quorum confirmed this node as the leader, at some
+	// time after the request was made. It is 0 if this node is a follower and got the index from
+	// the leader.
 	confirmedLeaderTerm uint64
 	err                 error
 	done                chan struct{} // closed when index or err is set
@@ -83,9 +83,9 @@ func (rib *readIndexBatcher) readIndexViaLeader(ctx context.Context) (index uint
 	return index, err
 }
 
-// ConfirmLeadership returns nil if this node was still the leader of the given term at some point
-// after the call began. A nil result therefore proves that no newer leader existed when the call
-// began. ConfirmLeadership shares its RPCs with concurrent ReadIndex calls.
+// ConfirmLeadership checks with a quorum that this node is still the leader of the given term. A
+// nil result proves that no newer leader existed when the call began. ConfirmLeadership shares its
+// RPCs with concurrent ReadIndex calls.
 func (n *Node) ConfirmLeadership(ctx context.Context, term uint64) error {
 	if n.activeLeaderTerm.Load() != term {
 		return n.lifecycle.closedOrNotLeaderError()
@@ -178,13 +178,15 @@ func (rib *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index,
 	return index, 0, nil
 }
 
-// lastCommittedCommandIndex returns the index of the newest committed command on the leader. It
-// only has to search the entries that are not applied yet. These all belong to the current term,
-// because the barrier at the start of the term waited for the earlier entries.
+// lastCommittedCommandIndex returns the index of the newest committed command, which the leader
+// uses as the read index.
 //
-// The leader's applied index covers all acknowledged writes, but it is too low to serve as a read
-// index. A reader may already have seen a later entry on a faster follower. A reader may also have
-// seen a later entry on the leader, while the entry was still being applied.
+// The leader's applied index would be too low for that purpose, although it covers all acknowledged
+// writes. A reader may already have seen a later entry, either on a faster follower or on the
+// leader while the entry was being applied.
+//
+// Only the entries that are not applied yet must be searched. They all belong to the current term,
+// because the leader applies the entries of earlier terms at the start of its term.
 func (rib *readIndexBatcher) lastCommittedCommandIndex(r *raft.Raft) (uint64, error) {
 	for i := r.CommitIndex(); i > rib.node.applier.LastCommandIndex(); i-- {
 		// Skip entries that are not commands. The reader waits until the state machine has applied
@@ -204,11 +206,11 @@ func (rib *readIndexBatcher) lastCommittedCommandIndex(r *raft.Raft) (uint64, er
 	return rib.node.applier.LastCommandIndex(), nil
 }
 
-// confirmQuorum checks that this node is still the leader. It asks the voters for their terms, and
-// succeeds if a majority has no later term.
+// confirmQuorum checks that this node is still the leader of the given term. It asks the voters for
+// their current terms, and succeeds if a majority is still in that term or an earlier one.
 //
-// Raft's VerifyLeader is too weak for this check. It counts responses from non-voters, and also
-// responses to requests that were sent before the call.
+// Raft's VerifyLeader is too weak for this check. VerifyLeader counts responses from non-voters,
+// and also responses to requests that were sent before the check began.
 func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint64) error {
 	if rib.cfg.Peers == nil {
 		if err := r.VerifyLeader().Error(); err != nil || rib.node.activeLeaderTerm.Load() != term {
@@ -311,10 +313,10 @@ func (rib *readIndexBatcher) handleGetTerm(_ context.Context, _ string, req []by
 
 // handleReadIndex returns a read index to a follower.
 //
-// The request carries the follower's term, which the follower looked up after its readers had
-// started to wait. If that term is not newer than the leader's term, the request shows that the
-// follower still accepts this node as the leader. With three voters, the follower and the leader
-// already form a quorum, so no further RPCs are needed.
+// The leader must first confirm its leadership with a quorum, and the request itself can count as
+// one confirmation. The request carries the follower's term, which the follower looked up after its
+// reads began. If that term is not newer than the leader's term, the follower still accepts this
+// leader. With three voters, these two nodes are a quorum, so no further RPCs are needed.
 func (rib *readIndexBatcher) handleReadIndex(ctx context.Context, from string, body []byte) ([]byte, error) {
 	remote, _, err := msgp.ReadUint64Bytes(body)
 	if err != nil {

@@ -153,7 +153,7 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 	if cfg, err = cfg.withDefaults(); err != nil {
 		return rec, err
 	}
-	former := cfg.Machine.ClusterID() // read this first: if a recovery was interrupted, the replay can change the ID
+	former := cfg.Machine.ClusterID() // read the ID before the replay, which can change it if an earlier recovery was interrupted
 	if in.canReplayLog {
 		if err := replayLog(ctx, cfg, in); err != nil {
 			return rec, err
@@ -241,9 +241,9 @@ func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 
 // initRecoveredCluster starts the new cluster, with a new ID and this node as its only member.
 //
-// The cluster starts at a log index that is higher than every ID that the lost nodes could have
-// issued. A log cannot skip indexes, so the jump works like the installation of a snapshot. First,
-// one transaction advances the database to the new index. Then the old log is dropped.
+// To avoid reusing IDs, the cluster jumps to a log index above every ID that the lost nodes could
+// have issued. A Raft log cannot skip indexes, so the jump imitates a snapshot installation. First,
+// one transaction advances the database to the new index. Then the old log is deleted.
 func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) error {
 	term, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
 	if err != nil {
@@ -276,9 +276,9 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 	if err := n.cfg.failpoint("term"); err != nil {
 		return err
 	}
-	// Record the new index as that of an installed snapshot, because the database is about to jump
-	// past the end of the log. If the node then crashes, the next start drops the old log instead
-	// of reporting it as truncated.
+	// The database is about to jump past the end of the log, so record the jump as a snapshot
+	// installation. If the node crashes after the jump, this record makes the next start delete the
+	// old log instead of reporting it as truncated.
 	if err := n.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, base); err != nil {
 		return err
 	}

@@ -16,12 +16,12 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// During a restore, the leader replaces its own state before the followers receive the backup. The
-// leader therefore checks the followers' disk space first.
+// During a restore, the leader replaces its own state before the followers receive the backup. If a
+// majority then fails to install the backup, the cluster is stuck. The leader cannot commit
+// anything, and its longer log keeps the other nodes from being elected.
 //
-// If a majority still fails to install the backup, the leader abandons the restore. Otherwise, the
-// cluster would be stuck. The leader could not commit any proposal, and its longer log would keep
-// the other nodes from being elected.
+// This file has two safeguards. Before the restore, the leader checks the followers' disk space.
+// During the restore, it monitors the transfer, and abandons the restore if the transfer stalls.
 
 // checkDiskSpaceOnAllNodes returns an error if any live node lacks the space for one more copy of a
 // backup of the given size. Followers need the space to receive the backup. The leader needs the

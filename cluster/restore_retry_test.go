@@ -120,9 +120,9 @@ func TestRestoreRetriedAfterRaisingOpenFileLimit(t *testing.T) {
 		mustSucceed(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit))
 		synctest.Wait() // the nodes open no files until the clock advances
 
-		// Make SQLite run out of file descriptors. Restore's first call to ctx.Err comes while it
-		// is hashing the backup, which is already open. SQLite is the next to open a file, so
-		// lowering the limit during that call makes SQLite fail.
+		// Make SQLite run out of file descriptors, by lowering the limit the first time that
+		// Restore calls ctx.Err. At that point, Restore is hashing the backup and has already
+		// opened it. The next attempt to open a file comes from SQLite, and fails.
 		ctx := errHookContext{t.Context(), sync.OnceFunc(func() {
 			mustSucceed(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: limit.Max}))
 		})}

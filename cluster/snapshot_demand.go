@@ -15,15 +15,15 @@ const snapshotDemandTimeout = 5 * time.Second
 
 var errNoSnapshotDemand = errors.New("no reachable follower needs a snapshot")
 
-// awaitSnapshotDemand delays copying the database until a reachable follower needs a snapshot. If a
-// follower is behind the start of the log, Raft requests a snapshot again and again, even if the
-// follower is down. The request does not identify the follower, so this function polls the
-// followers.
+// awaitSnapshotDemand avoids copying the database for a follower that is down. It waits until a
+// reachable follower needs a snapshot. When a follower needs entries that the log no longer has,
+// Raft requests a snapshot repeatedly, even if the follower is down. The request does not identify
+// the follower, so this function polls all followers.
 //
-// Polling misses one case. A follower may install a snapshot and crash before acknowledging it. The
-// follower then appears not to need a snapshot, because it could catch up from the log. However,
-// Raft sends it nothing except another snapshot. After snapshotDemandTimeout, the copy is therefore
-// also allowed if a live follower has not caught up, or if all followers are alive.
+// Polling misses a follower that installed a snapshot and crashed before acknowledging it. That
+// follower appears able to catch up from the log, but Raft sends it nothing except another
+// snapshot. After snapshotDemandTimeout, this function therefore also allows the copy if a live
+// follower has not caught up, or if all followers are alive.
 //
 // If the previous copy failed for lack of disk space, this function waits for the whole timeout.
 // Raft retries a failed copy immediately, so the wait prevents a busy loop.

@@ -20,12 +20,12 @@ import (
 // virtual machine, counts as only one check.
 const (
 	stallCheckInterval = time.Second
-	// maxStalledChecks is the limit for consecutive checks without progress. A stage of the write
-	// path that reaches the limit is considered stuck. Checks during a database flush do not count,
-	// because every stage may have to wait for a flush.
+	// maxStalledChecks is the number of consecutive checks without progress after which a stage of
+	// the write path is considered stuck. Checks during a database flush do not count, because
+	// every stage may have to wait for a flush.
 	maxStalledChecks = 10
-	// maxStalledChecksWithFlush is the limit on consecutive checks without progress, including
-	// those made during a database flush.
+	// maxStalledChecksWithFlush is like maxStalledChecks, but also counts the checks during a
+	// database flush. It detects a flush that never finishes.
 	maxStalledChecksWithFlush = 120
 )
 

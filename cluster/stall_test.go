@@ -137,8 +137,8 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 		leader := c.awaitLeader()
 		term := leader.Status().Term
 
-		// The queue stays non-empty for much longer than the stall limit, but entries keep
-		// completing.
+		// A slow write path is not a stall. Commands wait in the queue for much longer than the
+		// stall limit, but entries keep completing.
 		slow.Store(true)
 		_, err := leader.Propose(t.Context(), newSubmitItem("2"), newSubmitItem("3"), newSubmitItem("4"))
 		mustSucceed(t, err)

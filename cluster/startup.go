@@ -21,7 +21,7 @@ type persistedState struct {
 	firstLogIndex, lastLogIndex                uint64             // zero if the log is empty
 	currentTerm, lastVoteTerm                  uint64             // from Raft's stable store
 	appliedIndex, appliedTerm                  uint64             // from the database
-	snapshotMarker                             fsm.SnapshotMarker // its index never exceeds appliedIndex; fsm.Open checks this
+	snapshotMarker                             fsm.SnapshotMarker // fsm.Open has checked that the marker's index is at most appliedIndex
 	hasMarker                                  bool
 	highestMarkerIndex, installedSnapshotIndex uint64 // logstore.KeyHighestMarkerIndex, logstore.KeyInstalledSnapshotIndex
 	highestMarkerTerm                          uint64 // logstore.KeyMarkerTerm
@@ -146,8 +146,8 @@ func (s *startupChecker) rejectIfClusterMember() error {
 }
 
 func (s *startupChecker) compareLogAndDatabase(st persistedState) (startupPlan, error) {
-	// fromSnapshot is true if the database was installed from a snapshot and has applied nothing
-	// since. In that case, it is normal for the log to end before the snapshot's index.
+	// fromSnapshot is true if the database came from a snapshot and no entries have been applied to
+	// it since. In that case, it is normal for the log to end before the snapshot's index.
 	fromSnapshot := st.hasMarker && st.appliedIndex <= st.installedSnapshotIndex
 	switch {
 	case st.snapshotMarker.Index < st.highestMarkerIndex, st.lastLogIndex > 0 && st.firstLogIndex > st.appliedIndex+1 && !fromSnapshot, st.discardDatabaseFlag > 0:
@@ -156,9 +156,9 @@ func (s *startupChecker) compareLogAndDatabase(st persistedState) (startupPlan, 
 		if st.voteFloor == (logstore.Position{}) && s.cfg.JoinedBefore {
 			return startupPlan{}, s.lostLogError(st)
 		}
-		// Bootstrap only if the node has no Raft state. A stored term of 1 does not count as state.
-		// Bootstrapping stores that term before the first entry, so the node may have crashed
-		// between these two writes.
+		// Bootstrap only if the node has no Raft state. A stored term of 1 is allowed, because an
+		// interrupted bootstrap can leave it behind. Bootstrapping stores that term first and the
+		// first log entry second.
 		return startupPlan{bootstrapCluster: st.currentTerm <= 1 && st.lastVoteTerm == 0 && st.voteFloor == logstore.Position{}}, nil
 	case st.lastLogIndex == 0 && fromSnapshot && st.highestMarkerIndex > 0:
 		return startupPlan{}, nil // installing a snapshot emptied the log
@@ -187,7 +187,7 @@ func (s *startupChecker) compareLogAndDatabaseTerms(st persistedState, fromSnaps
 	case err != nil:
 		return startupPlan{}, err
 	case fromSnapshot && (!same || st.lastLogIndex < st.appliedIndex):
-		return startupPlan{}, nil // keep the marker; entries that are already applied will be resent and skipped
+		return startupPlan{}, nil // the log lacks some applied entries: keep the marker, so that Raft resends them; the state machine skips them
 	case !same:
 		return startupPlan{}, unusableLogErrorf("the log in %s and the database don't belong together: they have different terms for entry %d", s.cfg.LogDir, st.appliedIndex)
 	}
@@ -205,8 +205,10 @@ func (s *startupChecker) entryHasTerm(st persistedState, index, term uint64) (bo
 }
 
 // planForLostDatabase returns the plan for a database that is missing, outdated or marked as
-// damaged. If the cluster has other members, the node fetches the database from the leader. If it
-// has none, the node refuses to start. During [Recover], the log is replayed instead, if possible.
+// damaged:
+//   - During [Recover], the log is replayed onto the database, if possible.
+//   - Otherwise, a node whose cluster has other members fetches the database from the leader.
+//   - A node that is the only member refuses to start.
 func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, error) {
 	replayable := st.lastLogIndex > 0 && st.firstLogIndex <= st.appliedIndex+1 && st.lastLogIndex >= st.appliedIndex
 	switch {
@@ -307,10 +309,9 @@ func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
 	return s.node.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
-// lastCommandIndex returns the index of the newest command at or before the given index. The search
-// is needed because the given index may come from a snapshot marker, which can point to an entry
-// that is not a command. If the command is no longer in the log, lastCommandIndex returns the given
-// index as an upper bound.
+// lastCommandIndex returns the index of the newest command at or before the given index. The given
+// index may come from a snapshot marker, so the entry there is not necessarily a command. If the
+// log no longer holds such a command, the result is the given index, which is an upper bound.
 func (s *startupChecker) lastCommandIndex(index uint64) (uint64, error) {
 	first, err := s.node.logStore.FirstIndex()
 	if err != nil {

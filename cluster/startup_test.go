@@ -286,7 +286,7 @@ func TestStartupChecks(t *testing.T) {
 		}
 		rejected := 0
 		for at := 0; at < len(whole); at += os.Getpagesize() {
-			for _, n := range []int{16, 256} { // damage only the page header, or also the element table that follows it
+			for _, n := range []int{16, 256} { // 16 bytes cover bbolt's page header; 256 also reach the element table after it
 				damaged := slices.Clone(whole)
 				for i := at; i < at+n; i++ {
 					damaged[i] ^= 0x5a

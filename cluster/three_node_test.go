@@ -93,8 +93,8 @@ func (c *threeNodeCluster) awaitLeaderIndex(t *testing.T, except ...int) int {
 	return 0
 }
 
-// submitJob submits a job to the leader until it succeeds, and returns the leader's index. A retry
-// after an unknown outcome may create a duplicate job.
+// submitJob submits a job to the leader, and returns the leader's index. It retries until the
+// submission succeeds, so it may create a duplicate job if an attempt has an unknown outcome.
 func (c *threeNodeCluster) submitJob(t *testing.T, payload string, except ...int) int {
 	t.Helper()
 	for {

@@ -126,8 +126,9 @@ func (c *threeNodeTCPCluster) start(t *testing.T, i int) {
 	c.nodes[i] = startNode(t, c.cfg[i])
 }
 
-// forceElection makes node i the leader by sending it a TimeoutNow request. It retries, because a
-// node that lacks the newest entry loses the election.
+// forceElection makes node i the leader by sending it TimeoutNow requests until it wins an
+// election. One request may not be enough, because node i can lose the election if it lacks the
+// newest log entry.
 func (c *threeNodeTCPCluster) forceElection(t *testing.T, i int) {
 	t.Helper()
 	from := c.cfg[(i+1)%3].Transport

@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// methodGetStateHash returns the hash of a node's state at a log index.
+// methodGetStateHash is the RPC method that asks a node for the hash of its state at a log index.
 const methodGetStateHash = "cluster.hash"
 
 const (
@@ -128,9 +128,10 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	return v, nil
 }
 
-// withholdUnsafeRepairs replaces each anomaly's repair advice with a warning not to repair it yet,
-// unless all nodes are known to have the same data. Some repairs involve restoring a backup, and a
-// backup taken from a diverged node would overwrite the correct replicas.
+// withholdUnsafeRepairs hides the repair advice for anomalies if the nodes may have different data.
+// It replaces the advice with a warning not to repair anything yet. Some repairs involve restoring
+// a backup, and restoring a backup of a diverged node would overwrite the correct data on the other
+// nodes.
 func withholdUnsafeRepairs(v *api.Verification) {
 	if v.Anomalies == nil || v.Equal && len(v.Missing) == 0 && len(v.Resyncing) == 0 {
 		return

@@ -94,11 +94,12 @@ func (n *Node) ReportCorruption(err error) {
 	})
 }
 
-// corruptDatabaseError returns the error with which a node stops when its database is damaged. Call
-// markForResync first. The node stops instead of resynchronizing right away, because an operator
-// should check the disk first.
+// corruptDatabaseError returns the error that stops a node whose database is damaged. Call
+// markForResync first, so that the node fetches a new database at its next start. The node does not
+// fetch the database right away, because an operator should check the disk first.
 //
-// The general advice for a damaged database is removed from err, because a restart is enough here.
+// The returned error tells the operator to restart the node. This advice replaces any
+// remedy.LostDatabaseAdvice in err's message.
 func (n *Node) corruptDatabaseError(err error) error {
 	problem := strings.ReplaceAll(err.Error(), "; "+remedy.LostDatabaseAdvice, "")
 	return job.Errorf(job.Unavailable, "database_damaged", "this node's database is damaged: %s; check the disk, then restart the node to fetch a new copy from the leader", problem)
@@ -112,9 +113,9 @@ func (n *Node) corruptDatabaseError(err error) error {
 // flag, the next start could miss the damage.
 func (n *Node) markForResync() bool {
 	others, err := n.otherServers()
-	// Also skip the flag if the FilePins check fails, which means that a file was replaced while
-	// the node was running. The replacement could explain the failed read, so the database is not
-	// necessarily damaged.
+	// A failed FilePins check means that a file was replaced while the node was running. The read
+	// may have failed for that reason rather than because of damage, so do not mark the database
+	// for replacement.
 	if err != nil || len(others) == 0 || n.guardedTransport == nil || n.cfg.FilePins.Check() != nil {
 		return false
 	}

@@ -120,8 +120,8 @@ func TestVoteFloor(t *testing.T) {
 		for i := range c.nodes {
 			c.awaitCaughtUpTo(t, i, l)
 		}
-		// Node a has the whole log, so only its vote floor prevents it from taking over as the
-		// leader.
+		// Try to transfer leadership to node a. Its log is up to date, but the transfer must fail
+		// because the log has not reached the vote floor.
 		err := c.nodes[l].raft.Load().LeadershipTransferToServer(raft.ServerID(c.cfg[a].ID), raft.ServerAddress(c.cfg[a].ID)).Error()
 		if err == nil {
 			t.Error("leadership was transferred to a node below its vote floor")

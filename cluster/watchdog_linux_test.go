@@ -38,8 +38,8 @@ func TestWatchdogChild(t *testing.T) {
 		}
 		runtime.GOMAXPROCS(1)
 		signalReady()
-		// RawSyscall bypasses the Go scheduler, so the read below blocks the scheduler's only
-		// processor (P).
+		// Freeze the whole process. The Go scheduler has only one processor (P) here, and
+		// RawSyscall does not release it. While the read below blocks, no other goroutine can run.
 		var b [1]byte
 		for {
 			_, _, _ = syscall.RawSyscall(syscall.SYS_READ, uintptr(pipe[0]), uintptr(unsafe.Pointer(&b)), 1)

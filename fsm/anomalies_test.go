@@ -52,8 +52,9 @@ func restoreIntoNew(t *testing.T, path string) (*harness, job.AnomalyReport) {
 	return h, info.Anomalies
 }
 
-// Committed rows that fail the current validation rules are reported by verify, backup and restore,
-// and can be deleted.
+// Rows that are already committed may violate the current validation rules. Verify, backup and
+// restore must report such rows as anomalies instead of failing. It must also be possible to delete
+// the rows.
 func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	t.Parallel()
 	b := newHarnessWithLatestSchema(t)

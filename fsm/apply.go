@@ -17,11 +17,12 @@ import (
 type entryApplier struct {
 	*state
 	index uint64
-	// leaderClock is the leader's time when it proposed the entry. Delays are measured from
-	// leaderClock, because the leader's timers use the same clock.
+	// leaderClock is the time on the leader's clock when it proposed the entry. Delays are added to
+	// this time, because the leader's timers use the same clock.
 	//
-	// The field named now holds the timestamp for rows and events. It is the later of leaderClock
-	// and the previous entry's timestamp.
+	// The "now" field is the timestamp to record in rows and events. It normally equals
+	// leaderClock. If the previous entry has a later timestamp, that timestamp is used instead, so
+	// that recorded times never decrease.
 	leaderClock, now job.Time
 	// actor and namespace are copied from the current command. An empty actor means that the actor
 	// is unknown. An empty namespace means the default namespace.
@@ -176,9 +177,9 @@ func (a *entryApplier) storeJob(old, next *model.Job) {
 // nextRev returns the next revision for the job or operation with the given ID. This is normally
 // rev+1.
 //
-// A restore discards the changes made after the backup, but clients may have seen the revisions of
-// those changes. To avoid reusing those revisions, nextRev returns at least RestoreIndex for a row
-// that was created before the last restore.
+// A restore moves revisions backward. For example, a client may have seen revision 7 of a job that
+// the backup holds at revision 5. To avoid issuing revisions 6 and 7 again, nextRev returns at
+// least RestoreIndex for a row that was created before the last restore.
 func (s *state) nextRev(id job.ID, rev uint64) uint64 {
 	if base := s.activeSettings.RestoreIndex; uint64(id) <= base { //nolint:gosec // IDs are positive
 		return max(rev+1, base)

@@ -69,8 +69,9 @@ func (a *entryApplier) recordConnectionHistory(old, next *model.Agent) {
 	}
 }
 
-// appendAgentHistory adds an entry to an agent's history. It does nothing before
-// schema.VersionPlacement, because older nodes do not store the history.
+// appendAgentHistory adds an entry to an agent's history. It does nothing if the cluster's schema
+// is older than schema.VersionPlacement, because such a cluster may include nodes that do not store
+// the history.
 func (a *entryApplier) appendAgentHistory(next *model.Agent, event, detail string) {
 	if a.schemaVersion >= schema.VersionPlacement {
 		next.History = model.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: event, Detail: record.TruncateDetail(detail), Node: next.Node, By: a.actor})

@@ -12,9 +12,10 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// updateAgents calls change on a copy of each listed agent, skipping unknown IDs. If change returns
-// true, updateAgents stores the copy. It also adds the detail string returned by change to the
-// agent's history and to an event of type e.
+// updateAgents applies an edit to each listed agent, skipping unknown IDs. The "change" callback
+// edits a copy of the agent's row. It returns a description of the edit and reports whether it
+// changed anything. For each changed agent, updateAgents stores the row, adds the description to
+// the agent's history, and emits an event of type e.
 func (a *entryApplier) updateAgents(ids []string, r *command.Result, e job.EventType, change func(next *model.Agent) (detail string, changed bool)) error {
 	for _, id := range ids {
 		old, err := a.tables.Agents.Get(context.Background(), model.Key(id))
@@ -108,9 +109,9 @@ func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 	})
 }
 
-// setOrClearAgentOrders records a request for agents to drain, shut down or restart. A zero
-// c.Action means that the agents have completed an earlier request. In that case,
-// setOrClearAgentOrders clears the completed request instead.
+// setOrClearAgentOrders sets or clears the pending stop request of each listed agent. A nonzero
+// c.Action requests a drain, shutdown or restart. A zero c.Action clears a request that the agent
+// has completed, which is identified by c.CompletedOrderIndex.
 func (a *entryApplier) setOrClearAgentOrders(c *command.OrderAgents, r *command.Result) error {
 	if c.Action == 0 {
 		return a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {

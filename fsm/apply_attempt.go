@@ -256,9 +256,13 @@ func incrementOutcomeCounter(j *model.Job, o job.Outcome) {
 	}
 }
 
-// setNextReadyTime sets the ready time of a job that will run again. A wait or a run time in the
-// command takes precedence. Otherwise, if the attempt was revoked or lost, the job keeps its
-// position in the queue, because the job was not at fault.
+// setNextReadyTime sets the time at which a job becomes ready for its next attempt. The first
+// matching rule applies:
+//   - If c.StepWait is set, the job waits for that step's timer or signal.
+//   - If c.RunAt is set, the job becomes ready at that time.
+//   - If the attempt was revoked or lost, the job was not at fault. It keeps its ready time, and
+//     therefore its position in the queue.
+//   - Otherwise the job is ready now.
 func (a *entryApplier) setNextReadyTime(j *model.Job, c *command.Finish) {
 	switch {
 	case c.StepWait != nil:

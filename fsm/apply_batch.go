@@ -50,10 +50,10 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 	return nil
 }
 
-// checkBatchJobs validates the initial jobs of a new batch and sets their batch ID. It rejects a
-// submission if another job already has the same idempotency key. Such a submission would be
-// deduplicated instead of adding a job to the batch, so the batch could end before that work was
-// done.
+// checkBatchJobs validates the initial jobs of a new batch and sets their batch ID.
+//
+// It rejects a job whose idempotency key is already in use. The key would match an existing job, so
+// no job would be added to the batch. The batch could then end without waiting for that work.
 func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error {
 	seen := make(map[string]bool)   // idempotency keys of earlier items; used only for lookups
 	var dedupIndexes map[string]int // deduplication key to item index; used only for lookups
@@ -99,12 +99,13 @@ func (a *entryApplier) insertBatch(b *model.Batch) error {
 	return err
 }
 
-// requireAcceptingBatch returns a batch if the caller may add to it, and a rejection otherwise. The
-// argument named from is the attempt that issued the command, or nil.
+// requireAcceptingBatch returns the batch with the given ID, or a rejection if the caller may not
+// add to it. If a running job issued the command, "from" identifies that job's attempt. Otherwise
+// "from" is nil.
 //
-// An open batch accepts additions from any caller. A closed batch accepts additions only from its
-// own jobs, and only during an active attempt. The active attempt proves that the batch has not
-// ended yet.
+// Any caller may add to an open batch. Once the batch is closed, the caller must be one of the
+// batch's own jobs and must have an active attempt. This is safe because a batch cannot end while
+// one of its jobs is active.
 func (a *entryApplier) requireAcceptingBatch(id job.ID, from *command.Attempt) (*model.Batch, error) {
 	b, err := a.batches.find(id)
 	switch {
@@ -157,9 +158,10 @@ func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
 	return err
 }
 
-// checkExistingJobInBatch checks a submission to a batch when its idempotency key matches an
-// existing job. If the existing job is not in the batch, the submission is rejected. Accepting it
-// would make the client wrongly assume that the batch waits for the existing job.
+// checkExistingJobInBatch handles a submission that specifies a batch and repeats the idempotency
+// key of the job with the given ID. It returns a rejection if that job is not in the batch.
+// Otherwise the client would receive the job's ID and wrongly assume that the batch waits for the
+// job.
 func (a *entryApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) error {
 	if c.Spec.Batch == 0 {
 		return nil

@@ -40,8 +40,9 @@ func (a *entryApplier) endFinishedBatches() error {
 	return a.deferredReadErr
 }
 
-// endBatchIfFinished ends a closed batch if all its jobs and child batches have finished. A failed
-// batch changes to succeeded once all its failures have been retried successfully.
+// endBatchIfFinished ends a closed batch if all its jobs and child batches have finished. It also
+// handles a batch that has already failed: if all the failed jobs have since been retried
+// successfully, the batch ends again, this time as succeeded.
 func (a *entryApplier) endBatchIfFinished(id job.ID) error {
 	old, err := a.batches.find(id)
 	if err != nil || old == nil || old.State == job.BatchOpen || old.Unfinished() > 0 {
@@ -76,12 +77,13 @@ func (a *entryApplier) endBatchIfFinished(id job.ID) error {
 	return a.batches.countEndInParent(b, first)
 }
 
-// reserveCallbackJobIDs returns the templates of the callbacks that must run because b has ended.
-// It records in b the IDs that the callback jobs will receive. These are the next unissued IDs, so
-// the caller must create the jobs immediately and in order.
+// reserveCallbackJobIDs selects the callbacks to run now that b has ended, and returns their
+// templates. It also stores the callbacks' future job IDs in b.Callbacks. It predicts these IDs
+// without allocating them, so the caller must create the returned jobs in order, before it
+// allocates any other ID.
 //
-// A failed batch can end a second time if its failed jobs are retried successfully. The parameter
-// "first" is true when b ends for the first time.
+// The parameter "first" is false if b failed earlier and has now succeeded after retries. In that
+// case, only the OnSuccess callback runs.
 func (a *entryApplier) reserveCallbackJobIDs(b *model.Batch, first bool) (list []*model.Template) {
 	succeeded := b.State == job.BatchSucceeded
 	for _, x := range [...]struct {

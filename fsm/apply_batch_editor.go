@@ -16,7 +16,7 @@ type batchEditor struct {
 	table         *tables.BatchTable
 	unstoredBatch *model.Batch // the batch being edited, or nil
 	endCheckQueue []job.ID     // batches that may have ended with the current command
-	notifyCost    int          // cost of the edited batches, counted toward maxNotifyCostPerEntry
+	notifyCost    int          // memory cost of the batches that this entry has edited; see maxNotifyCostPerEntry
 }
 
 // find returns a batch for reading, or nil if it does not exist.

@@ -49,9 +49,10 @@ func (a *entryApplier) requestVerification(*command.Verify) error {
 	return nil
 }
 
-// rebaseAfterRecovery prevents a recovered cluster from reusing the IDs and revisions that were
-// issued by lost log entries. It advances both RestoreIndex and the ID counter to this entry's log
-// index. When a backup is restored, backupToSnapshot makes the same changes.
+// rebaseAfterRecovery advances RestoreIndex and the ID counter to this entry's log index. A
+// recovery can lose log entries that had already issued IDs and revisions, and advancing the
+// counters prevents the cluster from issuing those numbers again. backupToSnapshot does the same
+// for a restore.
 func (a *entryApplier) rebaseAfterRecovery() {
 	a.lastIssuedID = max(a.lastIssuedID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
 	a.feedTrimmedIndex = a.index

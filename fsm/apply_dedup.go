@@ -41,11 +41,11 @@ func (a *entryApplier) checkUniqueConflict(s *model.Spec) error {
 // duplicateMatch describes the existing job that a submission duplicates.
 type duplicateMatch struct {
 	existingID job.ID // zero if there is no duplicate
-	// The outcome field specifies how the submission is merged into the existing job. A zero
-	// outcome means that nothing is merged: the submission becomes a new job, which waits for the
-	// existing job.
+	// The outcome field specifies how to merge the submission into the existing job. If it is zero,
+	// the submission is not merged. Instead it becomes a new job that waits for the existing job.
 	//
-	// The existingJob field is nil if the existing job does not need to change.
+	// The existingJob field holds the existing job's row if that row must be updated, and is nil
+	// otherwise.
 	outcome     job.DedupOutcome
 	existingJob *model.Job
 }
@@ -74,10 +74,12 @@ func (a *entryApplier) findDuplicate(s *model.Spec) (m duplicateMatch, err error
 	return duplicateMatch{id, job.DedupReplaced, old}, nil
 }
 
-// mergeIntoDuplicate looks for an existing job that an accepted submission duplicates, and merges
-// the submission into that job. If nothing was merged, r.Existing remains false and the caller must
-// create a new job. If the returned predecessor is nonzero, the new job must wait for the
-// predecessor.
+// mergeIntoDuplicate tries to merge an accepted submission into an existing job with the same
+// deduplication key. If it succeeds, it sets r.Existing. Otherwise the caller must create a new
+// job.
+//
+// In some cases the new job must wait for the existing job to finish. mergeIntoDuplicate then
+// returns the existing job's ID as the predecessor.
 func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) (predecessor job.ID, err error) {
 	m, err := a.findDuplicate(&c.Spec)
 	if err != nil || m.existingID == 0 {
@@ -135,9 +137,11 @@ func (a *entryApplier) replaceJob(old *model.Job, c *command.Submit) {
 	}
 }
 
-// collectPayload adds a payload to a job that is collecting payloads, and makes the job ready once
-// it has enough. If adding the payload would exceed the size limit, collectPayload omits the
-// payload, makes the job ready and returns false.
+// collectPayload adds a payload to a job that is collecting payloads. When the job has Collect.Max
+// payloads, it becomes ready to run.
+//
+// collectPayload returns false if the payload would make the job exceed the size limit. The job
+// then becomes ready with the payloads that it already has.
 func (a *entryApplier) collectPayload(old *model.Job, payload job.JSON) bool {
 	j := new(*old)
 	got := *old.Collected

@@ -38,8 +38,8 @@ func (d dedupKeyStore) release(j *model.Job) {
 	model.SetRelations(j, relations)
 }
 
-// releaseForDeletedJob frees the deduplication key of the deleted job j. It does nothing if j's
-// hold on the key had already expired and another job now holds the key.
+// releaseForDeletedJob frees the deduplication key of the deleted job j. The key may have expired
+// and been acquired by another job. In that case, the other job keeps the key.
 func (d dedupKeyStore) releaseForDeletedJob(j *model.Job) error {
 	if !hasDedupKey(j) {
 		return nil
@@ -65,9 +65,9 @@ func (d dedupKeyStore) jobHoldingKey(namespace string, s *model.Spec) (job.ID, e
 	return row.JobOrRunID, nil
 }
 
-// jobBlockingRetry checks whether the finished job j can be retried without violating its
-// uniqueness. If another job now holds j's deduplication key, jobBlockingRetry returns the other
-// job's ID. Otherwise it returns 0.
+// jobBlockingRetry returns the ID of the job that prevents a retry of the finished unique job j, or
+// 0 if there is none. A job prevents the retry if it now holds j's deduplication key, because j
+// would be a duplicate of that job.
 func (d dedupKeyStore) jobBlockingRetry(j *model.Job) (job.ID, error) {
 	if j.Unique == nil || j.Unique.Period > 0 || hasDedupKey(j) || !j.State.Terminal() {
 		return 0, nil

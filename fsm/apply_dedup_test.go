@@ -91,8 +91,8 @@ func TestUnique(t *testing.T) {
 		if second.Existing {
 			t.Error("a running job blocked a duplicate although its state is not listed")
 		}
-		// The first job returns to pending, but duplicates must still match the second job, which
-		// now holds the deduplication key.
+		// The first job fails and returns to pending, so both jobs are now waiting. The second job
+		// holds the deduplication key, so a new duplicate must match the second job.
 		h.finishAttempt(first, job.OutcomeFailed, job.Pending, nil)
 		if r := h.mustApply(uniqueSubmit("a", waiting)); r.Job != second.Job {
 			t.Errorf("with jobs %d and %d waiting, a duplicate matched job %d, want the second", first, second.Job, r.Job)
@@ -331,7 +331,7 @@ func TestDebounce(t *testing.T) {
 	if j := h.job(first); j.State != job.Scheduled || j.ReadyAt != start+1000 {
 		t.Fatalf("got state %s, ready after %d ms; want scheduled, 1000 ms", j.State, j.ReadyAt-start)
 	}
-	for i, want := range []job.Time{1900, 2500, 2500} { // the ready time is at most max_wait after the first submission
+	for i, want := range []job.Time{1900, 2500, 2500} { // each submission postpones the job, up to max_wait after the first submission
 		h.now = start + job.Time(i+1)*900 - 1
 		r := h.mustApply(debouncedSubmit(fmt.Sprint(i)))
 		if j := h.job(first); r.Job != first || r.DedupOutcome != job.DedupDebounced || j.ReadyAt != start+want || string(j.Payload) != fmt.Sprint(i) {

@@ -25,13 +25,13 @@ const (
 	bytesPerNotifyCost    = 16 << 10
 )
 
-// maxUnlinkedBytes limits the total size of the job rows that one log entry rewrites to unlink
-// failed dependents. When a waiting job fails, it is removed from the row of each of its
-// dependencies (see unlinkedDependencyBytes).
+// maxUnlinkedBytes limits the total size of the rows that one log entry rewrites when waiting jobs
+// fail. Each of a job's dependencies lists the job as a dependent. When the job fails, those rows
+// are rewritten to remove it from the lists. The running total is kept in unlinkedDependencyBytes.
 //
-// The limit is deliberately larger than the maximum in-memory size of one request's dependencies.
-// Jobs that share the same dependencies can therefore all fail in one entry without reaching this
-// limit.
+// The limit is deliberately higher than cost.MaxRelatedBytes, which caps the size of one request's
+// dependencies. Jobs that share the same dependencies can therefore all fail in one entry without
+// reaching the limit.
 const maxUnlinkedBytes = cost.MaxRelatedBytes + 1<<20
 
 // pendingSideEffects tracks the updates to related jobs that remain to be applied after a command.
@@ -51,9 +51,9 @@ type pendingSideEffects struct {
 	dependencyCacheBytes int
 }
 
-// pendingUnlink identifies a job that has stopped waiting for its dependencies. Each dependency
-// still lists the job in its Relations field and must be updated. The exception is
-// skipDependencyID, which has already been updated.
+// pendingUnlink is a queued request to remove a job from the dependent lists of its dependencies,
+// because the job no longer waits for them. The dependency identified by skipDependencyID has
+// already been updated and is skipped.
 type pendingUnlink struct {
 	dependentID      job.ID
 	dependencies     []job.ID
@@ -173,7 +173,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 		relations.Dependents = relations.Dependents[1:]
 		waits, err := a.notifyDependent(next, done)
 		if err == nil {
-			err = a.endFinishedBatches() // do this now, so that the batches and their parents count toward maxNotifyCostPerEntry
+			err = a.endFinishedBatches() // end batches inside the loop, so that their cost counts toward maxNotifyCostPerEntry
 		}
 		if err != nil {
 			return err
@@ -232,9 +232,9 @@ func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool, 
 	return waits, nil
 }
 
-// countUnlinkedBytes adds the sizes of j's dependency rows to unlinkedDependencyBytes. These rows
-// must be rewritten to remove the failed job j from their lists of dependents. It skips rows that
-// this entry has already counted, and the dependency whose ID equals the parameter "except".
+// countUnlinkedBytes records the cost of removing the failed job j from the dependent lists of its
+// dependencies. It adds the size of each dependency's row to unlinkedDependencyBytes. A row is
+// counted at most once per log entry. The parameter "except" is the ID of a dependency to skip.
 func (a *entryApplier) countUnlinkedBytes(j *model.Job, except job.ID) error {
 	for _, id := range j.WaitingFor {
 		if id == except || a.countedDependencyIDs[id] {
@@ -274,7 +274,7 @@ func statusOfDependency(on *model.Job, s *model.Spec) dependencyStatus {
 	case !on.State.Terminal():
 		return dependencyPending
 	case s.DependsOn == nil || !slices.Contains(s.DependsOn.Jobs, on.ID):
-		return dependencySatisfied // the job only waited for a duplicate to finish, so any outcome is enough
+		return dependencySatisfied // the dependency is an earlier duplicate, not a declared dependency, so its outcome does not matter
 	}
 	switch s.DependsOn.OnFailure {
 	case job.DependencyFailureContinue:
@@ -376,12 +376,13 @@ func jobIDs(jobs []*model.Job) (ids []job.ID) {
 	return ids
 }
 
-// linkNewJob sets up the relations of a new job before it is stored. The job waits for the
-// predecessor job, if there is one. It also waits for its dependencies, except those in the done
-// list.
-//
-// If the job uses debouncing or collecting, linkNewJob starts the waiting period. If the job is
-// deduplicated, linkNewJob acquires its deduplication key.
+// linkNewJob sets up the dependencies and deduplication of the new job j, which must not have been
+// stored yet:
+//   - It makes j wait for its dependencies. The parameter "done" lists the dependencies that are
+//     known to have completed, which are skipped.
+//   - If predecessor is nonzero, it makes j wait for that job too.
+//   - If j uses debouncing or collecting, it starts the waiting period.
+//   - If j is deduplicated, it acquires j's deduplication key.
 func (a *entryApplier) linkNewJob(j *model.Job, predecessor job.ID, done []job.ID) error {
 	if err := a.linkDependencies(j, record.JobsToWaitFor(j.Spec, predecessor, done), false); err != nil {
 		return err

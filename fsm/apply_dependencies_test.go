@@ -54,7 +54,7 @@ func TestDependsOn(t *testing.T) {
 		x := h.mustApply(submitCommand(nil)).Job
 		h.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		h.wantJobState(h.mustApply(dependentSubmit(x)).Job, job.Pending)
-		c := dependentSubmit(x, 99) // the node that admitted the job saw job 99 as completed
+		c := dependentSubmit(x, 99) // job 99 does not exist, but the command lists it as already completed
 		c.CompletedDeps = []job.ID{99}
 		h.wantJobState(h.mustApply(c).Job, job.Pending)
 	})

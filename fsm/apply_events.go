@@ -125,8 +125,9 @@ func (a *entryApplier) emitCustomEvent(c *command.EmitEvent, r *command.Result) 
 	return nil
 }
 
-// emitStepEvents adds the events of a run's "emit" steps to the feed. If the run is a loop
-// iteration, the events name the run of the whole workflow, as run.id does in expressions.
+// emitStepEvents adds the events of a run's "emit" steps to the feed. A loop iteration may execute
+// as a child run. Its events carry the ID of the enclosing workflow run instead of the child's ID.
+// This is the same ID that run.id returns in expressions.
 func (a *entryApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) error {
 	for len(events) > 0 && r.LoopStep != "" && r.Parent != nil {
 		parent, err := a.tables.Runs.Get(context.Background(), r.Parent.Run)

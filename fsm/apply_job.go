@@ -204,7 +204,7 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		a.storeJob(old, j)
 		a.events.emitJob(job.JobRedriven, j)
 		r.AffectedCount++
-		if err := a.drainRelationUpdates(); err != nil { // reacquire unique keys now, because the next job may be a duplicate
+		if err := a.drainRelationUpdates(); err != nil { // let j reacquire its unique key now, so that a duplicate later in c.Jobs is skipped
 			return err
 		}
 	}
@@ -224,7 +224,7 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 			continue
 		}
 		if old.HasDependents() {
-			continue // keep the job while any dependent is yet to be notified or is waiting for this job to be retried
+			continue // a dependent still needs this job: it has not been notified yet, or it is waiting for a retry
 		}
 		for i := range old.Attempts {
 			if err := a.attemptLogs.delete(id, &old.Attempts[i]); err != nil {

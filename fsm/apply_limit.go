@@ -13,8 +13,10 @@ import (
 // declared limit stays in memory, and resolving a new key scans them all.
 const maxDeclaredLimits = 10_000
 
-// chargeRate charges one job start to a rate limit by advancing the key's next allowed start time.
-// It does nothing on older schemas, because older nodes ignore rate charges.
+// chargeRate records that a job with a rate limit has started, by advancing the time at which the
+// next job with the same key may start. It does nothing if the schema is older than
+// schema.VersionTypesBatchesLimits, because the cluster may then include nodes that ignore rate
+// charges.
 func (a *entryApplier) chargeRate(m command.RateCharge) {
 	if a.schemaVersion < schema.VersionTypesBatchesLimits {
 		return

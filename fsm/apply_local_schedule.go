@@ -104,8 +104,9 @@ func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) (
 	j := new(*created)
 	j.Attempts, j.AttemptsDropped = slices.Clone(c.Attempts), c.Attempts[len(c.Attempts)-1].Number-len(c.Attempts)
 	j.State, j.Agent, j.Fence, j.StartedAt, j.FinishedAt = c.FinalJobState, s.Agent, job.Fence(a.index), a.now, a.now
-	// These attempts ran without being dispatched, so assign their fencing tokens now. The last
-	// attempt gets this entry's log index, and each earlier attempt gets the next lower number.
+	// The agent ran these attempts on its own, so they have no fencing tokens yet. Number them
+	// backward from this entry's log index. For example, at index 100, three attempts get the
+	// tokens 98, 99 and 100.
 	fence := j.Fence
 	for i := range slices.Backward(j.Attempts) {
 		at := &j.Attempts[i]

@@ -40,8 +40,9 @@ func TestLocalSchedule(t *testing.T) {
 	h.mustReject(set("s", "", first.Rev, 0), "schedule_agent_immutable")
 	h.mustReject(report("stranger", executedTick(10, 20, job.Completed)), job.ErrScheduleNotFound.Code)
 
-	// The schedule is updated while the agent is offline. Next, the agent repeats a report because
-	// the acknowledgment was lost. Finally, one of the agent's reports is lost.
+	// Update the schedule while the agent is offline, and then send three reports. The second
+	// report repeats tick 20, as if the first acknowledgment had been lost. The third report skips
+	// tick 40, as if a report had been lost.
 	h.mustApply(set("s", "edge", first.Rev, 1000))
 	h.mustApply(report("edge", executedTick(10, 20, job.Completed)))
 	h.mustApply(report("edge", executedTick(10, 20, job.Completed), executedTick(20, 30, job.Completed)))

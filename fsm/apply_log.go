@@ -6,8 +6,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// lateLogGraceMillis is how long an attempt's log lines are still accepted once the attempt has
-// finished. The elapsed time is computed from the timestamps of Raft log entries.
+// lateLogGraceMillis is how long after the end of an attempt its log lines are still accepted. The
+// time is measured with the timestamps of Raft log entries.
 const lateLogGraceMillis = 60_000
 
 // appendLog stores lines of an attempt's log. Half of the log's size limit is reserved for the
@@ -42,9 +42,9 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error 
 	return nil
 }
 
-// requireLogAttempt returns the job and attempt that c's lines belong to, or a rejection if the
-// lines must not be stored. Normally the attempt must be active. If c.Agent is set, an attempt that
-// recently finished on that agent is also accepted.
+// requireLogAttempt returns the job and attempt that wrote the log lines in c. It returns a
+// rejection if the attempt is not active, with one exception. If c.Agent identifies the agent that
+// ran the attempt, lines are accepted for lateLogGraceMillis after the attempt has finished.
 func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, *job.Attempt, error) {
 	if c.Agent == "" {
 		j, err := a.requireAttempt(c.Job, c.Fence)

@@ -107,7 +107,7 @@ func (w *logWriter) addLine(line job.LogLine) error {
 	if missing < 0 || missing > line.DroppedLines {
 		return nil
 	}
-	if missing < line.DroppedLines { // some of the lines that the sender dropped had already been stored
+	if missing < line.DroppedLines { // the sender's count includes lines that are already stored, so reduce it to the actual gap
 		line.DroppedBytes = int64(float64(line.DroppedBytes) * float64(missing) / float64(line.DroppedLines))
 		line.DroppedLines = missing
 	}
@@ -169,9 +169,9 @@ func (w *logWriter) ensureChunk(size int) error {
 	return nil
 }
 
-// frozenChunkCount returns the number of chunks that accept no more lines. A log consists of a
-// head, which holds the earliest lines, and a tail. Once the head is full, its chunks are frozen
-// and new lines go to the tail.
+// frozenChunkCount returns the number of chunks at the start of the log that are closed to new
+// lines. These chunks form the log's head, which keeps the earliest lines. The result is 0 until
+// the head is full.
 func (w *logWriter) frozenChunkCount() int {
 	if w.head.HeadIsFull {
 		return w.head.HeadChunkCount

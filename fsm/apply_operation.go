@@ -18,9 +18,9 @@ func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Resu
 	}
 	running := 0
 	a.tables.Operations.Each(func(_ model.Key, o *model.Operation) {
-		// Count running bulk deletions separately from all other running operations when enforcing
-		// the limit. If a full disk stalls the other operations, a deletion can then still start
-		// and free some space.
+		// Bulk deletions have their own quota of running operations, and all other actions share a
+		// second quota. If a full disk stalls the other operations, an operator can still start a
+		// deletion to free space.
 		if o.State == job.OperationRunning && (o.Action == job.BulkDelete) == (c.Action == job.BulkDelete) {
 			running++
 		}
@@ -81,7 +81,7 @@ func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result
 		if err := a.applyOperationToJob(o, id); err != nil {
 			return err
 		}
-		if err := a.drainRelationUpdates(); err != nil { // update related jobs now, because the next job may be a duplicate or a dependent
+		if err := a.drainRelationUpdates(); err != nil { // update related jobs first, because the next job in c.Jobs may duplicate this job or depend on it
 			return err
 		}
 	}
@@ -102,7 +102,7 @@ func (a *entryApplier) applyOperationToJob(o *model.Operation, id job.ID) error 
 	case job.BulkCancel:
 		before := len(a.events.events)
 		err = a.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason)}, &r)
-		r.AffectedCount = len(a.events.events) - before // 0 if cancellation had already been requested
+		r.AffectedCount = len(a.events.events) - before // cancelJob emits no event if cancellation was already requested
 	case job.BulkRetry:
 		err = a.retryJob(&command.Retry{Job: id}, &r)
 	case job.BulkRedrive:

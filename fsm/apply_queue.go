@@ -14,10 +14,9 @@ import (
 // pauseOrResumeQueue pauses or resumes a queue.
 func (a *entryApplier) pauseOrResumeQueue(c *command.SetQueue) error {
 	key := a.namespacedKey(c.Queue)
-	// Reject a request to resume an unknown queue, but only if the schema is schema.VersionSettings
-	// or later. With an older schema, the cluster may include older nodes, which create the queue
-	// instead of rejecting the request. This node must do the same, so that all nodes reach the
-	// same state.
+	// Reject a request to resume a queue that does not exist. Nodes that predate
+	// schema.VersionSettings create the queue instead. Until the cluster has migrated to that
+	// version, this node must create the queue too, so that all nodes reach the same state.
 	if !c.Paused && a.schemaVersion >= schema.VersionSettings {
 		if _, ok := a.tables.Queues.Get(key); !ok {
 			return reject(errNoQueue(c.Queue))

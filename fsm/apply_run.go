@@ -24,12 +24,12 @@ import (
 // started step produces only one result.
 const maxInboxMessages = 1000
 
-// To save space in an inbox with many messages, large step outputs are spilled: each is stored in a
-// separate row instead of in the inbox (see model.SpilledPayloadItemRef). The size above which an
-// output is spilled depends on the number of messages in the inbox:
-//   - With any number of messages, it is maxInboxOutputBytes.
-//   - With at least minInboxLengthToSpill messages, it is maxInlineOutputBytes.
-//   - With at least backlogInboxLength messages, it is maxBacklogOutputBytes.
+// A large step output is spilled, which means that it is stored in a separate row instead of in the
+// run's inbox (see model.SpilledPayloadItemRef). The fuller the inbox, the lower the size
+// threshold:
+//   - An output larger than maxInboxOutputBytes is spilled even if the inbox is empty.
+//   - From minInboxLengthToSpill messages on, the threshold is maxInlineOutputBytes.
+//   - From backlogInboxLength messages on, the threshold is maxBacklogOutputBytes.
 const (
 	maxInboxOutputBytes   = 256 << 10
 	minInboxLengthToSpill = 8
@@ -227,7 +227,7 @@ func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string
 		return err
 	}
 	next := new(*old)
-	m.At = cmp.Or(m.At, a.now) // a signal keeps its time when one run passes it to another
+	m.At = cmp.Or(m.At, a.now) // a signal forwarded from another run keeps its original timestamp
 	if m.Kind == model.RunStepEnded && shouldSpillOutput(len(m.Payload), len(old.Inbox)) {
 		m = a.spillOutput(old, *m)
 	}
@@ -251,9 +251,11 @@ func shortenMessage(m model.RunMessage) *model.RunMessage {
 	return &m
 }
 
-// isRedundantMessage reports whether a new message of the given kind would have no effect. Only a
-// cancellation or a pause can be redundant. It is redundant if the inbox already has a message of
-// the same kind, and no later message could resume the workflow run.
+// isRedundantMessage reports whether a new cancel or pause message would only repeat a message that
+// is already in the inbox. It returns false for all other kinds.
+//
+// A repeat is not redundant if the run may have resumed in between. For example, a new pause is
+// redundant if the inbox holds [pause], but not if it holds [pause, resume].
 func isRedundantMessage(inbox []model.RunMessage, kind model.RunMessageKind) bool {
 	if kind != model.RunCancel && kind != model.RunPause {
 		return false

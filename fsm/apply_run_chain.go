@@ -19,9 +19,9 @@ type runChainLimiter struct {
 	totals        model.ChainTotals
 }
 
-// chainOf returns a limiter for the workflow runs that are started by the run named "origin". The
-// limiter uses the totals stored in the root run of origin's chain. If that root has been deleted,
-// origin becomes the new root.
+// chainOf returns the limiter to use when the run "origin" starts other workflow runs. The limiter
+// starts with the totals stored in the chain's root run. If the root run has been deleted, origin
+// becomes the new root.
 func (a *entryApplier) chainOf(origin *model.Run) (*runChainLimiter, error) {
 	root, link := origin, new(model.RunChain)
 	if origin.Chain != nil {
@@ -83,9 +83,12 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 	return c.childPosition, nil
 }
 
-// startsNewChain reports whether spec describes a restart, in which a root run starts its own
-// workflow again without waiting for the result. The new workflow run then becomes the root of a
-// new chain. See job.ChainRestartAfter.
+// startsNewChain reports whether the run described by spec becomes the root of a new chain instead
+// of joining the current chain. This lets a long-running workflow restart itself without reaching
+// the chain's limits. All of these conditions must hold:
+//   - The chain's root run is starting its own workflow again, without waiting for the result.
+//   - The root run started at least job.ChainRestartAfter ago.
+//   - The chain has no earlier recursive run or restart.
 func (c *runChainLimiter) startsNewChain(spec *model.RunSpec, now job.Time) bool {
 	return c.childPosition.Depth == 1 && c.totals.RecursiveRuns == 0 && spec.Cause.Kind == causeKindDetachedRun && spec.Workflow == c.causingRun.Workflow &&
 		now.Sub(c.causingRun.StartedAt) >= job.ChainRestartAfter
@@ -139,11 +142,11 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*model.ChainTo
 	a.tables.Runs.Put(root, next)
 }
 
-// admitRunToChain returns the chain position for the workflow run that c starts, or a rejection if
-// the chain has reached a limit.
+// admitRunToChain adds the workflow run that c starts to the chain of the run that triggered it. It
+// returns the new run's position in the chain, or a rejection if the chain has reached a limit.
 //
-// If no existing run triggered the new run, the position is normally nil. The exception is when
-// c.AfterTriggerError is set: the returned position then holds only that flag.
+// If there is no triggering run, there is no chain to join, and the result is nil. However, if
+// c.AfterTriggerError is set, the result is an otherwise empty RunChain that carries this flag.
 func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChain, err error) {
 	var origin *model.Run
 	if c.TriggeringRunID != 0 {

@@ -65,10 +65,11 @@ func stepEventDetail(m *model.RunMessage) string {
 	return m.Step + " " + m.State.String()
 }
 
-// errCannotRetryStepJob rejects a retry of a job that executed a workflow step. The workflow run
-// has already recorded the job's outcome. It would ignore the result of a retry, and could never
-// compensate for the retried work. Retrying the workflow run later would also execute the step once
-// more.
+// errCannotRetryStepJob rejects a retry of a job that executed a workflow step. The step's workflow
+// run has already recorded the job's outcome, so retrying the job alone would cause these problems:
+//   - The run would ignore the new result.
+//   - The run could not compensate for the retried work.
+//   - A later retry of the run would execute the step yet again.
 func errCannotRetryStepJob(j *model.Job) error {
 	return reject(job.Errorf(job.Conflict, "job_owned_by_run", "job %d cannot be retried on its own because it executed step %s of run %d", j.ID, j.RunStep.Step, j.RunStep.Run).
 		WithHint("retry the step with `orrery run retry %d`", j.RunStep.Run))

@@ -50,13 +50,13 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 			return reject(errScheduleRevision(old))
 		}
 		if c.TickCursor != 0 && c.TickCursor < old.TickCursor {
-			// A tick was recorded after this command was built, so the command's next tick time is
-			// stale. Using that time could drop ticks without reporting them.
+			// The schedule recorded another tick after this command was built, so c.NextTickAt is
+			// out of date. Storing it could skip ticks without reporting them as missed.
 			return reject(errScheduleRevision(old))
 		}
 		if c.TickCursor == 0 && model.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec) {
 			r.Existing = true
-			return nil // unchanged; the command was proposed only to record its request ID
+			return nil // the definition is unchanged; the command was proposed only to record its request ID
 		}
 		next = new(*old)
 	}
@@ -68,7 +68,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 	switch {
 	case c.TickCursor == 0:
 	case old != nil && old.Agent != "":
-		next.Next = c.NextTickAt // keep the cursor, because the agent may still report ticks of the old definition
+		next.Next = c.NextTickAt // leave TickCursor unchanged, because the agent may still report ticks from the old definition
 	default:
 		if old != nil && old.Next > old.TickCursor && old.Next <= c.TickCursor {
 			a.recordSupersededTicks(old, next)
@@ -169,9 +169,10 @@ func (a *entryApplier) trackScheduleOpenJob(old, next *model.Job) {
 	a.updateScheduleOpenJobs(next.ScheduleKey(), next.ID, next.State.Terminal())
 }
 
-// updateScheduleOpenJobs records that a job or workflow run created by a schedule has finished. If
-// the parameter "ended" is false, it records that the job or run was reopened instead. Once all of
-// the schedule's jobs and runs have finished, its queued tick becomes ready to fire.
+// updateScheduleOpenJobs updates a schedule's record of its unfinished jobs and workflow runs. The
+// parameter "ended" is true if the job or run with the given ID has finished, and false if it has
+// been reopened by a retry. When the last one finishes, the schedule's queued tick, if any, becomes
+// ready to fire.
 func (a *entryApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended bool) {
 	row, _ := a.tables.Schedules.Peek(key)
 	if row == nil || id < row.ID {

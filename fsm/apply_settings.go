@@ -38,9 +38,10 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	return nil
 }
 
-// resetLongestLease lowers LongestLease to the current lease setting. The leader proposes
-// NarrowLease once no agent can still hold a lease granted under an earlier, longer setting. The
-// command is ignored if the settings changed after it was proposed.
+// resetLongestLease lowers LongestLease to the current lease setting. After an operator shortens
+// that setting, agents may still hold leases of the old length for a while. The leader proposes
+// NarrowLease when none of those leases remain. The command is ignored if the settings have changed
+// again since the proposal.
 func (a *entryApplier) resetLongestLease(c *command.NarrowLease) error {
 	old := a.tables.SettingsRow()
 	if old.Rev != c.SettingsRev || a.activeSettings.LongestLease == a.activeSettings.Lease {

@@ -86,8 +86,9 @@ func (a *entryApplier) startStepWait(j *model.Job, w *job.StepWait) {
 	a.consumeSignal(j) // the signal may have arrived before the wait began
 }
 
-// endStepWait completes j's waiting step, if there is one. It is called when j is dispatched. A job
-// with a waiting step is dispatched when the step's timer has expired or the job was promoted.
+// endStepWait marks the durable step that j is waiting on, if any, as done. It is called when j is
+// dispatched. At that point the wait is over, because the step's timer has expired or the job was
+// promoted.
 func (a *entryApplier) endStepWait(j *model.Job) {
 	if !j.Steps.Waiting() {
 		return

@@ -69,7 +69,7 @@ func (a *entryApplier) recordSubmission(c *command.Submit, r *command.Result) (e
 // submitAll submits jobs atomically. If any submission is rejected, no job is created.
 func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error {
 	if len(c.Jobs) == 0 {
-		return nil // leave r.Jobs nil, because an empty slice is decoded from disk as nil
+		return nil // leave r.Jobs nil rather than empty, so that the result is the same after it is reloaded from disk
 	}
 	ids := make([]job.ID, len(c.Jobs))
 	var keys map[string]int         // maps an idempotency key to the index of the first job with that key; never iterated
@@ -127,8 +127,10 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 	return nil
 }
 
-// checkDedupKeyWithinRequest records the deduplication key of item i. If an earlier item of the
-// request has the same key and item i uses job.ConflictReject, it returns a rejection.
+// checkDedupKeyWithinRequest detects duplicates among the items of one request. The dedupIndexes
+// map holds the index of the first item with each deduplication key. The function adds the key of
+// item i and returns the updated map. It returns a rejection if item i repeats an earlier key and
+// uses job.ConflictReject.
 func checkDedupKeyWithinRequest(dedupIndexes map[string]int, i int, s *model.Spec) (map[string]int, error) {
 	dedupKey := record.DedupKey(s)
 	if dedupKey == "" {

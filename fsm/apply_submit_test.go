@@ -176,8 +176,9 @@ func TestSubmitAll(t *testing.T) {
 	})
 }
 
-// TestDelayUsesLeaderClockWhenLogTimeIsAhead sets the leader's clock forward and then back. Due
-// times must be compared with the leader's clock, not with the later timestamp in the log.
+// TestDelayUsesLeaderClockWhenLogTimeIsAhead moves the leader's clock forward by a day and then
+// corrects it. Log timestamps never decrease, so they remain a day ahead. The state machine must
+// use the leader's clock, not the log timestamp, to decide whether a job is due.
 func TestDelayUsesLeaderClockWhenLogTimeIsAhead(t *testing.T) {
 	t.Parallel()
 	const day, hour = 24 * 3600 * 1000, 3600 * 1000

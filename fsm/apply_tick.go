@@ -77,11 +77,11 @@ func (a *entryApplier) recordUnfiredTicks(s *model.Schedule, t model.Tick) {
 	a.appendTickHistory(s, t)
 }
 
-// tickSkipReason returns the reason why a tick of s cannot create its job or workflow run. It
-// returns "" if the tick can fire.
+// tickSkipReason checks whether a tick of s can still create its job or workflow run. It returns ""
+// if so, and otherwise the reason for skipping the tick.
 //
-// The leader has already decided to fire the tick, but the state may have changed since that
-// decision. A change is most likely for a tick that was queued.
+// The check is needed because the state can change after the leader decides to fire a tick,
+// especially while the tick is queued. For example, the workflow may have been deleted.
 func (a *entryApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (string, error) {
 	if !matchesScheduleTarget(s, run) {
 		return "the schedule's target changed while the tick was queued", nil
@@ -144,10 +144,9 @@ func (a *entryApplier) fireQueuedTicks() error {
 	return nil
 }
 
-// matchesScheduleTarget reports whether a tick's run spec agrees with the schedule's current
-// definition. If the schedule starts a workflow, the spec must be non-nil and refer to that
-// workflow, because such a schedule has no job template to fall back on. If the schedule creates
-// jobs, the spec must be nil.
+// matchesScheduleTarget reports whether a tick would start what the schedule's current definition
+// specifies. A nil run means that the tick would create a job, which matches only a schedule that
+// creates jobs. A non-nil run matches only a schedule that starts the same workflow.
 func matchesScheduleTarget(s *model.Schedule, run *model.RunSpec) bool {
 	if run == nil {
 		return s.Workflow == ""

@@ -108,9 +108,10 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	return nil
 }
 
-// retainWorkflowForRollback is called when a run has finished. If the run is a child with
-// uncompensated work, it adds the run's workflow to the top-level ancestor's RetainedWorkflows. Loop
-// iterations need no entry, because they have the same workflow as their parent.
+// retainWorkflowForRollback prevents the workflow of the finished child run r from being deleted
+// while a rollback may still need it. If r has uncompensated work, the workflow is added to
+// RetainedWorkflows in r's top-level ancestor. Loop iterations are skipped, because they use the
+// same workflow as their parent.
 func (a *entryApplier) retainWorkflowForRollback(r *model.Run) (err error) {
 	if r.Parent == nil || r.LoopStep != "" || !r.Flags.Has(model.HasUncompensatedWork) {
 		return nil
@@ -130,11 +131,12 @@ func (a *entryApplier) retainWorkflowForRollback(r *model.Run) (err error) {
 	return nil
 }
 
-// countRetainingRun updates RetainingRunCount in the workflows that a run retains, when the run
-// changes from old to next. old is nil for a new run, and next is nil for a deleted run.
+// countRetainingRun keeps each workflow's RetainingRunCount up to date when a run changes from old
+// to next. The count is the number of runs that prevent the workflow from being deleted (see
+// workflowsRetainedBy). For a new run, old is nil. For a deleted run, next is nil.
 func (a *entryApplier) countRetainingRun(old, next *model.Run) {
 	before, after := workflowsRetainedBy(old), workflowsRetainedBy(next)
-	unchanged := min(len(before), len(after)) // entries are only ever appended
+	unchanged := min(len(before), len(after)) // the list is append-only, so the shorter slice is a prefix of the longer one
 	adjust := func(list []model.RetainedWorkflow, n int64) {
 		for _, x := range list {
 			if w, _ := a.tables.Workflows.Peek(model.KeyOf(cmp.Or(next, old).Namespace, x.Name)); w != nil && w.Matches(x) {
@@ -148,7 +150,8 @@ func (a *entryApplier) countRetainingRun(old, next *model.Run) {
 	adjust(after[unchanged:], 1)
 }
 
-// workflowsRetainedBy returns the workflows that cannot be deleted because of r, which may be nil.
+// workflowsRetainedBy returns the workflows that r may need for a rollback, and that therefore must
+// not be deleted. It returns nil if r is nil or has ended.
 func workflowsRetainedBy(r *model.Run) []model.RetainedWorkflow {
 	if r == nil || r.State.Ended() {
 		return nil

@@ -84,8 +84,9 @@ func (m *Machine) checkBackupSpace(path string) error {
 	return backupfile.CheckFreeSpace(path, info.Size(), m.cfg.DiskReserve())
 }
 
-// backupToSnapshot converts a backup file into a snapshot at the given log index. IDs, revisions
-// and other counters continue from that index (see NextCounterBase).
+// backupToSnapshot converts a backup file, in place, into a snapshot at the log position given by
+// "at". After the restore, IDs, revisions and other counters continue from at.Index (see
+// NextCounterBase).
 func (m *Machine) backupToSnapshot(ctx context.Context, path string, at SnapshotMarker) error {
 	now := job.TimeOf(time.Now())
 	hold, err := m.longestActiveLease(ctx)

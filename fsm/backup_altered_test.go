@@ -139,7 +139,7 @@ func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info)
 	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue = "new" })).Job
 	fence := h.dispatch(id)
 	h.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
-	for i := range min(id, 1000) + 1 { // the ID counter may be very large
+	for i := range min(id, 1000) + 1 { // visit at most 1,000 jobs, because an altered backup may have a huge ID counter
 		j, err := h.machine.Job(t.Context(), i)
 		if err != nil {
 			continue

@@ -156,8 +156,8 @@ func backupFuzzIterations(t *testing.T, n int) int {
 	return n
 }
 
-// A backup with randomly modified rows and a valid checksum must either be rejected, or restore to
-// a database that opens, verifies and runs jobs.
+// This test modifies random rows of a backup and recomputes its checksum. The backup may be
+// rejected. If it is accepted, the restored database must open, pass verification and run jobs.
 func TestRandomlyAlteredBackups(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)

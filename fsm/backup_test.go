@@ -285,9 +285,10 @@ func editBackupFile(t *testing.T, path string, change func()) {
 	}
 }
 
-// A truncated or bit-flipped backup must either be rejected or restore the original rows. If its
-// checksum was recomputed, the rows may differ, but the restored state machine must still accept
-// jobs.
+// This test damages a backup by truncating it or flipping bits. The backup must then either be
+// rejected or restore exactly the original rows. In some cases the test also recomputes the
+// checksum, which hides the damage. The restored rows may then differ, but the state machine must
+// still accept jobs.
 func TestDamagedBackups(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
@@ -405,8 +406,8 @@ func TestRestoreResetsTime(t *testing.T) {
 	}
 }
 
-// TestRestoreKeepsLongestLease checks that if the lease duration was increased after a backup was
-// created, restoring the backup does not lower LongestLease.
+// TestRestoreKeepsLongestLease restores a backup with a short lease setting into a cluster that has
+// used a 40s lease. Agents may still hold 40s leases, so the restore must not lower LongestLease.
 func TestRestoreKeepsLongestLease(t *testing.T) {
 	t.Parallel()
 	for name, version := range map[string]int{"a backup with settings": schema.NewestSupportedVersion, "a backup from before settings existed": schema.VersionSettings - 1} {

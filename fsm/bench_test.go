@@ -196,8 +196,8 @@ func BenchmarkFlush(b *testing.B) {
 	})
 }
 
-// BenchmarkFlushPendingJobs measures flushes that insert new pending jobs and also mark the jobs
-// from the previous flush as completed.
+// BenchmarkFlushPendingJobs measures flushes of jobs that are written twice. Each flush inserts a
+// new group of pending jobs, and updates the previous group from pending to completed.
 func BenchmarkFlushPendingJobs(b *testing.B) {
 	var rest []Entry
 	timeFlushes(b, func(m *Machine, g *lifecycleGenerator) int {
@@ -310,7 +310,7 @@ func BenchmarkVerify(b *testing.B) {
 	for index := uint64(1 << 40); b.Loop(); index++ {
 		b.StopTimer()
 		t.start()
-		if err := m.startVerification(index); err != nil { // of the two timed calls, only this one blocks Apply
+		if err := m.startVerification(index); err != nil { // Apply would wait for this call, but not for WaitForStateHash below
 			b.Fatal(err)
 		}
 		if _, err := m.WaitForStateHash(b.Context(), index); err != nil {

@@ -55,7 +55,8 @@ func TestRowChecksums(t *testing.T) {
 		h := newHarness(t, Config{OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
 		h.mustApply(submitCommand(nil))
 		h.flush()
-		// Redefine the index so that it should contain the pending job but does not.
+		// Corrupt an index by changing its definition without rebuilding it. The new definition
+		// covers the pending job, but the index has no entry for that job.
 		execSQLOnFile(t, firstGenerationDBPath(h.machine.cfg.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
 		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("WaitForStateHash: got error %v, want a corruption error", err)

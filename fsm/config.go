@@ -30,21 +30,24 @@ type Config struct {
 	// MaxDirtyJobs is the maximum number of changed jobs that have not been flushed to SQLite. When
 	// the limit is reached, Apply blocks until a flush has completed. The default is 65,536.
 	MaxDirtyJobs int
-	// MaxDirtyBytes is the maximum size of the data that has not been flushed to SQLite. When the
-	// limit is reached, Apply blocks until a flush has completed. Data in a flush that is in
-	// progress is not counted, so memory use can reach twice this limit. The default is 64 MiB.
+	// MaxDirtyBytes limits the size of the changes that are waiting to be flushed to SQLite. When
+	// the limit is reached, Apply blocks until a flush has completed. The default is 64 MiB.
+	//
+	// Changes stop counting toward the limit as soon as their flush starts, so memory use can reach
+	// twice this value.
 	MaxDirtyBytes int
 	// MaxCachedJobs limits the number of unfinished jobs that stay cached after they have been
 	// flushed. The default is 32,768.
 	MaxCachedJobs int
-	// MaxJobCacheBytes limits the size of the jobs in memory, including unflushed jobs (default 256
-	// MiB). MaxLogCacheBytes does the same for job log lines (default 32 MiB). MaxEventRingBytes
-	// limits the size of the recent events in memory, including the rows that they refer to
-	// (default 32 MiB).
+	// These fields limit memory use:
+	//   - MaxJobCacheBytes covers jobs, including unflushed jobs. The default is 256 MiB.
+	//   - MaxLogCacheBytes covers job log lines, including unflushed lines. The default is 32 MiB.
+	//   - MaxEventRingBytes covers recent events and the rows that they refer to. The default is
+	//     32 MiB.
 	MaxJobCacheBytes, MaxLogCacheBytes, MaxEventRingBytes int
-	// MaxResidentBytes is the limit on the total size of the resident rows, which always stay in
-	// memory. When the limit is reached, cost.Estimator.ResidentMemoryFull returns true. The
-	// default is 1 GiB.
+	// MaxResidentBytes limits the total size of the rows that always stay in memory, such as
+	// schedules, queues and agents. When the limit is reached, cost.Estimator.ResidentMemoryFull
+	// returns true. The default is 1 GiB.
 	MaxResidentBytes int
 	// MaxTriggerBytes limits the memory used by workflow triggers. Only CheckTriggerMemory enforces
 	// this limit, and Apply ignores it. The default is 64 MiB.

@@ -22,9 +22,8 @@ const (
 	// average rate at which a cluster can issue IDs or log indexes, so the base stays ahead of
 	// them.
 	counterBasePerMilli = 250
-	// minCounterBaseJump is used when the clock cannot be trusted. The base is then at least this
-	// far above the highest known ID or log index. A base that grows by counterBasePerMilli each
-	// millisecond takes 19 hours to advance this far.
+	// minCounterBaseJump is the minimum amount by which the base exceeds the highest known ID or
+	// log index when the clock is wrong. It equals 19 hours of growth at counterBasePerMilli.
 	minCounterBaseJump = 1 << 34
 	// maxClockCounterBase is the highest base that may be derived from the clock. A correct clock
 	// reaches this value in 2052. A clock that shows a later time is treated as wrong. Otherwise, a
@@ -49,8 +48,8 @@ func NextCounterBase(known uint64, now time.Time) (uint64, error) {
 	if ticks > max(known, minCounterBaseJump) && ticks <= maxClockCounterBase {
 		return ticks, nil
 	}
-	// The clock is wrong, so jump ahead of the highest known number instead. Also add an offset
-	// derived from the clock. Even a wrong clock advances, so the offset gives two restores of the
-	// same backup different bases.
+	// The clock is wrong, so compute the base from the highest known number instead. The last term
+	// keeps two restores of the same backup from getting the same base. It varies between restores
+	// because even a wrong clock advances.
 	return known + minCounterBaseJump + ticks%minCounterBaseJump, nil
 }

@@ -18,9 +18,9 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]model.Event, erro
 	return m.feed.JobEvents(ctx, j)
 }
 
-// maxFeedGrowthForTriggers is the maximum size of the feed, as a multiple of its configured size.
-// The feed exceeds its configured size when it must keep events that workflow triggers or waiting
-// steps have not processed yet.
+// maxFeedGrowthForTriggers limits how far the feed may grow beyond its configured size. Trimming
+// normally spares events that workflow triggers or wait steps have not processed yet. Once the feed
+// is this many times its configured size, those events are trimmed too.
 const maxFeedGrowthForTriggers = 4
 
 // FeedTrimIndex reports whether the stored event feed needs trimming. If so, the leader should
@@ -45,8 +45,8 @@ func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 	return through, through > m.feed.TrimmedIndex()
 }
 
-// MinTriggerCursor returns the highest log index whose events have been processed by the triggers
-// of every workflow. If no workflow has triggers, it returns math.MaxUint64.
+// MinTriggerCursor returns how far the slowest workflow's triggers have read the event feed, as a
+// log index. If no workflow has triggers, it returns math.MaxUint64.
 func (m *Machine) MinTriggerCursor() uint64 {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()

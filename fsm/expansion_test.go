@@ -22,7 +22,7 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 	fired := command.LocalTick{Attempts: make([]job.Attempt, 1)}
 	for name, c := range map[string]struct {
 		command command.Command
-		copies  int // expected number of payload copies, including one for the updated schedule row
+		copies  int // expected copies of the payload; an updated schedule row counts as one copy
 	}{
 		"tick":             {&command.Tick{Schedule: "s", Action: job.TickFired}, 2},
 		"missed tick":      {&command.Tick{Schedule: "s", Action: job.TickMissed}, 1},

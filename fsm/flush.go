@@ -36,8 +36,8 @@ type flushBatch struct {
 	feedEntries []*feed.Entry
 }
 
-// maxFlushRowsToCompact limits which flushes compact segments. A flush that writes this many rows
-// or more skips compaction to save time.
+// maxFlushRowsToCompact is the size, in rows, at which a flush skips segment compaction to save
+// time.
 const maxFlushRowsToCompact = 4096
 
 // flushOptions specifies extra work for a flush, beyond writing the dirty rows.

@@ -32,7 +32,7 @@ func TestFlushIntervalGrowsUnderLoad(t *testing.T) {
 		submit(1)
 		after(0, true)
 		submit(1000)
-		after(30*time.Millisecond, true) // 1,000 rows in 20 ms counts as high load
+		after(30*time.Millisecond, true) // the flusher now sees high load (1,000 rows in 20 ms) and slows down
 		submit(1)
 		after(100*time.Millisecond, false)
 		after(500*time.Millisecond, true)

@@ -28,7 +28,8 @@ type harness struct {
 	allowAnomalies bool
 }
 
-// rowSnapshot pairs a version of a job with its encoding at the time it was stored.
+// rowSnapshot holds a job row and the bytes that the row encoded to when it was stored. If the row
+// later encodes differently, it has been modified in place.
 type rowSnapshot struct {
 	row               *model.Job
 	encodedAtCreation []byte

@@ -14,8 +14,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 )
 
-// TestInconsistentDatabaseIsReported corrupts columns that have no checksum. A restore would reject
-// such a database, so both verification and backup must detect the problem.
+// TestInconsistentDatabaseIsReported corrupts columns that no checksum covers, and checks that both
+// verification and backup report the corruption. Otherwise, an operator could take a backup that a
+// restore would later reject.
 func TestInconsistentDatabaseIsReported(t *testing.T) {
 	t.Parallel()
 	for _, change := range []string{

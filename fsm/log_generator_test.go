@@ -12,10 +12,12 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// logGenerator generates a random log in which some commands succeed, some are stale and some are
-// repeated. To find commands that are likely to succeed, it inspects the state of a reference
-// machine. Every command passes the validation that a node performs before proposing it, because an
-// invalid command can never reach a real log.
+// logGenerator generates a random Raft log with a mix of successful, stale and repeated commands.
+// It applies the log to a reference machine as it goes, and reads that machine's state to choose
+// commands that are likely to succeed.
+//
+// It generates only commands that pass validation. A real node validates each command before
+// proposing it, so a real log has no invalid commands.
 type logGenerator struct {
 	rng              *rand.Rand
 	modelHarness     *harness
@@ -420,8 +422,8 @@ func (a *logGenerator) randomJobChange() (c job.JobChange) {
 	return c
 }
 
-// operationCommand returns either a bulk operation command or an edit of a single waiting job. The
-// bulk command is usually the next step of the newest operation.
+// operationCommand returns a command for a bulk operation, or one that edits a single waiting job.
+// Most of the bulk commands advance the newest operation by one step.
 func (a *logGenerator) operationCommand() command.Command {
 	all := a.modelHarness.machine.Operations()
 	n := a.rng.IntN(40)
@@ -555,8 +557,8 @@ func (a *logGenerator) namespaceFor(c command.Command) string {
 	return ""
 }
 
-// applyRandomEntries applies random entries to the reference machine. The machine's harness keeps
-// the entries, which form the generated log.
+// applyRandomEntries generates random log entries and applies them to the reference machine.
+// Afterward, the generated log is in a.modelHarness.appliedEntries.
 func (a *logGenerator) applyRandomEntries(entries int) {
 	for range entries {
 		items := make([]command.Item, 1+a.rng.IntN(12))

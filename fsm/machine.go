@@ -39,8 +39,8 @@ type Machine struct {
 	state          *state         // replaced together with liveStore.Tables; guarded by liveStore.ApplyMu
 	snapshotMarker SnapshotMarker // guarded by liveStore.ApplyMu
 
-	// The following fields are copies of values in m.state. They let readers get those values
-	// without waiting while an entry is being applied.
+	// The following fields duplicate values in m.state, so that readers can get them without
+	// waiting for ApplyMu.
 	appliedIndex   atomic.Uint64 // same as the index in appliedPos
 	appliedPos     atomic.Pointer[logPosition]
 	clusterID      atomic.Pointer[string]
@@ -146,7 +146,7 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	m.flusher.flushedIndex.Store(s.appliedIndex)
 	m.flusher.syncedIndex.Store(s.appliedIndex)
 	m.liveStore.CurrentSchemaVersion.Store(int64(s.schemaVersion))
-	id := s.clusterID // copied because Apply modifies s
+	id := s.clusterID // use a copy, because Apply may later modify s.clusterID
 	m.clusterID.Store(&id)
 	m.stateLoadCount.Add(1)
 	m.feed.Reset(s.appliedIndex, s.feedTrimmedIndex, feedBytes)
@@ -237,8 +237,8 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 // ClusterID returns the ID set by the Init command, or "" before the cluster is initialized.
 func (m *Machine) ClusterID() string { return *m.clusterID.Load() }
 
-// LastEntryTime returns the timestamp of the last applied entry, or zero if there is none. Later
-// entries are never recorded with an earlier time. It never blocks.
+// LastEntryTime returns the timestamp of the last applied entry, or zero if there is none. If a
+// later entry has an earlier timestamp, Apply uses this time instead. LastEntryTime never blocks.
 func (m *Machine) LastEntryTime() job.Time { return m.appliedPos.Load().time }
 
 // SchemaVersion returns the database's current schema version, as set by the latest Migrate
@@ -282,8 +282,8 @@ func (m *Machine) Configuration() (index uint64, conf []byte) {
 	return m.state.raftConfig.logIndex, m.state.raftConfig.encoded
 }
 
-// pinDatabaseFiles registers the current generation's files with Config.FilePinRegistry, which
-// detects their deletion or replacement.
+// pinDatabaseFiles registers the current database files with Config.FilePinRegistry, so that the
+// node notices if they are deleted or replaced while it runs.
 func (m *Machine) pinDatabaseFiles() {
 	m.cfg.FilePinRegistry.SetGroup("database", m.dbGeneration.FilesToPin()...)
 }

@@ -80,7 +80,7 @@ func TestBackPressure(t *testing.T) {
 		id := h.mustApply(big).Job
 		for i := range 50 {
 			h.mustApply(&command.SetJob{Job: id, Change: job.JobChange{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
-			if x := m.Stats(); x.AppliedIndex-x.FlushedIndex > 12 { // each unflushed event keeps one version of the payload in memory
+			if x := m.Stats(); x.AppliedIndex-x.FlushedIndex > 12 { // each unflushed edit has an event that keeps its payload in memory
 				t.Fatalf("%d payload versions of one job are in memory, want at most 12", x.AppliedIndex-x.FlushedIndex)
 			}
 		}
@@ -122,7 +122,7 @@ func TestMetrics(t *testing.T) {
 			t.Errorf("%s = %v, want %v", name, got[name], want)
 		}
 	}
-	h.reopen() // registering the metrics again panics unless Close unregistered them
+	h.reopen() // this registers the metrics again, which panics if Close left them registered
 }
 
 func dirtyJobBytes(m *Machine) int {

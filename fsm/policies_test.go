@@ -62,8 +62,8 @@ func TestReplaceKeepsJobIdentity(t *testing.T) {
 	h.checkConsistency()
 }
 
-// TestEditCollectingJob checks that a job's payload can be replaced only after it has stopped
-// collecting.
+// TestEditCollectingJob edits a job that is still collecting payloads from later submissions. Its
+// payload cannot be replaced until the collection has ended.
 func TestEditCollectingJob(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
@@ -71,7 +71,7 @@ func TestEditCollectingJob(t *testing.T) {
 	id := h.mustApply(c).Job
 	h.mustReject(&command.SetJob{Job: id, Change: job.JobChange{PayloadBytes: []byte{1}}}, "job_collecting")
 	h.mustApply(&command.SetJob{Job: id, Change: job.JobChange{Queue: "other"}})
-	if r := h.mustApply(c); r.Job != id { // the job's deduplication key is still derived from its original queue
+	if r := h.mustApply(c); r.Job != id { // a submission to the original queue still finds the moved job, whose deduplication key is unchanged
 		t.Errorf("the second payload created job %d instead of being collected", r.Job)
 	}
 	if j := h.job(id); j.State != job.Pending || j.Queue != "other" || !j.QueueChanged {
@@ -97,8 +97,8 @@ func TestCallbackUsesTypeDefaults(t *testing.T) {
 	}
 }
 
-// TestNotifyLargeDependents checks that there is a limit on the total size of the dependents that
-// one log entry notifies.
+// TestNotifyLargeDependents checks that one log entry notifies only a limited number of bytes of
+// dependent jobs, so that large dependents are spread over several entries.
 func TestNotifyLargeDependents(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
@@ -126,8 +126,9 @@ func TestNotifyLargeDependents(t *testing.T) {
 	h.checkConsistency()
 }
 
-// TestRateChargesOnOldSchema applies a dispatch that an upgraded leader proposes before the schema
-// has been migrated.
+// TestRateChargesOnOldSchema checks that a dispatch stores no rate limit state while the cluster is
+// on an old schema. An upgraded leader may propose rate charges before the migration. Older nodes
+// would not store them, so upgraded nodes must not either.
 func TestRateChargesOnOldSchema(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})

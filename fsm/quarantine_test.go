@@ -112,7 +112,7 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	h := newHarness(t, Config{})
 	first := h.now + 1
 	id := h.mustApply(submitCommand(nil)).Job
-	h.now -= 1000 // a new leader with a slower clock
+	h.now -= 1000 // simulate a new leader whose clock is one second behind
 	again := h.mustApply(submitCommand(nil)).Job
 	if got := h.job(again).CreatedAt; got != first || h.machine.LastEntryTime() != first {
 		t.Errorf("job %d was created at %d, want the same time as the earlier job %d (%d)", again, got, id, first)

@@ -282,7 +282,7 @@ func TestDueJobs(t *testing.T) {
 	if due, next, _ := h.machine.Query().DueJobIDs(t.Context(), base+35, 2); len(due) != 2 || next != base+20 {
 		t.Errorf("with a limit: got %v, next at offset %d; want 2 jobs and 20", due, next-base)
 	}
-	h.mustApply(&command.Promote{Job: due[0]}) // possibly not flushed yet
+	h.mustApply(&command.Promote{Job: due[0]}) // the index may still list this job, but the next query must omit it
 	if again, _, _ := h.machine.Query().DueJobIDs(t.Context(), base+35, 100); slices.Contains(again, due[0]) {
 		t.Errorf("a promoted job is still listed as due: %v", again)
 	}

@@ -157,8 +157,8 @@ func (m *Machine) StickyAgent(key model.Key) string {
 	return ""
 }
 
-// HasPrunableStickyKeys reports whether command.ForgetSticky would delete anything. That is the
-// case if any sticky placement key was last used before the given time.
+// HasPrunableStickyKeys reports whether any sticky placement key was last used before the given
+// time. If so, command.ForgetSticky has something to delete.
 func (m *Machine) HasPrunableStickyKeys(at job.Time) (found bool) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
@@ -190,8 +190,8 @@ func (m *Machine) Limits() []*model.Limit {
 	return m.liveStore.Tables.AllLimits()
 }
 
-// Limit returns the limit that is declared or paused under exactly the given key. It does not
-// consider limits that are declared for a pattern, even if the pattern matches the key.
+// Limit returns the limit that was declared or paused with exactly the given key. It does no
+// pattern matching, so it does not return a limit whose pattern merely matches the key.
 func (m *Machine) Limit(id model.Key) (*model.Limit, bool) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
@@ -211,8 +211,8 @@ func (m *Machine) NextRateStartMicros(key model.Key) int64 {
 	return 0
 }
 
-// HasPrunableRates reports whether command.ForgetRates would delete anything. That is the case if
-// any rate limit key has a next start time before the given time, which is in Unix microseconds.
+// HasPrunableRates reports whether any rate limit key allows its next job to start before the given
+// time, in Unix microseconds. If so, command.ForgetRates has something to delete.
 func (m *Machine) HasPrunableRates(next int64) (found bool) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
@@ -230,8 +230,8 @@ func (m *Machine) HasNamespace(name string) bool {
 // NamespaceInfo is a namespace with the counts of its resources.
 type NamespaceInfo struct {
 	model.Namespace
-	// Jobs holds the job counts, indexed by job.State. The Agents field counts only connected
-	// agents.
+	// Jobs holds the job counts, indexed by job.State. The other fields count the namespace's
+	// resources of each kind. Agents includes only connected agents.
 	Jobs                                [10]int64
 	Schedules, Workflows, Types, Agents int
 }
@@ -403,7 +403,8 @@ func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*model.RunItem,
 	return i, m.liveStore.HandleReadError(err)
 }
 
-// LastID returns the highest ID that has been issued or skipped.
+// LastID returns the highest ID that has been issued. A restore or recovery skips IDs ahead, so the
+// result may also be the last ID that was skipped.
 func (m *Machine) LastID() job.ID {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()

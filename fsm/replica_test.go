@@ -31,7 +31,8 @@ func (ha *harness) kill() {
 }
 
 // reopenAndReplay reopens the database after a call to ha.kill, and sets ha.lastIndex to the
-// database's applied index. The caller must then replay the missing entries.
+// database's applied index. Despite its name, it replays nothing. The caller must apply the entries
+// that were lost.
 func (ha *harness) reopenAndReplay() {
 	ha.t.Helper()
 	m, err := Open(context.Background(), ha.cfg)

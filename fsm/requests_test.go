@@ -171,7 +171,7 @@ func TestRequestParts(t *testing.T) {
 			items := submitsSharingRequestID("a", 6)
 			for i, key := range map[int]string{1: "k", 2: "k", 4: "k"} {
 				s := submitCommand(func(s *model.Spec) { s.IdempotencyKey = key })
-				s.BodyHash = []byte{byte(i / 4)} // part 4 reuses the key with a different body
+				s.BodyHash = []byte{byte(i / 4)} // parts 1 and 2 have the same body; part 4 reuses their key with a different body
 				items[i].Command = s
 			}
 			return items

@@ -51,8 +51,9 @@ func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anom
 	return anomalies, job.Errorf(job.Invalid, "backup_unusable", "the backup failed a test restore (%v); use a different backup", err)
 }
 
-// restoreAndExercise performs the dry run in workDir. The parameter "dir" is the first database
-// generation in workDir, and must already hold the copy of the backup.
+// restoreAndExercise performs the dry run, using workDir as a temporary data directory. The caller
+// must already have copied the backup into the given database generation, which is the first one in
+// workDir.
 func restoreAndExercise(ctx context.Context, workDir string, dir *database.Generation, info backupfile.Info) (found *integrity.Findings, err error) {
 	at := info.AppliedIndex + 1
 	if err := backupfile.ConvertToStandalone(ctx, dir.DatabasePath(), at, info.AppliedTerm); err != nil {
@@ -79,9 +80,9 @@ func restoreAndExercise(ctx context.Context, workDir string, dir *database.Gener
 	return found, m.runSmokeTest(ctx, at, info.AppliedTerm)
 }
 
-// smokeTestQueue is the queue for the test job that DryRunRestore submits. If a user had paused a
-// queue with the same name, the test job could not run. The name is therefore deliberately invalid,
-// so that no user's queue can have it.
+// smokeTestQueue is the queue for the test job that DryRunRestore submits. The name is deliberately
+// invalid, so that no queue in the backup can have it. Otherwise, a paused queue with the same name
+// would block the test job.
 const smokeTestQueue = "trial of a backup"
 
 // runSmokeTest runs a job from submission to completion and reads it back from SQLite.

@@ -50,8 +50,8 @@ func rowTypes(t *testing.T) []reflect.Type {
 type valueGenerator struct {
 	t    *testing.T
 	rand *rand.Rand
-	// emptyAsNil selects how slices and maps of length zero are represented. It does not affect
-	// the random sequence.
+	// emptyAsNil makes empty slices and maps nil instead of non-nil. Two generators with the same
+	// seed that differ only in this field otherwise produce the same values.
 	emptyAsNil bool
 }
 

@@ -13,9 +13,10 @@ import (
 )
 
 // checkRowsRoundTrip checks that decoding and re-encoding each unflushed row yields the same bytes.
-// It is called after every log entry in every test. Without this property, a row's next version
-// would depend on whether the node had the row in memory or read it from disk. A typical violation
-// is a row with an empty, non-nil list, because the list is decoded as nil.
+// It is called after every log entry in every test.
+//
+// If a row changed in a round trip, a node that read the row from disk would diverge from a node
+// that still had it in memory. A typical cause is an empty, non-nil list, which is decoded as nil.
 func (ha *harness) checkRowsRoundTrip() {
 	ha.machine.liveStore.ApplyMu.Lock()
 	defer ha.machine.liveStore.ApplyMu.Unlock()

@@ -224,8 +224,8 @@ func TestSearchReportsScannedCount(t *testing.T) {
 	}
 }
 
-// TestSearchAcrossManyQueues searches a database that has too many queues for the search to look up
-// each one in the index.
+// TestSearchAcrossManyQueues checks the search's fallback for a database with so many queues that
+// one index lookup per queue would be too expensive.
 func TestSearchAcrossManyQueues(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)

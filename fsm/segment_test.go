@@ -99,7 +99,8 @@ func (c *segmentComparison) runWorkload(n int) {
 	if c.rng.IntN(2) == 0 {
 		c.withSegments.flush()
 	}
-	// A job's first log lines may arrive after it has finished.
+	// Append the first log lines to some jobs that may have finished already. A job with a log
+	// cannot stay in a segment.
 	for range 5 {
 		id := c.waitingJobs[keep+c.rng.IntN(len(c.waitingJobs)-keep)]
 		c.apply(&command.AppendLog{Job: id, Fence: fence, Agent: testAssignment().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})

@@ -48,11 +48,10 @@ func (m *Machine) CopyDatabaseTo(ctx context.Context, path string) (size int64, 
 }
 
 // beginReadSnapshot flushes and then starts a read transaction that sees everything applied so far.
-// The transaction gives a database copy a stable view. Without it, the copy would start over after
+// The database is copied within this transaction, because the copy would otherwise start over after
 // every flush.
 //
-// On success, beginReadSnapshot returns with SwapMu locked for reading, and the caller must unlock
-// it. InstallSnapshot blocks until then.
+// On success, SwapMu is left read-locked, which blocks InstallSnapshot. The caller must unlock it.
 func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot, error) {
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()
@@ -104,7 +103,7 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, database.ExplainError(path, err))
 	}
 	next, err := m.dbGeneration.MoveIntoNextGeneration(path)
-	if err == nil && !restoring { // a backup has already been checked
+	if err == nil && !restoring { // check only snapshots here, because a backup is checked before it is restored
 		err = m.markIfCorrupt(ctx, next)
 	}
 	if err != nil {
@@ -202,9 +201,9 @@ func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err
 	if quarantined, err = database.Quarantine(m.cfg.Dir); err != nil {
 		return "", err
 	}
-	// Don't keep an empty database in quarantine. The empty database may have replaced a corrupt
-	// one in an earlier reset. That corrupt database is worth inspecting, so it should remain the
-	// latest database in quarantine.
+	// If the quarantined database is empty, delete it. It may be the replacement for a corrupt
+	// database that an earlier reset quarantined. The corrupt one is the one worth inspecting, so
+	// it should remain the newest in quarantine.
 	if m.appliedIndex.Load() == 0 && m.ClusterID() == "" {
 		if err := os.RemoveAll(quarantined); err != nil {
 			return "", err

@@ -82,7 +82,7 @@ func TestMarkSnapshot(t *testing.T) {
 		t.Error("a flush without fsync advanced SyncedIndex")
 	}
 	h.machine.StoreConfiguration(2, []byte("newer"))
-	h.markSnapshot(5) // ahead of the applied index, as after a barrier
+	h.markSnapshot(5) // mark an index beyond the applied index, as happens after a Raft barrier
 	h.lastIndex = 5
 	for range 2 {
 		m, ok := h.machine.LatestSnapshotMarker()
@@ -125,7 +125,7 @@ func TestCopyAndInstall(t *testing.T) {
 	}
 	work(20)
 	marker := leader.markSnapshot(leader.lastIndex)
-	work(20) // the copy may be newer than its marker
+	work(20) // keep working after the marker, so that the copy has rows newer than its marker
 	leader.mustApply(idempotentSubmit("k", "h"))
 	leader.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
 	leader.flush()
@@ -416,7 +416,8 @@ func TestClose(t *testing.T) {
 	}
 }
 
-// The current database stays in use until the new one has been opened successfully.
+// TestInstallThatCannotBeOpenedChangesNothing installs a damaged snapshot. The install must fail
+// and leave the current database in use, unchanged.
 func TestInstallThatCannotBeOpenedChangesNothing(t *testing.T) {
 	t.Parallel()
 	leader := newHarness(t, Config{})

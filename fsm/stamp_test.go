@@ -98,7 +98,7 @@ func TestOpenDetectsMismatchedWAL(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
-			if err := os.CopyFS(dir, os.DirFS(early)); err != nil { // includes a stale -shm file
+			if err := os.CopyFS(dir, os.DirFS(early)); err != nil { // the copied directory includes an outdated SQLite -shm file
 				t.Fatal(err)
 			}
 			writeFile(t, firstGenerationDBPath(dir), tt.file)

@@ -144,7 +144,7 @@ func TestOpenUnreadable(t *testing.T) {
 	if err := os.Chmod(path, 0o400); err != nil {
 		t.Fatal(err)
 	}
-	if os.Getuid() == 0 { // root ignores permissions, so use a symlink loop instead
+	if os.Getuid() == 0 { // root ignores permissions, so make the file unopenable with a symlink loop instead
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
@@ -257,7 +257,7 @@ func TestApplyStopsInsteadOfDiverging(t *testing.T) {
 	t.Run("an unknown command kind", func(t *testing.T) {
 		m := open(t)
 		e := entry(t, 1, 1, &command.Verify{})
-		e.Data[len(e.Data)-3] = 99 // overwrite the command kind; only an empty request ID and an empty map follow it
+		e.Data[len(e.Data)-3] = 99 // the command kind is the third byte from the end, before an empty request ID and an empty map
 		_, err := m.Apply([]Entry{e})
 		if unknown, ok := errors.AsType[*command.UnknownKindError](err); !ok || unknown.Kind != 99 || unknown.WriterVersion != "v9" {
 			t.Errorf("got error %v, want an UnknownKindError", err)

@@ -23,8 +23,9 @@ type TermSpan struct {
 	// Origin is a hash of the term's first command. That command contains the leader's clock
 	// reading, so two leaders produce different hashes.
 	//
-	// If the history starts in this term, the term's first command is unknown and Origin is zero.
-	// The term may then have commands whose index is lower than the First field.
+	// Origin is zero if the history starts partway through this term, because the term's first
+	// command is then unknown. In that case, the term may also have commands before the index in
+	// First.
 	Origin uint64 `json:"origin"`
 }
 
@@ -36,10 +37,11 @@ func (s TermSpan) IsEmpty() bool { return s.Last < s.First }
 // history, so the first span may be empty or may start in the middle of a term.
 type TermHistory []TermSpan
 
-// newTermHistory returns a history that starts after the given log position. The history has one
-// empty span, which makes it different from a nil history. A nil history means that nothing is
-// known. The empty span records that no command has followed the position yet. Any span added for a
-// later term is therefore known to be complete.
+// newTermHistory returns a history that starts after the given log position.
+//
+// Unlike a nil history, which means that nothing is known, this history has one empty span. The
+// span records that no command has followed the position yet. When Extend later sees a command of a
+// newer term, it can therefore treat that command as the term's first.
 func newTermHistory(index, term uint64) TermHistory {
 	return TermHistory{{Term: term, First: index + 1, Last: index}}
 }

@@ -111,7 +111,7 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 			t.Errorf("counted %+v", all)
 		}
 		if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
-			t.Errorf("CountJobs = %d, %v; want 3", n, err) // falls back to a scan
+			t.Errorf("CountJobs = %d, %v; want 3", n, err) // the counters miss the older jobs, so CountJobs must scan
 		}
 		groups, err := h.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
 		if err != nil || groups.Total != 1 || groups.ScannedJobCount != 1 {
@@ -155,7 +155,7 @@ func TestRecentCounts(t *testing.T) {
 	}
 	end(3, job.OutcomeCompleted, job.Completed)
 	end(2, job.OutcomeFailed, job.Pending)
-	is(0, 0) // the current time slot is not counted until it has ended
+	is(0, 0) // LastMinute omits the current ten-second slot until the slot has ended
 	h.now = h.now.Add(record.RecentSlotWidth)
 	is(3, 2)
 	end(1, job.OutcomeCompleted, job.Completed)
@@ -164,7 +164,7 @@ func TestRecentCounts(t *testing.T) {
 	h.reopen()
 	h.now = h.now.Add(record.RecentSlotWidth)
 	is(1, 0)
-	end(1, job.OutcomeFailed, job.Failed) // replaces the oldest slot
+	end(1, job.OutcomeFailed, job.Failed) // the ring of time slots has wrapped around, so this reuses the oldest slot
 	h.now = h.now.Add(record.RecentSlotWidth)
 	is(0, 1)
 	h.now = h.now.Add(job.Day)

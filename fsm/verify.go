@@ -26,7 +26,7 @@ var errStateHashNotFound = job.Errorf(job.NotFound, "hash_not_found", "this node
 func (m *Machine) WaitForStateHash(ctx context.Context, index uint64) ([]byte, error) {
 	for {
 		more := m.verifier.NextStartSignal()
-		applied := m.appliedIndex.Load() // read this before calling Find; otherwise a verification registered between the two reads could be reported as missing
+		applied := m.appliedIndex.Load() // read before Find; otherwise Apply could register the verification and advance in between, and the check below would report it as missing
 		if v := m.verifier.Find(index); v != nil {
 			select {
 			case <-v.Done:
@@ -79,9 +79,9 @@ func (m *Machine) startVerification(index uint64) error {
 // HasCorruptSnapshot reports whether the database came from a snapshot with inconsistent rows. The
 // result survives restarts, and stays true until the database passes a verification.
 //
-// Such a snapshot is deliberately installed rather than rejected. A bug could corrupt the database
-// on every node. If corrupt snapshots were rejected, it would then be impossible to replace any
-// node.
+// Such a snapshot is deliberately installed rather than rejected. If a bug corrupted the database
+// on every node, every snapshot would be corrupt too. Rejecting them would make it impossible to
+// replace a node.
 func (m *Machine) HasCorruptSnapshot() bool { return m.snapshotIsCorrupt.Load() }
 
 // markIfCorrupt checks the rows of a generation that is not in use yet, and marks it as corrupt if

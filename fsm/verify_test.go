@@ -18,7 +18,7 @@ func TestStateHash(t *testing.T) {
 		h.mustApply(submitCommand(nil))
 	}
 	second := h.mustApply(&command.Verify{}).Index
-	third := h.mustApply(&command.Verify{}).Index // only the log index has changed
+	third := h.mustApply(&command.Verify{}).Index // no rows change between second and third, so their hashes must match
 	a := h.stateHashAt(first)
 	if c := h.stateHashAt(second); bytes.Equal(a, c) {
 		t.Error("the hash did not change after rows were added")
@@ -41,5 +41,5 @@ func TestStateHash(t *testing.T) {
 	}
 	_, err := h.machine.WaitForStateHash(t.Context(), first)
 	wantCode(t, err, "hash_not_found")
-	h.mustApply(&command.Verify{}) // Close must handle a verification that is never awaited
+	h.mustApply(&command.Verify{}) // nothing waits for this verification, so it may still be running during Close
 }

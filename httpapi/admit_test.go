@@ -25,8 +25,8 @@ const (
 func TestAdmission(t *testing.T) {
 	t.Parallel()
 	a := newCallTestAPI(t)
-	// Save the schedules before the job type has a schema, so that the invalid payload is accepted
-	// too.
+	// Create one schedule with an invalid payload and one with a valid payload. Do this before the
+	// job type has a schema, which would reject the invalid one.
 	payloads := []string{invalidArgvPayload, validArgvPayload}
 	for i, payload := range payloads {
 		a.sendRequest(http.MethodPut, fmt.Sprint("/v1/schedules/old", i), `{"expressions":"@daily","template":{"type":"echo","payload":`+payload+`}}`).wantStatus(201)

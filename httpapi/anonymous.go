@@ -13,8 +13,8 @@ import (
 var errTooManyAnonymousRequests = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
 	WithHint("retry in a second, or send a token")
 
-// errTooManyConnections rejects a request that arrives on a connection in excess of the node's
-// connection limit.
+// errTooManyConnections rejects a request whose connection was accepted while the node was already
+// at its connection limit.
 var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", "this node has reached its connection limit").
 	WithHint("retry in a second or use another node; the limit depends on --max-connections and the node's open file limit")
 
@@ -54,14 +54,15 @@ func (a *API) serveAnonymous(response *rest.Response, r *http.Request, handler h
 		_ = rc.SetReadDeadline(time.Now().Add(rest.AnonymousBodyTimeout))
 	}
 	if !ok {
-		response.BodyFullyRead = true // do not drain the body, since that would hold memory outside the budget
+		response.BodyFullyRead = true // skip draining the body, which would use memory that this request has not reserved
 		response.WriteError(r, errTooManyAnonymousRequests)
 		return
 	}
 	handler.ServeHTTP(response, r)
 	if r.ProtoMajor > 1 {
-		// Flush the response before the request's share of the budget is released. An HTTP/2 client
-		// can use flow control to stall the response, which keeps the response in memory.
+		// Flush now, while the request still holds its share of the memory budget. An HTTP/2 client
+		// can use flow control to stall the response, and the stalled response must count against
+		// the budget.
 		_ = rc.Flush()
 	}
 }

@@ -83,9 +83,11 @@ type Config struct {
 	DiskReserveBytes func() int64
 	// DiskLow reports whether disk space is low. It may be nil.
 	DiskLow func() bool
-	// Tokens holds the accepted API tokens. If Tokens is set, only public routes, such as health
-	// checks and documentation, work without a token. If Tokens is nil, no token is required, but
-	// the Host header must contain a loopback address or one of AllowedHosts.
+	// Tokens holds the accepted API tokens. If Tokens is set, every route needs a token, except
+	// public routes such as health checks and documentation.
+	//
+	// If Tokens is nil, no token is required. Instead, the Host header must contain a loopback
+	// address or one of AllowedHosts.
 	Tokens *token.Set
 	// WebhookSecret looks up a webhook signing key by name. If WebhookSecret is nil, every lookup
 	// fails.
@@ -121,7 +123,7 @@ type API struct {
 	// apiTags lists the tags of the OpenAPI document in order.
 	apiTags []string
 
-	// These handlers are also used outside their own routes.
+	// These handlers are kept in fields because code other than their routes also calls them.
 	nodeHandler  *nodeapi.Handler
 	agentHandler *agentapi.Handler
 	callHandler  *callapi.Handler

@@ -125,8 +125,9 @@ func (e fakeExplainer) Explain(_ context.Context, id job.ID) ([]scheduler.Reason
 	return reasons, nil
 }
 
-// DryRun returns the waiting reasons that e holds under job ID 0. If that list is empty, DryRun
-// reports that agent a1 is free. If there is no such entry, it returns ErrNotLeader.
+// DryRun returns the result that the test configured in e[0]. If e[0] is a nonempty list, those are
+// the reasons why the job would wait. If it is an empty list, agent a1 is free. If e has no key 0,
+// DryRun returns ErrNotLeader.
 func (e fakeExplainer) DryRun(context.Context, string, *model.Spec) (scheduler.DryRunResult, error) {
 	reasons, ok := e[0]
 	switch {
@@ -234,7 +235,8 @@ func (p *testAPI) propose(commands ...command.Command) []command.Result {
 	items := make([]command.Item, len(commands))
 	for i, c := range commands {
 		items[i].Command = c
-		// Real proposers always set these timestamps, and the API documents them as required.
+		// Fill in timestamps that the test left unset. Real proposers always set them, and the API
+		// documents them as required.
 		switch c := c.(type) {
 		case *command.SetAgent:
 			c.Agent.ConnectedAt = cmp.Or(c.Agent.ConnectedAt, job.TimeOf(time.Now()))

@@ -117,13 +117,15 @@ func TestAuthRejectsCrossOrigin(t *testing.T) {
 		a.post("/v1/queues/default/pause", "", headers...).wantProblem(403, "cross_origin")
 		// A WebSocket upgrade uses GET but has side effects.
 		a.get(wire.ConnectPath, headers...).wantProblem(403, "cross_origin")
-		// Cross-origin requests for lists and streams are rejected too, because they are expensive
-		// to serve. Navigating to the API by following a link is allowed.
+		// Even plain reads of lists and streams are rejected when they are cross-origin, because
+		// they are expensive to serve. The exception is a browser navigation, such as following a
+		// link.
 		a.get("/v1/jobs", headers...).wantProblem(403, "cross_origin")
 		a.get("/v1/events", headers...).wantProblem(403, "cross_origin")
 		a.get("/v1/queues", append([]string{"Sec-Fetch-Mode", "navigate"}, headers...)...).wantStatus(200)
 		a.get("/healthz", headers...).wantStatus(200)
-		// A content type that needs no CORS preflight does not bypass the check.
+		// A browser sends a text/plain request without a CORS preflight, so the API itself must
+		// reject it.
 		a.post("/v1/jobs", good, append([]string{"Content-Type", "text/plain"}, headers...)...).wantProblem(403, "cross_origin")
 	}
 	if n := a.node.proposedCount(); n != 0 {
@@ -198,8 +200,8 @@ func TestPanicReturns500(t *testing.T) {
 	if strings.Contains(string(r.body), "secret") || !strings.Contains(log.String(), "secret") {
 		t.Errorf("want the panic value only in the log, got response %s and log %s", r.body, log.String())
 	}
-	// A panic after the response has started aborts the connection, so that the response does not
-	// look complete.
+	// If a handler panics after it has started to write its response, the server aborts the
+	// connection. Otherwise, the client could mistake the partial response for a complete one.
 	a.registerRoutes([]rest.Route{{Method: "GET", Path: "/half", Permission: access.Public, Handle: func(response *rest.Response, _ *http.Request, _ *rest.Query) error {
 		_, _ = response.Write([]byte("{"))
 		panic("later")

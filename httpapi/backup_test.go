@@ -87,7 +87,7 @@ func TestChunkDeadline(t *testing.T) {
 	}{
 		{0, 0, clusterapi.TransferChunkTimeout},
 		{10 * time.Second, 0, clusterapi.TransferChunkTimeout},                  // the first chunk's timeout runs from the start of the transfer
-		{time.Hour, 1 << 20, clusterapi.TransferChunkTimeout + time.Second},     // too slow, so the deadline has passed
+		{time.Hour, 1 << 20, clusterapi.TransferChunkTimeout + time.Second},     // 1 MiB in an hour is below the minimum rate, so the deadline has passed
 		{time.Second, 100 << 20, time.Second + clusterapi.TransferChunkTimeout}, // a fast transfer may pause for one full timeout
 	} {
 		got := clusterapi.TransferChunkDeadline(start.Add(-tt.since), tt.done).Sub(start.Add(-tt.since))
@@ -123,8 +123,8 @@ func TestBackupInterrupted(t *testing.T) {
 	if err := req.Write(conn); err != nil {
 		t.Fatal(err)
 	}
-	// The socket buffers are much smaller than the file, so the server has most of it left to read
-	// when the first bytes arrive.
+	// Wait for the first bytes of the response, and then truncate the backup file. The file is much
+	// larger than the socket buffers, so the server cannot have read all of it yet.
 	chunk := make([]byte, 1000)
 	if _, err := io.ReadFull(conn, chunk); err != nil {
 		t.Fatal(err)
@@ -287,7 +287,8 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	})
 	a.post("/v1/cluster/backup", "").wantProblem(507, "disk_full")
 
-	// Free disk space falls to the reserved minimum during an upload of unknown length.
+	// Simulate a disk that fills up during an upload of unknown length. The reserve is zero at the
+	// first check, and larger than the disk at every later check.
 	var reserve int64
 	a.reconfigure(func(c *Config) {
 		c.DiskReserveBytes = func() int64 {

@@ -126,8 +126,8 @@ func TestBulkSubmitNDJSON(t *testing.T) {
 	if want := "201 400invalid_json 400invalid_utf8 201"; strings.Join(got, " ") != want && strings.ReplaceAll(strings.Join(got, ","), " ", "") != "201,400invalid_json,400invalid_utf8,201" {
 		t.Errorf("got %q", got)
 	}
-	// The error message must refer to "the job", because the line and column numbers in the message
-	// are relative to that job and not to the whole body.
+	// The error message must start with "the job", because its line and column numbers count from
+	// the start of that job, not from the start of the request body.
 	if p := a.Items[1].Problem; p == nil || !strings.HasPrefix(p.Detail, "the job is not valid JSON") {
 		t.Errorf("%+v", p)
 	}

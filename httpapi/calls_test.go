@@ -134,7 +134,7 @@ func TestCallAgents(t *testing.T) {
 		{"echo?target=all&selector=" + url.QueryEscape(`labels.env == "prod" && id != "a1"`), "a2", "all_replied"},
 		{"echo?target=9&selector=name=a2", "a2", "all_replied"},
 		{"fail?target=all&selector=env=test", "a3", "all_replied"},
-		{"away", "a3", "all_replied"}, // fails over to the next agent
+		{"away", "a3", "all_replied"}, // only a3 is reachable, so the call fails over to it
 		{"silent?target=all&timeout=1ms", "a1", "timeout"},
 		{"silent?target=all&idle_timeout=20ms", "a1", "idle_timeout"},
 		{"silent?target=all&selector=id=a1&max_replies=1", "a1", "max_replies"},

@@ -180,7 +180,7 @@ func TestClusterRoutesReportErrors(t *testing.T) {
 	a.post("/v1/cluster/backup", "").wantProblem(409, "last_voter")
 	a.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(409, "last_voter")
 
-	// The cluster status is still available.
+	// GET /v1/cluster still succeeds, and reports the injected error in MembersError.
 	var info api.ClusterInfo
 	a.get("/v1/cluster").wantStatus(200).decode(&info)
 	if info.MembersError != "this is the only voter" || info.Members != nil || len(info.Servers) != 1 {
@@ -311,15 +311,15 @@ func TestOverloadedSetsRetryAfter(t *testing.T) {
 	}
 }
 
-// TestReadsOnFollower checks that a follower finds a job that was just committed through another
-// node, and that it supports linearizable reads.
+// TestReadsOnFollower reads from a follower that lags behind the leader. The follower must find a
+// job that was just committed through another node, and it must support linearizable reads.
 func TestReadsOnFollower(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)
 	late := job.ID(0)
 	a.node.onReadIndex = func(context.Context) error {
 		if late == 0 {
-			late = a.submitJob() // applied while the follower waits for the leader's read index
+			late = a.submitJob() // the job reaches the follower only while it waits for the leader's read index
 		}
 		return nil
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// registerDocs registers the documentation pages under /docs/. It returns their handler so that the
-// same handler can serve /docs, without the trailing slash. The pages need no token, and are built
-// on first use.
+// registerDocs registers the documentation pages under /docs/. The pages need no token and are
+// built on first use. registerDocs returns the handler so that the caller can also use it for
+// /docs, which has no trailing slash.
 func (a *API) registerDocs() rest.HandlerFunc {
 	load := sync.OnceValues(func() (*docsite.Site, error) {
 		return docsite.New(docs.Files, a.apiTags, a.openAPIDocument)
@@ -24,7 +24,8 @@ func (a *API) registerDocs() rest.HandlerFunc {
 		}
 		return site.Serve(w, r)
 	}
-	// This is not a rest.Route, because the pages are not operations of the API.
+	// Register the handler directly instead of as a rest.Route, because the documentation pages are
+	// not API operations.
 	a.mux.HandleFunc("GET /docs/", func(rw http.ResponseWriter, r *http.Request) {
 		w := responseOf(rw)
 		err := a.authenticator.Authorize(w, r, access.Public)

@@ -53,7 +53,8 @@ func TestFirstDocumentationRequestAllocatesLittle(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for _, path := range []string{"/docs", "/docs/guides/queues"} {
-		// Bypass a.get, which loads the OpenAPI document to validate the response.
+		// Call ServeHTTP directly. The a.get helper would load the OpenAPI document to validate the
+		// response.
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil)
 		r.RemoteAddr = "127.0.0.1:1234"
 		if a.API.ServeHTTP(w, r); w.Code != http.StatusOK {

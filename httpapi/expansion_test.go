@@ -118,8 +118,8 @@ func TestRedriveWithLargeNewPayloadSplitsCommands(t *testing.T) {
 func TestBulkRequestsHaveWorkBudget(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)
-	// Each schema validation exhausts its work budget but still runs quickly, because the cost of
-	// matching a regular expression is charged to the budget before the match is attempted.
+	// Validating this text against this pattern exhausts the work budget. The test is still fast,
+	// because the validator charges the cost of a regular expression before trying to match it.
 	const schema = `{"type":"string","pattern":"a{1000}b{1000}"}`
 	text := `"` + strings.Repeat("a", 3500) + `"`
 	a.put("/v1/types/x", `{"schema":`+schema+`}`).wantStatus(201)

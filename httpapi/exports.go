@@ -10,7 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// These aliases export the types of Config fields, which are declared in internal packages.
+// Some Config fields have types that are declared in internal packages. These aliases let other
+// packages name those types.
 type (
 	// Node proposes Raft commands, and can wait until this node has applied all acknowledged
 	// writes. *cluster.Node implements it.

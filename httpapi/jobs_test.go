@@ -53,9 +53,11 @@ func TestGetJobWaits(t *testing.T) {
 	}
 }
 
-// TestIndexHeaderCoversResponseBody cancels a job, changes the job and then repeats the cancel
-// request. The second response contains the changed job, so its Orrery-Index header must be higher
-// than the first. Otherwise a later read at that index could return an older revision.
+// TestIndexHeaderCoversResponseBody checks that a replayed response has an Orrery-Index header that
+// is as new as its body. Otherwise a later read at that index could return an older revision.
+//
+// The test cancels a job, retries the job and then repeats the cancel request with the same request
+// ID. The replayed response shows the retried job, so its index must have increased.
 func TestIndexHeaderCoversResponseBody(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)

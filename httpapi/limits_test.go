@@ -57,7 +57,7 @@ func TestPauseLimit(t *testing.T) {
 	if !e.Stuck || len(e.Suggestions) != 1 || !strings.HasPrefix(e.Suggestions[0], "POST /v1/limits/tenant:%2A/resume") && !strings.HasPrefix(e.Suggestions[0], "POST /v1/limits/tenant:*/resume") {
 		t.Errorf("%+v", e)
 	}
-	// Declaring and deleting the limit does not affect the pause.
+	// The key stays paused even if a limit is declared for it and then deleted.
 	a.put("/v1/limits/tenant:*", `{"concurrency":1}`).wantStatus(http.StatusCreated)
 	a.sendRequest("DELETE", "/v1/limits/tenant:*", "").wantStatus(http.StatusNoContent)
 	var l api.Limit

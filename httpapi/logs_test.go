@@ -213,7 +213,8 @@ func TestLogsFollow(t *testing.T) {
 	if ev := client.wantEvent("progress"); !strings.Contains(ev.data, `"percent":50`) {
 		t.Errorf("%+v", ev)
 	}
-	// Line 3 is dropped from the live stream, so line 4 is held back until line 3 has been stored.
+	// Simulate the loss of line 3 from the live stream. The server holds back line 4 until line 3
+	// has been stored, and then sends both in order.
 	logged(fence, 4, "four")
 	a.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(2, "live", "three")})
 	if ev := client.wantEvent("log"); text(ev) != "three" {

@@ -49,9 +49,9 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *rest.Que
 	return name, nil
 }
 
-// addNamespaceParams marks the routes of a resource that operate within a namespace, and adds the
-// namespace parameters to their documentation. It also documents a 404 response, because the
-// requested namespace may not exist.
+// addNamespaceParams sets Route.Namespaced on the routes of r that operate within a namespace. For
+// each such route, it documents the namespace parameters. It also documents a 404 response, because
+// the requested namespace may not exist.
 func addNamespaceParams(r *rest.Resource) {
 	for i := range r.Routes {
 		rt := &r.Routes[i]

@@ -43,8 +43,8 @@ func TestDeleteQueue(t *testing.T) {
 	a.sendRequest("DELETE", "/v1/queues/mail%2Feu", `{"force":true}`).wantProblem(400, "unknown_field")
 }
 
-// TestStatsCountJobsOfDeletedQueues checks that the total job counts agree with the per-type counts
-// after a queue has been deleted. The per-type counts still include that queue's finished jobs.
+// TestStatsCountJobsOfDeletedQueues checks that a finished job still appears in the statistics
+// after its queue is deleted. Both the overall counts and the per-type counts must include it.
 func TestStatsCountJobsOfDeletedQueues(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)

@@ -147,8 +147,8 @@ func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 	})
 }
 
-// TestRepeatedRequestAfterDeadline repeats requests that contain timestamps which were in the
-// future at the first attempt but are now in the past. If the requests were new, they would be
+// TestRepeatedRequestAfterDeadline checks that a retry of an accepted request still succeeds after
+// a time in its body, such as expires_at, has passed. A new request with the same body would be
 // rejected.
 func TestRepeatedRequestAfterDeadline(t *testing.T) {
 	t.Parallel()

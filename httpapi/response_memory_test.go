@@ -19,7 +19,8 @@ func TestLogPagesAreLimitedInBytes(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)
 	id := a.submitJob()
-	// The text is 400 KB, and 2.4 MB as JSON.
+	// The log lines total 400 KB. They grow to 2.4 MB in a JSON response, because each byte is
+	// escaped as \u0001.
 	texts := slices.Repeat([]string{strings.Repeat("\x01", 4000)}, 100)
 	a.propose(&command.AppendLog{Job: id, Fence: a.dispatchJob(id), Lines: makeLogLines(1, texts...)})
 	path := "/v1/jobs/" + id.String() + "/logs"

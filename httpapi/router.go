@@ -67,8 +67,9 @@ func (a *API) handlePanic(response *rest.Response, r *http.Request, v any) {
 func (a *API) serveHTTP2WithinBudget(response *rest.Response, r *http.Request) {
 	size := connlimit.EstimateRequestBytes(r)
 	if !a.restServer.MemoryBudget.HTTP2Requests.AcquireOrReject(size) {
-		// Send the rejection without a body. If there were a body, a client could use HTTP/2 flow
-		// control to stall its delivery, and the request would then hold memory outside the budget.
+		// Send the rejection without a body. A client can stall the delivery of a body through
+		// HTTP/2 flow control. The rejected request would then keep using memory that no budget
+		// accounts for.
 		response.Header().Set("Retry-After", "1")
 		response.WriteHeader(http.StatusTooManyRequests)
 		return

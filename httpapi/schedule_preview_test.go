@@ -50,8 +50,8 @@ func TestPreviewSchedule(t *testing.T) {
 	if fmt.Sprint(next.Next) != fmt.Sprint(one.Next) {
 		t.Errorf("the planned ticks\n%v differ from the preview\n%v", next.Next, one.Next)
 	}
-	// A preview of an @every expression uses the interval anchor of the existing schedule with the
-	// same name.
+	// If a schedule with the same name exists, a preview counts "@every" intervals from that
+	// schedule's start time (IntervalAnchor).
 	a.propose(&command.SetSchedule{Name: "old", IntervalAnchor: 1_500_000_000_000, TickCursor: 1_500_000_000_000, Spec: model.ScheduleSpec{Expressions: []string{"@every 7d"}, Template: model.Template{Spec: model.Spec{Type: "x"}}}})
 	if got = preview(`{"name":"old","expressions":"@every 7d","template":{"type":"x"}}`); (got.Next[0].PlannedAt-1_500_000_000_000)%job.Time(7*job.Day) != 0 {
 		t.Errorf("%+v", got.Next[0])

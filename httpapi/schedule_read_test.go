@@ -36,7 +36,7 @@ func TestTicks(t *testing.T) {
 	if x := all.Ticks[1]; x.Action != job.TickMissed || x.Count != 3 || !x.CountIsLowerBound || x.Through != x.Planned.Add(2*job.Hour) || x.Reason != "too late" || x.Late != 0 {
 		t.Errorf("%+v", x)
 	}
-	// The tick's planned time is still in the future, so the tick is not late.
+	// The test fired this tick before its planned time, so the tick's lateness is zero.
 	if x := all.Ticks[3]; x.Action != job.TickFired || x.Job == 0 || x.Seq != 1 || x.Late != 0 || x.Planned != row.Next {
 		t.Errorf("%+v", x)
 	}
@@ -71,8 +71,8 @@ func TestTickLateness(t *testing.T) {
 	a := newTestAPI(t)
 	a.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
 	row := *a.storedSchedule("s")
-	// Recreate the schedule with a very early TickCursor, so that the schedule accepts a tick in
-	// the past.
+	// Recreate the schedule with its last processed time (TickCursor) set to 1970, so that the test
+	// can record a tick in the past.
 	a.propose(&command.DeleteSchedule{Name: "s"}, &command.SetSchedule{Name: "s", Spec: row.ScheduleSpec, TickCursor: 1})
 	at := now().Add(-90 * job.Second)
 	a.propose(&command.Tick{Schedule: "s", ScheduleRev: a.storedSchedule("s").Rev, Planned: at, Action: job.TickCaughtUp})

@@ -152,8 +152,9 @@ func TestPutScheduleStartsTicksFromNow(t *testing.T) {
 
 func now() job.Time { return job.TimeOf(time.Now()) }
 
-// racingNode simulates a concurrent writer. Before it proposes a SetSchedule command, it proposes
-// the command that competingCommandForTry returns, if there is one.
+// racingNode simulates a concurrent writer. Just before each SetSchedule command, it calls
+// competingCommandForTry. If that function returns a command, racingNode proposes that command
+// first.
 type racingNode struct {
 	*fakeNode
 	competingCommandForTry func(try int) command.Command
@@ -245,8 +246,8 @@ func TestSetScheduleOnLaggingNode(t *testing.T) {
 	a := newTestAPI(t)
 	spec := model.ScheduleSpec{Expressions: []string{"0 3 * * *"}, Template: model.Template{Spec: model.Spec{Type: "echo"}}}
 	model.NormalizeScheduleSpec(&spec)
-	// The helper function named behind makes the node apply c during its next ReadIndex call, as if
-	// the node had been lagging.
+	// behind(c) simulates a lagging node: the leader has committed c, but this node applies c only
+	// when it next catches up with the leader (ReadIndex).
 	behind := func(c command.Command) {
 		a.node.onReadIndex = func(context.Context) error {
 			a.node.onReadIndex = nil

@@ -80,8 +80,8 @@ func TestJobRelationsRejectBadInput(t *testing.T) {
 	}
 }
 
-// TestCollectPolicy checks that all waiting submitters receive the result of the job that collected
-// their payloads.
+// TestCollectPolicy submits three payloads that the "collect" policy merges into one job. Each of
+// the three requests waits for a result, and each must receive that job.
 func TestCollectPolicy(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)

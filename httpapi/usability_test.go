@@ -64,8 +64,9 @@ func TestGetNotModified(t *testing.T) {
 		}
 		a.get(target, "If-None-Match", `"other"`).wantStatus(200)
 	}
-	// A schedule's ETag changes not only when its definition changes, but also when its status
-	// does. However, If-Match compares only the revision of the definition.
+	// A schedule's ETag covers both its definition and its status. If-None-Match compares the whole
+	// ETag, so it detects a manual run. If-Match compares only the revision of the definition, so
+	// it ignores a manual run.
 	before := a.get("/v1/schedules/s").header.Get("ETag")
 	a.post("/v1/schedules/s/run", "").wantStatus(201)
 	after := a.get("/v1/schedules/s", "If-None-Match", before).wantStatus(200).header.Get("ETag")
@@ -228,8 +229,8 @@ func checkErrorStatusesDocumented(t *testing.T, at, path string, op *openAPIOper
 	}
 }
 
-// TestDocsHavePayloadsOfBuiltInHandlers checks that the OpenAPI document mentions the payload
-// fields that are listed in the reference for built-in handlers.
+// TestDocsHavePayloadsOfBuiltInHandlers checks that the OpenAPI document mentions every payload
+// field in docs/reference/builtin-handlers.md.
 func TestDocsHavePayloadsOfBuiltInHandlers(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)

@@ -17,8 +17,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// newWebhookAPI returns an API with the workflow "w". Its trigger has the given fields, and the
-// secret named "s" is "hush".
+// newWebhookAPI returns an API with one workflow, named "w". The trigger argument holds the fields
+// of that workflow's trigger. The API has one webhook secret, with the name "s" and the value
+// "hush".
 func newWebhookAPI(t *testing.T, trigger string) *testAPI {
 	t.Helper()
 	a := newTestAPI(t, func(c *Config) {

@@ -32,16 +32,18 @@ type agent struct {
 	// leaseExpired is set once the expiry of the agent's lease has been handled. byeReceived is set
 	// once the agent has sent a bye message.
 	leaseExpired, byeReceived bool
-	// sentStopOrderIndex is the log index of the stop or restart request that was sent to the
-	// current session.
+	// sentStopOrderIndex identifies, by its log index, the stop or restart request that was already
+	// sent to the current session. It keeps the request from being sent twice.
 	sentStopOrderIndex uint64
 	// drainTimer fires at the deadline of a stop request. The request is then sent even if jobs are
 	// still running.
 	drainTimer timerq.Timer
 
-	// class is the agent's class, or nil while the agent is disabled. classHeapEntry and
-	// poolHeapEntries are the agent's entries in the heaps of its class and pools.
-	// selectorIndexKeys lists the keys under which placement.agentsByIndexKey holds the agent.
+	// class is the agent's class, or nil while the agent is disabled. The next fields record where
+	// else the agent is listed:
+	//   - classHeapEntry is its entry in the class's heap of available agents.
+	//   - poolHeapEntries has one such entry for each of its pools.
+	//   - selectorIndexKeys lists its keys in placement.agentsByIndexKey.
 	class             *agentClass
 	classHeapEntry    agentHeapEntry
 	poolHeapEntries   []*agentHeapEntry
@@ -73,10 +75,9 @@ type agentWorkload struct {
 	// finishingAttempts counts the attempts whose outcome is being committed. Their slots are
 	// already free.
 	finishingAttempts int
-	// reservedDispatches counts the dispatches to this agent that have been proposed but that the
-	// event feed has not reported yet. uncommittedDispatches counts how many of those are still
-	// waiting to be committed. lastDispatchLogIndex is the log index of the latest committed
-	// dispatch.
+	// reservedDispatches counts the dispatches to this agent that were proposed but have not yet
+	// appeared in the event feed. uncommittedDispatches counts the subset that is not committed
+	// yet. lastDispatchLogIndex is the log index of the latest committed dispatch.
 	reservedDispatches, uncommittedDispatches int
 	lastDispatchLogIndex                      uint64
 	// startedAttempts counts the attempts whose handler is known to have started.
@@ -90,8 +91,9 @@ type agentWorkload struct {
 
 // sessionReplacementStats detects two processes that use the same agent ID.
 type sessionReplacementStats struct {
-	// recentReplacements counts how many times an open session was replaced in quick succession.
-	// lastReplacedAt is the time of the latest replacement.
+	// recentReplacements counts how many times in a row a new session has replaced the agent's open
+	// session. The count starts over when two replacements are more than duplicateAgentIDWindow
+	// apart. lastReplacedAt is the time of the latest replacement.
 	recentReplacements int
 	lastReplacedAt     time.Duration
 }

@@ -22,12 +22,15 @@ type agentClass struct {
 	enabledAgentCount int
 	availableAgents   agentHeap
 	readyGroupLinks   groupLinkHeap
-	// fairQueueLinks has an entry for each queue that uses fair queuing. In readyGroupLinks, this
-	// one entry takes the place of the links to the queue's individual groups.
+	// fairQueueLinks has one link for each job queue that uses fair queuing. The groups of such a
+	// queue are not listed individually in readyGroupLinks. They are kept in a fairQueue, and this
+	// link represents the whole fairQueue in readyGroupLinks.
 	fairQueueLinks map[model.Key]*groupClassLink
-	// poolRequirement is nil unless the class is a pool. spreadZones is set if the pool uses spread
-	// placement. selectorIndexKey is an index key that every agent in the pool has. If
-	// selectorIsInvalid is set, no agent matches.
+	// These fields are used only if the class is a pool:
+	//   - poolRequirement describes the pool's members. It is nil for an ordinary class.
+	//   - spreadZones is set if the pool uses spread placement.
+	//   - selectorIndexKey is an index key that all members share.
+	//   - selectorIsInvalid is set if the selector does not parse. The pool then matches no agent.
 	poolRequirement   *agentRequirement
 	spreadZones       *spreadZones
 	selectorIndexKey  selector.IndexKey
@@ -59,8 +62,8 @@ func queuesAndTypesKeyOf(a *model.Agent) string {
 	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), " ")
 }
 
-// addToFairQueue adds a group to the fairQueue that orders the groups of its job queue. The class
-// has a separate fairQueue for each job queue, and creates it on first use.
+// addToFairQueue adds the group that l links to this class to the class's fairQueue. The class
+// keeps one fairQueue per job queue, and creates it on first use.
 func (c *agentClass) addToFairQueue(l *groupClassLink, first window.Job) {
 	queueLink := c.fairQueueLinks[l.group.key.queue]
 	if queueLink == nil {

@@ -37,13 +37,13 @@ type attempt struct {
 	// dispatchSessionID is the session that the dispatch was sent to. If the agent later lists the
 	// attempt as held, the field changes to the session that sent the list.
 	dispatchSessionID string
-	// dispatchSeq is the sequence number of the dispatch, or zero if the number is unknown. If an
-	// earlier leader sent the dispatch, dispatchSeq is the number of a message that was sent after
-	// the dispatch.
+	// dispatchSeq is the sequence number of the dispatch message, or zero if the number is unknown.
+	// If an earlier leader sent the dispatch, this leader uses the number of a later message
+	// instead.
 	//
-	// An agent's list of held attempts may omit this attempt just because the dispatch has not
-	// arrived yet. The leader therefore concludes that the agent lacks the attempt only if the
-	// agent reports a sequence number of at least dispatchSeq.
+	// The number shows whether an agent's list of held attempts is recent enough to include this
+	// attempt. If the agent reports a sequence number below dispatchSeq, the dispatch may still be
+	// on its way, so its absence from the list proves nothing.
 	dispatchSeq uint64
 	// dispatchResent is set if the dispatch was lost in transit and sent again.
 	dispatchResent bool
@@ -173,7 +173,7 @@ func completedStepsToWire(row *model.Job) []wire.CompletedStep {
 func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duration, fx *deferredEffects) {
 	a := att.agent
 	att.advancePhase(onDispatchSent)
-	decided := cmp.Or(att.dispatchSentAt, max(now, 1)) // for a resend, measure the start deadline from the previous send
+	decided := cmp.Or(att.dispatchSentAt, max(now, 1)) // the start deadline of a resent dispatch is measured from the time it was previously sent
 	att.unsentJob, att.dispatchSessionID, att.dispatchSentAt, att.agentJobsAtDispatch = nil, a.sessionID, max(now, 1), a.inflightJobs()
 	att.dispatchSeq, att.expiresIfUnlistedAt = t.sequencer.nextAwaitingSeen(a, now), 0
 	if att.unackedKiB == 0 {
@@ -278,7 +278,7 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 			t.backOffAfterDeliveryFailure(att, failureUnacked, now)
 			t.revokeAttempt(att, "the agent did not acknowledge the dispatch within "+t.settings.DispatchAckTimeout.String(), fx)
 		case reached(att.ackDeadline):
-			att.ackDeadline = 0 // wait until the agent sends a heartbeat or its lease expires
+			att.ackDeadline = 0 // do not revoke the attempt yet; wait for the agent's next heartbeat or for its lease to expire
 		}
 	}
 	t.attempts.armDeadlineTimer(att)
@@ -312,11 +312,11 @@ func (t *leaderTerm) proposeFinish(att *attempt, fin *command.Finish, fx *deferr
 		t.resultBacklogBytes.Add(-size)
 		switch {
 		case err != nil:
-			// The error has two possible causes: the command was not proposed at all, or the
-			// outcome of the proposal is unknown. An unknown outcome ends the term.
+			// Either the command was never proposed, or its outcome is unknown. In the second case,
+			// the leader's term ends anyway.
 			//
-			// Restore the attempt's previous phase, so that the attempt can be finished again. An
-			// agent that still has the result will resend it.
+			// Restore the attempt's previous phase, so that the leader can try to finish the
+			// attempt again. If the agent still has the result, it will resend it.
 			if att.phase == phaseFinishing {
 				att.phase = before
 				if leader.IsDiskFull(err) {

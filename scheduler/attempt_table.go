@@ -95,8 +95,8 @@ func (tb *attemptTable) remove(att *attempt) bool {
 	return true
 }
 
-// releaseConstraints stops counting a removed attempt against its limits, its tenant's usage and
-// its zone.
+// releaseConstraints subtracts a removed attempt from the usage counts of its job's limits, its
+// tenant and its spread zone. It reverses acquireConstraints.
 func (tb *attemptTable) releaseConstraints(att *attempt) {
 	if att.constraints != nil {
 		tb.limiters.releaseForAttempt(att.constraints, att.slotFreed, att.spreadZone)
@@ -140,8 +140,8 @@ func (tb *attemptTable) freeSlot(att *attempt) {
 func (tb *attemptTable) armDeadlineTimer(att *attempt) {
 	earliest := att.nextProgressCommitAt
 	if att.agent.connected {
-		// These deadlines apply only while the agent is connected. If the agent is disconnected,
-		// the attempt ends only when the lease expires.
+		// The acknowledgment, timeout and cancellation deadlines apply only while the agent is
+		// connected. The attempts of a disconnected agent end when its lease expires.
 		for _, at := range [...]time.Duration{att.ackDeadline, att.timeoutAt, att.cancelGraceDeadline} {
 			if at != 0 && (earliest == 0 || at < earliest) {
 				earliest = at
@@ -168,9 +168,12 @@ func (tb *attemptTable) markListed(a *agent, att *attempt) {
 	tb.markDispatchAcked(att)
 }
 
-// provenMissingFromAgent reports whether the agent certainly does not hold att, judging by the held
-// list that is being processed. It is not enough that the list omits att, because the dispatch may
-// still be in transit. The agent must also have seen the dispatch or a later message.
+// provenMissingFromAgent reports whether the agent's current list of held attempts proves that the
+// agent does not have att. The seen argument is the highest sequence number that the agent had
+// received when it built the list.
+//
+// An omission is proof only if the agent had already received the dispatch or a later message.
+// Otherwise the dispatch may still be in transit.
 func (tb *attemptTable) provenMissingFromAgent(att *attempt, seen uint64) bool {
 	if att.lastHeldListID == tb.currentHeldListID || att.phase.finishingOrFinished() || att.phase == phaseUnsent {
 		return false

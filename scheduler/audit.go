@@ -32,8 +32,8 @@ func (t *leaderTerm) auditAgentCounters(a *agent) {
 			running++
 		}
 	}
-	// A reservation lasts until the event feed reports its dispatch. If every dispatch has been
-	// committed and reported, the agent should therefore have no reservations.
+	// A reservation is released when its dispatch appears in the event feed. Once all of the
+	// agent's dispatches have appeared there, any remaining reservation has leaked.
 	feedCaughtUp := a.uncommittedDispatches == 0 && a.lastDispatchLogIndex <= t.feedCursor.logIndex
 	switch {
 	case feedCaughtUp && a.reservedDispatches != 0:
@@ -53,8 +53,8 @@ func (t *leaderTerm) auditAgentCounters(a *agent) {
 	t.credits.updateAvailability(a)
 }
 
-// reportAuditRepair logs and counts a mismatch in one of the agent's counters or in the attempts
-// that it holds.
+// reportAuditRepair logs a mismatch that the audit found for an agent, and counts it in a metric.
+// The named counter had the value in "counted", and the correct value is in "is".
 func (t *leaderTerm) reportAuditRepair(a *agent, counter string, counted, is int) {
 	t.scheduler.metrics.auditRepairs.WithLabelValues(counter).Inc()
 	detail := fmt.Sprintf("corrected the %s count from %d to %d", counter, counted, is)
@@ -89,11 +89,12 @@ func (t *leaderTerm) auditAndLowerLeaseLoop(ctx context.Context) error {
 	return nil
 }
 
-// auditAttempts compares the attempts in memory with the stored jobs and returns the new
-// mismatches. The before argument holds the mismatches that the previous audit returned.
+// auditAttempts compares the attempts in memory with the stored jobs. It repairs a mismatch only if
+// the previous audit found it too, because a mismatch that appears once may just mean that the
+// event feed is lagging.
 //
-// A mismatch is repaired only if two consecutive audits find it. A single sighting may just mean
-// that the event feed is lagging.
+// It returns the mismatches that it found for the first time. Pass them to the next call as the
+// "before" argument.
 func (t *leaderTerm) auditAttempts(ctx context.Context, before map[auditMismatch]bool) (map[auditMismatch]bool, error) {
 	rows, err := t.loadActiveJobs(ctx)
 	if err != nil {

@@ -18,7 +18,7 @@ func (t *leaderTerm) handleCancelRequest(id job.ID, fence job.Fence, reason stri
 	}
 	att.cancelRequested, att.cancelReason = true, reason
 	switch {
-	case att.phase.finishingOrFinished(): // just remember the request, in case the result cannot be stored
+	case att.phase.finishingOrFinished(): // the attempt is already ending; cancelRequested still applies if its result cannot be stored
 	case att.diskFullRejections.resultRejected:
 		t.cancelAndDiscardResult(att, fx)
 	case att.phase == phaseUnsent:

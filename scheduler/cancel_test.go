@@ -88,7 +88,7 @@ func TestCancel(t *testing.T) {
 			id := h.submitJob(model.Spec{Lease: job.Minute})
 			x.acceptOnlyDispatch()
 			x.sendHeartbeat()
-			x.skipHeartbeats = true // like a suspended agent whose connection is open and whose job still runs
+			x.skipHeartbeats = true // simulate a suspended agent: its connection stays open and its job keeps running
 			h.mustApply(&command.Cancel{Job: id})
 			h.advanceClock(55 * time.Second)
 			if j := h.getJob(id); !j.State.Active() {

@@ -48,9 +48,11 @@ type circuitBreaker struct {
 	// consecutiveFailures counts the delivery failures since the last success, and lastFailure is the latest one.
 	consecutiveFailures int
 	lastFailure         deliveryFailure
-	// maxUnstartedJobs limits the jobs that the agent may hold in addition to its running jobs.
-	// Zero means no limit. The agent receives no jobs before pausedUntil. consecutiveTrips
-	// determines the length of the next pause.
+	// maxUnstartedJobs is the window: the number of jobs that the agent may hold in addition to its
+	// running jobs. Zero means no limit.
+	//
+	// After the breaker trips, the agent receives no jobs until pausedUntil. The pause gets longer
+	// as consecutiveTrips grows.
 	maxUnstartedJobs int
 	pausedUntil      time.Duration
 	consecutiveTrips int

@@ -25,8 +25,8 @@ func TestCircuitBreaker(t *testing.T) {
 	const jobs, slots = 200, 1000
 	for _, tt := range []struct {
 		name string
-		// The live function acts as the faulty agent and handles the dispatches that it has
-		// received.
+		// live simulates the faulty agent. It handles the dispatches that the agent has received so
+		// far.
 		live   func(b *harness, a *fakeAgent)
 		reason string
 	}{

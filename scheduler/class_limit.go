@@ -23,9 +23,9 @@ const (
 
 var classHashSeed = maphash.MakeSeed()
 
-// classMemoryCost holds the identity of an agent's class and the number of group links in that
-// class. It is the zero value unless the agent serves more than maxFreeGroupLinksPerClass
-// combinations of queue and job type.
+// classMemoryCost describes how much an agent's class counts toward the memory limit. It is the
+// zero value for a small class, which has at most maxFreeGroupLinksPerClass combinations of queue
+// and job type.
 type classMemoryCost struct {
 	classHash      uint64 // hash of the class's namespace, queues and types
 	groupLinkCount int
@@ -39,9 +39,9 @@ func classMemoryCostOf(row *model.Agent) classMemoryCost {
 	return classMemoryCost{maphash.String(classHashSeed, queuesAndTypesKeyOf(row)), links}
 }
 
-// checkClassMemoryLimit returns an error if the agent's class does not fit in memory. The group
-// links of all classes together may use up to maxBytes. If no other class counts toward the limit,
-// the agent's class is accepted regardless of its size.
+// checkClassMemoryLimit returns an error if adding the agent's class would make the group links of
+// all large classes exceed maxBytes. As an exception, a class of any size is accepted if it would
+// be the only large class. A class is large if it has more than maxFreeGroupLinksPerClass links.
 func (reg *agentRegistry) checkClassMemoryLimit(key model.Key, b classMemoryCost, maxBytes int) *wire.Error {
 	if b.groupLinkCount == 0 {
 		return nil

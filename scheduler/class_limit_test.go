@@ -28,7 +28,7 @@ func TestDistinctSetsOfQueuesAndTypesAreLimited(t *testing.T) {
 		broad("like-a", "q1").connect()
 		h.connectAgent("narrow", 1)
 
-		second.hello.Queues = []string{"q4"} // the agent's previous class no longer counts toward the limit
+		second.hello.Queues = []string{"q4"} // the new class fits, because it replaces this agent's previous class
 		second.connect()
 		second.disconnect()
 		third.connect()

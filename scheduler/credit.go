@@ -11,18 +11,20 @@ import (
 )
 
 // creditTracker determines each agent's credit, which is the number of additional jobs that the
-// agent may receive. Agents that have credit are kept in heaps, and the matcher picks agents from
-// these heaps. Three things limit an agent's credit: its slots plus prefetch, its circuit breaker,
-// and the bytes in flight.
+// agent may receive. The matcher picks agents from heaps that contain only agents with credit.
+// Three things limit an agent's credit:
 //
-// A dispatch is in flight from the moment the leader decides on it. It stays in flight until the
-// agent acknowledges it or disconnects. One agent may use up to a quarter of the limit on bytes in
-// flight.
+//   - its slots, plus the jobs that it may prefetch
+//   - its circuit breaker
+//   - the total size of the dispatches in flight, of which one agent may use up to a quarter
+//
+// A dispatch is in flight from the moment the leader chooses the agent until the agent acknowledges
+// the dispatch or disconnects.
 type creditTracker struct {
 	// inflightKiB is the size of all dispatches in flight.
 	inflightKiB int
-	// dispatchSeq is a counter that increases with each dispatch and each new agent. Its value is
-	// copied to agent.lastDispatchSeq.
+	// dispatchSeq is a logical clock that advances with each dispatch and each new agent. An agent
+	// records its value in lastDispatchSeq, which shows which agent has waited longest for a job.
 	dispatchSeq     uint64
 	avgJobDurations avgDurationsByJobType
 
@@ -97,9 +99,10 @@ func (cr *creditTracker) reserveCredit(a *agent, kib int) {
 	cr.updateAvailability(a)
 }
 
-// settleReservation records the outcome of a proposed dispatch. If the dispatch was committed, pass
-// its log index. The reservation then lasts until the event feed reports that log entry. If the
-// dispatch was not committed, pass zero to release the reservation.
+// settleReservation records the outcome of a proposed dispatch. The index argument is the log index
+// at which the dispatch was committed, or zero if it was not committed. With zero, the reserved
+// credit is released immediately. Otherwise it stays reserved until the dispatch appears in the
+// event feed.
 func (cr *creditTracker) settleReservation(a *agent, index uint64) {
 	a.uncommittedDispatches--
 	if index == 0 {
@@ -117,9 +120,9 @@ func (cr *creditTracker) releaseCredit(a *agent) {
 	}
 }
 
-// decrementReservation removes one of the agent's reservations. The sizes of individual
-// reservations are not tracked, so it subtracts the average size from the reserved bytes. It does
-// not update the agent's position in the heaps of available agents.
+// decrementReservation removes one of the agent's reservations. Only the total size of the
+// reservations is tracked, so the total is reduced by the average size. Unlike releaseCredit, this
+// method does not update the agent's position in the heaps of available agents.
 func (cr *creditTracker) decrementReservation(a *agent) {
 	if a.reservedDispatches == 0 {
 		return
@@ -164,9 +167,8 @@ func (cr *creditTracker) releaseUnackedBytes(att *attempt) {
 	}
 }
 
-// releaseInflightKiB subtracts kib from the size of the dispatches in flight. Dispatching stops
-// when that size reaches its limit, so if the limit had been reached, releaseInflightKiB also wakes
-// the dispatch loop.
+// releaseInflightKiB subtracts kib from the total size of the dispatches in flight. If the total
+// was at its limit, dispatching had stopped, so releaseInflightKiB also wakes the dispatch loop.
 func (cr *creditTracker) releaseInflightKiB(kib int) {
 	was := cr.inflightBytesFull()
 	cr.inflightKiB -= kib

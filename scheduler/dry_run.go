@@ -40,8 +40,8 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *model.Sp
 
 func (ex *waitExplainer) dryRun(row *model.Job, matches selectorMatches) (r DryRunResult) {
 	k := groupKeyOf(row)
-	// Represent the job with a temporary empty group. This gives the right order, because an empty
-	// group sorts after all pending jobs, just as a new job would.
+	// Gates check groups, not jobs, so create a temporary empty group to stand in for the job. An
+	// empty group sorts after all pending jobs, which is where a new job would be.
 	g := &readyGroup{key: k, jobWindow: window.Window{HoldsAllJobs: true}, constraints: ex.limiters.retainConstraints(k)}
 	if g.constraints != nil {
 		defer ex.limiters.unrefConstraints(g.constraints)

@@ -40,7 +40,7 @@ func TestDryRun(t *testing.T) {
 		}
 		check(model.Spec{}, "", NoAgent)
 		h.connectAgent("x", 3)
-		check(model.Spec{}, "x") // x also receives the job that was submitted above
+		check(model.Spec{}, "x") // x also receives the pending job that the previous check submitted
 		check(concurrencyLimitedSpec("k", 1), "x")
 		check(concurrencyLimitedSpec("k", 1), "", LimitFull, AgentBusy)
 		h.mustApply(&command.SetQueue{Queue: "default", Paused: true})

@@ -26,8 +26,9 @@ const (
 // wall clock changes, so the loop must wake up regularly to notice such a change.
 const maxDueLoopSleep = 30 * time.Second
 
-// wallClockAlarm holds the time at which runWhenDue must next wake up because of a job that the
-// event feed has reported. It keeps the earliest such time since the last database query.
+// wallClockAlarm wakes runWhenDue for jobs that were added after its last database query. When the
+// event feed reports such a job, the alarm is set to the job's time, unless it is already set to an
+// earlier time.
 type wallClockAlarm struct {
 	mu             sync.Mutex
 	earliestWakeAt job.Time // zero if there is none
@@ -92,17 +93,17 @@ func (p *dueJobProcessor) watchExpiry(row *model.Job) {
 	}
 }
 
-// runWhenDue calls the act function immediately, and again at each wake-up time. The act function
-// returns the next wake-up time that is stored in the database, or zero if there is none. If the
-// alarm is set to an earlier time, runWhenDue wakes up at that time instead.
+// runWhenDue calls the act function immediately, and then each time that work is due. The function
+// returns the next time at which it has work, or zero if it has none. runWhenDue sleeps until that
+// time or until the alarm's time, whichever is earlier.
 func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallClockAlarm, act func(context.Context) (next job.Time, err error)) error {
 	tm := time.NewTimer(0)
 	defer tm.Stop()
 	<-tm.C
 	for {
-		// Clearing the alarm here cannot cause a missed wake-up. The alarm is set only for jobs
-		// that are already in the state machine. flushStoreAndRun writes those jobs to the database
-		// before it calls act, so the query in act finds them.
+		// Clear the alarm, because the query in the act function is about to find the same jobs. A
+		// job is in the state machine before it sets the alarm, and flushStoreAndRun writes the
+		// state machine to the database before the query runs.
 		a.takeWakeTime()
 		next, err := p.flushStoreAndRun(ctx, act)
 		if ctx.Err() != nil {

@@ -12,8 +12,8 @@ import (
 // released.
 type deferredEffects struct {
 	envelopes []wire.Envelope
-	// envelopeIndexBySession maps each session to the index of its latest envelope that can take
-	// more messages.
+	// envelopeIndexBySession maps a session ID to an index in envelopes. Further messages for the
+	// session are appended to the envelope at that index.
 	envelopeIndexBySession map[string]int
 	proposals              []pendingProposal
 	// localScheduleBytes is the total size of the agents' local schedules that were encoded for
@@ -23,17 +23,19 @@ type deferredEffects struct {
 	afterUnlock []func(ctx context.Context)
 }
 
-// envelopeOutbox holds outgoing envelopes, oldest first. To keep them in sequence, only one
-// goroutine sends at a time, and it also sends the envelopes that other goroutines added. With
-// concurrent senders, a message that tells the agent to drop an attempt could overtake the
-// acknowledgment of that attempt's result.
+// envelopeOutbox holds outgoing envelopes, oldest first. Only one goroutine at a time, the sender,
+// delivers envelopes, including those that other goroutines have added.
+//
+// This keeps messages in order. With concurrent senders, an agent could be ordered to drop an
+// attempt before it receives the earlier message that accepted the attempt's result.
 type envelopeOutbox struct {
 	envelopes    []wire.Envelope
 	senderActive bool
 }
 
-// push appends envelopes, and reports whether the caller has become the goroutine that sends them.
-// If so, the caller must call the take method until it returns no envelopes.
+// push appends envelopes to the outbox. It returns true if there are envelopes to send and no other
+// goroutine is sending. The caller is then the sender, and must call [envelopeOutbox.take] until
+// the result is empty.
 func (o *envelopeOutbox) push(envelopes []wire.Envelope) (sender bool) {
 	o.envelopes = append(o.envelopes, envelopes...)
 	sender = !o.senderActive && len(o.envelopes) > 0

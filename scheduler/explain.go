@@ -43,8 +43,8 @@ const (
 	// InvalidSelector means that the job was stored with a selector that this version of Orrery
 	// rejects. The condition is permanent.
 	InvalidSelector WaitReasonKind = "invalid_selector"
-	// The remaining kinds explain why one particular agent that could run the job does not receive
-	// it.
+	// Each of the remaining kinds describes a single agent. It explains why the agent cannot
+	// receive the job now, although it matches the job.
 	AgentDraining WaitReasonKind = "agent_draining"
 	AgentCordoned WaitReasonKind = "agent_cordoned"
 	AgentHeldBack WaitReasonKind = "agent_held_back"
@@ -226,7 +226,8 @@ func (ex *waitExplainer) explainRateLimit(l *rateLimiter) Reason {
 	return Reason{Kind: RateLimited, Text: text, Key: name}
 }
 
-// explainFairness returns a reason if another tenant is ahead of the group's tenant in q.
+// explainFairness returns a FairnessWait reason if the fair queue q would serve another tenant
+// before the tenant of g. Otherwise it returns nil.
 func explainFairness(g *readyGroup, q *fairQueue) []Reason {
 	own := g.tenant()
 	if own == nil || !q.hasGroupBefore(g) {
@@ -392,11 +393,11 @@ func servesQueueAndType(a *model.Agent, s *model.Spec) bool {
 	return slices.Contains(a.Queues, s.Queue) && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == s.Type })
 }
 
-// ExplainMissingHandler returns a message saying that no connected agent in the namespace serves
-// the job's type and queue. If an agent handles a type with a similar name, the message suggests
-// that type.
+// ExplainMissingHandler returns a message for a job that cannot run because no connected agent
+// serves both its type and its queue. If an agent handles a type with a similar name, the message
+// suggests that type.
 //
-// It returns "" if a connected agent does serve the job. It also returns "" if the namespace has no
+// It returns "" if a connected agent in the namespace serves the job, or if the namespace has no
 // connected agents at all.
 func ExplainMissingHandler(agents []*model.Agent, namespace string, s *model.Spec) string {
 	var types []string

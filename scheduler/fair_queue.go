@@ -12,8 +12,9 @@ type tenant struct {
 	queue       model.Key
 	fairnessKey string
 	weight      int
-	// inflightJobs counts the tenant's attempts and reservations. virtualTime advances by 1/weight
-	// with each dispatch. A new tenant starts at the queue's current virtual time.
+	// inflightJobs counts the tenant's attempts and the dispatches that are reserved for it.
+	// virtualTime measures how much service the tenant has received, and advances by 1/weight with
+	// each dispatch. A new tenant starts at the queue's current virtual time.
 	inflightJobs int
 	virtualTime  float64
 	lanes        []*tenantLane
@@ -59,13 +60,14 @@ type tenantLane struct {
 	// tenant is nil for groups of queues without fair queuing.
 	tenant     *tenant
 	groupLinks groupLinkHeap
-	// positionInTenantLanes is one more than the lane's index in tenant.lanes. Zero means that the
-	// lane is not in tenant.lanes, which is the case while its fair queue has no other lane.
+	// positionInTenantLanes is the lane's index in tenant.lanes plus one, or zero if the lane is
+	// not in that slice. A lane is left out of the slice while it is the only lane in its fair
+	// queue. See addLane.
 	positionInTenantLanes int
 }
 
-// push adds l to the queue. If l is already queued, push moves it forward if its group's first job
-// now sorts earlier.
+// push adds a group's link to the queue, using the group's first job as the sort key. If the link
+// is already queued, push moves it only if the new key sorts earlier than the old key.
 func (q *fairQueue) push(l *groupClassLink, first window.Job) {
 	if l.lane == nil {
 		t := l.group.tenant()
@@ -90,9 +92,9 @@ func (q *fairQueue) findLane(t *tenant) *tenantLane {
 
 // addLane adds a lane for a tenant.
 //
-// Whenever a tenant's counts change, every lane in tenant.lanes is repositioned in its fair queue.
-// A lane that is alone in its fair queue never moves, so it is left out of tenant.lanes. This saves
-// work when a tenant is waiting for many limits that no other tenant is waiting for.
+// A lane that is alone in its fair queue is not added to tenant.lanes. That slice lists the lanes
+// to reposition whenever the tenant's counts change, and a single lane cannot move. This saves work
+// when one tenant is the only waiter on many limits, each of which has its own fair queue.
 func (q *fairQueue) addLane(t *tenant) *tenantLane {
 	l := &tenantLane{fairQueue: q, tenant: t}
 	if len(q.lanes) == 1 {
@@ -176,8 +178,8 @@ func (q *fairQueue) drain() (groups []*readyGroup) {
 	return groups
 }
 
-// hasGroupBefore reports whether another group in the queue strictly precedes g. A tie does not
-// count. If it did, two tied groups would each wait for the other.
+// hasGroupBefore reports whether the queue would serve another group before g. It returns false for
+// a tie, because two tied groups would otherwise wait for each other.
 func (q *fairQueue) hasGroupBefore(g *readyGroup) bool {
 	l := q.nextLink()
 	if l == nil || l.group == g {

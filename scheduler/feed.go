@@ -44,9 +44,9 @@ func (t *leaderTerm) feedLoop(ctx context.Context, sub feedSubscription) error {
 	}
 }
 
-// advanceFeedCursor moves the feed cursor to the given log index. Some limit reservations and
-// deferred group removals wait for the feed to reach a certain index. The function therefore also
-// releases those reservations and retries those removals.
+// advanceFeedCursor records that the event feed has been processed up to the given log index. It
+// then does the work that was waiting for the feed to catch up: releasing the limit reservations of
+// committed dispatches, and removing empty groups.
 func (t *leaderTerm) advanceFeedCursor(index uint64) {
 	t.feedCursor.logIndex = index
 	t.limiters.releaseReportedReservations()
@@ -127,7 +127,7 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 		t.localSchedules.reload(e.Subject.Key())
 		return
 	case job.JobReleasingDependents:
-		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time) // the expiry loop also releases dependents
+		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time) // wake expiryLoop, which is also responsible for releasing a job's dependents
 		return
 	default:
 	}
@@ -221,10 +221,9 @@ func (t *leaderTerm) addPendingJob(row *model.Job) {
 
 // groupKeyOfEvent returns the group key of the event's job.
 //
-// If the event has no row, the job's constraints are unknown, so the key may identify the wrong
-// group. In that case, trying to remove the job from that group has no effect. The job stays in its
-// real group's window until the leader tries to dispatch it and the state machine rejects the
-// dispatch.
+// The key may be wrong if the event has no row, because the job's constraints are then unknown. A
+// wrong key is harmless: the caller fails to remove the job from its group, and the job is dropped
+// later, when the state machine rejects its dispatch.
 func groupKeyOfEvent(e *model.Event) groupKey {
 	if e.Row != nil {
 		return groupKeyOf(e.Row)

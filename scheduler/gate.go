@@ -17,12 +17,13 @@ type dispatchGate interface {
 // dispatchBlocker is a condition that blocks groups, such as a pause or a full limit. When the
 // condition may have changed, the gate that owns the blocker unblocks the groups.
 type dispatchBlocker struct {
-	// The explain function describes the blocker to users. It is called with the mutex held. If the
-	// blocker belongs to a limit, the field is nil and waitExplainer describes the limit instead.
+	// explain returns a description of the blocker for users. It is called with the mutex held. It
+	// is nil for a concurrency or rate limit, which waitExplainer describes itself.
 	explain       func() Reason
 	blockedGroups fairQueue
-	// limiter is set if the blocker belongs to a limit. Such a blocker unblocks its groups one at a
-	// time. recheckQueued is set while the blocker is in limiters.limitsToRecheck.
+	// limiter is set if the blocker is a concurrency or rate limit. When such a limit has capacity
+	// again, its groups are unblocked one at a time. recheckQueued is set while the blocker is in
+	// limiters.limitsToRecheck.
 	limiter       limiter
 	recheckQueued bool
 }
@@ -129,9 +130,9 @@ func (dg *dispatchGates) explainQueuePause(queue model.Key) Reason {
 	return Reason{Kind: QueuePaused, Text: text}
 }
 
-// restoreGate blocks dispatch after a restore or recovery. Agents may still be running attempts
-// that are missing from the restored state. To avoid running those jobs twice at the same time, the
-// gate stays closed until the leases of those attempts have expired.
+// restoreGate blocks dispatching for a while after a restore or recovery. Agents may still be
+// running attempts that the restored state does not contain. Dispatching those jobs again could run
+// them twice at the same time, so the gate waits until the old leases have expired.
 type restoreGate struct{ *dispatchBlocker }
 
 func (r *restoreGate) blockerFor(*readyGroup) *dispatchBlocker { return r.dispatchBlocker }

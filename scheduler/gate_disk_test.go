@@ -37,8 +37,8 @@ func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
 	})
 }
 
-// failSetAgentAndCountOthers makes every proposal that contains a SetAgent command fail with err.
-// It returns a counter of the commands in all other proposals.
+// failSetAgentAndCountOthers installs a hook that returns err for each proposal that contains a
+// SetAgent command. Other proposals go through, and the returned counter counts their commands.
 func (h *harness) failSetAgentAndCountOthers(err error) *atomic.Int64 {
 	var accepted atomic.Int64
 	h.setProposeHook(func(items []command.Item) error {

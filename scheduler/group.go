@@ -24,8 +24,8 @@ type readyGroup struct {
 	jobWindow window.Window
 	// The constraints field is nil if the group's jobs have no limits, tenant or placement state.
 	constraints *dispatchConstraints
-	// blockedBy is nil unless a gate blocks the group. blockerWaitLink is then the group's entry in
-	// blockedBy.blockedGroups.
+	// blockedBy is the condition that blocks the group, or nil if the group is not blocked. While
+	// the group is blocked, blockerWaitLink is its entry in blockedBy.blockedGroups.
 	blockedBy       *dispatchBlocker
 	blockerWaitLink groupClassLink
 	// classLinks has one entry for each class that serves the group.
@@ -34,24 +34,27 @@ type readyGroup struct {
 	indexInRequirementList int
 	agentRequirement       agentRequirement
 
-	// refilling is set while a database read to refill the window is queued or running. The read
-	// may miss jobs that become ready in the meantime. If such a job sorts after the last job in
-	// the window, it is saved in arrivedDuringRefill.
+	// refilling is set while a database read to refill the window is queued or running.
+	//
+	// arrivedDuringRefill saves the jobs that become ready during that time and sort after the end
+	// of the window. The read may miss these jobs.
 	refilling           bool
 	arrivedDuringRefill []window.Job
 
-	// unassignedProposals counts the proposed log entries that submit jobs to this group without
-	// assigning the jobs to an agent. lastSkippedByPrepare is the latest of these entries.
+	// These fields keep a new job from overtaking jobs whose submission is still being committed.
+	// Such jobs are not in the window yet, so Scheduler.Prepare could mistake the group for empty
+	// and dispatch the new job immediately.
 	//
-	// The jobs in these entries are not in the window yet, so a newer job could overtake them. To
-	// prevent this, Scheduler.Prepare assigns no agents to this group's jobs until the entries are
-	// committed and the event feed has reached awaitedFeedIndex.
+	// unassignedProposals counts the uncommitted log entries that add a job to this group without
+	// dispatching it. lastSkippedByPrepare is the latest such entry. Prepare assigns no agents to
+	// the group's jobs until the count is zero and the event feed has reached awaitedFeedIndex.
 	unassignedProposals  int
 	awaitedFeedIndex     uint64
 	lastSkippedByPrepare *preparedDispatches
 
-	// chargedBytes is the memory charged to the groupMemoryBudget for this group. arrivalCount is
-	// the number of jobs that were offered to the group's window.
+	// chargedBytes is the memory charged to the groupMemoryBudget for this group. evictionsSurvived
+	// counts the eviction rounds that examined the group and kept it. arrivalCount is the number of
+	// jobs that were offered to the group's window.
 	chargedBytes, evictionsSurvived int
 	arrivalCount                    uint64
 }
@@ -104,8 +107,8 @@ type groupClassLink struct {
 	// rather than one group, the fairQueue field is set and the group field is nil.
 	lane      *tenantLane
 	fairQueue *fairQueue
-	// sortKeyJob is the job that determines the link's sort position. It can be out of date, but it
-	// never sorts after the group's actual first job.
+	// sortKeyJob is a cached copy of the group's first job, and determines the link's position in
+	// the heap. If the copy is out of date, the link may be placed too early, but never too late.
 	sortKeyJob window.Job
 }
 

@@ -233,8 +233,8 @@ type fakeAgent struct {
 	welcomed          bool
 	closeErr          *wire.Error
 	heartbeatSeq      uint64
-	// seenSeq is the highest sequence number that the agent has processed. It stops advancing while
-	// a dispatch is waiting in the inbox.
+	// seenSeq is the highest sequence number that the agent has processed. If a dispatch is in the
+	// inbox, seenSeq does not advance until the test takes the dispatch.
 	seenSeq uint64
 }
 

@@ -24,10 +24,10 @@ func (h *agentHeap) insertOrFix(e *agentHeapEntry) { minheap.Put(&h.entries, e, 
 
 func (h *agentHeap) remove(e *agentHeapEntry) { minheap.Remove(&h.entries, e, h.order.prefers) }
 
-// groupLinkHeap orders groups by their first job. If a group's first job is replaced by a job that
-// sorts earlier, insertOrPromote moves the group forward immediately. If the replacement sorts
-// later, the group stays in place for now. readyGroups.nextDispatchableGroup corrects the position
-// when the group reaches the top.
+// groupLinkHeap is a heap of groups, ordered by each group's first job. The order is updated
+// lazily. When a group gains an earlier job, insertOrPromote moves it forward immediately. When a
+// group loses its first job, it keeps its position until it reaches the top of the heap, where
+// readyGroups.nextDispatchableGroup moves it back.
 type groupLinkHeap []*groupClassLink
 
 // insertOrPromote inserts l, or moves it forward if its first job is now earlier.

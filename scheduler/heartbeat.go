@@ -39,7 +39,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	drop := t.reconcileHeldAttempts(a, hb.HeldAttempts, hb.UnackedResults, now, fx)
 	a.seenSeqs.seenSeq = hb.HighestDispatchSeq
 	for _, att := range a.attempts {
-		att.expiresIfUnlistedAt = 0 // a heartbeat renews the lease even for unlisted attempts, whose dispatch may be in transit
+		att.expiresIfUnlistedAt = 0 // unlike a hello, a heartbeat also renews the attempts that it omits; their dispatch may be in transit
 		switch {
 		case att.awaitResultUntil > now, !t.attempts.provenMissingFromAgent(att, hb.HighestDispatchSeq):
 		case t.finishIfOverdue(att, fx):
@@ -67,11 +67,13 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	})
 }
 
-// reconcileHeldAttempts records the attempts that the agent lists, and returns the attempts that
-// the agent must drop.
+// reconcileHeldAttempts compares the attempts that an agent reports with the leader's records. It
+// returns the attempts that the agent must drop, because they are overdue or no longer assigned to
+// the agent.
 //
-// The outbox argument lists the attempts whose results the agent has yet to deliver. These attempts
-// are never returned, because the leader answers each result separately when it arrives.
+// The "held" list contains the attempts that the agent is working on or has queued. The "outbox"
+// list contains the attempts whose results the agent has yet to deliver. The agent is not told to
+// drop the latter, because the leader accepts or rejects each result when it arrives.
 func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAttempt, now time.Duration, fx *deferredEffects) (drop []wire.HeldAttempt) {
 	t.attempts.beginHeldList(a)
 	for _, x := range held {
@@ -132,9 +134,10 @@ func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now ti
 		case !env.Reannounced && t.expireIfUnlistedInHellos(att, now, fx):
 			continue
 		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, env.OpenSessionHello.HighestDispatchSeq):
-			// A dispatch for this session may have been lost on its way to the agent's node. Check
-			// whether the node received it. Also make sure that the attempt has an acknowledgment
-			// deadline, because it has none yet if the previous leader sent the dispatch.
+			// The agent may not have received the dispatch yet. If the dispatch was sent to this
+			// session, check whether it reached the agent's node or was lost on the way. Also start
+			// the acknowledgment timeout, which is not running yet if the previous leader sent the
+			// dispatch.
 			if !att.phase.acknowledged() && att.dispatchSessionID == a.sessionID {
 				if reached[att] {
 					att.advancePhase(onReachedNode)
@@ -155,12 +158,13 @@ func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now ti
 	return drop
 }
 
-// expireIfUnlistedInHellos finishes an attempt as lost if the agent's hellos have omitted the
-// attempt for a whole lease duration. It reports whether it finished the attempt.
+// expireIfUnlistedInHellos is called for an attempt that the agent's hello message omits. If hellos
+// have been omitting the attempt for a whole lease duration, it finishes the attempt as lost and
+// returns true.
 //
-// A hello renews the lease only for the attempts that it lists. This matters when an agent keeps
-// crashing before its first heartbeat. If each hello renewed all attempts, the attempts of the
-// crashed processes would never expire.
+// This handles an agent that keeps crashing before its first heartbeat. Each restart sends a hello,
+// which renews the agent's lease. Without this check, the attempts of the crashed processes would
+// never expire.
 func (t *leaderTerm) expireIfUnlistedInHellos(att *attempt, now time.Duration, fx *deferredEffects) bool {
 	if att.expiresIfUnlistedAt == 0 {
 		att.expiresIfUnlistedAt = max(att.agent.lease.expiresAt, now+att.jobLeaseDuration)

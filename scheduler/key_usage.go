@@ -40,7 +40,7 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 	}
 	slices.SortFunc(uses, func(a, b api.KeyUsage) int {
 		if x, y := a.Key == prefix, b.Key == prefix; x != y {
-			return cmp.Compare(len(a.Key), len(b.Key)) // an exact match comes first
+			return cmp.Compare(len(a.Key), len(b.Key)) // the key that equals prefix is the shorter of the two, so it sorts first
 		}
 		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.RunningUnits, a.RunningUnits), strings.Compare(a.Key, b.Key))
 	})

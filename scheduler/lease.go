@@ -35,7 +35,8 @@ type agentLease struct {
 	// lastHeartbeatAckAt is when a heartbeat of the current session was last acknowledged, or zero.
 	lastHeartbeatAckAt time.Duration
 	// grantedDuration is the longest lease duration that the agent may be using, measured from
-	// renewedAt. At expiresAt, every lease that was granted to the agent will have expired.
+	// renewedAt. expiresAt is the time by which all leases granted to the agent have expired,
+	// including any earlier, longer lease.
 	grantedDuration, expiresAt time.Duration
 	// offeredDuration is the duration in the latest welcome, whose sequence number is offerWelcomeSeq.
 	offeredDuration time.Duration
@@ -51,16 +52,18 @@ func (l *agentLease) offerDuration(d time.Duration, seq uint64) {
 	l.expiresAt = max(l.expiresAt, l.renewedAt+l.grantedDuration)
 }
 
-// acceptOfferIfSeen switches the lease to the offered duration, but only if the agent has seen the
-// welcome that made the offer.
+// acceptOfferIfSeen switches the lease to offeredDuration if the agent has received the welcome
+// message that offered it. The "seen" argument is the highest sequence number that the agent has
+// received.
 func (l *agentLease) acceptOfferIfSeen(seen uint64) {
 	if seen >= l.offerWelcomeSeq {
 		l.grantedDuration = l.offeredDuration
 	}
 }
 
-// resetForNewAgent sets the lease to expire after d. Call it only for an agent that has never had a
-// lease. It can shorten the lease, which is unsafe if the agent still relies on the longer lease.
+// resetForNewAgent sets the lease to expire after d, even if that shortens the lease. Call it only
+// for an agent that has never had a lease. Any other agent could still be running jobs under its
+// longer lease.
 func (l *agentLease) resetForNewAgent(d, now time.Duration) {
 	l.grantedDuration, l.expiresAt = d, now+d
 }
@@ -102,8 +105,8 @@ func (ls leaseManager) scheduleExpiryCheck(a *agent, at time.Duration) {
 
 func (ls leaseManager) stop(a *agent) { ls.timers.Stop(&a.lease.expiryTimer) }
 
-// handleLeaseExpiry handles the expiry of an agent's lease. A job can have a longer lease than its
-// agent, so the function is called again when such a job's lease expires.
+// handleLeaseExpiry handles the expiry of an agent's lease. If one of the agent's jobs has
+// requested a longer lease, the function is called again when that longer lease expires.
 func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferredEffects) {
 	if now < a.lease.expiresAt {
 		t.leases.scheduleExpiryCheck(a, a.lease.expiresAt)

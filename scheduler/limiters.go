@@ -19,12 +19,12 @@ import (
 type limiters struct {
 	semaphores   map[model.Key]*semaphore
 	rateLimiters map[model.Key]*rateLimiter
-	// idleRateNextStarts remembers rateLimiter.nextStartMicros for keys that no job currently uses.
-	// An entry is kept until its start time has passed.
+	// idleRateNextStarts holds the earliest next start time of each rate key whose rateLimiter was
+	// deleted because no job uses the key. An entry is kept until its time has passed.
 	//
-	// The state machine also stores each key's next start time. This map takes precedence, because
-	// the state machine's clock can jump. The map holds at most maxIdleRateLimiters keys. For a key
-	// that does not fit, the state machine's time is used.
+	// The state machine stores these times too, but its clock can jump, so this map takes
+	// precedence. The map holds at most maxIdleRateLimiters keys. For other keys, the state
+	// machine's time is used.
 	idleRateNextStarts map[model.Key]int64
 	tenants            map[tenantKey]*tenant
 	// virtualTimeByFairQueue maps each queue that uses fair queuing to the highest virtual time of
@@ -108,8 +108,8 @@ type rateClaim struct {
 type semaphore struct {
 	key model.Key
 	// declaredLimit is the limit that an operator set for the key, or zero. requestedLimit is the
-	// limit that the jobs themselves specify. If groups specify different limits, it comes from the
-	// newest group.
+	// limit that the jobs themselves specify. If jobs specify different limits for the key,
+	// requestedLimit is the limit of the most recently created group.
 	declaredLimit  int
 	requestedLimit int
 	// runningUnits counts the units held by attempts. reservedUnits counts the units reserved for
@@ -123,8 +123,8 @@ type semaphore struct {
 type rateLimiter struct {
 	key model.Key
 	// declaredRate is the rate that an operator set for the key, or nil. requestedRate is the rate
-	// that the jobs themselves specify. If groups specify different rates, it comes from the newest
-	// group.
+	// that the jobs themselves specify. If jobs specify different rates for the key, requestedRate
+	// is the rate of the most recently created group.
 	declaredRate  *job.RateLimit
 	requestedRate job.RateLimit
 	// nextStartMicros is the earliest time at which the next job may start, on the clock of
@@ -255,8 +255,9 @@ func (li *limiters) retainRateLimiter(key model.Key) *rateLimiter {
 	return limiter
 }
 
-// clampNextStartToRate moves the next start earlier if it is further away than the given rate
-// requires. Without this, jobs would keep waiting according to an older, slower rate.
+// clampNextStartToRate caps the wait for the next start at the longest wait that the given rate can
+// require. For example, if a key's rate is raised from one job per hour to one per second, the next
+// job should not have to wait out the rest of the hour.
 func (l *rateLimiter) clampNextStartToRate(rate job.RateLimit) {
 	if interval := model.IntervalMicros(rate); interval > 0 {
 		l.nextStartMicros = min(l.nextStartMicros, l.limiters.rateClockMicros()+model.EffectiveBurst(rate)*interval)
@@ -345,9 +346,9 @@ func (li *limiters) reserveForDispatch(s *dispatchConstraints, to *agent) (res l
 	return res, charges
 }
 
-// settleReservation records the outcome of a proposed dispatch. If the dispatch was committed, pass
-// its log index. The reservation then lasts until the event feed reports that log entry. If the
-// dispatch was not committed, pass zero to release the reservation.
+// settleReservation records the outcome of a proposed dispatch. The index argument is the log index
+// at which the dispatch was committed, or zero if it was not committed. With zero, the reservation
+// is released immediately. Otherwise it is kept until the dispatch appears in the event feed.
 func (li *limiters) settleReservation(r limitReservation, index uint64) {
 	switch {
 	case r.constraints == nil:
@@ -407,9 +408,9 @@ func (li *limiters) acquireForAttempt(s *dispatchConstraints, a *agent) *spreadZ
 	return s.spreadZones.countJobInAgentZone(a)
 }
 
-// releaseForAttempt reverses acquireForAttempt. Pass true for freed if the attempt's slot was freed
-// earlier. Freeing the slot has already lowered the tenant's count of jobs in flight, so the count
-// must not be lowered again.
+// releaseForAttempt reverses acquireForAttempt. Set "freed" to true if attemptTable.freeSlot was
+// called for the attempt. That call has already decremented the tenant's count of jobs in flight,
+// so releaseForAttempt leaves the count alone.
 func (li *limiters) releaseForAttempt(s *dispatchConstraints, freed bool, zone *spreadZone) {
 	zone.addJobs(-1)
 	for _, c := range s.semaphoreClaims {

@@ -130,9 +130,9 @@ func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 	return nil
 }
 
-// unblockLimitWaiters unblocks groups whose limits have capacity again, one group at a time. As
-// soon as unblocking a group leaves an agent class in classesToMatch, it stops and returns true.
-// Otherwise it returns false.
+// unblockLimitWaiters unblocks groups whose limits have capacity again, one group at a time. It
+// returns true as soon as the matcher has work, which means that an agent class has both a pending
+// job and a free agent. It returns false if it runs out of groups to unblock first.
 func (rg *readyGroups) unblockLimitWaiters() bool {
 	limiters := rg.limiters
 	for len(limiters.limitsToRecheck) > 0 {

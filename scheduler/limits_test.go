@@ -332,7 +332,7 @@ func TestRateLimits(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("a", 100)
 			h.submitJob(model.Spec{})
-			h.advanceClock(time.Hour) // the log's clock does not advance while the log is idle
+			h.advanceClock(time.Hour) // nothing is written for an hour, so the latest log timestamp falls an hour behind
 			h.restartTerm()
 			a.announceSession()
 			var ids []job.ID
@@ -475,7 +475,7 @@ func TestFairQueuing(t *testing.T) {
 				}
 				h := a.heldAttempts()
 				h = h[slices.IndexFunc(h, func(h wire.HeldAttempt) bool { return h.Job == fast[i] }):]
-				a.sendResult(&wire.Dispatch{Job: h[0].Job, Fence: h[0].Fence}, "completed", nil) // the leader acknowledges the result later
+				a.sendResult(&wire.Dispatch{Job: h[0].Job, Fence: h[0].Fence}, "completed", nil) // proposals are slow here, so do not expect an acknowledgment yet
 			}
 		})
 	})

@@ -58,8 +58,8 @@ func (l *localSchedules) remove(key model.Key) {
 
 // localScheduleSync tracks the delivery of local schedules to an agent.
 type localScheduleSync struct {
-	// listVersion is the version of the agent's schedule list. It is either the version that the
-	// agent reported or the version that was last sent to the agent.
+	// listVersion is the version of the schedule list that the agent is assumed to have. It is
+	// updated when the agent reports its version and when the leader sends a new list.
 	listVersion string
 	// subscribed is set once the session has requested its schedules. sendPending is set while the
 	// response waits for a quorum to confirm the leadership. savingTicks is set while a report of

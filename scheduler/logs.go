@@ -96,11 +96,11 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 	})
 }
 
-// recordLateLog proposes the log lines of an attempt that has already finished.
+// recordLateLog proposes the log lines of an attempt that has already finished. The state machine
+// may still reject them.
 //
-// If the recent argument is false, the attempt finished too long ago. The lines are then
-// acknowledged but not stored. If recent is true, the lines are proposed, but the state machine may
-// still reject them.
+// The "recent" argument must be true only if the attempt finished within lateLogWindow. If it is
+// false, the lines are acknowledged to the agent but not proposed.
 func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *deferredEffects) {
 	ackLines := func(fx *deferredEffects) {
 		fx.sendToAgent(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, AckedThroughSeq: m.Lines[len(m.Lines)-1].Seq}})
@@ -126,9 +126,11 @@ func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx 
 	})
 }
 
-// proposeAppendLog proposes log lines and then calls the done callback. The callback's "recorded"
-// argument is the sequence number of the last committed line. Its "known" argument is false if the
-// proposal returned an error.
+// proposeAppendLog proposes log lines and calls the done callback with the outcome:
+//
+//   - If the lines were committed, "recorded" is the sequence number of the last stored line.
+//   - If the state machine rejected the lines, the callback sees them as committed.
+//   - If the proposal returned an error, "known" is false. In the other cases it is true.
 func (buf *reportProposer) proposeAppendLog(c *command.AppendLog, size int, fx *deferredEffects, done func(recorded int64, known bool, fx *deferredEffects)) {
 	buf.usedBytes += size
 	last := c.Lines[len(c.Lines)-1].Seq
@@ -141,7 +143,7 @@ func (buf *reportProposer) proposeAppendLog(c *command.AppendLog, size int, fx *
 		case err != nil:
 			done(0, false, fx)
 		case r.Err != nil:
-			done(last, true, fx) // permanently rejected, so the agent need not keep the lines
+			done(last, true, fx) // report rejected lines as committed, so that the agent does not resend them
 		default:
 			done(r.LastLogLineSeq, true, fx)
 		}
@@ -162,8 +164,9 @@ func (buf *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelo
 	return true
 }
 
-// logLinesAfter returns the consecutive lines that follow the given sequence number, and their size
-// in bytes. The gap result is true if the function stopped early because lines are missing.
+// logLinesAfter returns the lines that follow the sequence number in "last", and their total size
+// in bytes. If a line is missing from the sequence, it stops there and sets gap to true. Lines that
+// the agent reports as dropped do not count as missing.
 func logLinesAfter(all []wire.LogLine, last int64) (lines []job.LogLine, size int, gap bool) {
 	for i := range all {
 		l := &all[i]

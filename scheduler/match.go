@@ -107,12 +107,10 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 	return decisions
 }
 
-// preferEarlierGroup returns the group to dispatch from next. The default is g, which was chosen
-// for class c.
-//
-// The agent that is next in line in c may also belong to other pools or to another class. If one of
-// those has a dispatchable job that sorts before the first job of g, preferEarlierGroup returns the
-// group with the earliest such job.
+// preferEarlierGroup keeps jobs in dispatch order when an agent receives work through both its
+// class and its pools. The matcher has picked group g for the next agent of c. If that agent's
+// class or one of its pools has a dispatchable job that sorts before the first job of g,
+// preferEarlierGroup returns the group with the earliest such job. Otherwise it returns g.
 func (mt *dispatchMatcher) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
 	a := c.availableAgents.entries[0].agent
 	if len(a.poolHeapEntries) == 0 {

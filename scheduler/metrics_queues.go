@@ -25,8 +25,8 @@ const (
 // the oldest pending job. The queues with the most jobs have their own series, up to
 // MaxMetricLabels queues. The other queues are summed into one overflow series.
 //
-// When the queues are ranked, the job count is doubled for each queue that had its own series at
-// the last scrape. This keeps queues of similar size from repeatedly taking each other's place.
+// A queue that has its own series loses it only to a queue with at least twice as many jobs. This
+// keeps queues of similar size from swapping places on every scrape.
 type queueMetrics struct {
 	scheduler                                            *Scheduler
 	jobCountDesc, oldestAgeDesc, unlabeledQueueCountDesc *prometheus.Desc
@@ -98,9 +98,9 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// refreshOldestJobAges reads when the oldest pending job of each given queue became ready. The
-// given queues are those that have their own series. If another queue gets its own series later, no
-// age is reported for that queue until the next refresh.
+// refreshOldestJobAges queries the database for the ready time of the oldest pending job in each of
+// the given queues. The caller passes the queues that currently have their own series. A queue that
+// gets its own series after this call reports no age until the next refresh.
 func (q *queueMetrics) refreshOldestJobAges(named []record.QueueInfo, now time.Time) {
 	ctx, cancel := context.WithTimeout(context.Background(), oldestJobAgeQueryTimeout)
 	defer cancel()

@@ -81,14 +81,15 @@ func TestMetrics_queues(t *testing.T) {
 		submit("d", 1, 5)
 		submit("_other", 9, 5)
 		h.advanceClock(30 * time.Second)
-		// Queue "c" takes the place of queue "a" among the queues with their own series, because it
-		// has more than twice as many jobs. It does not have enough jobs to replace queue "b".
+		// Only two queues can have their own series, and a queue needs twice as many jobs to take a
+		// series from another queue. Queue "c" (3 jobs) therefore replaces queue "a" (1 job), but
+		// not queue "b" (2 jobs).
 		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"queue_jobs a pending": -1, "queue_jobs b pending": 2, "queue_jobs c pending": 3, "queue_jobs _other pending": 11, "queues_aggregated": 3,
 			"queue_oldest_waiting_seconds b": 60, "queue_oldest_waiting_seconds c": 30, "queue_oldest_waiting_seconds a": -1, "queue_oldest_waiting_seconds _other": -1,
 			"type_jobs pending t1": 2, "type_jobs pending t9": 9, "type_jobs pending _other": 5, "types_aggregated": 2,
 		})
-		submit("b", 1, 9) // first in dispatch order, but not the oldest
+		submit("b", 1, 9) // this high-priority job is dispatched first, but the age must come from the oldest job
 		h.advanceClock(30 * time.Second)
 		scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds b": 90, "queue_jobs b pending": 3})
 		h.stopTerm()

@@ -14,13 +14,16 @@ import (
 // labeledKeySet is the set of queues or job types that have their own series.
 type labeledKeySet map[model.Key]struct{}
 
-// selectBusiest chooses which queues or job types get their own series. Its first result holds the
-// entries with the most jobs, up to the given limit. Its second result holds the remaining entries.
-// It stores the keys of the chosen entries in k. It also reorders the input slice.
+// selectBusiest chooses which queues or job types get their own series. It returns the entries with
+// the most jobs, up to the given limit, as "named", and the remaining entries as "others". It
+// reorders the input slice.
+//
+// The chosen keys are stored in k. In the next call, their job counts are doubled, so that the
+// choice stays stable.
 func (k *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named, others []record.QueueInfo) {
 	weight := func(x *record.QueueInfo) (n int64) {
 		if x.Key() == overflowMetricLabel {
-			return -1 // its name would collide with the overflow series
+			return -1 // rank a queue or type named "_other" last, because that label belongs to the overflow series
 		}
 		for s := job.Scheduled; s <= job.Running; s++ {
 			n += x.CountsByState[s]

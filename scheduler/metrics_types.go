@@ -36,7 +36,7 @@ type typeMetrics struct {
 	seriesByType      map[string]*jobTypeSeries
 	lastUsedSeries    *jobTypeSeries // cached because consecutive attempts usually have the same type
 	overflowSeries    *jobTypeSeries
-	typeLimitExceeded bool // set when an attempt was counted in overflowSeries because of the limit
+	typeLimitExceeded bool // set once a job type has had to use overflowSeries because maxLabeledTypes was reached
 }
 
 // jobTypeSeries holds the series of one job type.

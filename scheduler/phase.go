@@ -65,7 +65,9 @@ const (
 	onUnlisted
 	// onUndelivered is the node's report that the dispatch will never reach the agent.
 	onUndelivered
-	// onAgentAck, onQueuedAtAgent and onDequeuedAtAgent are reports from the agent.
+	// These events are reports from the agent. onAgentAck means that the agent has received the
+	// dispatch. onQueuedAtAgent means that the attempt is waiting for a free slot, and
+	// onDequeuedAtAgent means that it is no longer waiting.
 	onAgentAck
 	onQueuedAtAgent
 	onDequeuedAtAgent

@@ -16,9 +16,12 @@ import (
 // uses a pool of one agent (sticky.go).
 type placement struct {
 	pools map[agentRequirement]*agentClass
-	// poolsByIndexKey stores each pool under one index key that every agent in the pool has. If
-	// there is no such key, the pool is stored under the zero key. agentsByIndexKey stores each
-	// agent under all of the agent's index keys.
+	// These two indexes avoid evaluating every pool's selector against every agent. An index key is
+	// a field and a value, such as an agent's ID or one of its labels.
+	//
+	// poolsByIndexKey stores each pool under one key that all of its members must have, or under
+	// the zero key if there is no such key. agentsByIndexKey stores each agent under all of its
+	// keys.
 	poolsByIndexKey  map[selector.IndexKey]map[*agentClass]struct{}
 	agentsByIndexKey map[selector.IndexKey]map[*agent]struct{}
 	// gaugeDependentPools holds the pools whose members or order depend on the gauges in
@@ -74,7 +77,9 @@ func (pl *placement) disableAgent(a *agent) {
 	pl.readyGroups.removeClassMember(c)
 }
 
-// retainStickyOrSpread stores in c a reference to the sticky key or spread zones that p specifies.
+// retainStickyOrSpread looks up the shared state that the placement p needs, increments its
+// reference count and stores it in c. That state is a sticky key for sticky placement, and the
+// pool's zones for spread placement.
 func (pl *placement) retainStickyOrSpread(c *dispatchConstraints, k groupKey, p model.Placement) {
 	if p.Strategy == model.Sticky {
 		namespace, _ := k.queue.Split()

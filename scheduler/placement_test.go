@@ -136,7 +136,7 @@ func TestStickyPlacement(t *testing.T) {
 			h.restartTerm()
 			other.announceSession()
 			first := h.submitJob(one)
-			h.wantJobState(first, job.Pending) // agent a has not been announced yet
+			h.wantJobState(first, job.Pending) // the job waits for agent a, which owns the sticky key but has not been announced to the new leader
 			a.announceSession()
 			a.completeAttempt(a.acceptOnlyDispatch())
 			for range 3 {
@@ -162,7 +162,7 @@ func TestStickyPlacement(t *testing.T) {
 					a := h.connectAgent("a", 1)
 					h.submitJob(spec)
 					a.acceptOnlyDispatch()
-					other := h.connectAgent("b", 2) // b needs a second slot, because it may first receive the job that agent a loses
+					other := h.connectAgent("b", 2) // two slots, because b may receive a's first job as well as the second job
 					second := h.submitJob(spec)
 					h.wantJobState(second, job.Pending)
 					removeAgent(h, a)

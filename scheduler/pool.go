@@ -82,9 +82,9 @@ func (pl *placement) getOrAddPool(r agentRequirement) *agentClass {
 // poolMemberBytes is the estimated memory for one agent in one pool.
 const poolMemberBytes = 100
 
-// updatePoolMemoryCharge updates how much memory is charged to the groupMemoryBudget for a pool's
-// members. The members are unknown until the pool's selector has been evaluated, so until then
-// every candidate agent is charged as a member.
+// updatePoolMemoryCharge charges the memory for a pool's members to the groupMemoryBudget,
+// replacing the previous charge. Until the pool's selector has been evaluated, it assumes that
+// every candidate agent will be a member.
 func (pl *placement) updatePoolMemoryCharge(c *agentClass) {
 	members := len(c.members)
 	if c.closed {
@@ -196,7 +196,7 @@ func (pl *placement) joinPool(a *agent, c *agentClass) {
 		e.spreadZone = c.spreadZones.zoneOf(a)
 	}
 	a.poolHeapEntries = append(a.poolHeapEntries, e)
-	if a.classHeapEntry.InHeap() { // an agent is in this heap only while it has credit
+	if a.classHeapEntry.InHeap() { // the agent has credit if it is in its class's heap, so make it available in the pool too
 		c.markAvailable(e)
 	}
 	pl.readyGroups.addClassMember(c)
@@ -238,9 +238,9 @@ func (pl *placement) handleGaugeChange(a *agent) {
 // pools, the idle pools are kept so that later jobs can reuse them.
 const maxIdlePools = 64
 
-// closeIdlePools closes the pools that have no jobs. Normally it does nothing until the number of
-// pools has reached both maxIdlePools and idlePoolSweepThreshold. A negative idlePoolSweepThreshold
-// forces it to run.
+// closeIdlePools closes the pools that have no jobs. It skips the scan while there are fewer than
+// max(maxIdlePools, idlePoolSweepThreshold) pools. Set idlePoolSweepThreshold to a negative value
+// to force a scan.
 func (pl *placement) closeIdlePools() {
 	if pl.idlePoolSweepThreshold >= 0 && len(pl.pools) < max(maxIdlePools, pl.idlePoolSweepThreshold) {
 		return

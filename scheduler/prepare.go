@@ -145,9 +145,9 @@ func (e *preparedDispatches) settleReservations(results []command.Result, err er
 	t := e.term
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	// Find this entry's log index, which is the highest index in the results. Some results may have
-	// a lower index, because a replayed request returns its original result from an earlier entry.
-	// If such a result shows a dispatch, that dispatch must not be attributed to this entry.
+	// Find this entry's log index, which is the highest index in the results. The results can have
+	// different indexes, because a retried request returns its original result from an earlier
+	// entry. The index is used below to ignore dispatches that such an earlier entry made.
 	entryIndex := uint64(0)
 	for i := range results {
 		entryIndex = max(entryIndex, results[i].Index)
@@ -173,11 +173,11 @@ func (e *preparedDispatches) settleReservations(results []command.Result, err er
 	}
 }
 
-// dispatchedByEntry reports whether r shows that the log entry at entryIndex dispatched the job.
+// dispatchedByEntry reports whether the result r shows that the newly prepared log entry dispatched
+// the job. It returns false for a result that was replayed from an earlier entry.
 //
-// The "after" argument is a log index that was already applied before the new entry was prepared.
-// If entryIndex is not greater than that index, r belongs to an older entry, and dispatchedByEntry
-// returns false.
+// entryIndex is the highest log index among the entry's results. The "after" argument is an index
+// that was already applied when the entry was prepared, so a new result must have a higher index.
 func dispatchedByEntry(r *command.Result, entryIndex, after uint64) bool {
 	return r.Dispatched && !r.Replayed && r.Index == entryIndex && entryIndex > after
 }

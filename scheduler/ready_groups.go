@@ -102,9 +102,11 @@ func (rg *readyGroups) getOrAddGroup(k groupKey) *readyGroup {
 	return g
 }
 
-// addGroupIfServed creates the group for a key if an agent serves the group. It returns nil if no
-// agent does. It also returns nil if the group might have been spilled (evicted) earlier, or does
-// not fit in the memory budget.
+// addGroupIfServed creates and returns the group for a key. It returns nil instead in these cases:
+//
+//   - No agent serves the group.
+//   - The group may have been spilled (evicted from memory) earlier.
+//   - The group does not fit in the memory budget.
 func (rg *readyGroups) addGroupIfServed(k groupKey) *readyGroup {
 	if k.constraintKey != "" {
 		if rg.memoryBudget.mayBeSpilled(k) || !rg.memoryBudget.hasRoomForGroup(k) {
@@ -140,8 +142,8 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 	rg.memoryBudget.charge(g.budgetAccount(), g.chargedBytes)
 }
 
-// indexAndLinkGroup adds g to byRequirement under r, and links g to the classes or the pool whose
-// agents meet r.
+// indexAndLinkGroup registers g under the agent requirement r. It adds g to byRequirement, and
+// links g to the pool for r or, if r needs no pool, to the agent classes that serve g.
 func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
 	g.agentRequirement, g.indexInRequirementList = r, len(rg.byRequirement[r])
 	rg.byRequirement[r] = append(rg.byRequirement[r], g)
@@ -160,7 +162,8 @@ func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
 	}
 }
 
-// unindexGroup reverses indexAndLinkGroup for a group whose links are already removed.
+// unindexGroup removes g from byRequirement. The caller must already have removed the group's links
+// to agent classes.
 func (rg *readyGroups) unindexGroup(g *readyGroup) {
 	r := g.agentRequirement
 	list := rg.byRequirement[r]
@@ -177,9 +180,9 @@ func (rg *readyGroups) linkGroupToClass(g *readyGroup, c *agentClass) {
 	rg.offerGroupToClasses(g)
 }
 
-// removeIfUnused removes a group if the group is empty. Otherwise, a stream of new job types or
-// keys could exhaust memory. As an exception, an empty group without constraints is kept as long as
-// an agent serves it.
+// removeIfUnused removes a group that has no jobs, so that a stream of new job types or keys cannot
+// exhaust memory. As an exception, it keeps an empty group that has no constraints, as long as an
+// agent serves the group.
 func (rg *readyGroups) removeIfUnused(g *readyGroup) {
 	served := len(g.classLinks) > 0
 	if served && g.key.constraintKey == "" || g.jobWindow.Len() > 0 || g.refilling || g.unassignedProposals > 0 || rg.groups[g.key] != g {
@@ -251,7 +254,7 @@ func (rg *readyGroups) getOrAddClass(a *model.Agent) *agentClass {
 	rg.classesByKey[sig] = c
 	if rg.memoryBudget.unservedGroupsSpilled {
 		for q := range c.servedQueues {
-			rg.memoryBudget.markQueueSpilled(q) // rescan the queue to load the groups that now have an agent
+			rg.memoryBudget.markQueueSpilled(q) // groups without an agent were evicted earlier; rescan the queue in case this class serves them
 		}
 	}
 	rg.forEachGroupOfClass(c, func(g *readyGroup) { rg.linkGroupToClass(g, c) })

@@ -135,8 +135,9 @@ func TestReconnect(t *testing.T) {
 	})
 }
 
-// TestRevokedAttemptIsNotSent checks that an unsent dispatch is not sent while its revocation is
-// being committed.
+// TestRevokedAttemptIsNotSent revokes a dispatch before it is sent, and delays the commit of the
+// revocation. The agent's session is announced during the delay, and the agent must not receive the
+// dispatch.
 func TestRevokedAttemptIsNotSent(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {

@@ -29,7 +29,7 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 	}
 	t.rejectBackoffs.add(att, now)
 	if !att.phase.acknowledged() || a.startedAttempts == 0 {
-		t.credits.recordBreakerFailure(att, failureRejected, now) // a busy agent that returns a queued job does not count as failing
+		t.credits.recordBreakerFailure(att, failureRejected, now) // the condition exempts a busy agent that is only handing back a job from its queue
 	}
 	reason := textutil.ValidUTF8Prefix(m.Reason, maxFailureMessageBytes)
 	if reason == "" {
@@ -90,9 +90,10 @@ func (rb *rejectBackoffs) add(att *attempt, now time.Duration) {
 	rb.timers.Set(&av.timer, now+2*maxRejectBackoff)
 }
 
-// parkJob sets aside a job that no available agent may receive. The job returns to its group when
-// the first of its backoffs ends. It never stays parked for longer than minRejectBackoff, because
-// another agent may have become free by then.
+// parkJob takes a job out of dispatching because every available agent recently failed to accept
+// it. The job returns to its group when the earliest agent's backoff ends, or after
+// minRejectBackoff if that is sooner. The second limit exists because a different agent may become
+// free in the meantime.
 func (rb *rejectBackoffs) parkJob(g *readyGroup, j window.Job) {
 	av := rb.byJob[j.ID]
 	now := rb.clock.now()

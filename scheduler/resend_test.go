@@ -61,9 +61,9 @@ func TestDispatchLostInTransit(t *testing.T) {
 			h.advanceClock(8 * time.Second)
 			m.failJobReads.Store(false)
 			h.advanceClock(8 * time.Second)
-			// The start deadline must be measured from the original dispatch, even though
-			// heartbeats were acknowledged since then. That deadline has passed by now, so the
-			// resent dispatch has the smallest possible StartWithinMillis.
+			// A rate-limited job must start within maxRateLimitedStartDelay of the original
+			// dispatch, and resending does not extend that deadline. The deadline has passed by
+			// now, so the resent dispatch has the smallest possible StartWithinMillis.
 			if d := a.acceptOnlyDispatch(); d.StartWithinMillis != 1 {
 				t.Errorf("StartWithinMillis of the resent dispatch = %d, want 1", d.StartWithinMillis)
 			}
@@ -132,7 +132,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 			d := a.takeDispatches()[0]
 			h.advanceClock(20 * time.Second) // the attempt is revoked
 			a.harness.mu.Lock()
-			a.deliveredAttempts = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}} // simulate a lost cancel message
+			a.deliveredAttempts = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}} // the node still lists the attempt, as if the cancel message had been lost
 			a.harness.mu.Unlock()
 			if w := a.announceSession(); !slices.Contains(w.RevokedAttempts, wire.HeldAttempt{Job: d.Job, Fence: d.Fence}) {
 				t.Errorf("got %+v", w)
@@ -193,7 +193,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 			a := h.connectAgent("x", 1)
 			id := h.submitJob(model.Spec{})
 			a.acceptOnlyDispatch()
-			late := &fakeAgent{harness: h, id: "x", hello: a.hello, skipHeartbeats: true} // its hello predates the dispatch
+			late := &fakeAgent{harness: h, id: "x", hello: a.hello, skipHeartbeats: true} // this session's hello omits the attempt, as if it had been sent before the dispatch
 			h.agents = append(h.agents, late)
 			late.connect()
 			h.advanceClock(2 * time.Second)

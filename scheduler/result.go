@@ -96,9 +96,9 @@ func (t *leaderTerm) ackResultFromStoredJob(duplicate duplicateResult, fx *defer
 				fx.sendToSession(duplicate.senderEnvelope, ack)
 				return
 			}
-			// Confirm leadership before rejecting the result. This node may have been replaced
-			// without knowing it. The attempt could then have been dispatched by the new leader,
-			// and the result would be valid.
+			// Confirm leadership before rejecting the result. If this node has been replaced
+			// without knowing it, the result may belong to an attempt that the new leader
+			// dispatched, and would then be valid.
 			t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
 				t.scheduler.metrics.rejectedResults.Inc()
 				fx.sendToSession(duplicate.senderEnvelope, ack)

@@ -117,7 +117,7 @@ func TestRetry(t *testing.T) {
 				d := x.acceptOnlyDispatch()
 				x.sendHeartbeat()
 				x.skipHeartbeats = silent
-				h.advanceClock(13 * time.Second) // the timeout plus the grace period, but less than the lease
+				h.advanceClock(13 * time.Second) // 13s covers the timeout and the grace period, but is shorter than the lease
 				y := h.connectAgent("y", 1)
 				if silent {
 					h.advanceClock(time.Second)

@@ -45,8 +45,8 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 		if failure == nil {
 			failure = &job.Failure{Kind: "cancelled", Message: "the attempt was cancelled"}
 		}
-		// If the cancellation was requested, retryOrFail cancels the job. Otherwise, the attempt
-		// counts as failed.
+		// The agent reports that the attempt was cancelled. If the job has a cancellation request,
+		// retryOrFail cancels the job. If not, the attempt counts as failed.
 		return op.finishAfterInterruption(att, job.OutcomeFailed, failure, retryAfter)
 	case job.OutcomeSnoozed.String():
 		if res.StepWait != nil && !op.atStepLimit(att) {
@@ -76,20 +76,22 @@ func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, f
 	return op.decideRetry(att, outcome, failure, att.retryPolicy.Allows(failure), retryAfter)
 }
 
-// finishAfterInterruption is like finishAfterFailure for an attempt that ended without an error
-// from its handler. It ignores retry.on, so that the loss or shutdown of an agent does not fail a
-// job that lists only the errors of its handler.
+// finishAfterInterruption is like finishAfterFailure, but for an attempt that ended without an
+// error from its handler, for example because its agent was lost or shut down.
+//
+// It ignores the job's retry.on filter. If that filter listed only the handler's errors, applying
+// it here would make the first lost agent fail the job.
 func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.Finish {
 	filter := job.Retry{Except: att.retryPolicy.Except}
 	return op.decideRetry(att, outcome, failure, filter.Allows(failure), retryAfter)
 }
 
-// decideRetry returns the Finish command for an unsuccessful attempt. The job's next state is
-// decided by the first of these that applies:
-//   - the job's retry filters, if the failure did not pass them
-//   - the handler's instructions, such as a permanent error or a retry delay
-//   - the error rules of the job type
-//   - the job's backoff
+// decideRetry returns the Finish command for an unsuccessful attempt. The first matching rule
+// decides the job's next state:
+//   - If the job's retry filters exclude the failure, the job fails.
+//   - If the handler reported a permanent error or requested a retry delay, that is honored.
+//   - If the job type has an error rule for the failure, the rule is applied.
+//   - Otherwise the job is retried with its own backoff, if it has attempts left.
 func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure *job.Failure, passesFilters bool, retryAfter job.Duration) *command.Finish {
 	last := failure.Permanent || !passesFilters
 	if !last && retryAfter <= 0 && !att.cancelRequested {
@@ -211,7 +213,8 @@ func asCancelled(fin *command.Finish) *command.Finish {
 	return &c
 }
 
-// jittered varies d by up to 25%, so that jobs that failed together are not retried together.
+// jittered varies d by up to 25%, so that jobs that failed together are not retried together. If
+// exact is true, it returns d unchanged.
 func jittered(d job.Duration, exact bool) job.Duration {
 	if exact || d <= 0 {
 		return d

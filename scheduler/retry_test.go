@@ -71,7 +71,9 @@ func TestRetryFilters(t *testing.T) {
 
 func TestRetryOnDoesNotFailAJobWhoseAgentIsLost(t *testing.T) {
 	t.Parallel()
-	// With the short timeout, the attempt is overdue before its lease expires.
+	// Cover both ways in which the leader ends the attempt of a silent agent. Without a timeout,
+	// the attempt is lost when the lease expires. With a one-second timeout, the attempt times out
+	// first.
 	for _, timeout := range []job.Duration{0, job.Second} {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)

@@ -23,9 +23,9 @@ type Config struct {
 	// Propose appends commands to the Raft log and returns their results.
 	Propose leader.ProposeFunc
 	// ConfirmLeadership asks a quorum whether this node is still the leader in the given term, and
-	// returns nil if it is. The confirmation must be obtained after the call began, so an earlier
-	// confirmation cannot be reused. If the field is nil, leadership is assumed, as on a single
-	// node.
+	// returns nil if it is. It must not reuse a confirmation that was obtained before the call
+	// began. If the field is nil, the scheduler assumes that this node is the leader, as in a
+	// single-node cluster.
 	ConfirmLeadership func(ctx context.Context, term uint64) error
 	// SendToAgents forwards each envelope to the node that holds the envelope's session. It must
 	// not block, and it must preserve the order within each session. It is called from several
@@ -42,9 +42,9 @@ type Config struct {
 	// Registerer registers the scheduler's metrics. If it is nil, they are not registered.
 	Registerer prometheus.Registerer
 
-	// RecordStartAfter applies to agents that send no start message. The leader marks such an
-	// agent's job as running once the agent's heartbeats have shown the attempt as started for at
-	// least RecordStartAfter. Zero means 1s.
+	// RecordStartAfter is how long the leader waits before it marks a job as running on the basis
+	// of heartbeats alone. Some agents send no start message, and report started attempts only in
+	// their heartbeats. Zero means 1s.
 	RecordStartAfter time.Duration
 	// AuditInterval is the time between audits, which compare the attempts and leases in memory
 	// with the stored state. Zero means 1m.
@@ -59,9 +59,9 @@ type Config struct {
 	// MaxGroupBytes limits the memory for groups of pending jobs. Each distinct combination of
 	// selector, placement and keys needs its own group. Zero means 1 GiB.
 	MaxGroupBytes int
-	// MaxMetricLabels is the maximum number of queues that have their own metric series. The same
-	// limit applies separately to job types. The remaining queues and types are summed. Zero means
-	// 100. A negative value means that none has its own series.
+	// MaxMetricLabels is the maximum number of queues that have their own metric series. The
+	// remaining queues are added together. Job types are limited in the same way, with their own
+	// count. Zero means 100. With a negative value, no queue or job type has its own series.
 	MaxMetricLabels int
 	// MaxPrefetch is the maximum number of short jobs that an agent may be sent while all of its
 	// slots are occupied. Zero means 64 or four times the agent's slots, whichever is greater. A

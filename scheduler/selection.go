@@ -176,9 +176,9 @@ func (r *selectionRound) evaluateSlice(cache *selector.Cache) bool {
 	if r.compileOnly {
 		return true
 	}
-	// Make the budget twice selectorCostPerSlice, so that it never cuts an evaluation short. The
-	// loop below starts no evaluation once half of the budget is spent, which leaves the other half
-	// for the last evaluation. That is plenty, because a selector's own cost limit is much lower.
+	// The loop below stops starting evaluations after selectorCostPerSlice. Make the budget twice
+	// that large, so that the last evaluation can finish. The extra half is enough, because the
+	// cost limit of a single evaluation is much lower.
 	b := budget.WithLimit(2 * selectorCostPerSlice)
 	for len(r.matchResults) < len(r.agents) && b.Used() < selectorCostPerSlice {
 		r.matchResults = append(r.matchResults, r.compileErr == nil && r.selector.MatchesWithin(r.agentSnapshots[len(r.matchResults)], b))
@@ -199,9 +199,9 @@ func (pl *placement) finishSelectionRound(r *selectionRound) {
 		c.selectorEvaluated = true
 	}
 	for i, a := range r.agents {
-		// Use the result only if it still describes the agent. During the evaluation, the agent may
-		// have been disabled or enabled again. An agent that was enabled again has a new snapshot
-		// and will be reevaluated.
+		// Skip the result if the agent was disabled while the selector was being evaluated. Also
+		// skip it if the agent was enabled again, which changes its snapshot. That agent will be
+		// reevaluated.
 		if a.class != nil && a.registrationSnapshot == r.agentSnapshots[i].Agent {
 			pl.setPoolMembership(a, c, r.matchResults[i])
 			c.soleAgentMismatched = !r.matchResults[i]

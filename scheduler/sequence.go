@@ -19,9 +19,10 @@ type agentSeenSeqs struct {
 	welcomeSeq uint64
 	// seenSeq is the number that the latest heartbeat reported.
 	seenSeq uint64
-	// highestSeqBeyondSequencer is a separate sequence counter for this agent, and is normally
-	// unused. It is needed if the agent reports a sequence number that is ahead of this leader's
-	// messageSequencer. It then holds the highest number issued to the agent. See skipPastSeenSeq.
+	// highestSeqBeyondSequencer is a sequence counter for this agent alone. It is used only if the
+	// agent reports a number higher than any that this leader has issued. Messages to the agent are
+	// then numbered from this counter, which holds the highest number issued so far. See
+	// skipPastSeenSeq.
 	highestSeqBeyondSequencer uint64
 	// firstUnseenSeq is the lowest sequence number of this session that no heartbeat has confirmed
 	// yet, or zero. unseenSince is when that number was issued.
@@ -55,11 +56,12 @@ func (sq *messageSequencer) highestIssued(a *agent) uint64 {
 }
 
 // skipPastSeenSeq handles an agent that reports a sequence number higher than any that this leader
-// has issued. This happens when the Raft term goes down, after a recovery or a restore into a new
-// cluster.
+// has issued. Sequence numbers contain the Raft term, and the term can decrease after a recovery or
+// a restore into a new cluster.
 //
-// Such a number would make it look as if the agent had already seen every new message. To prevent
-// this, the agent's attempts and all later messages get numbers above the reported number.
+// The agent would then appear to have seen every new message already. To prevent this,
+// skipPastSeenSeq renumbers the agent's existing dispatches above the reported number. Later
+// messages to the agent continue from there.
 func (sq *messageSequencer) skipPastSeenSeq(a *agent, seen uint64) {
 	if seen <= sq.highestIssued(a) {
 		return
@@ -78,9 +80,9 @@ func (sq *messageSequencer) skipPastSeenSeq(a *agent, seen uint64) {
 // reports whether the agent is stalled. An agent is stalled if a message to it has remained
 // unconfirmed for longer than the agent's lease.
 //
-// The caller closes the session of a stalled agent. Otherwise the agent's lost attempts would never
-// be detected, because a heartbeat proves that an attempt is missing only if the agent has
-// confirmed the dispatch.
+// The caller closes the session of a stalled agent. The leader treats an attempt that a heartbeat
+// omits as lost only after the agent has confirmed the dispatch. A stalled agent confirms nothing,
+// so its lost attempts would otherwise go undetected.
 func (a *agent) observeSeenAndCheckStalled(seen uint64, now time.Duration) bool {
 	if seen >= a.seenSeqs.firstUnseenSeq {
 		a.seenSeqs.firstUnseenSeq = 0

@@ -59,7 +59,7 @@ func TestSequenceNumbers(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			x := h.connectAgent("x", 1)
 			x.skipHeartbeats = true
-			early := x.hello // this hello is delayed on a connection that the agent has abandoned
+			early := x.hello // save the hello, to deliver it late as if from an abandoned connection
 			id := h.submitJob(model.Spec{})
 			d := x.acceptOnlyDispatch()
 			x.disconnect()

@@ -86,7 +86,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	draining := a.registration.Session == env.Session && a.registration.Status == job.AgentDraining
 	a.registration, a.classMemoryCost = row, cost
 	if draining {
-		a.registration.Status = job.AgentDraining // the agent started draining in this session, after its hello
+		a.registration.Status = job.AgentDraining // the hello is out of date: the agent started draining later in this session
 	}
 	a.registration.FirstSeenAt, a.registration.ConnectedAt = first, job.TimeOf(a.connectedAt)
 	t.loadCordonAndLabelsOnConnect(a, &env, fx)
@@ -244,7 +244,7 @@ func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAtt
 	now := t.clock.now()
 	for _, att := range a.attempts {
 		if att.dispatchSeq == 0 && att.phase != phaseUnsent {
-			att.dispatchSeq = t.sequencer.highestIssued(a) // an earlier leader sent the dispatch, so it precedes this welcome
+			att.dispatchSeq = t.sequencer.highestIssued(a) // an earlier leader sent the dispatch, so number it as if it were sent with this welcome
 		}
 		switch {
 		case att.phase == phaseUnsent:
@@ -281,9 +281,9 @@ func (t *leaderTerm) recordSessionEnd(a *agent, status job.AgentStatus, fx *defe
 // handleBye handles an agent's clean shutdown. Just before the bye message, the agent sends a list
 // of the attempts that it still holds.
 //
-// If the agent had received an attempt but did not list it, the attempt is no longer running. The
-// attempt is therefore finished without waiting for the lease to expire. If the agent had not yet
-// received a dispatch, the dispatch is handled when the session closes.
+// An attempt that the agent received but did not list is no longer running, so handleBye ends it
+// without waiting for the lease to expire. Dispatches that may still be in transit are handled
+// later, when the session closes.
 func (t *leaderTerm) handleBye(a *agent, fx *deferredEffects) {
 	for _, att := range a.attempts {
 		switch {

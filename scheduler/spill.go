@@ -50,8 +50,9 @@ const (
 	blockedGroupGraceRounds, runnableGroupGraceRounds = 1, 10
 )
 
-// unservedGroupsAccount is a special key in groupMemoryBudget.bytesByQueue. A group without
-// constraints is charged to this key if no agent served the group when it was created.
+// unservedGroupsAccount is a special key in groupMemoryBudget.bytesByQueue that groups without
+// constraints share. Such a group is charged to this key if, when the group was created, no agent
+// served its queue and job type.
 const unservedGroupsAccount model.Key = ""
 
 // groupMemoryBudget accounts for the memory that groups use. A group is exempt if it has no
@@ -64,9 +65,10 @@ type groupMemoryBudget struct {
 	// unservedGroupsSpilled is set for the rest of the term once a group without constraints has been
 	// spilled.
 	unservedGroupsSpilled bool
-	// possiblyEmptyGroups holds blocked groups that may have no jobs left. Normally, a refill
-	// reveals that a group is empty, but most blocked groups are not refilled. removeEmptyGroups
-	// checks these groups instead.
+	// possiblyEmptyGroups holds blocked groups that may have no jobs left. The scheduler normally
+	// discovers that a group is empty when it tries to load more of the group's jobs from the
+	// database. It does not do that for most blocked groups, so removeEmptyGroups checks them
+	// instead.
 	possiblyEmptyGroups map[*readyGroup]struct{}
 	spillWakeup         chan struct{}
 }
@@ -92,9 +94,9 @@ func newGroupBudget(limit int) groupMemoryBudget {
 	}
 }
 
-// queueUsageBelowFreeFraction reports whether the memory that a queue uses is less than the
-// budget's free memory divided by the "parts" argument. For example, if parts is 2, the queue must
-// use less than half as much memory as is still free.
+// queueUsageBelowFreeFraction reports whether a queue uses less than 1/parts of the amount of
+// memory that is still free. For example, with 100 MB free and parts = 2, the queue must use less
+// than 50 MB.
 //
 // Limiting each queue relative to the free memory leaves space for other queues.
 func (b *groupMemoryBudget) queueUsageBelowFreeFraction(queue model.Key, parts int) bool {
@@ -111,11 +113,11 @@ func (b *groupMemoryBudget) charge(queue model.Key, bytes int) {
 	}
 }
 
-// hasRoomForGroup reports whether there is space to create the group for k. spillLoop uses a more
-// generous limit for the groups that it loads.
+// hasRoomForGroup reports whether the memory budget has space to create the group for k.
 //
-// If the queue is spilled, part of the space is reserved for the groups that spillLoop loads from
-// the database. Otherwise, new jobs could keep older jobs from ever being loaded.
+// If k's queue is spilled, the limit is stricter than the one that spillLoop uses. This reserves
+// space for the groups that spillLoop loads from the database. Without the reserve, new jobs could
+// take all the space, and older jobs would never be loaded.
 func (b *groupMemoryBudget) hasRoomForGroup(k groupKey) bool {
 	if k.constraintKey == "" {
 		return b.queueUsageBelowFreeFraction(unservedGroupsAccount, 3)
@@ -199,9 +201,9 @@ func (rg *readyGroups) getGroupOrMarkSpilled(k groupKey) *readyGroup {
 	if g := rg.groups[k]; g != nil {
 		return g
 	}
-	// A group with a when_full policy may exceed its queue's share of the budget, though not the
-	// whole budget. The policy must be applied immediately, which is possible only if the group is
-	// in memory.
+	// Spill the group if it does not fit. As an exception, a group with a when_full policy is
+	// created as long as the total budget has space, even if its queue has used up its share. The
+	// policy must be applied immediately, which is possible only if the group is in memory.
 	if b := &rg.memoryBudget; !b.hasRoomForGroup(k) && !rg.exemptFromBudget(k) && (b.usedBytes >= b.maxBytes || !hasWhenFullPolicy(k)) {
 		b.markGroupSpilled(k)
 		return nil
@@ -336,7 +338,7 @@ func (gl *groupLoader) loadSpilledGroup(k groupKey) bool {
 	if k.constraintKey != "" && !gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(k.queue, 1) {
 		return false
 	}
-	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(k)) // the group's jobs may have been cancelled since they were read
+	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(k)) // create the group, but drop it if its jobs have been cancelled since they were read
 	return true
 }
 
@@ -396,7 +398,8 @@ func (gl *groupLoader) evictGroups() {
 	}
 }
 
-// isBlocked reports whether the group has no agent or is blocked by a gate.
+// isBlocked reports whether no agent can run the group's jobs, or a gate (such as a limit or a
+// pause) blocks them.
 func (g *readyGroup) isBlocked() bool { return !g.hasAgents() || g.blockedBy != nil }
 
 // removeEmptyGroups looks up each group in possiblyEmptyGroups in the database, and removes the
@@ -418,7 +421,7 @@ func (gl *groupLoader) removeEmptyGroups(ctx context.Context) error {
 		gl.mu.Lock()
 		if g.arrivalCount != before {
 			gl.mu.Unlock()
-			continue // the flush may have missed a job, so check again next time
+			continue // a new job has arrived, possibly after the flush, so check the group again next time
 		}
 		delete(gl.readyGroups.memoryBudget.possiblyEmptyGroups, g)
 		gl.mu.Unlock()

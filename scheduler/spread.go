@@ -65,7 +65,8 @@ func (z *spreadZone) addJobs(n int) {
 	}
 }
 
-// markAvailable inserts or repositions the entry of an agent that has credit.
+// markAvailable records that an agent can accept another job. It adds the agent's entry to the heap
+// of available agents, or repositions the entry if it is already there.
 func (c *agentClass) markAvailable(e *agentHeapEntry) {
 	if e.spreadZone != nil {
 		e.spreadZone.availableAgents.insertOrFix(e)
@@ -97,7 +98,7 @@ func (z *spreadZone) updatePoolEntry() {
 	}
 }
 
-// forEachAvailable calls f with the entry of each agent that has credit.
+// forEachAvailable calls f with the entry of each agent that can accept another job.
 func (c *agentClass) forEachAvailable(f func(*agentHeapEntry)) {
 	for _, p := range c.availableAgents.entries {
 		if p.spreadZone == nil {

@@ -105,7 +105,8 @@ func (pl *placement) recheckStickyGroups(a *agent) {
 	}
 }
 
-// reindexGroup links a group to the agents that may run its jobs now.
+// reindexGroup recomputes which agents may run a group's jobs, for example after its sticky key has
+// moved. If the requirement has changed, it links the group to the new set of agents.
 func (pl *placement) reindexGroup(g *readyGroup) {
 	r := pl.requirementFor(g)
 	if r == g.agentRequirement {

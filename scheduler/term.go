@@ -44,7 +44,8 @@ type leaderTerm struct {
 	feedCursor *feedCursor
 	timers     *timerq.Queue
 
-	// The matcher, and those of its components that the handlers use directly.
+	// These fields hold the matcher, and shortcuts to the matcher's components that the message and
+	// event handlers use.
 	matcher        *dispatchMatcher
 	readyGroups    *readyGroups
 	gates          *dispatchGates
@@ -227,7 +228,9 @@ func (t *leaderTerm) adoptAttempt(ctx context.Context, row *model.Job) (err erro
 		att.committedLogSeq = att.acceptedLogSeq
 	}
 	if uint64(att.fence) > a.registration.SessionLogIndex {
-		// The attempt was dispatched to the agent's latest session, and may still be in transit.
+		// The fencing token is a log index, so this comparison shows that the attempt was
+		// dispatched after the agent's latest session began. The dispatch may still be in transit
+		// on that session.
 		att.dispatchSessionID = a.sessionID
 	}
 	return nil

@@ -10,9 +10,9 @@ import (
 // twinSync tracks two things for an agent's twin: sending the desired state to the agent, and
 // committing the state that the agent reports.
 type twinSync struct {
-	// The subscribed field is set if the agent has requested its desired state. ackedVersion is the
-	// version of that state that the agent has acknowledged. sentVersion is the latest version that
-	// was sent.
+	// These fields track the delivery of the desired state. The subscribed field is set if the
+	// agent has requested that state. sentVersion is the latest version that the leader sent, and
+	// ackedVersion is the version that the agent has acknowledged.
 	subscribed                bool
 	ackedVersion, sentVersion uint64
 	// ackOverdue is set if the agent has sent a heartbeat since sentVersion was sent, but has not

@@ -30,8 +30,9 @@ func (li *limiters) queueWhenFullCheck(g *readyGroup) {
 }
 
 // needsWhenFullPolicy reports whether the group is blocked by a limit and has a when_full policy.
-// Unlike other blocked groups, such a group still has its window refilled from the database,
-// because the policy can act only on jobs that are in the window.
+// The policy can act only on jobs that are in memory, in the group's window. The scheduler
+// therefore keeps loading this group's jobs from the database, which it does not do for other
+// blocked groups.
 func (g *readyGroup) needsWhenFullPolicy() bool {
 	return g.blockedBy != nil && g.blockedBy.limiter != nil && g.constraints.hasWhenFullPolicy
 }
@@ -60,8 +61,8 @@ func (t *leaderTerm) whenFullLoop(ctx context.Context) error {
 	}
 }
 
-// apply enforces the when_full policy of the limiter l, which blocks the group g. It affects only
-// the jobs in the group's window.
+// apply enforces the when_full policy of the limiter l, which blocks the group g. Of the group's
+// pending jobs, it considers only those that are loaded in memory (g.jobWindow).
 func (wf *whenFullEnforcer) apply(g *readyGroup, l limiter, fx *deferredEffects) {
 	waiting := g.jobWindow.IDs()
 	if len(waiting) == 0 {
@@ -153,7 +154,7 @@ func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, c *semaphoreClaim, waiti
 		case x.attempt == nil:
 			wf.cancelWaitingJobs(g, []job.ID{x.jobID}, reason, fx)
 		default:
-			free = 0 // this job does not fit, so no older job may stay either
+			free = 0 // this running job does not fit in the limit, so leave no units for older jobs
 			if displacing {
 				x.attempt.displacedByNewerJob = true
 				wf.proposeCancel(g, x.jobID, reason, fx)
@@ -165,8 +166,9 @@ func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, c *semaphoreClaim, waiti
 // recheckWhenFullWaiters applies the CancelOldest and KeepNewest policies again to the jobs that
 // wait for c's semaphore.
 //
-// These policies compare the waiting jobs with the running attempts. A job has no attempt while its
-// dispatch is still being committed, so the earlier check may have overlooked that job.
+// These policies compare the waiting jobs with the running attempts. While a job's dispatch is
+// being committed, the job is in neither set. A check that ran during that time overlooked the job
+// and must be repeated.
 func (li *limiters) recheckWhenFullWaiters(c *semaphoreClaim) {
 	if c.whenFull != job.CancelOldest && c.whenFull != job.KeepNewest {
 		return

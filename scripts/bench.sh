@@ -171,7 +171,7 @@ if $render; then
 fi
 say "building"
 CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o "$work/orrery" . # same flags as a release build
-orrery=$work/orrery # the load generator is always built from this revision
+orrery=$work/orrery # the binary that generates the load; --compare does not replace it
 program=$orrery     # the binary that the nodes run
 revision=$(git describe --always --dirty 2>/dev/null || echo unknown)
 "$perf" facts "$work" "$revision" >"$work/facts.json"

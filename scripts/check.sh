@@ -52,8 +52,9 @@ trap cleanup EXIT
 run_step() {
 	local name=$1 start=$SECONDS status=0
 	printf '\n=== %s\n' "$name"
-	# Run the step in a subshell with -e, and check the exit status afterward. The subshell cannot
-	# be the condition of an if statement, because Bash ignores -e inside a condition.
+	# Run the step in a subshell with set -e, so that it stops at the first failing command. Check
+	# the exit status afterward instead of writing "if (step)", because Bash ignores set -e inside
+	# a condition.
 	set +e
 	(
 		set -e
@@ -129,9 +130,11 @@ race_flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
 # These packages start no goroutines, so the race detector has nothing to find in their tests.
 single_threaded='/(api/job|fsm/command|server/chaos/mutants|internal/(access|config|due|layering|model|textutil|wire))$'
 
-# step_race runs the tests under the race detector. Packages that use testing/synctest run on one
-# CPU to avoid a crash in Go 1.26. The crash occurs when the timers of two goroutines in a synctest
-# bubble fire at the same time. The goroutines then share one race detector context.
+# step_race runs the tests under the race detector.
+#
+# Packages that use testing/synctest run on one CPU to avoid a crash in Go 1.26. When two timers in
+# a synctest bubble fire at the same time, their goroutines share one race detector context, which
+# causes the crash.
 #
 # Using one CPU does not hide races. The detector analyzes the happens-before order, so it does not
 # need goroutines to run in parallel.
@@ -173,8 +176,8 @@ fuzz_one() {
 		(cd "$1" && timeout --foreground -k 10 900 "$tmp/fuzz.test" -test.run '^$' -test.fuzz "^$2\$" -test.parallel 2 \
 			-test.fuzztime "${ORRERY_FUZZ_TIME:-5s}" -test.fuzzcachedir "$(go env GOCACHE)/fuzz/$(go list)") \
 			</dev/null 2>&1 | tee "$tmp/fuzz" && return
-		# The fuzzing engine sometimes reports its own deadline as a failure, with no failing
-		# input. Retry in that case, and fail on any other error.
+		# The fuzzing engine sometimes fails with "context deadline exceeded" when its time runs
+		# out, although no input has failed. Retry in that case, and fail on any other error.
 		if grep -q 'Failing input written' "$tmp/fuzz" || ! grep -q 'context deadline exceeded' "$tmp/fuzz"; then
 			return 1
 		fi
@@ -215,7 +218,7 @@ step_bench_tools() {
 run_all() {
 	local name status=0
 	run_step generated # rewrites files, so nothing else may run yet
-	set -m             # gives the background job its own process group, for cleanup
+	set -m             # starts the background job in its own process group, so that cleanup can stop the whole group
 	nice -n 19 scripts/check.sh race-build lint spelling >"$tmp/background" 2>&1 &
 	background=$!
 	set +m

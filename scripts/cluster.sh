@@ -172,7 +172,7 @@ fi
 
 # The rest of the script implements --check.
 
-# field NAME reads a top-level field of a JSON document.
+# field NAME reads an indented JSON document from stdin and prints the top-level field NAME.
 field() { sed -n "s/^  \"$1\": \"\{0,1\}\([^\",]*\)\"\{0,1\},\{0,1\}$/\1/p" | head -n 1; }
 
 # numberOf ID prints the number (1 to 3) of the node with this ID.

@@ -12,9 +12,9 @@ export CGO_ENABLED=0
 cache=$(go env GOMODCACHE)
 tmp=$(mktemp -d)
 
-# Take a snapshot of the working tree, including uncommitted changes. The git archive command below
-# leaves out nested modules, to match the zip file that the go command would create for this
-# module.
+# Store the working tree, including uncommitted changes, as a git tree object. The git archive
+# command below turns that tree into the module's zip file. It leaves out nested modules, as the go
+# command does.
 tree=$(
 	export GIT_INDEX_FILE=$tmp/index
 	git read-tree HEAD

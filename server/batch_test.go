@@ -40,7 +40,8 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 	ended := make(chan struct{}, first+more+10)
 	agent.Handle(a, "work", func(ctx context.Context, j *agent.Job[int]) (int, error) {
 		if j.Args%(first/more) == 0 && j.Args < first {
-			// The idempotency key prevents a retry from adding the job twice.
+			// This handler may run again if its job is retried. The idempotency key prevents the
+			// second run from adding a duplicate job to the batch.
 			next := api.Submission{Type: "work", Payload: first + j.Args, IdempotencyKey: j.ID.String()}
 			if _, err := c.AddToBatch(ctx, j.Batch, []api.Submission{next}, client.AddOptions{Atomic: true, From: client.Attempt{Job: j.ID, Fence: j.Fence}}); err != nil {
 				return 0, err

@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// TestCallsWorkWithoutQuorum kills two of three nodes. An agent on the remaining node must keep
-// serving calls long after the agent's last heartbeat was acknowledged, and must run jobs again
-// once there is a leader.
+// TestCallsWorkWithoutQuorum kills two of three nodes, so that the cluster has no leader. An agent
+// on the remaining node must keep serving calls, even after its heartbeats have gone unacknowledged
+// for a long time. The agent must run jobs again once there is a leader.
 func TestCallsWorkWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	cluster := newTestCluster(t)

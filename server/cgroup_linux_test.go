@@ -25,7 +25,7 @@ func (c *childProcess) limitMemory(limit int64) {
 			continue
 		}
 		write := func(name, text string) error {
-			f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY, 0) // no O_CREATE, because dir may not be a cgroup
+			f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY, 0) // omit O_CREATE, so that the write fails if dir is not a cgroup
 			if err != nil {
 				return err
 			}

@@ -32,7 +32,7 @@ func TestClusterBootstrap(t *testing.T) {
 			for i, node := range list {
 				env := []string{bootstrapExpectEnvFor(n)}
 				if i > 0 {
-					env = append(env, joinEnvFor(list[0])) // one address is enough
+					env = append(env, joinEnvFor(list[0])) // joining the first node is enough to discover the others
 				}
 				node.spawn(env...)
 			}
@@ -124,7 +124,7 @@ func TestNodeIsRemovedAndReplaced(t *testing.T) {
 		switch {
 		case err == nil || unknown && ok && e.Code == "member_not_found":
 			return true, ""
-		case ok && e.Code == job.ErrOutcomeUnknown.Code: // the killed node was the leader
+		case ok && e.Code == job.ErrOutcomeUnknown.Code: // can happen if the killed node was the leader
 			unknown = true
 			return false, err.Error()
 		}
@@ -231,7 +231,7 @@ func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 	second.waitForJob(j.ID)
 	submitToEachAndReadOnAll(t, first, second)
 
-	// The node can no longer run standalone, because it is only one of two voters.
+	// The first node is now one of two voters, so it must refuse to start as a standalone node.
 	first.stop()
 	if text := runUntilStartupError(timeoutContext(t), t, dataDirEnv+"="+first.dataDir, httpAddrEnv+"="+first.httpAddr); !strings.Contains(text, "--cluster") {
 		t.Errorf("the error of a member without a cluster port does not mention --cluster:\n%s", text)

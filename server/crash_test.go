@@ -30,8 +30,8 @@ func TestNodeKilled(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*testTimeout)
 	defer cancel()
 	data, addr := newDataDir(t), processtest.FreeAddr(t)
-	// The lease is longer than the time that the agent needs to reconnect, so the agent resumes its
-	// jobs after each crash and no job is lost.
+	// Use a long lease, so that the agent can reconnect after each crash before the lease expires.
+	// The agent then keeps its running jobs, and no attempt is lost.
 	env := []string{dataDirEnv + "=" + data, httpAddrEnv + "=" + addr, leaseEnv + "=1m"}
 	node := startChild(t, "node", env...)
 
@@ -230,7 +230,7 @@ func TestAgentPaused(t *testing.T) {
 		t.Fatalf("got %s with %s; want it completed by the healthy agent", ended.State, ended.Result)
 	}
 	paused.signal(sigcont)
-	// Once the paused agent is ready again, the job must still be unchanged.
+	// Wait until the resumed agent is ready again, and then check that it has not changed the job.
 	if err := waitForAgent(ctx, c, "paused"); err != nil {
 		t.Fatal(err)
 	}
@@ -326,9 +326,9 @@ func TestFullDisk(t *testing.T) {
 	t.Logf("all %d jobs of 256 KiB that were acknowledged before the disk filled up have survived", len(acked))
 }
 
-// checkStartupOnFullDisk checks that both a new node and an existing node report a full disk when
-// they are started. The existing node may accept some jobs before it runs out of space again. The
-// function returns the IDs of those jobs.
+// checkStartupOnFullDisk starts a new node and an existing node on a full disk, and checks that
+// each reports the full disk. The existing node may accept some jobs before it runs out of space
+// again. checkStartupOnFullDisk returns the IDs of those jobs.
 func checkStartupOnFullDisk(ctx context.Context, t *testing.T, disk, addr string, env []string, payload []byte) (acked []job.ID) {
 	t.Helper()
 	c := newClient(t, addr)

@@ -36,8 +36,9 @@ func (s *Server) diskCriticalFunc() func() bool {
 }
 
 // snapshotThreshold returns the size of the Raft log that triggers a snapshot. byMemory is the
-// threshold that the memory budget allows. If Config.SnapshotThreshold is set, byMemory is returned
-// unchanged. Otherwise, the threshold is lowered to fit the disk reserve.
+// threshold chosen so far: Config.SnapshotThreshold if that is set, or else a share of the memory
+// budget. A configured threshold is returned unchanged. A derived threshold is lowered to fit the
+// disk reserve.
 func (s *Server) snapshotThreshold(byMemory int64) int64 {
 	if s.cfg.SnapshotThreshold != 0 {
 		return byMemory
@@ -45,11 +46,11 @@ func (s *Server) snapshotThreshold(byMemory int64) int64 {
 	return s.capToDiskReserve(byMemory)
 }
 
-// capToDiskReserve returns limit, but no more than an eighth of the disk reserve. It never lowers
-// limit below 1 MiB. If there is no reserve, limit is returned unchanged.
+// capToDiskReserve caps limit at an eighth of the disk reserve, or at 1 MiB if that is larger. If
+// there is no reserve, it returns limit unchanged.
 //
-// Use it to size buffers that are waiting to be written and logs that are waiting to be truncated,
-// so that together they fit in the reserve even on a small disk.
+// Use it to size anything that will need disk space later or holds it temporarily, such as a write
+// buffer or the Raft log. Together, these must fit in the reserve even on a small disk.
 func (s *Server) capToDiskReserve(limit int64) int64 {
 	if s.diskBudget.ReserveBytes() == 0 {
 		return limit

@@ -125,8 +125,8 @@ func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 	follower.stop()
 	last := submitUntilDiskLow(t, leader)
 
-	// The occupy function fills a node's disk until the free space is enough for the Raft log but
-	// not for a snapshot.
+	// occupy fills a node's disk until 20 MiB are free. That is enough for the Raft log but not for
+	// a snapshot.
 	occupy := func(n *testNode) (release func()) {
 		free, err := disk.FreeBytes(n.dataDir)
 		if err != nil {

@@ -117,12 +117,13 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 			t.Fatalf("job %d did not complete in one attempt: %v\n%s", id, err, n.stderr)
 		}
 	}
-	for _, id := range withheld[1:] { // delete the jobs, because in a long test run their results alone are large enough to cause disk_low
+	for _, id := range withheld[1:] { // in a long test run, these results alone would keep the disk low, so delete the jobs
 		if err := n.client.Delete(ctx, id); err != nil {
 			t.Fatal(err)
 		}
 	}
-	// The agent reconnected while the disk was full. It must get new jobs again.
+	// The agent reconnected while the disk was full. Now that there is space again, it must receive
+	// new jobs.
 	var last *job.Job
 	c.eventually("jobs are accepted again", func() (bool, string) {
 		last, err = n.client.Submit(ctx, api.Submission{Type: "large", Payload: struct{}{}})

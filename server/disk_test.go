@@ -80,7 +80,7 @@ func TestDiskBudget(t *testing.T) {
 			id, code := submit()
 			if code == "disk_low" {
 				return ids
-			} else if code == "overloaded" { // the node throttles writes according to the remaining space
+			} else if code == "overloaded" { // the node throttles writes as the disk fills up, so try again
 				continue
 			} else if code != "" {
 				t.Fatalf("job %d was rejected with %s", len(ids), code)

@@ -106,8 +106,8 @@ func runChildNode(ctx context.Context) error {
 		Cluster:        os.Getenv(clusterAddrEnv),
 		ClusterKeyFile: os.Getenv(clusterKeyFileEnv),
 		Version:        "test",
-		// No test expects the leader to repair its in-memory record of attempts, so treat any
-		// repair as a bug.
+		// A repair means that the leader's in-memory record of attempts was wrong. No test should
+		// cause that, so treat it as a bug.
 		OnRepair: func(description string) { panic("the leader repaired its accounting: " + description) },
 		Log:      slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})),
 	}
@@ -227,7 +227,7 @@ type childProcess struct {
 	stderr    *testenv.LogBuffer
 	startedAt time.Time
 	// readySignal receives a value when the process reports that it is ready. startupTime is how
-	// long that took.
+	// long the process took to become ready.
 	readySignal chan bool
 	startupTime time.Duration
 }

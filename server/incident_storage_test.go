@@ -165,8 +165,8 @@ func provokeFailedDatabaseDisk(in *incident) string {
 	ctx, cancel := context.WithCancel(timeoutContext(in.t))
 	defer cancel()
 	go func(exited <-chan struct{}) { <-exited; cancel() }(n.Exited)
-	// The Raft log is still writable, so the job may be acknowledged before it is written to the
-	// database.
+	// Only the database's disk has failed. The node can still write its Raft log, so it may
+	// acknowledge this job.
 	if j, err := n.client.Submit(ctx, api.Submission{Type: "late"}); err == nil {
 		in.ackedJobTypes[j.ID] = j.Type
 	}
@@ -230,7 +230,9 @@ func (in *incident) backUpAndRestore(n *testNode) {
 	in.must(in.restoreBackupFile(path))
 }
 
-// provokeUnmountedVolume starts the node on an empty mount point, in a mount namespace with its own /etc/fstab.
+// provokeUnmountedVolume starts the first node while its data volume is listed in /etc/fstab but
+// not mounted, and returns the node's output. The node runs in a separate mount namespace, so that
+// the test can replace /etc/fstab.
 func provokeUnmountedVolume(in *incident) string {
 	volume, point, fstab := in.moveToOwnVolume(), in.t.TempDir(), filepath.Join(in.t.TempDir(), "fstab")
 	writeFile(in.t, fstab, volume+" "+point+" none bind\n")
@@ -306,8 +308,9 @@ func provokeMovedLogDir(in *incident) string {
 	return n.stderr.String()
 }
 
-// provokeMovedLogDirsWithLaggingNode makes every node save a rescue backup. The first node's backup
-// lacks an acknowledged job.
+// provokeMovedLogDirsWithLaggingNode moves the Raft log directory of each running node, which makes
+// the node save a rescue backup and exit. One more job is acknowledged after the first node has
+// exited, so that node's backup lacks the job.
 func provokeMovedLogDirsWithLaggingNode(in *incident) string {
 	message := provokeMovedLogDir(in)
 	others := in.nodes[1:]
@@ -322,8 +325,9 @@ func provokeMovedLogDirsWithLaggingNode(in *incident) string {
 	return message
 }
 
-// provokeLostDatabasesWithLaggingNode removes the databases of two running nodes and restarts them.
-// The node that keeps its database lacks an acknowledged job.
+// provokeLostDatabasesWithLaggingNode stops the first node and submits a job, so that the first
+// node lags behind. It then removes the databases of the other two nodes while they are running,
+// and restarts those nodes. It returns the error from trying to recover one of them.
 func provokeLostDatabasesWithLaggingNode(in *incident) string {
 	in.compactLogsByRestore()
 	in.stop(in.nodes[0])
@@ -364,7 +368,7 @@ func restoreMostRecentRescueFile(in *incident, _ []string) {
 		in.moveAside(n.dataDir)
 		for _, f := range recovery.FindRescueFiles(n.dataDir) {
 			if filepath.Dir(filepath.Dir(f.Path)) != filepath.Dir(n.dataDir) {
-				continue // from another incident
+				continue // this rescue file belongs to another test's cluster
 			}
 			if f.Term > best.Term || f.Term == best.Term && f.Index > best.Index {
 				best = f
@@ -375,8 +379,8 @@ func restoreMostRecentRescueFile(in *incident, _ []string) {
 	in.must(in.restoreBackupFile(best.Path))
 }
 
-// provokeDamagedRow damages the row of a finished job in the first node's database, restarts the
-// node and requests that job. The job is a finished one so that the node does not read its row at
+// provokeDamagedRow damages a job's row in the first node's database, restarts the node and
+// requests that job. It uses a finished job, because the node does not read finished jobs at
 // startup.
 func provokeDamagedRow(in *incident) string {
 	n := in.nodes[0]
@@ -409,8 +413,9 @@ func (in *incident) restoreBackupFile(path string) error {
 	return err
 }
 
-// provokeRestoreOntoSmallFollower fills the first node's disk and then restores a backup through
-// the second node. The backup's path is the second node's data directory with the suffix .db.
+// provokeRestoreOntoSmallFollower fills the first node's disk, tries to restore a backup through
+// the second node, and returns the error. The backup is stored next to the second node's data
+// directory, as <data directory>.db.
 func provokeRestoreOntoSmallFollower(in *incident) string {
 	other := in.nodes[1]
 	backup := other.dataDir + ".db"

@@ -65,8 +65,8 @@ func (in *incident) submit(n *testNode) {
 	in.ackedJobTypes[j.ID] = kind
 }
 
-// snapshotAllNodes makes every node take a snapshot, so that its log store records that the node
-// has a database.
+// snapshotAllNodes makes every node take a snapshot. After a snapshot, a node's log store records
+// that the node has a database.
 func (in *incident) snapshotAllNodes() {
 	in.t.Helper()
 	in.checkJobs()
@@ -272,7 +272,8 @@ func damageFirstNode(d damageFunc) func(*incident) string {
 // waits for a leader. It returns the response of /readyz.
 func damageAllDatabasesAndReadReadyz(d damageFunc) func(*incident) string {
 	return func(in *incident) (body string) {
-		// These jobs are in the logs but probably not yet in the databases.
+		// Submit a job just before killing the nodes. It is then in the Raft logs, but probably not
+		// yet in the databases.
 		in.submit(in.nodes[0])
 		in.checkJobs()
 		for _, n := range in.nodes {
@@ -319,7 +320,7 @@ func (in *incident) compactLogsByRestore() {
 			current, err := os.ReadFile(filepath.Join(n.dataDir, "db/CURRENT"))
 			return err == nil && !bytes.HasPrefix(current, []byte("gen-1\n")), string(current)
 		})
-		_, err := n.client.Backup(timeoutContext(in.t), filepath.Join(in.t.TempDir(), "b"), nil) // waits until the node has caught up
+		_, err := n.client.Backup(timeoutContext(in.t), filepath.Join(in.t.TempDir(), "b"), nil) // called only to wait until the node has caught up
 		in.must(err)
 	}
 }

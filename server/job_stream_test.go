@@ -77,7 +77,7 @@ func TestJobStream(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if len(got) == 0 { // the watcher is attached, so let the handler continue
+			if len(got) == 0 { // the first part shows that Watch is attached, so let the handler continue
 				step <- struct{}{}
 			}
 			if p.State == 0 {
@@ -146,8 +146,9 @@ func TestJobStream(t *testing.T) {
 			if _, err := io.ReadFull(out, buf); err != nil || buf[0] != byte(i) || buf[len(buf)-1] != byte(i) {
 				t.Fatalf("part %d has the wrong content: first byte %d, error %v", i, buf[0], err)
 			}
-			// The Output call returns before the reader is attached to the attempt. Receiving the
-			// first part proves that the reader is attached, so let the handler continue only then.
+			// Let the handler continue only after the first part has arrived. The Output call
+			// returns before the reader is attached to the attempt, so the first part is the
+			// earliest proof that it is attached.
 			if i == 0 {
 				step <- struct{}{}
 			}

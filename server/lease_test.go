@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// overlapDetectorScript writes its process ID to a file in the directory $1, and creates the file
-// "overlap" there if the process of another attempt is still running. It exits when the file "end"
-// appears.
+// overlapDetectorScript is a shell script that detects concurrent attempts of a job. Each attempt
+// writes its process ID to a file in the directory $1. If the process of another attempt is still
+// running, the script creates the file $1/overlap. The script exits when $1/end appears.
 const overlapDetectorScript = `
 echo $$ >"$1/attempt-$ORRERY_FENCE.new" && mv "$1/attempt-$ORRERY_FENCE.new" "$1/attempt-$ORRERY_FENCE"
 for f in "$1"/attempt-*; do
@@ -23,9 +23,10 @@ for f in "$1"/attempt-*; do
 done
 while [ ! -e "$1/end" ]; do sleep 0.05; done`
 
-// TestGrantedLeaseSurvivesShorterSettingAndRestart shortens the lease setting, and checks that an
-// agent that has not received the new setting keeps the lease that it was granted. The nodes must
-// honor the old lease even after all of them have restarted.
+// TestGrantedLeaseSurvivesShorterSettingAndRestart checks that shortening the lease setting does
+// not shorten a lease that was already granted. An agent that has not received the new setting
+// still relies on its old lease. The nodes must honor that lease even after all of them have
+// restarted.
 func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 	t.Parallel()
 	ctx := timeoutContext(t)

@@ -22,9 +22,9 @@ import (
 
 const mib = 1 << 20
 
-// memoryShareBytes returns a fraction of the node's memory budget, in bytes. The fraction is
-// 1/parts, and the result is clamped between minMiB and maxMiB. Callers set maxMiB to the size
-// beyond which more memory no longer helps the component.
+// memoryShareBytes returns the node's memory budget divided by parts, in bytes, clamped between
+// minMiB and maxMiB. For example, parts = 16 selects a sixteenth of the budget. Callers set maxMiB
+// to the size beyond which more memory no longer helps the component.
 func memoryShareBytes(b *memory.Budget, parts, minMiB, maxMiB int64) int {
 	return int(b.ClampedShare(parts, minMiB*mib, maxMiB*mib))
 }
@@ -88,9 +88,9 @@ func (s *Server) pruneCaches(ctx context.Context) error {
 // withClusterMemoryLimits sets the memory limits of the Raft node.
 func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Config {
 	cfg.MaxQueuedBytes = memoryShareBytes(b, 16, 8, 64)
-	// Limit the number of entries per request as well as their total size. Raft reads the entries
-	// into memory before their size can be checked, so the size limit alone would not bound the
-	// memory that they use. Assume 2 MiB per entry.
+	// Limit the number of entries in a replication request, assuming 2 MiB per entry.
+	// MaxAppendBytes alone would not bound memory use, because Raft reads the entries into memory
+	// before their size can be checked.
 	cfg.MaxAppendEntries = int(min(max(b.Limit()/32/(2*mib), 4), 64))
 	cfg.MaxAppendBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 32)

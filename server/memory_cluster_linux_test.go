@@ -87,7 +87,7 @@ func (n *lowMemoryNode) readSlowly(ctx context.Context, request string) {
 // node gets requests for events, job logs, long polls and lists. Two of the nodes also get a
 // request for a backup.
 func (c *lowMemoryCluster) startSlowReaders(ctx context.Context, all *sync.WaitGroup, ids []job.ID) {
-	for i := range min(largeJobCount, 250) { // leave connections for other clients
+	for i := range min(largeJobCount, 250) { // at most 250, so that other clients can still connect
 		id := ids[i%len(ids)]
 		request := []string{
 			"GET /v1/events?after=oldest",

@@ -28,9 +28,9 @@ import (
 // lowMemoryLimitBytes is the memory limit of the nodes under test.
 const lowMemoryLimitBytes = 256 << 20
 
-// largeJobCount is the number of maximum-size jobs that the tests submit to a low-memory node. Even
-// the smaller number, used in a normal test run, would exhaust the memory of a node that kept all
-// the jobs in memory.
+// largeJobCount is the number of maximum-size jobs that the tests submit to a low-memory node. It
+// is smaller in a normal test run than in a long one. In both cases, a node that kept all the jobs
+// in memory would run out of memory.
 var largeJobCount = testenv.NormalOrLong(96, 800)
 
 // lowMemoryNode is a node with a low memory limit. It records the acknowledged jobs and the
@@ -164,7 +164,7 @@ func (n *lowMemoryNode) postAndRecordOutcome(ctx context.Context, path, body str
 	switch {
 	case res.StatusCode >= 400:
 		n.rejectionCountByCode[response.Code]++
-		if res.Header.Get("Retry-After") == "" && res.StatusCode != http.StatusGatewayTimeout { // 504 reports an unknown outcome, not a rejection
+		if res.Header.Get("Retry-After") == "" && res.StatusCode != http.StatusGatewayTimeout { // a 504 needs no Retry-After, because it reports an unknown outcome, not a rejection
 			n.testCluster.t.Errorf("%d %s without Retry-After", res.StatusCode, response.Code)
 		}
 	case response.ID != 0:
@@ -352,8 +352,8 @@ func TestLowMemoryResidentRows(t *testing.T) {
 	n.checkWithinMemory("after a restart")
 }
 
-// onAgentRejectedWriter is a function that serves as the io.Writer for an agent's log. Its Write
-// method calls the function when the agent logs that the cluster has no memory for another agent.
+// onAgentRejectedWriter adapts a callback to an io.Writer for an agent's log. The callback runs
+// when the agent logs that the cluster rejected it for lack of memory.
 type onAgentRejectedWriter func()
 
 func (rejected onAgentRejectedWriter) Write(line []byte) (int, error) {

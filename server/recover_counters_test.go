@@ -107,8 +107,8 @@ func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
 		must(c.Backup(ctx, filepath.Join(t.TempDir(), "check.db"), nil)) // validates the rows
 		last.id, last.fence, last.rev, last.version, last.position = j.ID, running.Fence, running.Rev, w.Version, position
 	}
-	// The replace function kills the current node and starts the given node at the address that the
-	// agent connects to.
+	// replace kills the current node and starts next on the same HTTP address, so that the agent
+	// reconnects to it.
 	replace := func(next *testNode, env ...string) {
 		t.Helper()
 		node.Kill()

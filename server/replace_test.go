@@ -327,9 +327,9 @@ func TestRolledBackMajority(t *testing.T) {
 	rolledBack.spawn()
 	lagging.spawn()
 	waitForNodesReady(t, rolledBack, lagging)
-	// The intact node may be in the same term as the other two nodes. It could then win an election
-	// with its longer log, and the other two nodes would exit instead of the intact one. To prevent
-	// that, commit a job in a later term.
+	// Make sure that the other two nodes commit a job in a later term than the intact node's. If
+	// all three were in the same term, the intact node could win an election with its longer log.
+	// The other two would then exit, whereas this test expects the intact node to exit.
 	c.eventually("a term after that of the lost entries", func() (bool, string) {
 		info, err := lagging.fetchClusterInfo()
 		if err == nil && info.Term > lost.Term {
@@ -464,7 +464,7 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	}
 	first.dataDir = old
 	first.spawn(joinEnvFor(nodes...))
-	c.eventually("ready", first.probeReadyz) // the node cannot detect the problem while the others are down
+	c.eventually("ready", first.probeReadyz) // while the other nodes are down, this node cannot detect that its data is outdated
 	for _, n := range nodes[1:] {
 		n.spawn(joinEnvFor(nodes...))
 	}
@@ -479,9 +479,9 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	first.waitForJob(3)
 }
 
-// If a node is started from an old copy of its data directory, it can run as a one-node cluster and
-// then admit a new member. Even though it is then no longer the only member, it must not evict the
-// real members that it has no record of.
+// A node that starts from an old copy of its data directory can run as a one-node cluster and admit
+// a new member. When the real members return, the node has no record of them. It must not evict
+// them, even though it is no longer a one-node cluster.
 func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "grows a cluster twice")
@@ -510,8 +510,9 @@ func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
 	member.waitForOutput("the leader has no record of it")
 	member.waitForOutput("stop them too and run `orrery cluster recover`")
 
-	// Follow the advice in the message. According to its own configuration, the "member" node is
-	// one of two voters. It cannot elect a leader alone, so it has to be recovered.
+	// Follow the advice in the message. A restart is not enough for the node in the member
+	// variable: its configuration lists two voters, so it cannot elect a leader alone and has to be
+	// recovered.
 	first.stop()
 	late.stop()
 	member.stop() // fails the test if the member has exited with an error

@@ -32,8 +32,8 @@ type component struct {
 	runErr    error
 }
 
-// startComponent runs a component in a new goroutine until the component is cancelled. If the
-// component returns before it is cancelled, its error is passed to the fail function. That call
+// startComponent runs a component in a new goroutine. A component is expected to run until it is
+// cancelled. If it returns earlier, startComponent passes an error to the fail callback, which
 // stops the node.
 func startComponent(name string, run func(context.Context) error, fail context.CancelCauseFunc) *component {
 	ctx, stop := context.WithCancel(context.Background())
@@ -162,7 +162,7 @@ func (s *Server) serveHTTP(ctx context.Context) error {
 // to the Raft node, which stops this node if other nodes have a copy of the data.
 func (s *Server) onDatabaseDamage(err error) {
 	if s.raftNode != nil {
-		go s.raftNode.ReportCorruption(err) // in a goroutine: ReportCorruption reads the log, and the caller may hold a lock that the read needs
+		go s.raftNode.ReportCorruption(err) // use a goroutine to avoid a deadlock: the caller may hold a lock that is needed to read the log
 	}
 }
 

@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// Nodes that joined an old copy of a data directory have a leader of their own. Both groups must
-// report the other one, even after the copy has stopped.
+// A node restarts from an old copy of its data directory, and two new nodes join it. They form a
+// second group with its own leader, alongside the original cluster. Each group must report the
+// other as a conflict, even after the node with the old copy has stopped.
 func TestNodesThatJoinedAnOldCopyAreReported(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)

@@ -126,7 +126,7 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 		}, "has no private address", suggestion{`with --advertise HOST:PORT`, func(in *incident, _ []string) {
 			in.envOverrides = append(in.envOverrides, configJSONEnv+`={"Advertise":"127.0.0.1"}`)
 			in.start(in.nodes[0])
-			in.envOverrides = nil // the other nodes keep their own ports
+			in.envOverrides = nil // the overrides apply only to the first node; the others keep their own ports
 		}}},
 		{"no data directory", 1, true, provokeBadFlags(dataDirEnv + "="), "no data directory", suggestRestartWithEnv(`set one with --data DIR`)},
 		{"data directory is a file", 1, true, func(in *incident) string {

@@ -50,7 +50,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.envOverrides = append(in.envOverrides, clusterKeyFileEnv+"="+key)
 			in.start(n)
 			in.awaitVoters(n)
-			in.envOverrides = nil // the other nodes belong to root
+			in.envOverrides = nil // the other nodes still run as root
 		}}},
 		{"no permission for node.json", 1, true, provokeRootOwnedFile("node.json"), "no permission", suggestUndoAndRestart(owner)},
 		{"no permission for db", 1, true, provokeRootOwnedFile("db"), "permission denied", suggestUndoAndRestart(forUser)},
@@ -105,7 +105,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{
 			"volume gone, fstab line removed", 3, true, provokeUnmountedVolume, "is not mounted",
 			suggestion{`remove that line from /etc/fstab to start a new, empty node`, func(in *incident, _ []string) {
-				in.start(in.nodes[0]) // outside the mount namespace, /etc/fstab has no entry for the volume
+				in.start(in.nodes[0]) // this start sees the real /etc/fstab, which has no line for the volume
 				in.awaitVoters(in.nodes[0])
 			}},
 		},
@@ -147,7 +147,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{
 			"write-ahead log of another database, original put back", 1, true,
 			func(in *incident) string {
-				in.stop(in.nodes...) // restart first, because a new database is stored entirely in its write-ahead log
+				in.stop(in.nodes...) // restart the nodes first, because a new database has all its data in the write-ahead log and none in the main file
 				in.start(in.nodes...)
 				in.snapshotAllNodes()
 				return provokeAfterKill(damageAllNodes(undoableDamage(stateDatabasePath, replaceDatabaseWithBackup)))(in)
@@ -194,7 +194,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 			}},
 		},
 		{"log moved at run time, nowhere to save the database", 1, true, func(in *incident) string {
-			provokeRootOwnedFile(".")(in) // the parent of the data directory is still owned by root
+			provokeRootOwnedFile(".")(in) // run as a non-root user, who cannot write to the parent of the data directory
 			in.removeCause()
 			in.envOverrides = append(in.envOverrides, "TMPDIR=/nonexistent")
 			in.start(in.nodes[0])
@@ -229,7 +229,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		}}},
 		{"restore another file", 1, true, provokeBadBackup(func(b []byte) []byte { return b[100:] }), "backup", goodBackup("use a file created by `orrery backup`")},
 		{"restore onto a small disk", 1, true, func(in *incident) string {
-			backup := filepath.Join(in.nodes[0].dataDir, incidentBackupPath) // keep the backup off the small volume, where it would be pruned
+			backup := filepath.Join(in.nodes[0].dataDir, incidentBackupPath) // use the copy on the original disk, because the node would prune a backup on the small volume
 			mount := in.moveToOwnVolume()
 			in.start(in.nodes[0])
 			in.runCommand("fallocate", "-l", "240M", filepath.Join(mount, "filler"))

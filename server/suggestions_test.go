@@ -76,7 +76,7 @@ func TestSuggestions(t *testing.T) {
 		{"single node, database overwritten", 1, true, damageAllNodes(overwriteWithGarbage("db/gen-1/state.db")), "not a SQLite database", suggestRestoreBackup},
 		{"single node, backup copied over the database", 1, true, damageAllNodes(replaceDatabaseWithBackup), "is a backup", suggestRestoreBackup},
 		{"single node, write-ahead log of another database", 1, true, func(in *incident) string {
-			in.stop(in.nodes...) // restart first, because a new database is stored entirely in its write-ahead log
+			in.stop(in.nodes...) // restart the node first, because a new database has all its data in the write-ahead log and none in the main file
 			in.start(in.nodes...)
 			in.snapshotAllNodes()
 			in.nodes[0].Kill()

@@ -29,8 +29,8 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 		in.envOverrides = []string{newer, logLevelEnv + "=info"}
 		in.start(in.nodes...)
 		in.nodes[0].testCluster.eventually("the schema is migrated", func() (bool, string) {
-			// A single node migrates its schema before it is ready, so only a cluster needs to wait
-			// for the migration.
+			// A standalone node finishes the migration before it becomes ready. In a cluster, wait
+			// until some node logs that it has migrated.
 			return len(in.nodes) == 1 || slices.ContainsFunc(in.nodes, func(n *testNode) bool {
 				return strings.Contains(n.stderr.String(), "migrated the schema to a newer version")
 			}), ""

@@ -61,23 +61,26 @@ func TestWorkflowsAgreeWithReferenceAcrossLeaderKills(t *testing.T) {
 	}
 }
 
-// workflowSample runs programs on a cluster, and is the agent for their jobs.
+// workflowSample runs generated test programs on a cluster. A program is a random workflow together
+// with the outcomes of its jobs. workflowSample also provides the handler that executes those jobs.
 type workflowSample struct {
 	t      *testing.T
 	client *client.Client
 
 	mu       sync.Mutex
 	programs map[uint64]*sampledProgram
-	// onJob is called when jobsLeft more jobs have started.
+	// jobsLeft counts down as jobs start. onJob is called when it reaches zero.
 	jobsLeft int
 	onJob    func()
 }
 
 type sampledProgram struct {
 	*referencetest.Program
-	// got and want hold the text of the events, in order.
+	// got holds the events observed on the cluster, and want holds the events that the reference
+	// interpreter produced. Both are in order of occurrence.
 	got, want []string
-	// outcomes ensures that a job that is dispatched again has the same outcome and counts once.
+	// outcomes remembers the outcome of each job. If a job is dispatched again, it gets the same
+	// outcome and is not recorded a second time.
 	outcomes map[job.ID]referencetest.Outcome
 }
 
@@ -106,8 +109,8 @@ func (s *workflowSample) connect(nodes []*testNode) {
 	}
 }
 
-// add generates a program and stores its workflows. It returns nil for a program that runs out of
-// signals, because that one would wait forever.
+// add generates a program and stores its workflows. It returns nil if the program waits for more
+// signals than the test sends, because its run would never finish.
 func (s *workflowSample) add(seed uint64) *sampledProgram {
 	p := &sampledProgram{Program: referencetest.GenerateUntimed(seed), outcomes: make(map[job.ID]referencetest.Outcome)}
 	for _, e := range referencetest.Interpret(p.Program) {
@@ -127,7 +130,8 @@ func (s *workflowSample) add(seed uint64) *sampledProgram {
 	return p
 }
 
-// atJob calls action when n more jobs have started, and then closes the returned channel.
+// atJob arranges for action to be called after n more jobs have started. The returned channel is
+// closed when the action returns.
 func (s *workflowSample) atJob(n int, action func()) <-chan struct{} {
 	done := make(chan struct{})
 	s.mu.Lock()
@@ -168,7 +172,8 @@ func (s *workflowSample) outcome(id job.ID, payload string) referencetest.Outcom
 	return p.outcomes[id]
 }
 
-// run executes a program, retries it once, and compares the events.
+// run starts a run of the program's workflow and retries the run once after it finishes. It then
+// compares the observed events with the reference interpreter's events.
 func (s *workflowSample) run(p *sampledProgram) {
 	ctx := timeoutContext(s.t)
 	record := func(text string) {
@@ -219,8 +224,9 @@ func isConflict(err error) bool {
 	return ok && e.Status == http.StatusConflict
 }
 
-// withoutInterleaving returns the events whose order is fixed, followed by all events in sorted
-// order.
+// withoutInterleaving normalizes a list of events, so that two lists compare equal even if
+// concurrent jobs ran in a different order. The result has two parts: the events that have a
+// deterministic order, in that order, and then a sorted copy of all events.
 func withoutInterleaving(events []string) []string {
 	ordered := slices.DeleteFunc(slices.Clone(events), func(e string) bool {
 		return strings.HasPrefix(e, "[") && !strings.HasPrefix(e, `["`+referencetest.Ordered)

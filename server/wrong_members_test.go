@@ -18,18 +18,18 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// If a node starts from an old copy of its data directory, its member list can differ from the
-// cluster's, even though the node is at the same log index and term as the other nodes. If its rows
-// also match theirs, the node is never resynchronized. The node must still subscribe to live
-// updates from a member that is missing from its list. The test checks this with job progress,
-// which is delivered only as a live update.
+// A node must receive live updates even from a member that is missing from its own member list.
+//
+// The list can be wrong if the node started from an old copy of its data directory. If the node's
+// log index, term and rows match those of the other nodes, it is never resynchronized, so the list
+// stays wrong. The test uses job progress, which is delivered only as a live update.
 func TestLiveUpdatesFromUnlistedMember(t *testing.T) {
 	t.Parallel()
 	in := &incident{t: t, nodes: newTestCluster(t).addNodes(3)}
 	in.start(in.nodes...)
 	oldCopy, unlisted := in.nodes[0], in.nodes[1]
 	unlistedID := unlisted.fetchNodeID()
-	in.snapshotAllNodes() // Raft now reads the members from the database
+	in.snapshotAllNodes() // after a snapshot, Raft reads the members from the database, which this test edits below
 	in.stop(oldCopy)
 	stored, err := record.VerifyChecksum([]byte(in.queryStoppedDatabase(oldCopy.dataDir, "SELECT marker_conf FROM meta")))
 	in.must(err)

@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// memoryBytesPerRemoteCall is the memory that is charged for a call from another node. If the call
-// streams input, callInputMemoryBytes is charged as well. These charges do not cover unread
-// replies, which are limited by agentconn.Config.MaxUnreadReplyBytes.
+// When this node serves a call for another node, it reserves memoryBytesPerRemoteCall bytes. If the
+// call streams input, it also reserves callInputMemoryBytes. Unread replies have a separate limit,
+// agentconn.Config.MaxUnreadReplyBytes.
 const memoryBytesPerRemoteCall, callInputMemoryBytes = 64 << 10, 512 << 10
 
 // CallAgents sends a call to each agent in the request. Each call goes through the node that the
@@ -237,7 +237,7 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 	if err != nil || len(envs) == 0 || len(envs[0].Messages) != 1 || envs[0].Messages[0].Call == nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request does not contain a call")
 	}
-	size := memoryBytesPerRemoteCall + int64(len(body)) // the decoded call stays in memory until all agents have replied
+	size := memoryBytesPerRemoteCall + int64(len(body)) // reserve space for the body too, because the call stays in memory until all agents have replied
 	if envs[0].Messages[0].Call.StreamsInput {
 		size += callInputMemoryBytes
 	}

@@ -57,8 +57,8 @@ func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 				t.Errorf("call from %s: got %v, %v; want one log line and one reply per agent", n.id, chunkCounts, err)
 			}
 		}
-		// Calling an agent that is not connected to the node listed in its record must produce a
-		// failure reply.
+		// Call an agent whose record names a node that the agent is not connected to. The call must
+		// produce a failure reply.
 		gone := *agents[1]
 		gone.ID = "gone"
 		if err := c.nodes[0].relay.CallAgents(c.t.Context(), &agentconn.CallAgentsRequest{Agents: []*model.Agent{&gone}, Call: wire.Call{Type: "work"}}, func(_ model.Key, m *wire.Message) error {

@@ -107,7 +107,7 @@ func splitEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 // handleEnvelopesFromNode receives envelopes from another node's agents.
 func (r *Relay) handleEnvelopesFromNode(from string, body []byte) {
 	if l := r.leadershipSnapshot.Load(); l.leaderID != r.nodeID && l.leaderID != "" {
-		return // not the leader; the sender will find the leader and announce its sessions again
+		return // this node is not the leader; the sender will announce its sessions again to the real leader
 	}
 	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())
 	if err != nil {

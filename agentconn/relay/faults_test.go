@@ -75,7 +75,7 @@ func TestCallsUnderConnectionFaults(t *testing.T) {
 					if err != nil || len(replyCounts) != 3 || replyCounts["a0"]+replyCounts["a1"]+replyCounts["a2"] != 3 {
 						t.Errorf("call %s: got %v, %v; want one reply per agent", payload, replyCounts, err)
 					}
-					time.Sleep(10 * time.Millisecond) // rejected calls take no virtual time, so let the clock advance
+					time.Sleep(10 * time.Millisecond) // a rejected call takes no virtual time, so sleep to keep the fake clock advancing
 				}
 			})
 		}
@@ -86,8 +86,8 @@ func TestCallsUnderConnectionFaults(t *testing.T) {
 	})
 }
 
-// A job's output is read from another node while connections break. The chunks must arrive in
-// order, and their offsets must account for every lost byte.
+// This test reads a job's output from another node while connections break. The chunks must arrive
+// in order. If output is lost, the chunk offsets must show a gap of exactly that size.
 func TestOutputUnderConnectionFaults(t *testing.T) {
 	t.Parallel()
 	const parts, size = 1000, 1000

@@ -58,8 +58,8 @@ type simNode struct {
 	stop      func()
 	// stopHub stops the hub, which is the first step of a node's shutdown.
 	stopHub func()
-	// lossyMessagesLeft is decremented for each message that this node sends. While the counter is
-	// positive, every third message is dropped.
+	// lossyMessagesLeft simulates a lossy link. If a test sets it to n, the node drops every third
+	// message among the next n that it sends.
 	lossyMessagesLeft atomic.Int64
 }
 
@@ -333,7 +333,7 @@ func (s *simCluster) startAgent(id string, slots int, addrs []string, do func(ct
 			s.t.Errorf("agent %s: %v", id, err)
 		}
 	}()
-	end := s.nodes[0].stop // the wrapper below stops the agent before it stops the node
+	end := s.nodes[0].stop // wrap the first node's stop function, so that it stops the agent first
 	s.nodes[0].stop = sync.OnceFunc(func() {
 		cancel()
 		go func() { _ = a.Close() }()

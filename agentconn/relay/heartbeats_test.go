@@ -39,7 +39,7 @@ func TestIdleHeartbeatsAreBatched(t *testing.T) {
 		for range 100 {
 			send(&wire.Heartbeat{Seq: 1})
 		}
-		send(&wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}) // renews a lease, so it is not batched
+		send(&wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}) // this heartbeat renews an attempt's lease, so it must be sent immediately
 		if got, want := leader.takeBatchSizes(), []int{1, 1}; !slices.Equal(got, want) {
 			t.Errorf("before the batch interval: got batch sizes %v, want %v", got, want)
 		}

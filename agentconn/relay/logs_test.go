@@ -110,8 +110,8 @@ func TestLogsSurviveNodeAndMessageLoss(t *testing.T) {
 	}
 }
 
-// If a job logs more than can be buffered while there is no leader, the lines at the start and end
-// of its log are kept, and those in between are counted as dropped.
+// A job keeps logging while the cluster has no leader, and overflows the log buffer. The start and
+// the end of the log must be kept. The lines in between must be reported as dropped.
 func TestLogFloodWithoutLeaderIsTruncated(t *testing.T) {
 	t.Parallel()
 	runSimCluster(t, 3, func(c *simCluster) {

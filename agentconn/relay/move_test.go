@@ -20,8 +20,8 @@ import (
 // Agents keep their running jobs when they reconnect to another node.
 func TestAgentsMoveBetweenNodes(t *testing.T) {
 	t.Parallel()
-	// The "long" helper starts a job on an agent connected to n2. The job runs until the test
-	// closes the returned channel.
+	// The "long" helper starts a job on an agent that is connected to n2. The job runs until the
+	// test closes the channel that the helper returns.
 	long := func(c *simCluster) (id job.ID, tracker *executionTracker, end chan struct{}) {
 		tracker, end = newExecutionTracker(c.t), make(chan struct{})
 		do := tracker.handler("a", 0, 0)

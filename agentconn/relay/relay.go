@@ -92,11 +92,14 @@ type Relay struct {
 	resyncSoon, resyncNow chan struct{}
 
 	mu          sync.Mutex
-	leaderID    string // as reported by Raft or by the leader itself
+	leaderID    string // the leader's ID, learned from Raft or from a message that the leader sent
 	highestTerm uint64 // the highest term seen
 	isLeader    bool
-	// needsAnnounceToLeader is set when a message to the leader may have been lost.
-	// nodesNeedingResync holds the nodes that may have missed a message from this leader.
+	// needsAnnounceToLeader is set when a message to the leader may have been lost, so this node
+	// must announce its sessions again.
+	//
+	// nodesNeedingResync is used while this node is the leader. It holds the nodes that may have
+	// missed a message, which must be asked to announce their sessions again.
 	needsAnnounceToLeader bool
 	nodesNeedingResync    map[string]bool
 }

@@ -249,7 +249,8 @@ func runLossyScenario(c *simCluster, random *rand.Rand) {
 			c.t.Errorf("job %d (max attempts %d) is %s after %d executions with error %+v, want completed after 1", id, j.MaxAttempts, j.State, tracker.executionCounts[id], j.Error)
 		}
 		for _, a := range j.Attempts {
-			// Agents may reject attempts that are queued behind long-running jobs.
+			// A rejected attempt is acceptable: an agent may reject an attempt that is queued
+			// behind long-running jobs.
 			if a.Outcome != job.OutcomeCompleted && (a.Error == nil || a.Error.Kind != "rejected") {
 				c.t.Errorf("job %d has attempt %+v with error %+v, want completed or rejected", id, a, a.Error)
 			}

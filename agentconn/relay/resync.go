@@ -85,8 +85,9 @@ func (r *Relay) requestSessionAnnounce(node string) {
 	}
 }
 
-// onLinkUp handles a new connection to a node. The previous connection may have lost messages. So
-// if either end of the link is the leader, onLinkUp schedules a resynchronization of sessions.
+// onLinkUp handles a new connection to another node. Messages may have been lost when the previous
+// connection broke. If this node is the leader, onLinkUp arranges for the other node to announce
+// its sessions again. If the other node is the leader, this node announces its own sessions again.
 func (r *Relay) onLinkUp(node string) {
 	r.mu.Lock()
 	switch {
@@ -139,10 +140,10 @@ func (r *Relay) Run(ctx context.Context) error {
 	}
 }
 
-// sendPendingAnnouncements sends the pending resynchronization messages. On a follower, it
-// announces this node's sessions to the leader. On the leader, it asks other nodes to announce
-// theirs. If a link is down, the message for that link stays pending. The result reports whether
-// the caller should try again later.
+// sendPendingAnnouncements sends the messages that resynchronize sessions. A follower announces its
+// sessions to the leader. The leader asks other nodes to announce their sessions. If the link to a
+// node is down, the message for that node stays pending. The method returns true if the caller
+// should try again later.
 func (r *Relay) sendPendingAnnouncements() bool {
 	r.mu.Lock()
 	l := *r.leadershipSnapshot.Load()

@@ -1,8 +1,8 @@
 package job
 
-// Anomaly is stored data that is intact but breaks a rule. It can be a row that would be rejected
-// as new input. It can also be a counter that does not match the actual number of rows. Unlike
-// corruption, an anomaly never prevents a backup, verification or restore.
+// Anomaly is stored data that is readable but breaks a rule. Examples are a row that validation
+// would reject if it were submitted now, and a counter that does not match the actual number of
+// rows. Unlike corruption, an anomaly never prevents a backup, verification or restore.
 type Anomaly struct {
 	// Resource identifies the data, for example `job 42` or `schedule "nightly" in namespace "shop"`.
 	Resource string `json:"resource"`

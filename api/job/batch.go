@@ -13,8 +13,9 @@ import (
 // Batch limits.
 const (
 	// MaxBatchDepth is the maximum nesting depth of batches. A batch without a parent has depth 1.
-	// When a job finishes, its batch and all ancestors of that batch may finish too. This limit
-	// therefore also bounds the number of batches that can finish because of one job.
+	//
+	// The limit also bounds the work done when a job finishes, because the job can finish its
+	// batch, which can finish the parent batch, and so on.
 	MaxBatchDepth = 8
 	// MaxBatchSpecBytes is the maximum size of a BatchSpec, including its callbacks. The limit is
 	// small because the spec is rewritten whenever the batch's job counts change.

@@ -9,19 +9,23 @@ import (
 // MaxEventDataBytes is the maximum size of the data of a custom event, as JSON.
 const MaxEventDataBytes = 16 << 10
 
-// reservedEventPrefixes lists the first segments that a custom type cannot have: the current
-// resource kinds, and names that are kept for future built-in types.
+// reservedEventPrefixes lists the words that a custom event type cannot start with, such as "job"
+// in "job.paid". They are the existing resource kinds, plus names that are reserved for future
+// built-in types.
 var reservedEventPrefixes = append(EventKinds(), "orrery", "cluster", "node", "artifact")
 
 // ValidateCustomEventType returns "" if s is a valid type for a custom event. Otherwise, it returns
-// the problem as a phrase that can follow the name, such as "is a built-in event type".
+// a description of the problem, such as "is required".
 //
 // A custom type has two or more segments, separated by dots, as in "order.paid". A segment consists
-// of lowercase letters, digits, underscores and hyphens. Two more rules ensure that a misspelled
-// built-in type is an error, not a custom type that never occurs:
-//   - The first segment is not a resource kind, such as "job", or another reserved word.
-//   - The type is not one typing error away from a built-in type with the same first letter, as
-//     "jobs.completed" is.
+// of lowercase letters, digits, underscores and hyphens.
+//
+// A misspelled built-in type should cause an error instead of being accepted as a custom type.
+// These types are therefore rejected too:
+//   - A type whose first segment is a reserved word, such as "job".
+//   - A type that differs from a built-in type by one typo, such as
+//     "jobs.completed". Only built-in types with the same first letter
+//     are compared.
 func ValidateCustomEventType(s string) string {
 	segments := strings.Split(s[:min(len(s), MaxNameBytes)], ".")
 	switch {

@@ -6,10 +6,10 @@ package job
 //msgp:ignore DedupOutcome
 //msgp:replace Duration with:int64
 
-// A submission is deduplicated if it has the same key as an existing job that was submitted with
-// Unique, Debounce or Collect. A deduplicated submission does not create a new job. A submission
-// can set at most one of these three options. Keys are compared only among jobs with the same type
-// and namespace.
+// Unique, Debounce and Collect are three ways to deduplicate submissions, and a submission can use
+// at most one of them. Each option assigns the submission a key. If an existing job has the same
+// key, the submission is deduplicated against that job instead of creating a new one. Keys are
+// compared only among jobs with the same type and namespace.
 
 // OnConflict selects how a submission is handled when it duplicates an existing unique job.
 type OnConflict uint8
@@ -20,9 +20,9 @@ const (
 	ConflictReturn OnConflict = iota
 	// ConflictReject rejects the submission with an error that contains the existing job's ID.
 	ConflictReject
-	// ConflictReplace updates the existing job from the submission if that job is still waiting. If
-	// the existing job has been dispatched, the submission creates a new job that waits for the
-	// existing job to finish.
+	// ConflictReplace updates the existing job with the submission's values, provided that the job
+	// is still waiting. If the job has already been dispatched, a new job is created instead. The
+	// new job waits for the existing job to finish.
 	ConflictReplace
 )
 

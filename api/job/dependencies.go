@@ -11,9 +11,9 @@ package job
 type DependsOn struct {
 	// Jobs are the IDs of the jobs to wait for. They must be in the same namespace.
 	Jobs []ID `json:"jobs,omitempty" msg:"j,omitempty"`
-	// Items refers to earlier jobs in the same atomic submission, which do not have IDs yet. Each
-	// entry is a zero-based position in the submission. When the submission is stored, the IDs of
-	// these jobs are added to Jobs.
+	// Items lists dependencies that are submitted atomically together with this job, and so have no
+	// IDs yet. Each entry is the zero-based position of an earlier job in the submission. When the
+	// submission is stored, the IDs of those jobs are added to Jobs.
 	Items []int `json:"items,omitempty" msg:"i,omitempty"`
 	// OnFailure selects what happens to this job if a dependency does not complete.
 	OnFailure DependencyFailurePolicy `json:"on_failure" msg:"f,omitempty"`
@@ -38,8 +38,8 @@ const (
 const (
 	// MaxDependencies is the maximum number of jobs that one job can depend on.
 	MaxDependencies = 100
-	// MaxDependents is the maximum number of jobs that can depend on one job. An atomic submission
-	// that contains many dependent jobs can push their number above this limit.
+	// MaxDependents is the maximum number of jobs that can depend on one job. The limit is not
+	// strict: a single atomic submission that adds many dependent jobs can exceed it.
 	MaxDependents = 10_000
 )
 

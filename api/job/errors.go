@@ -88,8 +88,8 @@ func KindOf(err error) ErrorKind {
 
 // Sentinel errors. Compare them with errors.Is.
 var (
-	// ErrNotLeader is returned by a node that is not the leader and has no leader to forward the
-	// request to.
+	// ErrNotLeader is returned when a request needs the leader, but the node has no leader to
+	// forward the request to.
 	ErrNotLeader = &Error{Kind: Unavailable, Code: "no_leader", Message: "the cluster currently has no leader", Hint: "try again in a second"}
 	// ErrOutcomeUnknown is returned when a command was proposed but its result did not arrive,
 	// for example after a timeout or a leader change.

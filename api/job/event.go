@@ -24,8 +24,8 @@ func (e EventID) Less(i EventID) bool {
 	return e.Index < i.Index || e.Index == i.Index && e.N < i.N
 }
 
-// ParseEventID is the inverse of EventID.String. It also accepts a log index without the ".n"
-// suffix. In that case, the returned ID sorts after every event of that log entry.
+// ParseEventID parses an ID such as "1234.0". It also accepts a bare log index such as "1234",
+// which it treats as the position after all events of that log entry.
 func ParseEventID(s string) (EventID, error) {
 	a, b, dot := strings.Cut(s, ".")
 	i, err := strconv.ParseUint(a, 10, 64)
@@ -112,8 +112,8 @@ const (
 	// JobDependenciesChanged reports a change to the set of jobs that a job waits for. Detail
 	// describes the change.
 	JobDependenciesChanged EventType = "job.dependencies_changed"
-	// JobReleasingDependents reports that a finished job has too many dependent jobs to release all
-	// at once. The dependent jobs are released in chunks instead.
+	// JobReleasingDependents reports that a job has finished, and that too many jobs depend on it
+	// to unblock them all at once. The dependent jobs are unblocked in chunks instead.
 	JobReleasingDependents EventType = "job.releasing_dependents"
 	BatchSubmitted         EventType = "batch.submitted"
 	// BatchClosed reports that a batch accepts no more jobs and will finish when its last job does.
@@ -215,7 +215,8 @@ func EventTypes() []string {
 // String returns the type's name as used in the API and CLI, such as "job.completed".
 func (t EventType) String() string { return string(t) }
 
-// ParseEventType returns an [*EnumError] unless s is a built-in type or a valid custom type.
+// ParseEventType converts s to an EventType. It returns an [*EnumError] if s is neither a built-in
+// type nor a valid custom type.
 func ParseEventType(s string) (EventType, error) {
 	if t := EventType(s); !t.IsCustom() || ValidateCustomEventType(s) == "" {
 		return t, nil

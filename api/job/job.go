@@ -78,8 +78,8 @@ const (
 	OutcomeTimedOut
 	// OutcomeLost means that the attempt's lease expired without a heartbeat from the agent.
 	OutcomeLost
-	// OutcomeRevoked means that the attempt never started. The agent rejected the dispatch,
-	// returned the job or failed to acknowledge the dispatch.
+	// OutcomeRevoked means that the attempt never started. The agent rejected the dispatch, did not
+	// acknowledge it, or handed the job back before starting it.
 	OutcomeRevoked
 	// OutcomeCancelled means that the attempt stopped after cancellation was requested.
 	OutcomeCancelled

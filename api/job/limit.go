@@ -17,8 +17,8 @@ const (
 	QueueWhenFull WhenFull = iota
 	// DropWhenFull cancels the job.
 	DropWhenFull
-	// CancelOldest makes room for the waiting job by cancelling the running job that was submitted
-	// first. Only jobs that were submitted before the waiting job can be cancelled in this way.
+	// CancelOldest makes room for the waiting job by cancelling the oldest running job, by
+	// submission order. A running job that was submitted after the waiting job is not cancelled.
 	CancelOldest
 	// KeepNewest makes the job wait and cancels older jobs that are waiting for the same limit.
 	KeepNewest
@@ -43,9 +43,11 @@ type Concurrency struct {
 	// KeyFrom is an expression that computes Key. The expression is evaluated when the job is
 	// submitted. When you read the job later, it contains the computed Key but not the expression.
 	KeyFrom string `json:"key_from,omitempty" msg:"kf,omitempty"`
-	// Limit is the number of units that may be in use at the same time. A limit can also be
-	// declared for the key separately from any job. If Limit is zero, only that declared limit
-	// applies. If Limit is zero and no limit is declared, concurrency is unlimited.
+	// Limit is how many units the jobs with this key may use at the same time. A job uses one unit
+	// by default (see Units).
+	//
+	// If Limit is zero, the limit declared for the key with PUT /v1/limits/{key} applies. If the
+	// key has no declared limit either, concurrency is unlimited.
 	Limit int `json:"limit,omitempty" msg:"l,omitempty"`
 	// Units is the number of units that the job uses. Zero means 1. If Units exceeds the limit, the
 	// job can still run, but it uses the whole limit.
@@ -53,16 +55,17 @@ type Concurrency struct {
 	WhenFull WhenFull `json:"when_full,omitempty" msg:"w,omitempty"`
 }
 
-// RateLimit allows jobs to use N units in each period of length Per. A job uses its units when it
-// starts, and the starts are evenly spaced. After an idle period, jobs may use up to Burst units at
-// once.
+// RateLimit limits how often jobs start. For example, N = 10 and Per = Second allows one start
+// every 100 ms. N is measured in units, and each start uses one unit by default (see [Rate]). After
+// an idle period, jobs may use up to Burst units at once.
 type RateLimit struct {
 	N int `json:"n" msg:"n"`
 	// Per is the length of the period. It counts milliseconds, whereas a time.Duration counts
 	// nanoseconds. Set it with [Minute] or [DurationOf].
 	Per Duration `json:"per" msg:"p"`
 	// Burst is the number of units that jobs may use at once after an idle period. The default is
-	// the number of units that the rate allows in 20 ms, or 1 if that number is lower.
+	// 20 ms worth of units, but at least 1. For example, a rate of 1,000 per second has a default
+	// burst of 20.
 	Burst int `json:"burst,omitempty" msg:"b,omitempty"`
 }
 
@@ -71,9 +74,11 @@ type Rate struct {
 	// Key and KeyFrom have the same meaning as in Concurrency.
 	Key     string `json:"key,omitempty" msg:"k"`
 	KeyFrom string `json:"key_from,omitempty" msg:"kf,omitempty"`
-	// N is the number of units that starting jobs may use in each period of length Per. A rate
-	// limit can also be declared for the key separately from any job. If N is zero, only that
-	// declared limit applies. If N is zero and no limit is declared, the rate is unlimited.
+	// N is how many units the jobs with this key may use in each period of length Per. A job uses
+	// its units when it starts.
+	//
+	// If N is zero, the rate limit declared for the key with PUT /v1/limits/{key} applies. If the
+	// key has no declared limit either, the rate is unlimited.
 	N int `json:"n,omitempty" msg:"n,omitempty"`
 	// Per is the length of the period. It counts milliseconds, whereas a time.Duration counts
 	// nanoseconds. Set it with [Minute] or [DurationOf].

@@ -60,9 +60,9 @@ func appendPatched(to JSON, target, patch *jsonNode) JSON {
 	return append(to, '}')
 }
 
-// Difference returns a merge patch with the fields of want that j does not match. A field does not
-// match if j lacks the field or has a different value for it. If all fields match, Difference
-// returns nil. Fields that exist only in j are ignored.
+// Difference returns a merge patch that would make j match the desired value, want. The patch
+// contains each desired field that is missing from j or has a different value in j. If there are no
+// such fields, Difference returns nil. Fields that exist only in j are ignored.
 func (j JSON) Difference(want JSON) JSON {
 	return diffJSONNodes(parseJSONTree(j, true), parseJSONTree(want, true))
 }
@@ -128,8 +128,9 @@ func equalJSON(first, second *jsonNode) bool {
 	}
 	if x, ok := a.number(); ok {
 		y, isNumber := b.number()
-		// Two different large integers can round to the same float64. The texts are known to differ
-		// here, so if both numbers are integers, treat them as unequal.
+		// Comparing the float64 values is not enough, because two different large integers can
+		// round to the same value. Identical texts were handled above, so two integers that reach
+		// this point are treated as unequal.
 		return isNumber && x == y && !(a.isInteger() && b.isInteger())
 	}
 	if a[0] != b[0] {
@@ -185,8 +186,8 @@ type jsonNode struct {
 	// name is the name of an object field, and quotedName is its original text, with quotes.
 	name       string
 	quotedName JSON
-	// isObject is true if the children slice holds an object's fields, and isArray is true if it
-	// holds an array's elements. Both are false for a value that was kept as raw text.
+	// isObject and isArray report whether the value was parsed as an object or as an array. If so,
+	// children holds its fields or elements. Both are false if the value was kept as raw text.
 	isObject, isArray bool
 	children          []*jsonNode
 	byName            map[string]*jsonNode

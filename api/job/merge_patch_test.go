@@ -80,7 +80,8 @@ func hasDuplicateKeys(j JSON) bool {
 	return duplicates(parseJSONTree(j, true))
 }
 
-// Comparing equal values with different text must not take time exponential in their depth.
+// This test compares two deeply nested values that are equal but differ in their text (1 and 1.0).
+// The time taken must not grow exponentially with the depth.
 func TestDifferenceOfDeepValues(t *testing.T) {
 	nest := func(leaf string) JSON {
 		return JSON(`{"a":[` + strings.Repeat(`{"a":`, 60) + leaf + strings.Repeat(`}`, 60) + `]}`)

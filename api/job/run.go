@@ -13,13 +13,13 @@ const (
 	// MaxStepOutputBytes is the maximum size of the output of a step or run. A larger output is
 	// discarded. The step still completes, but an expression that reads its output fails.
 	MaxStepOutputBytes = 4 << 20
-	// MaxRunSize is the maximum size in bytes of the steps that are stored in a workflow run. The
-	// size is limited because the stored run is rewritten each time it makes progress. Outputs that
-	// do not fit are stored separately.
+	// MaxRunSize is the maximum total size, in bytes, of the step data stored in a workflow run.
+	// The limit exists because the whole run is rewritten each time it makes progress. Step outputs
+	// that do not fit are stored outside the run.
 	MaxRunSize = 4 << 20
-	// MaxRunSignals is the maximum number of signals that a workflow run buffers. If the buffer is
-	// full, a new signal is rejected unless a step is waiting for that signal. If several signals
-	// are accepted concurrently, the buffer may exceed the limit.
+	// MaxRunSignals is the maximum number of signals that a workflow run buffers. Once the buffer
+	// is full, the run accepts a signal only if a step is waiting for it. The limit is not strict:
+	// signals that arrive concurrently can exceed it.
 	MaxRunSignals = 100
 	// MaxRunSignalBytes is the maximum total size of the payloads of a run's buffered signals.
 	MaxRunSignalBytes = 1 << 20
@@ -46,14 +46,13 @@ const (
 	// run takes disk space. Without this limit, nested loops could start so many runs that a node's
 	// reserved disk space would not be enough to cancel them.
 	MaxChainOpenRuns = 50_000
-	// MaxChainOpenSteps is the maximum total number of steps in the unfinished workflow runs of a
-	// chain. The steps in a loop's body are counted once for each item that is in progress, so this
-	// limit also bounds the cost of cancelling a loop.
+	// MaxChainOpenSteps limits the total number of steps across a chain's unfinished runs. A step
+	// inside a loop counts once for each loop item in progress. The limit therefore also bounds the
+	// cost of cancelling a loop.
 	MaxChainOpenSteps = 1_000_000
-	// ChainRestartAfter is how old the root run of a chain must be before it can restart its
-	// workflow. From that age, the root may start one new run of the same workflow, and the new run
-	// becomes the root of a new chain. A workflow can therefore restart itself forever without
-	// reaching the chain limits, provided that each run lasts at least this long.
+	// ChainRestartAfter lets a workflow restart itself forever without reaching the chain limits.
+	// Once a chain's root run is this old, it may start one new run of the same workflow. That run
+	// becomes the root of a new chain, so it does not count toward the old chain's limits.
 	ChainRestartAfter = Minute
 )
 

@@ -63,8 +63,8 @@ type TickCounts struct {
 	Skipped int64 `json:"skipped" msg:"s,omitempty"`
 	// Paused counts the ticks that were due while the schedule was paused.
 	Paused int64 `json:"paused" msg:"p,omitempty"`
-	// Unknown counts the ticks for which it is unknown whether the agent executed them. It applies
-	// only to local schedules, which an agent runs by itself.
+	// Unknown counts the ticks that the agent may or may not have executed. It applies only to
+	// local schedules, which an agent runs by itself. See TickUnknown.
 	Unknown int64 `json:"unknown,omitempty" msg:"u,omitempty"`
 }
 
@@ -87,8 +87,8 @@ const (
 	TickQueued
 	// TickPaused means that the tick was due while the schedule was paused.
 	TickPaused
-	// TickChanged means that the schedule's times were changed after the tick became due but before
-	// it could fire.
+	// TickChanged means that the tick was due but had not fired yet when the schedule's times were
+	// changed.
 	TickChanged
 	// TickManual means that the schedule was triggered manually, outside its planned times.
 	TickManual
@@ -123,9 +123,9 @@ const (
 	MaxLocalSchedules     = 32
 	MaxLocalScheduleBytes = 32 << 10
 
-	// TickGracePeriod is how late the latest tick may be and still fire, regardless of the catch-up
-	// policy. Because of this grace period, the short delay during a leader change does not cause
-	// that tick to be missed.
+	// TickGracePeriod is how late a schedule's latest tick can be and still fire under every
+	// catch-up policy. It prevents a short delay, such as a leader change, from causing a missed
+	// tick.
 	TickGracePeriod = Minute
 
 	DefaultCatchUpWindow = Day

@@ -31,14 +31,14 @@ const (
 	// MaxAttempts is the maximum value of max_attempts.
 	MaxAttempts = 100
 	// MaxAttemptsKept is the maximum number of attempts stored with a job. Older attempts are
-	// dropped. This limit is higher than MaxAttempts because a job can have more attempts than
-	// max_attempts. Manual retries, lost attempts and revoked attempts do not count toward
-	// max_attempts.
+	// dropped. The limit is higher than MaxAttempts because some attempts do not count toward
+	// max_attempts: manual retries, lost attempts and revoked attempts.
 	MaxAttemptsKept = 200
 	// MaxSlots is the maximum number of jobs that an agent can run concurrently.
 	MaxSlots = 10_000
-	// MaxEventIndexes limits a job's event history. The history lists only the events from the
-	// job's most recent MaxEventIndexes changes.
+	// MaxEventIndexes limits the length of a job's event history. A job records the Raft log index
+	// of each change, so that its events can be looked up. Only this many of the most recent
+	// indexes are kept.
 	MaxEventIndexes = 256
 	// MaxBatchJobs is the maximum number of jobs submitted in one request.
 	MaxBatchJobs = 10_000

@@ -95,8 +95,8 @@ func (s *Service) Run(ctx context.Context) error {
 		wait := minWait
 		minWait = 0
 		if found, err := s.listBackups(); err == nil && len(found) > 0 {
-			// Wait for at most one interval, in case the newest backup has a timestamp in the
-			// future.
+			// The next backup is due one interval after the newest backup. Limit the wait to one
+			// interval, in case that backup has a timestamp in the future.
 			wait = max(wait, min(s.cfg.Interval-time.Since(found[len(found)-1].createdAt), s.cfg.Interval))
 		}
 		for {

@@ -38,9 +38,9 @@ type Config struct {
 	OnPeersChange func(func())
 	// Call sends an RPC to another node, which serves it with Bootstrapper.Handlers. Required.
 	Call func(ctx context.Context, node, method string, body []byte) ([]byte, error)
-	// BootstrapDelayReason returns the reason why this node may not bootstrap a cluster yet, or ""
-	// if it may. Its argument is the time since New was called. A delayed node can still join an
-	// existing cluster. A nil function means no delay.
+	// BootstrapDelayReason can keep this node from bootstrapping a cluster for a while. It receives
+	// the time since New was called, and returns the reason to keep waiting, or "" to proceed.
+	// While it waits, the node can still join an existing cluster. A nil function means no delay.
 	BootstrapDelayReason func(waited time.Duration) string
 	// RetryInterval is the longest wait between two attempts to make progress. Zero means 500ms.
 	RetryInterval time.Duration
@@ -76,7 +76,7 @@ type Bootstrapper struct {
 	// These fields are used only by Run.
 	lastLoggedWaitReason string
 	lastLoggedAt         time.Time
-	proposerLastSeen     time.Time // time of the last response from the proposer to which this node made its promise
+	proposerLastSeen     time.Time // when the proposer of PromisedProposal last responded to a status request
 	rpcTimeout           time.Duration
 }
 
@@ -184,8 +184,9 @@ func (b *Bootstrapper) saveState(s durableState, err error) error {
 	return nil
 }
 
-// SeedNodeIDs returns the IDs of live nodes that belong to a cluster. If this node is an initial
-// voter, the proposer comes first.
+// SeedNodeIDs returns the IDs of the nodes to contact in order to join the cluster. These are the
+// live peers that already belong to a cluster. If this node is an initial voter, the list starts
+// with the node that proposed the cluster.
 func (b *Bootstrapper) SeedNodeIDs() []string {
 	var list []string
 	first := b.publishedState.Load().proposerID
@@ -295,7 +296,7 @@ func (b *Bootstrapper) waitForChange(ctx context.Context) error {
 // advanceProtocol takes the next step of the protocol. It returns the reason to wait, or "" if the
 // caller should call it again immediately.
 func (b *Bootstrapper) advanceProtocol(ctx context.Context, rec durableState) (waitReason string, err error) {
-	hold := b.bootstrapDelayReason() // check the delay before building the peer view, so that the view includes all peers found during the delay
+	hold := b.bootstrapDelayReason() // must come before newPeerView: once the delay is over, the view has to include all peers found during the delay
 	view := newPeerView(b.cfg, b.cfg.Peers())
 	for _, cluster := range view.existingClusterIDs {
 		if rec.PromisedProposal == nil || rec.PromisedProposal.ClusterID == cluster {
@@ -315,8 +316,9 @@ func (b *Bootstrapper) bootstrapDelayReason() string {
 	return b.cfg.BootstrapDelayReason(time.Since(b.createdAt))
 }
 
-// joinExisting records that this node joins an existing cluster. It does nothing if the node has
-// promised to bootstrap a different cluster in the meantime.
+// joinExisting records that this node joins an existing cluster. The node may have promised to
+// accept a proposal for a different cluster since the caller checked. In that case, joinExisting
+// does nothing.
 func (b *Bootstrapper) joinExisting(cluster string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

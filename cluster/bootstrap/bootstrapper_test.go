@@ -105,7 +105,7 @@ func TestExtraNodeJoinsAfterBootstrap(t *testing.T) {
 func TestOverlappingViewsFormOneCluster(t *testing.T) {
 	runSynctest(t, func(t *testing.T) {
 		s := newSimulation(t, 1)
-		s.partitionedPairs[[2]string{"n-a", "n-d"}] = true // the voters can be {a,b,c} or {b,c,d}
+		s.partitionedPairs[[2]string{"n-a", "n-d"}] = true // n-a cannot see n-d, so n-a would choose the voters {a,b,c} and n-d would choose {b,c,d}
 		for i := range 4 {
 			s.start(nodeID(i), 3)
 		}

@@ -32,8 +32,8 @@ func serverIDs(servers []Server) []string {
 	return list
 }
 
-// validate checks a received proposal. The from and to parameters are the IDs of the sender and the
-// receiver, and expect is the number of nodes that the receiver expects.
+// validate checks a proposal that was received from another node. Its arguments are the sender's
+// ID, the receiver's ID, and the number of voters that the receiver expects.
 func (p Proposal) validate(from, to string, expect int) error {
 	list := serverIDs(p.InitialVoters)
 	slices.Sort(list)
@@ -67,8 +67,9 @@ type durableState struct {
 	FileFormatVersion int `json:"layout"`
 	// LastProposalNumber is the sequence number of this node's latest proposal.
 	LastProposalNumber uint64 `json:"number,omitempty"`
-	// PromisedProposal is the proposal that this node has promised to accept, or nil if the node
-	// holds no promise. No other proposal that lists this node as a voter can be committed.
+	// PromisedProposal is the proposal that this node has promised to accept, or nil if there is
+	// none. A commit needs a promise from every voter, so this promise blocks all other proposals
+	// that include this node.
 	PromisedProposal *Proposal `json:"promised,omitempty"`
 	// OwnProposalCommitted is true once this node has committed its own proposal. PromisedProposal
 	// then holds that proposal.
@@ -133,7 +134,8 @@ func (s durableState) promise(p Proposal) (durableState, error) {
 	return s, nil
 }
 
-// releasePromise drops this node's promise for p after the proposer has aborted p.
+// releasePromise drops this node's promise to accept p. Call it only after the proposer has aborted
+// p. It does nothing if the current promise is for another proposal.
 func (s durableState) releasePromise(p Proposal) durableState {
 	if promised := s.PromisedProposal; promised != nil && !s.committedOrJoined() && promised.ProposerID == p.ProposerID && promised.SequenceNumber == p.SequenceNumber {
 		s.PromisedProposal = nil

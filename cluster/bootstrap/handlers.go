@@ -37,8 +37,8 @@ type proposalStatusReply struct {
 	Status proposalStatus `json:"fate"`
 }
 
-// callPeer sends a JSON request to node and decodes the response. The limit argument is the timeout
-// for the call.
+// callPeer sends a JSON request to another node and decodes the response. The call times out after
+// the given duration.
 func callPeer[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, node, method string, req any) (resp A, err error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -8,9 +8,10 @@ import (
 )
 
 // TestRandomFaultsNeverBootstrapTwice injects message loss, partitions and crashes, with many
-// seeds. After each bootstrap, simulation.checkAndRecordBootstrap checks that no two clusters share a node.
-// With too few nodes for two clusters, at most one may form. Finally all faults are healed, and
-// every node must reach a decision.
+// seeds. It checks three properties:
+//   - No two clusters share a node; see simulation.checkAndRecordBootstrap.
+//   - If there are too few nodes for two clusters, at most one cluster forms.
+//   - After the faults are healed, every node bootstraps or joins a cluster.
 func TestRandomFaultsNeverBootstrapTwice(t *testing.T) {
 	for seed := range testenv.NormalOrLong[uint64](50, 400) {
 		runSynctest(t, func(t *testing.T) { runRandomFaults(t, seed) })

@@ -28,7 +28,7 @@ type simulation struct {
 	maxDelay           time.Duration                 // maximum delay of a message
 	maxGossipStaleness time.Duration                 // maximum age of a node's view of a peer
 	onRequest          func(from, to, method string) // called when a request arrives; may be nil
-	forceReadyReplies  bool                          // makes every ready check succeed; safety must not depend on those checks
+	forceReadyReplies  bool                          // makes every ready check succeed, to test that the protocol is safe without those checks
 	runWG              sync.WaitGroup
 
 	mu                          sync.Mutex
@@ -200,8 +200,8 @@ func (si *simulation) checkAndRecordBootstrap(cluster string, initialVoters []ra
 	si.votersByBootstrappedCluster[cluster] = list
 }
 
-// markMemberIfDecided makes the node a cluster member if its Run has returned, as if it had written
-// its Raft log.
+// markMemberIfDecided simulates the node writing its Raft log, which makes it a cluster member. It
+// does nothing if the node's Run method has not returned yet.
 func (si *simulation) markMemberIfDecided(id string) {
 	si.mu.Lock()
 	defer si.mu.Unlock()

@@ -50,9 +50,9 @@ type Cluster struct {
 	initialVoters []raft.Server
 }
 
-// Node is a member of a Cluster. The embedded *cluster.Node is nil while the node is stopped. Only
-// the goroutine that starts and stops nodes may use the embedded field. Other goroutines must call
-// NodeIfRunning.
+// Node is a member of a Cluster. The embedded *cluster.Node is nil while the node is stopped. That
+// field is not synchronized, so only the goroutine that starts and stops nodes may use it. Other
+// goroutines must call NodeIfRunning.
 type Node struct {
 	*cluster.Node
 	ID string
@@ -285,8 +285,9 @@ func NewSubmitItem(payload, requestID string) command.Item {
 	return it
 }
 
-// MustProposeWithRetry proposes items on a node. Like a client, it retries if nothing was
-// committed. It also retries after an unknown outcome, provided that every item has a request ID.
+// MustProposeWithRetry proposes items on a node and retries as a client would. It retries after an
+// error that means nothing was committed. After an unknown outcome, it retries only if every item
+// has a request ID.
 func (c *Cluster) MustProposeWithRetry(n *Node, items ...command.Item) []command.Result {
 	c.t.Helper()
 	idempotent := !slices.ContainsFunc(items, func(it command.Item) bool { return it.Request == nil })

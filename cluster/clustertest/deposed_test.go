@@ -15,10 +15,12 @@ func TestDeposedLeader(t *testing.T) {
 	synctest.Test(t, testDeposedLeader)
 }
 
-// testDeposedLeader produces a leader that has been replaced but has not stepped down yet. To do
-// so, it delays the followers' responses and then drops the leader's outgoing messages, so the old
-// leader keeps receiving responses for a while. A read on such a leader must not miss writes that
-// the new leader has acknowledged.
+// testDeposedLeader checks reads on an old leader that has been replaced but has not stepped down
+// yet. Such a read must not miss writes that the new leader has acknowledged.
+//
+// To create this situation, the test delays the followers' responses and then drops the leader's
+// outgoing messages. The followers elect a new leader, while the delayed responses keep the old
+// leader from noticing the failure.
 func testDeposedLeader(t *testing.T) {
 	h := newHistory(t)
 	h.startCluster(Config{Log: slog.New(slog.DiscardHandler), Configure: func(_ int, cfg *cluster.Config) {

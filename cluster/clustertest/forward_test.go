@@ -187,8 +187,8 @@ func TestForward(t *testing.T) {
 		if err := <-got; !errors.Is(err, job.ErrOutcomeUnknown) {
 			t.Errorf("Propose returned %v, want ErrOutcomeUnknown", err)
 		}
-		// Wait for the new leader, because a call sent to the old leader would also have an unknown
-		// outcome.
+		// Wait until the follower knows the new leader. Otherwise, it would forward the next call
+		// to the old leader, and that call's outcome would be unknown too.
 		c.await("another node became the leader", func() bool { return f.Leader() != "" && f.Leader() != l.ID })
 		if _, err := f.Propose(t.Context(), NewSubmitItem("after", "")); err != nil {
 			t.Error(err)
@@ -197,8 +197,9 @@ func TestForward(t *testing.T) {
 		c.AwaitConvergence()
 	})
 
-	// This helper submits a job with a request ID, isolates the leader and checks that exactly one
-	// job was created.
+	// This helper submits a job with a request ID, and isolates the leader before the leader can
+	// respond. It checks that the call succeeds after the failover, and that exactly one job was
+	// created.
 	once := func(t *testing.T, c *Cluster, on, leader *Node) {
 		t.Helper()
 		release := leader.FakeMachine.BlockApply()
@@ -211,7 +212,7 @@ func TestForward(t *testing.T) {
 		c.Net.Isolate(leader.ID)
 		c.AwaitLeader(leader)
 		release()
-		synctest.Wait() // the old leader's response is dropped
+		synctest.Wait() // let the old leader respond while it is isolated, so that the response is lost
 		c.Net.Heal()
 		if err := <-got; err != nil {
 			t.Error(err)

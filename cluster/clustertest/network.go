@@ -191,7 +191,8 @@ func (n *Network) planDelivery(from, to string) deliveryPlan {
 	return p
 }
 
-// planRaftDelivery is like planDelivery, but also applies SetRaftBlocked.
+// planRaftDelivery chooses the faults for one Raft message, as planDelivery does. It also drops the
+// message if SetRaftBlocked is in effect for the sender or the receiver.
 func (n *Network) planRaftDelivery(from, to string) deliveryPlan {
 	p := n.planDelivery(from, to)
 	n.mu.Lock()

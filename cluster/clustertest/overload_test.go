@@ -39,9 +39,9 @@ func (s slowMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	return all, nil
 }
 
-// TestOverload loads three real nodes until a slow follower falls behind. The leader must then
-// reject new jobs, so that the follower never needs a snapshot, and every accepted job must reach
-// the follower.
+// TestOverload submits jobs to three real nodes until a slow follower falls behind. The leader must
+// then reject new jobs, so that the follower can catch up without a snapshot. Every accepted job
+// must reach the follower.
 func TestOverload(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {

@@ -115,7 +115,8 @@ func TestRollingRestart(t *testing.T) {
 }
 
 // testRollingRestart restarts the nodes one at a time under load. Calls to a running node must
-// succeed. Calls to a stopping node must succeed when retried once on another node.
+// succeed. A call to a node that is shutting down may fail, but a single retry on another node must
+// then succeed.
 func testRollingRestart(t *testing.T) {
 	c := Start(t, Config{Log: slog.New(slog.DiscardHandler)})
 	c.AwaitFollowers()

@@ -83,8 +83,9 @@ type timedResponse struct {
 	respondedAt time.Time
 }
 
-// send delivers a request to another node. The link's delay starts at the time given by the sent
-// argument, not at the time of the call. If the request is lost, send returns a nil channel.
+// send delivers a request to another node after the link's delay. The delay is measured from the
+// given send time, so any time that has already passed counts toward it. If the request is lost,
+// send returns a nil channel.
 func (t *transport) send(ctx context.Context, sent time.Time, to string, command any, r io.Reader, idempotent bool) (response <-chan timedResponse, err error) {
 	plan := t.net.planRaftDelivery(t.id, to)
 	if plan.lost {
@@ -116,8 +117,9 @@ func (t *transport) send(ctx context.Context, sent time.Time, to string, command
 	return replies, nil
 }
 
-// awaitResponse waits for a response, and applies the faults of the link from the responder back to
-// this node.
+// awaitResponse waits for the response to a request. The response may be delayed or lost on its way
+// back, according to the link's faults. If the request or the response is lost, awaitResponse
+// returns errTimeout when ctx is done.
 func (t *transport) awaitResponse(ctx context.Context, from string, response <-chan timedResponse) (any, error) {
 	if response == nil {
 		<-ctx.Done()

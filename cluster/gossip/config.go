@@ -47,12 +47,13 @@ type Config struct {
 	// ProbeInterval is the time between liveness probes. Zero means 1s. A dead node is detected
 	// after about five intervals.
 	ProbeInterval time.Duration
-	// JoinRetryInterval is the delay before the first retry of a failed join. Zero means 500ms.
-	// Later delays depend on the node's state:
-	//   - If no peer is alive, the delay doubles up to 10 times this value.
-	//   - If a peer is alive, the delay is 60 times this value.
-	//   - As an exception, if a peer is alive and [Meta.BootstrapUndecided] is true, the delay is 5
-	//     times this value.
+	// JoinRetryInterval is the base delay between attempts to join other nodes. Zero means 500ms.
+	// The actual delay depends on this node's state:
+	//   - While no peer is alive, the delay starts at this value and doubles up to 10 times this
+	//     value.
+	//   - While a peer is alive and [Meta.BootstrapUndecided] is true, the delay is 5 times this
+	//     value.
+	//   - Otherwise, the delay is 60 times this value.
 	JoinRetryInterval time.Duration
 	// LeaveTimeout limits how long Run spends announcing that this node is leaving. Zero means
 	// 350ms.

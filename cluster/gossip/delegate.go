@@ -63,8 +63,9 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-// NotifyMerge implements memberlist.MergeDelegate. It fails the join if all live nodes in the
-// remote node's list belong to another cluster.
+// NotifyMerge implements memberlist.MergeDelegate. During a join, memberlist calls it with the
+// nodes that the remote node knows. It fails the join if all the live nodes in that list belong to
+// another cluster.
 func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	localCluster, foreignCluster, hasLocalPeer := d.g.clusterID(), "", false
 	for _, n := range nodes {

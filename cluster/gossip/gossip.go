@@ -37,7 +37,7 @@ type Gossip struct {
 
 	mu               sync.Mutex
 	onChange         []func()
-	extraSeeds       []string                    // addresses at which Join reached a node
+	extraSeeds       []string                    // addresses that Join reached successfully; they are retried like SeedAddresses
 	logThrottleByKey map[string]logThrottleState // state for rate limiting log messages, by address or peer
 }
 
@@ -85,9 +85,9 @@ func New(cfg Config) (*Gossip, error) {
 	return g, nil
 }
 
-// maxLengthClusterID is a placeholder that is as long as the longest cluster ID. A new node has no
-// cluster ID yet. New uses the placeholder to check that the metadata will still fit after the node
-// gets an ID.
+// maxLengthClusterID is a placeholder of the maximum length for a cluster ID. A node may start
+// without a cluster ID, and its metadata grows when it gets an ID. New uses the placeholder to
+// check that the metadata will still be within memberlist's size limit.
 const maxLengthClusterID = "00000000000000000000000000000000"
 
 // hostnameAddressOrEmpty returns the advertised address if it contains a host name, or "" if it
@@ -142,7 +142,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	work.Go(func() { g.backgroundJoinLoop(ctx, s) })
 	work.Go(func() { g.eventLoop(ctx, s) })
 	<-ctx.Done()
-	s.transport.cancelDials() // safe: the leave message is sent over UDP, without dialing
+	s.transport.cancelDials() // this does not affect the leave message below, which is sent over UDP
 	work.Wait()
 	g.runningSession.Store(nil)
 	if err := s.memberlist.Leave(g.cfg.LeaveTimeout); err != nil {
@@ -228,13 +228,12 @@ func (g *Gossip) broadcastMeta(ctx context.Context, s *memberlistSession) {
 	if err := s.memberlist.UpdateNode(g.cfg.ProbeInterval); err != nil {
 		g.log.DebugContext(ctx, "node metadata has not been broadcast yet", obs.Err(err)) // memberlist keeps trying
 	}
-	g.signalChange() // a new cluster ID changes which peers are foreign
+	g.signalChange() // Peers omits nodes of other clusters, so its result can change with this node's cluster ID
 }
 
-// probesUntilDuplicateID is how long two incarnations of a node must both stay alive before they
-// are reported as duplicates. The unit is probe intervals. After a restart, the killed process
-// appears alive until memberlist detects the failure. This limit is longer than the detection
-// takes, so a restart is not reported.
+// probesUntilDuplicateID is the number of probe intervals after which two live processes with the
+// same node ID are reported as duplicates. The delay avoids a false report after a restart, when
+// the old process appears to be alive until memberlist detects its failure.
 const probesUntilDuplicateID = 30
 
 // onPeerEvent records that an incarnation is alive or dead.

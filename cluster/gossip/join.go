@@ -21,9 +21,10 @@ const (
 	partiallyJoinedRetryFactor = 60 // delay while at least one peer is alive
 )
 
-// These constants set the minimum time between repeats of a log message. isolatedLogInterval
-// applies to a failed join while this node has no live peers. partiallyJoinedLogInterval applies to
-// other failed joins, and to the rejection of a node from another cluster.
+// These constants set the minimum time between repeats of a log message:
+//   - isolatedLogInterval applies to failed joins while this node has no live peers.
+//   - partiallyJoinedLogInterval applies to other failed joins, and to rejections of nodes from
+//     another cluster.
 const (
 	isolatedLogInterval        = time.Minute
 	partiallyJoinedLogInterval = 10 * time.Minute
@@ -114,11 +115,12 @@ func (g *Gossip) waitForRetry(ctx context.Context, wait time.Duration) bool {
 type joinTarget struct {
 	configuredAddr string
 	addr           netip.AddrPort
-	fromDeadPeer   bool // addr belongs to a dead peer, which may have been removed from the cluster
+	fromDeadPeer   bool // addr belongs to a dead peer; join failures are not logged, because the peer may have been removed
 }
 
-// unreachedTargets resolves the seed addresses, the known addresses and the addresses of dead
-// peers. It returns those that belong neither to this node nor to a live peer.
+// unreachedTargets returns the addresses that this node still needs to join. The candidates are the
+// seed addresses, the known addresses and the addresses of dead peers. It resolves them, and skips
+// this node's own address and the addresses of live peers.
 func (g *Gossip) unreachedTargets(ctx context.Context) []joinTarget {
 	g.mu.Lock()
 	candidates := slices.Concat(g.cfg.SeedAddresses, g.extraSeeds)
@@ -135,7 +137,7 @@ func (g *Gossip) unreachedTargets(ctx context.Context) []joinTarget {
 	}
 	skip := make(map[netip.AddrPort]bool)
 	for _, addr := range append(alive, g.cfg.AdvertiseAddress) {
-		addrs, _ := resolve(ctx, addr) // if the lookup fails, the only cost is a redundant join
+		addrs, _ := resolve(ctx, addr) // ignore errors: at worst, this node tries to join a peer that it already knows
 		for _, a := range addrs {
 			skip[a] = true
 		}
@@ -262,9 +264,11 @@ type logThrottleState struct {
 	loggedAt    time.Time // when it was last logged, or zero
 }
 
-// shouldLog reports whether a recurring message should be logged now. key identifies the subject of
-// the message, such as an address. The result is true if the text for that key has not changed for
-// at least the "after" duration, and was not logged within the last "interval".
+// shouldLog reports whether a recurring message should be logged now. The key identifies the
+// subject of the message, such as an address.
+//
+// A message is first logged once it has persisted for the duration given by after. It is then
+// repeated at most once per interval. If the text for a key changes, it counts as a new message.
 func (g *Gossip) shouldLog(key, text string, after, interval time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

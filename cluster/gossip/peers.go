@@ -135,8 +135,9 @@ func (r *peerRegistry) peers(self, cluster string) []Peer {
 	return list
 }
 
-// supersedes reports whether incarnation i takes precedence over t, another incarnation of the same
-// node.
+// supersedes reports whether i should represent its node instead of t, another incarnation of the
+// same node. A live incarnation wins over a dead incarnation. Otherwise, the incarnation that
+// started later wins.
 func (i *incarnation) supersedes(t *incarnation) bool {
 	if i.peer.Alive != t.peer.Alive {
 		return i.peer.Alive

@@ -40,9 +40,9 @@ type clusterKey struct {
 	caPrivateKey ed25519.PrivateKey
 }
 
-// parseKey parses a key in the format of GenerateKey. An error message starts with the word "is",
-// so that the caller can prefix the key's location, as in "key 2 is not a valid cluster key". The
-// message never includes the input, which may be secret.
+// parseKey parses a key in the format of GenerateKey. Its error messages are sentence fragments,
+// such as "is not a valid cluster key", and the caller adds the subject, such as "key 2". The
+// messages never include the input, which may be secret.
 func parseKey(text string) (*clusterKey, error) {
 	secret, err := base64.RawStdEncoding.Strict().DecodeString(strings.TrimRight(text, "="))
 	switch {

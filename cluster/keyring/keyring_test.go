@@ -82,7 +82,7 @@ func handshake(t *testing.T, server, client *tls.Config) (atServer, atClient tls
 		serverErr = s.Handshake()
 		atServer = s.ConnectionState()
 		_, _ = s.Write([]byte{1})
-		_, _ = s.Read(make([]byte, 1)) // keep the connection open until the client has read any alert
+		_, _ = s.Read(make([]byte, 1)) // keep the connection open, so that the client can read a TLS alert if one was sent
 	}()
 	raw, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
@@ -91,7 +91,7 @@ func handshake(t *testing.T, server, client *tls.Config) (atServer, atClient tls
 	c := tls.Client(raw, client)
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	if clientErr = c.Handshake(); clientErr == nil {
-		_, clientErr = c.Read(make([]byte, 1)) // in TLS 1.3, a rejected client certificate shows up on the first read
+		_, clientErr = c.Read(make([]byte, 1)) // in TLS 1.3, the client learns that its certificate was rejected only when it reads
 	}
 	atClient = c.ConnectionState()
 	raw.Close()

@@ -31,7 +31,7 @@ func (r *Ring) ServerConfig(node string, alpn ...string) *tls.Config {
 		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return r.nodeCert(node) },
 		VerifyConnection:       r.verifyPeer,
 		NextProtos:             alpn,
-		SessionTicketsDisabled: true, // a resumed session could outlive the removal of the peer's key
+		SessionTicketsDisabled: true, // otherwise a peer could resume a session after its cluster key was removed
 	}
 }
 
@@ -69,9 +69,9 @@ func (r *Ring) verifyPeer(cs tls.ConnectionState) error {
 	return err
 }
 
-// AuthenticatePeer identifies the peer of a TLS connection. It checks the peer's certificate
-// against the ring's current keys. A connection that passed earlier can therefore fail after a key
-// is removed. On failure, it returns ErrNoCertificate or ErrWrongKey.
+// AuthenticatePeer identifies the peer of a TLS connection, or returns ErrNoCertificate or
+// ErrWrongKey. It checks the peer's certificate against the ring's current keys. If the peer's key
+// has been removed since the handshake, authentication therefore fails.
 func (r *Ring) AuthenticatePeer(cs tls.ConnectionState) (Peer, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return Peer{}, ErrNoCertificate

@@ -12,8 +12,9 @@ import (
 // pendingCall is a request that is waiting for its response. All fields except reply are guarded by
 // conn.mu.
 type pendingCall struct {
-	// handedToWriter is set once the writer has dequeued the request. canceledBeforeSend tells the
-	// writer to skip the request.
+	// handedToWriter is set once the writer goroutine has dequeued the request. canceledBeforeSend
+	// is set if the caller cancels while the request is still queued. The writer then skips the
+	// request.
 	handedToWriter, canceledBeforeSend bool
 	// reply has capacity 1, so the complete method never blocks.
 	reply chan callResult
@@ -24,8 +25,8 @@ type callResult struct {
 	err  error
 }
 
-// complete delivers the call's result. It is invoked exactly once, by the goroutine that removed c
-// from conn.pendingCalls.
+// complete delivers the call's result. Only the goroutine that removed c from conn.pendingCalls may
+// use this method, so the result is delivered exactly once.
 func (c *pendingCall) complete(body []byte, err error) { c.reply <- callResult{body, err} }
 
 // Call sends a request to a node and returns the response. The caller may retain the response. If

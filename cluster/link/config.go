@@ -53,8 +53,8 @@ type Config struct {
 	// MinBackoff and MaxBackoff are the shortest and longest delay between connection attempts. The
 	// defaults are 50ms and 2s.
 	MinBackoff, MaxBackoff time.Duration
-	// IdleTimeout is how long a connection stays open without calls or streams. The default is 1
-	// min. The timeout does not apply to connections that were requested with Mesh.Connect.
+	// IdleTimeout is how long an unused connection stays open. The default is one minute.
+	// Connections that were requested with Mesh.Connect stay open even when they are unused.
 	IdleTimeout time.Duration
 }
 

@@ -31,8 +31,9 @@ type conn struct {
 	keepOpenWhenIdle func() bool
 
 	writerWake chan struct{} // capacity 1; wakes writeLoop
-	// The "closed" channel is closed when no more messages can be queued. The readerDone channel is
-	// closed when the reader goroutine has returned. No handler starts after that point.
+	// The close method closes the "closed" channel, after which no more messages can be queued. The
+	// readerDone channel is closed when the reader goroutine has returned, after which no new
+	// handler starts.
 	closed, readerDone chan struct{}
 
 	mu                  sync.Mutex
@@ -91,7 +92,7 @@ func (c *conn) run(ctx context.Context) error {
 // recorded.
 func (c *conn) closeImmediately(cause error) {
 	c.close(cause)
-	_ = c.netConn.SetDeadline(time.Unix(1, 0)) // otherwise closing a TLS connection can block on a write
+	_ = c.netConn.SetDeadline(time.Unix(1, 0)) // an expired deadline keeps the Close of a TLS connection from blocking on a write
 	_ = c.netConn.Close()
 }
 
@@ -186,9 +187,9 @@ func (c *conn) tryEnqueue(m message) bool {
 	return true
 }
 
-// enqueueBypassingLimit queues a message even if the queue is full. Use it for infrequent messages
-// that the peer is waiting for. If too many such messages accumulate, the peer must have stopped
-// reading, so this method closes the connection.
+// enqueueBypassingLimit queues a message even if the queue is full. Use it for infrequent control
+// messages, such as heartbeats, cancellations and stream credit. If too many of these messages
+// accumulate, the method assumes that the peer has stopped reading, and closes the connection.
 func (c *conn) enqueueBypassingLimit(m message) {
 	c.mu.Lock()
 	overflow := c.closeErr == nil && c.queuedUrgentBytes+m.size() > max(c.mesh.cfg.MaxSendQueueBytes, minUrgentQueueLimitBytes)
@@ -202,9 +203,9 @@ func (c *conn) enqueueBypassingLimit(m message) {
 	}
 }
 
-// minUrgentQueueLimitBytes keeps a small Config.MaxSendQueueBytes from causing disconnects.
-// enqueueBypassingLimit closes the connection only if the messages that it has queued would exceed
-// both Config.MaxSendQueueBytes and this value.
+// minUrgentQueueLimitBytes is the lowest limit that enqueueBypassingLimit applies to the total size
+// of its queued messages. The limit is normally Config.MaxSendQueueBytes. Exceeding it closes the
+// connection, so a very small limit would cause needless disconnects.
 const minUrgentQueueLimitBytes = 1 << 20
 
 // queueFull reports whether the queue has too little space for m. An empty queue accepts a message
@@ -222,8 +223,8 @@ func (c *conn) appendToQueue(m queuedMessage) {
 	}
 }
 
-// dequeueBatch moves the messages for the next frame from the queue to batch. closing is true if
-// the connection is closed and the queue is now empty.
+// dequeueBatch removes as many queued messages as fit into one frame, and appends them to batch.
+// The second result is true if the connection is closed and no messages remain in the queue.
 func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -361,8 +362,9 @@ func (c *conn) readLoop(ctx context.Context) error {
 		m.framesIn.Inc()
 		m.bytesIn.Add(float64(len(b)))
 		count := 0
-		// Decode a copy of the frame, because the next read overwrites b. The decoded message
-		// bodies point into the frame and are still in use after this iteration.
+		// Decode a copy of the frame, because the next read overwrites b. Decoded message bodies
+		// share memory with the frame, and handlers and callers keep using them after the next
+		// read.
 		err = decodeFrame(append([]byte(nil), b...), func(msg *message) error {
 			count++
 			if c.outbound {

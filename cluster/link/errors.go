@@ -18,8 +18,8 @@ var (
 )
 
 // unreachableError returns the error for a request that was never sent. The error wraps cause, so
-// that logs include it. Clients see the text of the wrapped error only if that error is a
-// *job.Error.
+// that the cause appears in logs. If the cause is a *job.Error, its message is also shown to
+// clients.
 func unreachableError(node string, cause error) error {
 	e := job.Errorf(job.Unavailable, "node_unreachable", "node %s is currently unreachable", node).
 		WithHint("try again in a second")

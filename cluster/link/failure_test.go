@@ -226,7 +226,7 @@ func TestCallCancellation(t *testing.T) {
 		// A request that is still queued is withdrawn.
 		held.block()
 		a.Connect("b")
-		go func() { _, _ = a.Call(t.Context(), "b", "echo", nil) }() // blocks the writer
+		go func() { _, _ = a.Call(t.Context(), "b", "echo", nil) }() // the writer goroutine blocks on this request, so the next request stays queued
 		synctest.Wait()
 		_, err = a.Call(short(), "b", "never", nil)
 		assertErrorCode(t, err, job.Unavailable, "node_unreachable")
@@ -318,7 +318,7 @@ func TestNewConnectionSupersedesOld(t *testing.T) {
 		m := n.newMesh("b")
 		var got []string
 		m.HandleSend("note", func(_ string, body []byte) {
-			time.Sleep(time.Second) // build up a backlog
+			time.Sleep(time.Second) // handle messages slowly, so that a backlog builds up
 			got = append(got, string(body))
 		})
 		m.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })

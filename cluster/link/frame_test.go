@@ -195,7 +195,8 @@ func TestRejectedHandshakes(t *testing.T) {
 			}
 			_ = nc.Close()
 		}
-		// A process dials twice, and the connection that it dialed first arrives last.
+		// One process dials twice, and its two connections arrive in reverse order. The mesh must
+		// keep the newer connection and reject the older one.
 		e := newEpochCounter()
 		older, newer := e.next(), e.next()
 		wsNew, ncNew := rawDial(t, n, "x", newer.String())

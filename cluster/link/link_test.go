@@ -268,8 +268,8 @@ func TestSend(t *testing.T) {
 				t.Fatal("a message was dropped")
 			}
 		}
-		// This RPC uses the same connection as the earlier messages, so it returns only after they
-		// have all been handled.
+		// Wait until node b has handled the messages above. This RPC follows them on the same
+		// connection, so it cannot return before they are handled.
 		if _, err := a.Call(t.Context(), "b", "echo", nil); err != nil {
 			t.Fatal(err)
 		}
@@ -344,7 +344,7 @@ func TestQueueFull(t *testing.T) {
 			if sent++; sent > 1000 {
 				t.Fatal("the queue is unbounded")
 			}
-			synctest.Wait() // let the writer dequeue the first message
+			synctest.Wait() // let the writer dequeue the first message and block, so that the others stay queued
 		}
 		// A call waits for queue space and times out without being sent.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

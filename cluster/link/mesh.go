@@ -39,8 +39,8 @@ type Mesh struct {
 
 	mu    sync.RWMutex
 	peers map[string]*peer
-	// startReconnectLoop starts the goroutine that connects to a peer. It is nil before Run starts,
-	// and does nothing after Run stops.
+	// startReconnectLoop starts the goroutine that connects to a peer. The field is nil until Run
+	// starts. After Run stops, calling the function has no effect.
 	startReconnectLoop func(*peer)
 	// inboundConns holds the newest inbound connection from each node.
 	inboundConns map[string]*inboundConn
@@ -171,10 +171,11 @@ type inboundConn struct {
 	epoch connEpoch
 }
 
-// registerInbound makes c the current inbound connection from the remote node. It closes the
-// previous connection and waits for that connection's reader to return. Messages from the two
-// connections therefore never interleave. registerInbound returns an error if a connection newer
-// than c exists or the mesh is stopping.
+// registerInbound makes c the current inbound connection from the remote node. It returns an error
+// if that node already has a newer connection, or if the mesh is stopping.
+//
+// To keep messages from two connections from interleaving, it closes the node's previous connection
+// and waits for that connection's reader goroutine to return.
 func (m *Mesh) registerInbound(ctx context.Context, c *inboundConn) error {
 	m.mu.Lock()
 	old := m.inboundConns[c.peerID]

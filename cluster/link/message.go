@@ -18,9 +18,12 @@ const (
 	kindCancel
 	// kindOneWay delivers Body to Method, without a reply.
 	kindOneWay
-	// kindStreamOpen opens a stream, and kindStreamItem carries one of its items. kindStreamEnd
-	// closes the stream, and sets Err if the stream failed. kindStreamCredit comes from the
-	// stream's reader, and allows the serving node to send another CreditBytes bytes of items.
+	// These four kinds implement streams:
+	//   - kindStreamOpen opens a stream.
+	//   - kindStreamItem carries one item.
+	//   - kindStreamEnd closes the stream. Err is set if the stream failed.
+	//   - kindStreamCredit is sent by the reader. It lets the serving node send CreditBytes more
+	//     bytes of items.
 	kindStreamOpen
 	kindStreamItem
 	kindStreamEnd
@@ -47,8 +50,8 @@ type wireError struct {
 	Hint    string        `msg:"h,omitempty"`
 }
 
-// size returns how many bytes of the send queue's limit the message uses. This is slightly more
-// than the message's encoded size.
+// size returns the number of bytes that the message counts toward the send queue's limit. This is
+// slightly more than the message's encoded size.
 func (m *message) size() int {
 	n := len(m.Body) + len(m.Method) + messageOverheadBytes
 	if m.Err != nil {

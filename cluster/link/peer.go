@@ -170,7 +170,8 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 		p.callsAwaitingConn--
 	}()
 	for {
-		// Check again, because a dial may have finished before this call registered as a waiter.
+		// Check for an open connection before waiting. A dial may have succeeded between the first
+		// check and the moment when this call read p.dialAttemptDone.
 		if c := p.connIfOpen(); c != nil {
 			return c, nil
 		}
@@ -268,8 +269,8 @@ type backoff struct {
 
 func (b *backoff) reset() { b.lastDelay = 0 }
 
-// wait sleeps for the next backoff delay. A call to p.skipBackoff shortens the delay, but not below
-// b.min. wait returns false if ctx is done.
+// wait sleeps for the next backoff delay, and returns false if ctx is done first. A call to
+// p.skipBackoff ends the sleep early, but only after at least b.min has elapsed.
 func (b *backoff) wait(ctx context.Context, p *peer) bool {
 	b.lastDelay = min(b.max, b.min+rand.N(max(3*b.lastDelay, b.min)))
 	minTimer := time.NewTimer(b.min)

@@ -11,10 +11,12 @@ import (
 type activeRequest struct {
 	cancel       context.CancelCauseFunc
 	requestBytes int
-	// streamCreditBytes is the number of bytes that the stream may still send. The value can be
-	// negative, because an item of any size may be sent while some credit remains. The
-	// creditGranted channel is closed when the credit grows, and is nil if no sender is waiting.
-	// conn.mu guards these two fields.
+	// streamCreditBytes is the stream's flow-control credit: the number of bytes that it may still
+	// send. While the credit is positive, the stream may send an item of any size, so the credit
+	// can become negative.
+	//
+	// The creditGranted channel is closed when the reader grants more credit. It is nil if no
+	// sender is waiting. conn.mu guards both fields.
 	streamCreditBytes int64
 	creditGranted     chan struct{}
 }
@@ -99,8 +101,8 @@ func (c *conn) trackRequest(id uint64, r *activeRequest) (accepted bool, err err
 	return true, nil
 }
 
-// untrackRequest cancels the context of a finished request and stops counting it against the
-// limits.
+// untrackRequest cancels the context of a finished request. The request then no longer counts
+// toward Config.MaxActiveRequestsPerPeer and Config.MaxActiveRequestBytes.
 func (c *conn) untrackRequest(id uint64, r *activeRequest) {
 	r.cancel(nil)
 	c.mu.Lock()

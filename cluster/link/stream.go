@@ -136,9 +136,12 @@ func (c *conn) readStream(ctx context.Context, method string, body []byte, yield
 	}
 	defer c.cancelStream(id)
 	var items [][]byte
-	// The "waited" flag is set when the reader empties the buffer and has to wait for more items.
-	// Waiting suggests that the window is too small, so the loop below then tries to grow the
-	// window.
+	// The "read" variable counts the bytes consumed since the reader last granted credit to the
+	// sender.
+	//
+	// The "waited" flag is set when the reader has emptied the buffer and must wait for more items.
+	// Waiting suggests that the flow-control window is too small, so the reader then tries to
+	// double the window with its next grant.
 	read, received, waited := 0, false, false
 	for {
 		var done bool

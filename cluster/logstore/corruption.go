@@ -65,7 +65,7 @@ func checkBucketIntegrity(b *bbolt.Bucket) error {
 		}
 		before = k
 		if len(v) > 0 {
-			last ^= v[len(v)-1] // touch the last byte, so that a corrupt length causes a recoverable fault
+			last ^= v[len(v)-1] // if the value's length is corrupt, reading its last byte may fault, which checkBoltFile catches
 		}
 	}
 	runtime.KeepAlive(last)

@@ -21,9 +21,9 @@ const (
 	fileLockTimeout = time.Second
 )
 
-// CorruptionError reports that the content of a log cannot be read. Its message does not tell the
-// operator what to do. The right fix depends on the database and the cluster, so the caller adds
-// that advice.
+// CorruptionError reports that the content of a log cannot be read. Its message suggests no remedy,
+// because the remedy depends on the state of the database and the cluster. The caller should add
+// one.
 type CorruptionError struct{ error }
 
 // Unwrap returns the cause.

@@ -27,9 +27,9 @@ import (
 // acknowledged record.
 
 const (
-	// journalPageBytes is the alignment of records, and maxJournalFileBytes is the maximum size of
-	// a journal file. A record that is too large even for an empty file is written directly to
-	// bbolt.
+	// Each record starts at a multiple of journalPageBytes. A journal file grows to at most
+	// maxJournalFileBytes. If a record would not fit even into an empty file, its entries bypass
+	// the journal and are written directly to bbolt.
 	journalPageBytes    = 4096
 	maxJournalFileBytes = 8 << 20
 	// Entries are moved to bbolt after flushInterval, or as soon as they total flushThresholdBytes.
@@ -50,7 +50,7 @@ type journal struct {
 	flushMu, writeMu sync.Mutex
 	activeFileIndex  int // the file that receives new records
 	nextRecordOffset int64
-	activeFileSalt   salt // random value that marks the records written since the active file was last reused
+	activeFileSalt   salt // random value stored in each record of the active file; replaced when the file is reused
 	encodeBuf        []byte
 
 	// mu guards the fields below. It is held only briefly, except that FirstIndex and LastIndex
@@ -227,9 +227,9 @@ func (j *journal) StoreLog(l *raft.Log) error { return j.StoreLogs([]*raft.Log{l
 func (j *journal) StoreLogs(logs []*raft.Log) error {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
-	// Reserve space for a header page at the start of the buffer. The header is written to disk
-	// only if this record starts a new generation, which means that it is the first record in the
-	// file.
+	// Encode the record after one blank page, which leaves space for the file header. If this is
+	// the first record in the file, the header and the record are written together. Otherwise, the
+	// blank page is not written.
 	j.encodeBuf = appendRecord(append(j.encodeBuf[:0], make([]byte, journalPageBytes)...), logs)
 	header, record := j.encodeBuf[:journalPageBytes], j.encodeBuf[journalPageBytes:]
 	size := int64(len(record))
@@ -324,9 +324,9 @@ func (j *journal) LastIndex() (uint64, error) {
 // journal and bring them back.
 func (j *journal) DeleteRange(low, high uint64) error {
 	j.mu.RLock()
-	// Check whether the range can be deleted from bbolt alone, without touching the journal. This
-	// is safe only if the range ends before the last entry in bbolt. Crash recovery needs the index
-	// of that entry to tell which journal records are stale.
+	// Fast path: delete old entries directly from bbolt, without flushing or locking the journal
+	// files. This is safe only if bbolt keeps its last entry, because crash recovery replays the
+	// journal entries that come after that entry.
 	old := len(j.unflushedEntries) > 0 && high+1 < j.unflushedEntries[0].Index
 	j.mu.RUnlock()
 	if old {
@@ -356,8 +356,9 @@ func (j *journal) invalidateAllRecords() error {
 	pages, prefix := make([]byte, 2*journalPageBytes), newSalt().magicAndSalt
 	copy(pages, prefix)
 	copy(pages[journalPageBytes:], prefix)
-	// Overwrite the first file last, in case the files still have the legacy format. In that
-	// format, the first file's header determines which records in both files are stale.
+	// Overwrite the first file last, because the files may still have the legacy format. In that
+	// format, the first file's header marks the stale records of both files, so the header must
+	// outlive the second file's records.
 	for _, f := range slices.Backward(j.files[:]) {
 		if err := writeSync(f, pages, 0); err != nil {
 			return err
@@ -373,7 +374,7 @@ func (j *journal) Close() error {
 	<-j.done
 	err := j.rotateAndFlush()
 	if err == nil {
-		_ = j.SetUint64(keyJournalInUse, 0) // if this fails, the only effect is that the next start checks that the journal files exist
+		_ = j.SetUint64(keyJournalInUse, 0) // ignore the error: a flag that stays set only makes the next start check that the journal files exist
 	}
 	return errors.Join(err, j.closeFiles(), j.Backend.Close())
 }

@@ -20,15 +20,15 @@ import (
 //	header: magic (4 bytes) | salt (16)
 //	record: magic (4) | salt (16) | body size (4) | entry count (4) | body | checksum (16)
 //
-// Files are overwritten in place, and each pass over a file is called a generation. Any page after
-// the first record can therefore hold leftover bytes from an earlier generation. Those bytes can
-// come from a client's payload, and must not be mistaken for a record. As in SQLite's WAL, each
-// generation therefore has a random salt. A record is valid only if it repeats the salt and its
-// checksum matches.
+// A file is reused by overwriting it from the start. Each such pass is called a generation. Pages
+// that the current generation has not reached still hold old bytes. Those bytes can come from a
+// client's payload, and must not be mistaken for a record. To prevent that, each generation has a
+// random salt, as in SQLite's WAL. A record is valid only if it contains the salt and its checksum
+// matches.
 //
 // The checksum is a GMAC of the record and its offset, with the salt as the key. A salted CRC would
-// not be enough, because a CRC is linear. Without knowing the salt, a client could craft a payload
-// for which a partial (torn) write has the same CRC as the complete write.
+// be too weak, because a CRC is linear. Even without knowing the salt, a client could craft a
+// payload whose CRC still matches after a partial (torn) write.
 const (
 	journalMagic      = "orj2"
 	magicAndSaltBytes = len(journalMagic) + 16

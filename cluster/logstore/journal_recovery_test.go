@@ -44,9 +44,10 @@ func writeJournal(t *testing.T, dir string, files [2][]byte) {
 	}
 }
 
-// entryWithForgedRecords returns an entry whose payload contains forged records, positioned so that
-// each one starts on a journal page boundary. The forgeries are well formed, carry later log
-// indexes, and use the legacy format, a guessed salt, or the salt of an earlier generation.
+// entryWithForgedRecords returns an entry whose payload imitates journal records, as a malicious
+// client's payload might. Each forged record is well formed and will start on a page boundary of
+// the journal. It has one of three forms: the legacy format, the current format with a guessed
+// salt, or the current format with one of staleSalts.
 func entryWithForgedRecords(r *rand.Rand, j *journal, index, term uint64, staleSalts []salt, filler []byte) *raft.Log {
 	l := &raft.Log{Index: index, Term: term, Data: bytes.Repeat([]byte{0xff}, (2+r.IntN(4))*journalPageBytes)}
 	start := bytes.Index(appendRecord(nil, []*raft.Log{l}), l.Data)
@@ -117,8 +118,8 @@ func FuzzJournalRecovery(f *testing.F) {
 		appendEntry := func(hostile bool) {
 			l := makeEntries(term, index, index, r.IntN(200))[0]
 			if hostile {
-				// Forge records only with older salts. The two newest salts may still be in use, so
-				// leave them out: a real client could not know a salt that is in use.
+				// Do not forge records with the two newest salts. The two journal files may still
+				// be using them, and a real client could not know a salt that is in use.
 				l = entryWithForgedRecords(r, j, index, term, salts[:max(len(salts)-2, 0)], filler)
 			}
 			first := j.nextRecordOffset == journalPageBytes
@@ -275,7 +276,7 @@ func TestLostJournalIsDetectedAfterCrash(t *testing.T) {
 			if err := lose(filepath.Join(dir, file)); err != nil {
 				t.Fatal(err)
 			}
-			for range 2 { // the second start must also detect the loss
+			for range 2 { // open twice: the first failed attempt must not hide the loss from the second
 				if _, err := Open(dir); !errors.As(err, new(*CorruptionError)) {
 					t.Fatalf("%s %s: got %v, want a CorruptionError", file, name, err)
 				}

@@ -125,7 +125,7 @@ func TestJournal(t *testing.T) {
 		j.crash(t)
 		j = openLog(t, dir)
 		j.assertEntries(t, nil)
-		far := makeEntries(3, 1000, 1010, 10) // an index gap, like the one left by a snapshot installation
+		far := makeEntries(3, 1000, 1010, 10) // these indexes skip ahead, as they do after a snapshot installation
 		mustStore(t, j, far)
 		j.crash(t)
 		j = openLog(t, dir)

@@ -29,11 +29,12 @@ var (
 	// ever had. If the database's marker is lower than this value, the database was lost or
 	// replaced with an older copy.
 	KeyHighestMarkerIndex = []byte("OrreryMarker")
-	// KeyMarkerTerm holds the term of the marker at KeyHighestMarkerIndex, or of a later marker.
+	// KeyMarkerTerm holds the term of the snapshot marker whose index is in KeyHighestMarkerIndex.
+	// The term is written before the index, so after a crash it may belong to a later marker.
 	KeyMarkerTerm = []byte("OrreryMarkerTerm")
-	// KeyInstalledSnapshotIndex holds the applied index of the most recently installed snapshot. Up
-	// to that index, the database may be ahead of the log. The value is math.MaxUint64 during an
-	// installation.
+	// KeyInstalledSnapshotIndex holds the database's applied index as of the most recent snapshot
+	// installation. Entries up to that index came with the snapshot, so it is normal for the log to
+	// lack them. While an installation is in progress, the value is math.MaxUint64.
 	KeyInstalledSnapshotIndex = []byte("OrreryInstalled")
 	// KeyVoteFloor holds the term and index of the vote floor, which is the node's last log
 	// position before it discarded its log. The node denies votes to candidates whose log ends
@@ -41,9 +42,9 @@ var (
 	KeyVoteFloor = []byte("OrreryVoteFloor")
 	// KeyRaftConfiguration holds the Raft configuration of the latest snapshot marker.
 	KeyRaftConfiguration = []byte("OrreryServers")
-	// KeyPendingRestore holds the marker index and size of a backup that this node restored as the
-	// leader. The key is cleared once a majority is known to have the backup. If the value is not
-	// 16 bytes long, no restore is pending.
+	// KeyPendingRestore is set when this node, as the leader, has restored a backup that a majority
+	// of nodes may not have yet. The value is 16 bytes: the backup's snapshot marker index,
+	// followed by its size. A value of any other length means that no restore is pending.
 	KeyPendingRestore = []byte("OrreryRestored")
 	// KeyDiscardDatabase is 1 if the database must be replaced at the next start, because it is
 	// damaged or has diverged.

@@ -13,14 +13,14 @@ import (
 // QuarantineDir is the subdirectory of the log directory to which CopyToQuarantine writes.
 const QuarantineDir = "quarantine"
 
-// CopyToQuarantine copies the entries to a separate log in dir/QuarantineDir, where dir is this
-// log's directory. A node calls it before dropping its log to fetch the state from the leader. The
-// copy is a safeguard in case no other node turns out to have that state.
+// CopyToQuarantine copies the log's entries to dir/QuarantineDir, where dir is this log's
+// directory. A node calls it before it deletes its log and fetches the state from the leader. The
+// copy preserves the entries in case no other node has them.
 //
-// It does nothing if the log is empty, or if an earlier copy ends at the same entry as the log.
-// This protects a complete copy when the method is called again after an interrupted DeleteAll.
-// DeleteAll deletes the oldest entries first, so the partly deleted log still ends at the same
-// entry.
+// CopyToQuarantine does nothing if the log is empty, or if an existing copy has the same last entry
+// as the log. The second rule matters if the node crashes during DeleteAll, which deletes the
+// oldest entries first. When the node tries again, the partly deleted log must not overwrite the
+// complete copy.
 func (s *Store) CopyToQuarantine(dir string) error {
 	end, target := s.LastPosition(), filepath.Join(dir, QuarantineDir)
 	if end.Index == 0 || FileSize(target) > 0 && lastPositionOf(target) == end {

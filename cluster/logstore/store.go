@@ -43,8 +43,8 @@ type Config struct {
 	// machine's applied index. MarkerIndex returns the index of the state machine's snapshot
 	// marker.
 	MaxTrimmableIndex, AppliedIndex, MarkerIndex func() uint64
-	// SnapshotTermAt returns the term of the snapshot at the given index, if there is one. GetLog
-	// uses it when the log does not have that entry.
+	// SnapshotTermAt returns the term of the snapshot that ends at the given index, if there is
+	// such a snapshot. GetLog calls it when the requested entry is not in the log.
 	SnapshotTermAt func(index uint64) (term uint64, ok bool)
 	// OnEntriesStored is called with the last index after each write of entries, on the Raft
 	// goroutine that made the write. It may be nil.
@@ -94,8 +94,8 @@ func New(cfg Config) (*Store, error) {
 // Close closes the log.
 func (s *Store) Close() error { return s.backend.Close() }
 
-// MarkRaftStarted records that Raft is using the store. From then on, a storage error not only
-// stops the node but also terminates the goroutine that called the store.
+// MarkRaftStarted records that Raft is using the store. From then on, a storage error terminates
+// the calling goroutine in addition to stopping the node. See failNodeOnStorageError.
 func (s *Store) MarkRaftStarted() { s.raftStarted.Store(true) }
 
 // BytesSinceMarker returns how many bytes were written since the last call to TakeWriteCounters,
@@ -152,9 +152,9 @@ func (s *Store) startWriteTimeout(op string) func() {
 	return func() { timer.stop(); end() }
 }
 
-// failNodeOnStorageError stops the node after a storage error. Before Raft has started, it returns
-// the error. Once Raft has started, it terminates the calling goroutine instead. If the error were
-// returned to Raft, Raft would either panic or continue as a follower with state that is not on
+// failNodeOnStorageError stops the node after a storage error. If Raft has not started yet, the
+// method returns the error. Otherwise, it calls runtime.Goexit and does not return. Raft must not
+// see the error, because Raft would either panic or continue as a follower whose state is not on
 // disk.
 func (s *Store) failNodeOnStorageError(op string, err error) error {
 	err = withStorageHint(fmt.Errorf("%s: %w", op, err))
@@ -226,7 +226,8 @@ func (s *Store) checkAndAdvanceLastPosition(logs []*raft.Log) error {
 // termOnlyExtension marks a placeholder entry that has a term but no data. See GetLog.
 var termOnlyExtension = []byte("orrery: the content of this entry is not known")
 
-// IsTermOnly reports whether l is a placeholder that GetLog returned for a snapshot's index.
+// IsTermOnly reports whether l is a placeholder instead of a real entry. GetLog returns a
+// placeholder when it knows an entry's term from a snapshot, but the entry is not in the log.
 func IsTermOnly(l *raft.Log) bool { return bytes.Equal(l.Extensions, termOnlyExtension) }
 
 // GetLog implements raft.LogStore. If the entry is not in the log but a snapshot ends at that
@@ -351,9 +352,10 @@ func (s *Store) consumeWipeFlag(high uint64) bool {
 	return wipe
 }
 
-// deletePrefix deletes the entries with indexes in the range [low, high]. It returns immediately if
-// low is 0, which Raft passes when the log is empty. The early return matters after a restore. The
-// high argument can then be in the trillions, and looping over the range would take far too long.
+// deletePrefix deletes the entries with indexes in the range [low, high], in small batches.
+//
+// Raft passes 0 for low when the log is empty, and deletePrefix then returns immediately. After a
+// restore, high can be in the trillions, so looping over that empty range would take far too long.
 func (s *Store) deletePrefix(low, high uint64) error {
 	if low == 0 {
 		return nil
@@ -378,8 +380,8 @@ func (s *Store) deleteSuffix(low, high uint64) error {
 	return s.loadLastPosition()
 }
 
-// deleteBackwards deletes entries starting from the end, so that a crash in the middle leaves no
-// gap.
+// deleteBackwards deletes a range of entries in batches, newest first. If the node crashes between
+// two batches, the remaining log therefore has no gap.
 func (s *Store) deleteBackwards(low, high uint64) error {
 	for high >= low && high > 0 {
 		start := low

@@ -59,11 +59,13 @@ func (w *inflightWrites) oldestAge() (d time.Duration) {
 }
 
 // StartWatchdog makes the kernel kill the process if the Go runtime or a log write hangs for longer
-// than the timeout (Linux only). A zero timeout disables the watchdog. Cancellation of nodeCtx
-// means that the node has failed. The kernel timer is then no longer reset, so it will expire.
+// than the timeout (Linux only). A zero timeout disables the watchdog.
 //
-// The returned function stops the watchdog and deletes the timer. If mustExit is true, it leaves
-// the timer armed instead, so that the kernel kills the process if it hangs while exiting.
+// The caller cancels nodeCtx when the node fails. The watchdog then stops resetting the kernel
+// timer, so the process is killed unless it exits or stops the watchdog in time.
+//
+// The returned function stops the watchdog and deletes the timer. If mustExit is true, the timer
+// stays armed instead, so that the kernel kills the process if it hangs while exiting.
 func (s *Store) StartWatchdog(nodeCtx context.Context, timeout time.Duration, log *slog.Logger) (end func(mustExit bool)) {
 	if timeout == 0 {
 		return func(bool) {}

@@ -86,9 +86,12 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 	return an.announce(ctx, reason)
 }
 
-// reportSecondGroup records a conflict for each unknown node that has this cluster's data but
-// follows another leader. Such a group forms when nodes join an old copy of a data directory. Its
-// nodes send no join requests, because they have a leader. Only the leader runs this check.
+// reportSecondGroup checks whether the cluster has split into two groups, which happens when nodes
+// join an old copy of a data directory. Only the leader runs this check.
+//
+// The nodes of the other group have their own leader, so they send no join requests that would
+// reveal them. The leader therefore polls the seed nodes that it has never seen as members. It
+// records a conflict for each such node that has this cluster's ID but follows another leader.
 func (an *announcer) reportSecondGroup(ctx context.Context) {
 	m := an.manager
 	if !m.node.IsLeader() || m.cfg.SeedNodeIDs == nil || m.cfg.WasMember == nil {
@@ -107,8 +110,8 @@ func (an *announcer) reportSecondGroup(ctx context.Context) {
 	}
 }
 
-// recordMembership checks whether this node has become a member, and if so stores that fact on
-// disk. From then on, the node can no longer join a cluster as a new node.
+// recordMembership stores logstore.KeyWasMember once this node has become a member. From then on,
+// the node can no longer join a cluster as a new node.
 func (an *announcer) recordMembership() error {
 	if an.membershipRecorded {
 		return nil

@@ -54,9 +54,9 @@ const (
 // reasonNotVoter is the JoinPendingReason of a node that is still catching up.
 const reasonNotVoter = "it is not a voter yet"
 
-// displacedAddress returns the placeholder address that a server is given when a new server takes
-// over its real address. The placeholder contains the real address, so that any later leader can
-// tell which server is the replacement.
+// displacedAddress returns the placeholder address for a server whose real address was taken by a
+// new server, such as "n3@10.0.0.3:7701". The placeholder keeps the old address. Any later leader
+// can therefore find the replacement, which is the server that now has that address.
 func displacedAddress(id, address string) string { return id + "@" + address }
 
 // handleJoin serves a join request on the leader.
@@ -77,11 +77,12 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 	}
 	defer release()
 	if !m.node.IsLeader() {
-		return JoinReply{}, m.node.UnavailableError() // this node lost leadership while waiting for the lock, so the previous membership change may be uncommitted
+		return JoinReply{}, m.node.UnavailableError() // leadership was lost during the wait for the lock, and the configuration may hold an uncommitted change
 	}
 	s, member := FindServer(Servers(r), j.ID)
 	if !member && m.cfg.CheckSplitBrain != nil {
-		// The check applies only to a one-node cluster, so a new member would turn it off.
+		// Check for a split brain before adding a member. CheckSplitBrain works only in a one-node
+		// cluster, so it could not detect the problem afterward.
 		if err := m.cfg.CheckSplitBrain(); err != nil {
 			return JoinReply{}, err
 		}
@@ -116,7 +117,7 @@ func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequ
 		defer cancel()
 		var err error
 		if running, err = peers.CallJSON[StatusReport](timeoutCtx, m.cfg.Peers, j.ID, MethodStatus, struct{}{}); err != nil {
-			return context.Cause(ctx) // nil unless ctx is done: the member did not respond, so assume that it restarted and sent this request
+			return context.Cause(ctx) // No response: assume that the member restarted and sent this request. The result is nil unless ctx is done.
 		}
 	}
 	if running.ProcessInstanceID == j.ProcessInstanceID {
@@ -126,13 +127,13 @@ func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequ
 	return job.Errorf(job.Conflict, codeDuplicateNode, "node %s is already running at %s", j.ID, running.Address)
 }
 
-// joinPendingReason returns why server s has not finished joining, or "" if it has finished.
-//
-// In a rolling replacement, an operator may take down the next node as soon as s has finished
-// joining, and the cluster must keep its quorum. So s must be a voter, and one of these conditions
-// must also hold:
+// joinPendingReason returns why server s has not finished joining, or "" if it has finished. The
+// server has finished when it is a voter and one of these conditions holds:
 //   - All voters are healthy.
 //   - The cluster can tolerate the loss of one more voter.
+//
+// These conditions protect the quorum during a rolling replacement, in which an operator may stop
+// the next node as soon as s has finished joining.
 func (m *Manager) joinPendingReason(r *raft.Raft, h *peerHealth, s api.Server) string {
 	if !s.Voter {
 		return reasonNotVoter
@@ -200,17 +201,18 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 		return job.ErrNotLeader
 	}
 	if m.cfg.WasMember != nil && !m.cfg.WasMember(id) {
-		// The leader has no record of this node, so the node may have newer data than the leader.
-		// Do not return codeNodeRemoved, because that code would stop the node permanently.
+		// The leader has never seen this node as a member. The leader's own data may be outdated,
+		// and the node may have newer data. Do not return codeNodeRemoved, because that code would
+		// stop the node permanently.
 		return job.Errorf(job.Conflict, "unknown_member", "%s", m.cfg.Conflicts.RecordUnknownMember(id, address))
 	}
 	return job.Errorf(job.Conflict, codeNodeRemoved, "node %s is no longer a member of this cluster: it was removed, or its data directory is out of date", id).
 		WithHint("if the other nodes are healthy and have a leader, move its data directory aside and start it again with --join")
 }
 
-// addOrMoveServer adds server s or changes its address. An old server may be configured with the
-// same address. If the old server is still running at that address, addOrMoveServer returns an
-// error. Otherwise, it gives the old server a placeholder address.
+// addOrMoveServer adds server s or changes its address. If another member is still running at that
+// address, it returns an error. If another member is only configured with that address, it first
+// gives that member a placeholder address (see displacedAddress).
 func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, h *peerHealth, s api.Server) error {
 	for _, other := range Servers(r) {
 		if other.Address != s.Address || other.ID == s.ID {

@@ -18,8 +18,8 @@ import (
 const (
 	// membersLeaderWait is how long a request for the member list waits for an election to finish.
 	membersLeaderWait = 500 * time.Millisecond
-	// electionTimeoutsPerElection is the maximum number of election timeouts that an election
-	// normally takes.
+	// electionTimeoutsPerElection is how long an election normally takes at most, as a multiple of
+	// Config.ElectionTimeout.
 	electionTimeoutsPerElection = 4
 )
 
@@ -43,8 +43,9 @@ type Node interface {
 	// Fail stops the node with err.
 	Fail(err error)
 	// LastAppliedCommandIndex returns the index of the last command that the node has applied.
-	// ReadIndex returns a log index that is at least as high as the index of every write
-	// acknowledged on any node.
+	//
+	// ReadIndex returns a read index: every write that any node has acknowledged is at or before
+	// that index in the log.
 	LastAppliedCommandIndex() uint64
 	ReadIndex(ctx context.Context) (uint64, error)
 	// FetchPeerLastLogIndex returns the index of the last entry in another node's log.
@@ -83,7 +84,8 @@ type Config struct {
 	// function is treated as returning true.
 	WasMember func(id string) bool
 	// CheckSplitBrain returns an error if this node may be leading a second cluster alongside the
-	// real one. New nodes cannot join while it does. It may be nil.
+	// real cluster. While it returns an error, the leader rejects join requests from new nodes. It
+	// may be nil.
 	CheckSplitBrain func() error
 	// MinVotersAfterCleanup is the minimum number of voters that must remain after a dead node is
 	// removed. Tests set DeadNodeCleanupAfter to override the node_cleanup_after setting.
@@ -147,9 +149,9 @@ func (m *Manager) Handlers() map[string]peers.Handler {
 	}
 }
 
-// ListMembersLeaderWait returns how long a request for the member list should wait for a leader. It
-// returns zero if this node is not in a cluster. It also returns zero if the leader has been
-// missing for longer than an election normally takes.
+// ListMembersLeaderWait returns how long a request for the member list should wait for a leader.
+// The result is zero if no leader is expected soon. That is the case if this node is not in a
+// cluster, or has had no leader for longer than an election normally takes.
 func (m *Manager) ListMembersLeaderWait() time.Duration {
 	r := m.node.Raft()
 	if r == nil || len(Servers(r)) == 0 {
@@ -188,7 +190,7 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 			continue
 		}
 		added := Follower{Server: s, FirstPolledAt: time.Now()}
-		m := added.toMember() // used if the server was added after the last poll
+		m := added.toMember() // fallback for a server that was added after the last poll and is missing from Followers
 		for _, f := range others {
 			if f.ID == s.ID {
 				m = f.toMember()

@@ -15,8 +15,8 @@ const (
 	// promotionStablePeriod is how long a node must respond to every poll before it is promoted to
 	// voter.
 	promotionStablePeriod = 2 * time.Second
-	// nonVoterCleanupAfter is the longest that a non-voter may be unresponsive before it is
-	// removed.
+	// nonVoterCleanupAfter caps how long a non-voter may be unresponsive before the leader removes
+	// it.
 	nonVoterCleanupAfter = time.Hour
 	// reconcilerLogInterval is the shortest time between two log messages about the same node.
 	reconcilerLogInterval = 5 * time.Second
@@ -105,8 +105,8 @@ func (r *reconciler) withChangeLock(ctx context.Context, do func() error) error 
 	return do()
 }
 
-// warn logs a rate-limited warning. If ctx is done, it logs nothing, because the failure then only
-// means that this node's term as leader has ended.
+// warn logs a rate-limited warning about a failure. It logs nothing if ctx is done, because
+// failures are expected once this node's term as leader has ended.
 func (r *reconciler) warn(ctx context.Context, msg, id string, err error) {
 	if ctx.Err() == nil && r.shouldLog(id, msg+err.Error()) {
 		r.manager.log.WarnContext(ctx, msg, obs.PeerNode(id), obs.Err(err)) //nolint:sloglint // constant at every caller
@@ -155,7 +155,7 @@ func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
 		reason := r.health.promotionBlocker(s.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion())
 		if reason != "" {
 			if _, known := r.lastLoggedByNode[s.ID]; !known {
-				r.lastLoggedByNode[s.ID] = loggedMessage{loggedAt: time.Now()} // delay the first log message; most nodes catch up before it is due
+				r.lastLoggedByNode[s.ID] = loggedMessage{loggedAt: time.Now()} // log nothing yet; most nodes catch up within reconcilerLogInterval
 			} else if r.shouldLog(s.ID, reason) {
 				m.log.InfoContext(ctx, "node is catching up and is not a voter yet", obs.PeerNode(s.ID), obs.Reason(reason))
 			}
@@ -183,9 +183,9 @@ func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
 	}
 }
 
-// removeDisplacedServers removes the unresponsive servers that used to have the given address. That
-// address now belongs to a new node that has caught up with the log. Call this method before
-// promoting the new node to voter, so that the quorum size does not grow.
+// removeDisplacedServers removes the unresponsive servers that a new node has replaced by taking
+// over their address (see displacedAddress). Call it after the new node has caught up, but before
+// promoting that node to voter. In this order, the quorum size does not grow.
 func (r *reconciler) removeDisplacedServers(ctx context.Context, address string) error {
 	for _, old := range Servers(r.raft) {
 		if old.Address != displacedAddress(old.ID, address) || r.health.alive(old.ID) {

@@ -32,9 +32,9 @@ var ErrDuplicateID = errors.New("this data directory is a copy, or a copy of it 
 	"if the other process is a member of a healthy cluster (`orrery cluster status`), leave it running even if it is the copy, move this directory aside and start the node again with --join to add it as a new node; " +
 	"if this directory has accepted jobs of its own, `orrery cluster recover` turns it into a separate cluster")
 
-// removalReasonDuplicateID is stored under logstore.KeyRemovedFromCluster when a node stops because
-// its data directory is a copy of another node's. After an ordinary removal, the stored value is
-// the cluster ID instead.
+// removalReasonDuplicateID is the value of logstore.KeyRemovedFromCluster on a node that stopped
+// because its data directory was copied from another node. On a node that was removed normally,
+// that key holds the cluster ID.
 const removalReasonDuplicateID = "duplicate"
 
 // RemoveRequest asks the leader to remove a node. Force allows the removal even if the remaining
@@ -137,9 +137,8 @@ func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, h *peerHealth,
 		timeoutCtx, cancel := context.WithTimeout(ctx, removalNotifyTimeout)
 		defer cancel()
 		if _, err := peers.CallJSON[struct{}](timeoutCtx, m.cfg.Peers, id, MethodNotifyRemoved, m.cfg.Machine.ClusterID()); err != nil {
-			// This failure is harmless, so log it only at debug level. The removed node will lose
-			// contact with the leader and send a join request. The response will report that the
-			// node was removed.
+			// Failing to notify the node is harmless. When the removed node loses contact with the
+			// leader, it sends a join request, and learns about its removal from the response.
 			m.log.DebugContext(ctx, "could not notify the removed node", obs.PeerNode(id), obs.Err(err))
 		}
 	}

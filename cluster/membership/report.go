@@ -46,8 +46,8 @@ type StatusReport struct {
 	SnapshotProgress *api.SnapshotProgress `json:"installing,omitempty"`
 	// DiskProblem describes a problem with the node's disk, or is "" if there is none.
 	DiskProblem string `json:"disk_problem,omitempty"`
-	// DivergenceAlarm is set if the replicas' states differ and there is no majority to decide
-	// which state is correct. It describes the difference.
+	// DivergenceAlarm describes a difference between the replicas' states. It is set only if no
+	// majority of replicas agrees, so that the correct state cannot be determined.
 	DivergenceAlarm string `json:"divergence,omitempty"`
 	// StallCause describes why the node's write path is stuck, or is "" if it is not stuck.
 	StallCause string `json:"stuck,omitempty"`
@@ -60,8 +60,8 @@ type StatusReport struct {
 	DiskReserveBytes int64 `json:"reserve,omitempty"`
 	// DiskLevel classifies how much free disk space the node has.
 	DiskLevel disk.Level `json:"disk,omitempty"`
-	// DiskAllowance is how much can be written to the node's disk before DiskLevel is measured
-	// again.
+	// DiskAllowance limits how many bytes of commands may be written before the node measures its
+	// free disk space again.
 	DiskAllowance disk.Allowance `json:"room"`
 	// Memory is the node's memory limit and usage.
 	Memory *api.Memory `json:"memory,omitempty"`

@@ -16,8 +16,9 @@ import (
 //   - The leader is removed.
 //   - The leader stops (cluster/lifecycle.go).
 //
-// All three cases use the same code to choose the target and to retry. A stopping leader uses
-// shorter timeouts, and accepts an unfit target as a last resort.
+// All three cases use the same code to choose the next leader and to retry. A stopping leader uses
+// shorter timeouts. As a last resort, it also accepts a voter that is stopping or has a disk
+// problem.
 
 // Timeouts and retry delays for leadership transfers.
 const (
@@ -97,10 +98,12 @@ func (m *Manager) Resign(ctx context.Context, r *raft.Raft) error {
 	return err
 }
 
-// transferWithRetry transfers leadership to the voter that the "choose" function selects. A
-// transfer can fail while Raft is restarting replication to that voter, so failed transfers are
-// retried. The method returns the last target that it tried. An attempt counts as successful if
-// this node is no longer the leader afterward, even if Raft reported an error.
+// transferWithRetry transfers leadership to the voter that the "choose" function selects. It
+// returns the last voter that it tried.
+//
+// A transfer can fail while Raft is restarting replication to the voter, so failed transfers are
+// retried until ctx is done. If Raft reports an error but this node is no longer the leader, the
+// transfer counts as successful.
 func (m *Manager) transferWithRetry(ctx context.Context, r *raft.Raft, choose func() (api.Server, error)) (target api.Server, _ error) {
 	for pause := minRetryBackoff; ; pause = min(2*pause, maxRetryBackoff) {
 		next, err := choose()
@@ -110,7 +113,7 @@ func (m *Manager) transferWithRetry(ctx context.Context, r *raft.Raft, choose fu
 		target = next
 		done := make(chan error, 1)
 		future := r.LeadershipTransferToServer(raft.ServerID(target.ID), raft.ServerAddress(target.Address))
-		go func() { done <- future.Error() }() // the goroutine cannot leak: future.Error returns when Raft shuts down, if not sooner
+		go func() { done <- future.Error() }() // future.Error returns at the latest when Raft shuts down, so this goroutine does not leak
 		select {
 		case err = <-done:
 		case <-ctx.Done(): // the transfer is stuck, and Raft rejects proposals until it ends
@@ -168,12 +171,11 @@ func validateTransferTarget(conf []api.Server, h *peerHealth, id string) (api.Se
 // chooseTransferTarget picks the voter that should become the next leader. The choice is not left
 // to Raft, because Raft could pick a dead node.
 //
-// Only voters that respond within the time limit and are not stalled are considered. They are
-// ranked in this order:
+// A voter is skipped if it does not respond within the time limit, or if its write path is stuck.
+// The remaining voters are ranked in this order:
 //   - Healthy voters.
-//   - Draining voters.
-//   - Unfit voters, which are stopping or have a disk problem. They are considered only if
-//     allowUnfit is set.
+//   - Voters that are draining (moving their agents to other nodes).
+//   - Voters that are stopping or have a disk problem. These are skipped unless allowUnfit is set.
 //
 // Within the best rank, the voter with the longest log is chosen.
 func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit time.Duration, allowUnfit bool) (api.Server, error) {

@@ -132,8 +132,9 @@ func (p *Port) localHello() hello {
 	return hello{NodeID: p.cfg.NodeID, ClusterID: p.cfg.ClusterID(), Version: p.cfg.Version, NodeProtocolVersion: NodeProtocol, Address: p.advertisedAddress, StartedUnixNano: p.startedUnixNano}
 }
 
-// allowsPeer reports whether to keep a connection to peer. If peer is another node of this node's
-// cluster, it returns the result of Config.AllowPeer. For any other peer, it returns true.
+// allowsPeer reports whether to keep a connection to peer. Config.AllowPeer decides if the peer has
+// this node's cluster ID and a different node ID. In every other case, including when this node has
+// no cluster ID yet, the result is true.
 func (p *Port) allowsPeer(local, peer hello) bool {
 	return local.ClusterID == "" || peer.ClusterID != local.ClusterID || peer.NodeID == local.NodeID || p.cfg.AllowPeer(peer.NodeID, peer.Address)
 }
@@ -166,8 +167,8 @@ func handshakeFailureReason(err error) string {
 
 func helloFailureReason(err error) string { return classifyConnError(err, reasonBadHello) }
 
-// classifyConnError returns the rejection reason for a timeout or a closed connection. For any
-// other error, it returns its second argument.
+// classifyConnError returns the rejection reason for a connection error. It recognizes timeouts and
+// closed connections. For any other error, it returns the fallback reason in the "other" parameter.
 func classifyConnError(err error, other string) string {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return reasonTimeout
@@ -178,10 +179,12 @@ func classifyConnError(err error, other string) string {
 	return other
 }
 
-// sendHandshakeError makes sure that the peer sees why the handshake failed. Closing a connection
-// that has unread input could discard the TLS alert before the peer reads it. This method therefore
-// drains the input and gives the peer time to read the alert. If the peer is a plain HTTP client,
-// the method sends it an HTTP error.
+// sendHandshakeError lets the peer see why the handshake failed. If the peer is a plain HTTP
+// client, it sends an HTTP error.
+//
+// The method then drains the connection's input and waits briefly for the peer to close. Closing a
+// TCP connection with unread input could discard the TLS alert or HTTP error before the peer reads
+// it.
 func (p *Port) sendHandshakeError(c *tcpConn, err error) {
 	if e, ok := errors.AsType[tls.RecordHeaderError](err); ok && e.Conn != nil && looksLikeHTTP(e.RecordHeader) {
 		_, _ = io.WriteString(c, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n"+
@@ -209,8 +212,8 @@ func closeWriteAndDrain(c *tcpConn) {
 	_, _ = io.CopyN(io.Discard, c, maxCloseDrainBytes)
 }
 
-// warningLimiter allows one warning for each rejection reason in every warnInterval, so that
-// unauthenticated peers cannot flood the log.
+// warningLimiter keeps unauthenticated peers from flooding the log. For each rejection reason, it
+// allows one warning per warnInterval.
 type warningLimiter struct {
 	mu                 sync.Mutex
 	lastWarnedByReason map[string]time.Time
@@ -219,8 +222,8 @@ type warningLimiter struct {
 
 const warnInterval = 10 * time.Second
 
-// allow reports whether to log a warning now and, if so, how many were suppressed since the last
-// one.
+// allow reports whether to log a warning for the given reason now. If so, it also returns how many
+// warnings for that reason were suppressed since the previous warning was logged.
 func (w *warningLimiter) allow(reason string) (skipped int, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

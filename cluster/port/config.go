@@ -22,9 +22,9 @@ type Config struct {
 	// Listen is the host:port to bind for TCP and UDP. An empty host means all addresses, and port
 	// 0 selects a port that is free for both protocols. Required.
 	Listen string
-	// AdvertiseAddress is the host or host:port at which other nodes reach this node. The port
-	// defaults to the bound port. If AdvertiseAddress is empty, the host in Config.Listen is used.
-	// If that host is a wildcard, a private address of the machine is used.
+	// AdvertiseAddress is the host or host:port at which other nodes reach this node. If it has no
+	// port, the bound port is used. If it is empty, the host comes from Config.Listen. A wildcard
+	// host in Config.Listen, such as 0.0.0.0, is replaced with a private address of the machine.
 	AdvertiseAddress string
 	// NodeID is the ID of this node. Required.
 	NodeID string
@@ -74,8 +74,8 @@ type PeerMismatch struct {
 	// NodeID, Address and ClusterID identify the peer. ClusterID is empty if it belongs to no
 	// cluster.
 	NodeID, Address, ClusterID string
-	// ExpectedNodeID is set if the peer dialed this address expecting a different node. It is the
-	// ID that the peer expected.
+	// ExpectedNodeID is the ID of the node that the peer expected to reach at this node's address.
+	// It is set only if that ID is not this node's ID.
 	ExpectedNodeID string
 }
 

@@ -150,16 +150,16 @@ func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wan
 	case state.NegotiatedProtocol != proto:
 		return nil, dialError(addr, ErrNoCommonProtocol, nil, "node %s at %s does not support the protocol %s; it may be running an older version", identity.NodeID, addr, proto)
 	}
-	// Send the hello even if the peer is not the requested node. The peer may have a new ID because
-	// its disk was replaced. In that case, the peer uses the hello to find its cluster.
+	// Send the hello even if the peer's ID is not wantNode. The peer may be the same machine with a
+	// replaced disk, and therefore a new ID. The hello lets such a peer find its former cluster.
 	local := p.localHello()
 	local.WantNodeID = wantNode
 	if err := writeHello(conn, local); err != nil {
 		return nil, p.handshakeError(addr, identity.NodeID, err)
 	}
-	// In TLS 1.3, the client finishes its handshake before the server checks the client's
-	// certificate. If the peer rejects this node's certificate, this first read therefore returns
-	// the error.
+	// If the peer rejects this node's certificate, the error appears in this read and not in the
+	// handshake above. In TLS 1.3, the client finishes its handshake before the server checks the
+	// client's certificate.
 	h, err := readHello(conn)
 	p.reportIfClone(h)
 	if err == nil && IsForeignCluster(local.ClusterID, h.ClusterID) {

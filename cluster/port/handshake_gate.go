@@ -6,10 +6,10 @@ import (
 	"sync"
 )
 
-// handshakeGate limits the number of unauthenticated connections. When the limit is reached, each
-// new connection causes an eviction. The gate finds the host with the most unauthenticated
-// connections, and closes that host's oldest connection. A legitimate handshake takes milliseconds,
-// so it normally finishes before it can be evicted.
+// handshakeGate limits the number of unauthenticated connections. At the limit, the gate makes
+// space for each new connection by closing an older one. It picks the host with the most
+// unauthenticated connections, and closes that host's oldest connection. A legitimate handshake
+// takes milliseconds, so it normally finishes before it can be evicted.
 type handshakeGate struct {
 	maxPending int
 

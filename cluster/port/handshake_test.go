@@ -39,7 +39,7 @@ func dialTLS(t *testing.T, addr string, ring *keyring.Ring, change func(*tls.Con
 		change(cfg)
 	}
 	c := tls.Client(dialRaw(t, addr), cfg)
-	_ = c.Handshake() // ignore errors; the server's rejection may arrive only after the handshake
+	_ = c.Handshake() // ignore the error: in TLS 1.3, a rejection may appear only in a later read
 	return c
 }
 
@@ -247,7 +247,8 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 				if i == 0 && n == flood/16 {
 					close(half)
 				}
-				// Close old connections, which the port has already evicted.
+				// Close the client's end of the oldest connection. The port has already evicted
+				// that connection.
 				if len(mine) > limit {
 					mine[0].Close()
 					mine = mine[1:]
@@ -311,7 +312,8 @@ func TestFloodResourceUseIsBounded(t *testing.T) {
 			t.Fatalf("%d more goroutines than before the flood", runtime.NumGoroutine()-goroutines)
 		}
 	}
-	// The flood's client sockets are open in this process too, so allow for them in the count.
+	// The clients run in this process too, so the count includes one file descriptor for each flood
+	// connection.
 	if n := openFDCount() - files; files > 0 && n > flood+limit+8 {
 		t.Errorf("%d more file descriptors than before the flood, of which %d are client ends", n, flood)
 	}

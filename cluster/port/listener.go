@@ -8,14 +8,14 @@ import (
 // protocolListener is the net.Listener for one ALPN protocol.
 type protocolListener struct {
 	addr net.Addr
-	// acceptQueue holds the connections that are waiting for Accept. The port reserves a slot in
-	// the queue before it notifies the peer that the connection is accepted. Sending on this
-	// channel therefore never blocks.
+	// acceptQueue holds the connections that are waiting for Accept. Sending on this channel never
+	// blocks, because the port reserves a slot with reserveQueueSlot before it accepts a
+	// connection.
 	acceptQueue chan *Conn
 	done        chan struct{}
 
 	mu                 sync.Mutex
-	reservedQueueSlots int // slots in use, either by a connection in acceptQueue or by one that is about to be queued
+	reservedQueueSlots int // connections in acceptQueue, plus connections that have reserved a slot but are not queued yet
 	closed             bool
 }
 

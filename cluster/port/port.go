@@ -172,9 +172,9 @@ func (p *Port) connCount() int {
 func (p *Port) trackConn(c *Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// Check the key while holding p.mu, because the key may be removed concurrently. If the removal
-	// comes first, this check fails. If the removal comes later, closeRevokedConns finds the
-	// registered connection and closes it.
+	// Check the key and register c under one lock, because the key may be removed concurrently. If
+	// the key is removed before the check, c is rejected here. If it is removed after the check,
+	// closeRevokedConns finds c and closes it.
 	if p.closed || !p.cfg.Keyring.HasKeyID(c.peerKeyID) {
 		return false
 	}

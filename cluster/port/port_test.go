@@ -384,7 +384,7 @@ func TestShutdown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	waiting, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2") // stays in the accept queue
+	waiting, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2") // the test never accepts this connection, so it stays in the accept queue
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,9 +22,8 @@ func incompatibilityReason(local, remote hello) string {
 const sameVersionAdvice = "stop all nodes, then start them all with the newer version"
 
 // incompatibleRejectReason returns the hello.RejectReason to send to a node with a different
-// protocol version. The reason is a full message instead of a code, for the sake of builds with
-// protocol version 1. Those builds do not check the version themselves, and can only print this
-// text.
+// protocol version. Unlike the other reasons, it is a readable message and not a code. Builds with
+// protocol version 1 do not compare versions, so they can only print the reason that they receive.
 func incompatibleRejectReason(local hello) string {
 	return fmt.Sprintf("incompatible version: it requires node protocol %d; %s", local.NodeProtocolVersion, sameVersionAdvice)
 }

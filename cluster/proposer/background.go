@@ -8,8 +8,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// budgetUnitsPerFullEntry sets the scale of the budget that ProposeBackground calls share. A full
-// log entry costs this many units. An entry is full when it has reached one of its size limits.
+// budgetUnitsPerFullEntry is the cost of one full log entry in the budget that ProposeBackground
+// calls share. An entry is full when it has reached one of its size limits. A half-full entry costs
+// half as many units.
 const budgetUnitsPerFullEntry = 1 << 20
 
 // ProposeBackground is like Propose, but for low-priority work. All background calls share a
@@ -37,8 +38,9 @@ func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) 
 	return all, nil
 }
 
-// nextBackgroundPartSize returns how many leading items fit into one entry (at least one), and how
-// many units of the background budget they use.
+// nextBackgroundPartSize returns how many items from the start of the slice fit into one entry. The
+// count is at least one. It also returns the cost of those items in budget units (see
+// budgetUnitsPerFullEntry).
 func (p *Proposer) nextBackgroundPartSize(items []command.Item) (n int, weight int64) {
 	for size := 0; n < min(len(items), p.cfg.MaxEntryItems); n++ {
 		if size += items[n].MaxEncodedSize(); size > p.cfg.MaxEntryBytes && n > 0 {

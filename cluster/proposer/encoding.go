@@ -28,8 +28,9 @@ func appendCalls(b []byte, calls []*proposeCall, version string) ([]byte, error)
 	return e.Append(b)
 }
 
-// unknownFieldsError reports that calls from a newer version contain unknown fields. Those fields
-// would be lost when the leader encodes the commands again.
+// unknownFieldsError reports that a node with a newer version forwarded commands with fields that
+// this node does not know. The leader must reject such commands, because it re-encodes them for the
+// log and would drop those fields.
 type unknownFieldsError struct{ version string }
 
 func (e *unknownFieldsError) Error() string {

@@ -12,8 +12,9 @@ import (
 // MethodPropose is the RPC method that forwards calls to the leader.
 const MethodPropose = "cluster.propose"
 
-// ClearAgentAssignments removes the agent assignments from items before they are proposed again.
-// Config.PrepareEntry may have added assignments on a leader that then failed to commit the items.
+// ClearAgentAssignments removes the agent assignments from items before they are proposed again. An
+// earlier attempt may have left assignments behind, because Config.PrepareEntry adds them before
+// the entry is committed.
 func ClearAgentAssignments(items []command.Item) {
 	for i := range items {
 		if c, ok := items[i].Command.(command.Assignable); ok {
@@ -89,9 +90,9 @@ func (c *proposeCall) setForwardedResult(applied uint64, r CallResult) {
 // ProposeForwarded combines the calls that another node has forwarded and proposes them as a single
 // call.
 //
-// The admit callback applies admission control to each forwarded call, and returns the items that
-// may be proposed. If it rejected some items, it also returns a merge function. The merge function
-// adds the errors of the rejected items to the results of the accepted items.
+// The admit callback applies admission control to one forwarded call, and returns the items that
+// may be proposed. If it rejects some items, it also returns a merge function. That function takes
+// the results of the proposed items and inserts an error result for each rejected item.
 func (p *Proposer) ProposeForwarded(ctx context.Context, calls [][]command.Item, admit func([]command.Item) ([]command.Item, func([]command.Result) []command.Result, error)) ([]CallResult, error) {
 	callResults := make([]CallResult, len(calls))
 	mergeFuncs := make([]func([]command.Result) []command.Result, len(calls))

@@ -19,14 +19,13 @@ const (
 	maxInflightForwards = 4 // concurrent requests to one leader
 	maxForwardItems     = 1000
 	maxForwardBytes     = 512 << 10
-	// formerLeaderGrace is how long in-flight requests to a former leader may continue before they
-	// are cancelled. Most of them finish in time, because a leader responds to all calls that it
-	// has committed before it transfers leadership.
+	// formerLeaderGrace is how long in-flight requests may continue after the node that received
+	// them stops being the leader. The requests are then cancelled. Most finish in time, because a
+	// leader responds to its committed calls before it transfers leadership.
 	formerLeaderGrace = 2 * time.Second
-	// supersededLeaderGrace is how long requests to a former leader may continue once a new leader
-	// is known. It is shorter than formerLeaderGrace, because waiting longer would not help. A
-	// leader that resigned has already responded by then, and a paused or partitioned leader does
-	// not respond at all.
+	// supersededLeaderGrace is how long in-flight requests to a former leader may continue once a
+	// new leader is known. It is short, because a response is unlikely by then. If the former
+	// leader resigned, it has already responded. If it is paused or partitioned, it cannot respond.
 	supersededLeaderGrace = 500 * time.Millisecond
 )
 
@@ -177,8 +176,8 @@ func (f *Forwarder) sendLoop(l *leaderRoute) {
 }
 
 // dequeueBatch removes and returns as many queued calls as fit into one request. It returns nil if
-// the queue is empty or the given route is no longer current. The sender then exits, so
-// dequeueBatch also decrements the route's count of in-flight requests.
+// the queue is empty or the leader has changed. A nil result ends the caller's sendLoop, so in that
+// case dequeueBatch also decrements l.inflightRequests.
 func (f *Forwarder) dequeueBatch(l *leaderRoute) []*proposeCall {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -48,10 +48,12 @@ type Config struct {
 	OnCommit func()
 	// Fail stops the node. It is called if the state machine returns the wrong number of results.
 	Fail func(error)
-	// FitItemsInEntry returns how many items from the start of the slice fit into one entry (at
-	// least one). It also returns the size in bytes of the rows that must be loaded to apply those
-	// items. That size can exceed limit, for example because the rows of related jobs, such as
-	// dependencies, have a separate budget.
+	// FitItemsInEntry returns how many items from the start of the slice fit into one entry. The
+	// count is at least one. An item's cost is the size of the database rows that must be loaded to
+	// apply it, and limit is the budget for one entry, in bytes.
+	//
+	// The second result is the total size of those rows. It can exceed limit, for example because
+	// the rows of related jobs, such as dependencies, have a separate budget.
 	FitItemsInEntry func(items []command.Item, limit int) (n, bytes int)
 
 	// MaxEntryItems, MaxEntryBytes and MaxEntryTouchedRowBytes limit the size of an entry. A
@@ -71,8 +73,8 @@ type Proposer struct {
 	queue   *callQueue
 
 	// backgroundSemaphore is the budget that all ProposeBackground calls share. A caller holds
-	// backgroundLock while it waits for the budget. The lock makes callers acquire the budget in
-	// order, so small calls cannot starve a large call.
+	// backgroundLock while it waits for the budget, so only one caller waits at a time. This keeps
+	// a stream of small calls from starving a large call.
 	backgroundSemaphore *memory.Pool
 	backgroundLock      chan struct{}
 

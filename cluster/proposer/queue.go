@@ -11,8 +11,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// The states of a call. The caller and the proposer can race to end a call. Whichever goroutine
-// first changes the state to callFinished or callAbandoned decides the caller's result.
+// The states of a call. A caller can cancel a call at the same moment as the proposer finishes it.
+// The first goroutine to change the state, to callAbandoned or callFinished, determines what the
+// caller returns.
 const (
 	callQueued    uint32 = iota // the caller can still cancel the call
 	callInFlight                // at least one item is in an entry
@@ -40,15 +41,15 @@ type proposeCall struct {
 	// after receiving from done.
 	results              []command.Result
 	err                  error
-	requiredAppliedIndex uint64 // for a forwarded call, the log index that this node must apply before the changes are visible here
+	requiredAppliedIndex uint64 // forwarded calls only: the changes are visible on this node once it has applied this log index
 }
 
 // itemSpan is a range of a call's items that fits into one entry according to
 // Config.FitItemsInEntry.
 //
-// All spans are computed before the call is queued, and therefore before any of its items are
-// applied. Applying the first items can enlarge the rows that the remaining items load. If the
-// spans were computed later, the remaining items would be split into many small entries.
+// Propose computes all of a call's spans before it queues the call. Applying the first span can
+// enlarge the database rows that later spans load. If the later spans were computed after that,
+// they would hold fewer items, and the call would need many small entries.
 type itemSpan struct {
 	endIndex        int // index just past the span's last item
 	touchedRowBytes int // size of the rows loaded to apply the span
@@ -67,8 +68,8 @@ func (c *proposeCall) reset() {
 	c.state.Store(callQueued)
 }
 
-// finish delivers the result to the caller if the call is still in the state given by the "from"
-// argument. Otherwise, it does nothing.
+// finish delivers the result to the caller if the call's state still equals the first argument. It
+// does nothing if the state has changed, for example because the caller abandoned the call.
 func (c *proposeCall) finish(from uint32, results []command.Result, err error) {
 	if c.state.CompareAndSwap(from, callFinished) {
 		c.results, c.err = results, err
@@ -86,7 +87,7 @@ type callPart struct {
 
 // callQueue is the FIFO queue of calls waiting for the proposer.
 type callQueue struct {
-	maxQueuedItems, maxQueuedBytes int // limits on the queue; they do not apply to a call that finds the queue empty
+	maxQueuedItems, maxQueuedBytes int // an empty queue accepts a call even if the call exceeds these limits
 	maxEntryItems, maxEntryBytes   int
 	maxEntryTouchedRowBytes        int
 
@@ -186,13 +187,11 @@ func (q *callQueue) nextEntry(e *inflightEntry) bool {
 }
 
 // yieldToCallers yields the processor, so that goroutines that are about to propose can join the
-// next entry.
+// next entry. It never sleeps, so it adds no latency on an idle node.
 //
-// This matters most for callers that just received a result and will propose again. Without the
-// yield, these callers would just miss the next entry. The callers would then split into two groups
-// that take turns, with one entry for each group.
-//
-// yieldToCallers never sleeps, so it adds no latency on an idle node.
+// This matters most for callers that propose in a loop. Without the yield, the next entry would be
+// filled just before the callers of the previous entry proposed again. The callers would split into
+// two groups that alternate, and each entry would serve only one group.
 func (q *callQueue) yieldToCallers() {
 	const rounds = 8
 	for range rounds {
@@ -236,9 +235,9 @@ func (q *callQueue) fillEntry(e *inflightEntry) {
 	}
 }
 
-// fitsInEntry reports whether e has space for c. If the small argument is true, the whole call must
-// fit. Otherwise, the call is split across entries and only its next item must fit. An empty entry
-// accepts a call of any size.
+// fitsInEntry reports whether e has space for c. A small call is one that is not split across
+// entries, so all of its items must fit. For any other call, only the next item must fit. The
+// result is true if e is empty, whatever the size of the call.
 func (q *callQueue) fitsInEntry(e *inflightEntry, c *proposeCall, small bool) bool {
 	n, size, touchedBytes := len(c.items), c.encodedBytesBound, c.currentSpan().touchedRowBytes
 	if !small {

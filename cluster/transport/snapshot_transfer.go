@@ -81,8 +81,8 @@ func (t *snapshotTransfer) logCompletion() {
 	}
 }
 
-// progressBytes returns the number of bytes transferred so far, capped at totalBytes. The count
-// includes the few bytes of the encoded request that precede the snapshot.
+// progressBytes returns the number of bytes transferred so far. The raw count also includes the
+// encoded request that precedes the snapshot, so the result is capped at totalBytes.
 func (t *snapshotTransfer) progressBytes() int64 { return min(t.transferredBytes.Load(), t.totalBytes) }
 
 func (t *snapshotTransfer) isComplete() bool { return t.transferredBytes.Load() >= t.totalBytes }

@@ -17,9 +17,9 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// destination identifies the target of a connection. Raft's transport passes only an address string
-// to Dial, and pools connections by that string. All the fields of destination are therefore
-// encoded in the address string.
+// destination identifies the target of a connection. It is encoded as a Raft address string,
+// because Raft's transport passes only that string to Dial. Raft also uses the string as the key of
+// its connection pool.
 type destination struct {
 	nodeID, addr       string
 	snapshotTransferID uint64 // nonzero only for a connection that sends a snapshot
@@ -89,8 +89,9 @@ func (s streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 		if d.snapshot == nil {
 			return nil, errors.Join(errSnapshotInterrupted, c.Close())
 		}
-		// Raise the TCP user timeout for a snapshot. If the receiver's disk is slow, the receiver
-		// may stop reading for longer than the default timeout allows.
+		// Allow a snapshot connection to stall for longer than other connections. A receiver with a
+		// slow disk may stop reading for a while, and the default TCP user timeout would then close
+		// the connection.
 		if u, ok := c.(interface{ SetUserTimeout(d time.Duration) }); ok {
 			u.SetUserTimeout(s.t.cfg.SnapshotSendStallTimeout)
 		}
@@ -151,8 +152,9 @@ func (c *outboundConn) Close() error {
 	return c.Conn.Close()
 }
 
-// SetDeadline implements net.Conn. Raft uses it to set one deadline for the whole transfer. A
-// snapshot connection ignores that deadline, because Write sets a separate deadline for each chunk.
+// SetDeadline implements net.Conn. On a snapshot connection, it does nothing. Raft sets one
+// deadline for the whole transfer, but a snapshot may take any amount of time as long as it makes
+// progress. Write therefore sets a separate deadline for each chunk.
 func (c *outboundConn) SetDeadline(at time.Time) error {
 	if c.snapshot != nil {
 		return nil
@@ -239,7 +241,8 @@ func (i *inboundConn) Read(b []byte) (int, error) {
 		n, err := i.Conn.Read(b)
 		return n, normalizeEOF(err)
 	}
-	// This node cannot vote while Raft waits here for more data, so limit the wait.
+	// Limit the wait for more snapshot data. Raft's main loop is blocked during this read, so this
+	// node cannot vote until the read returns.
 	_ = i.Conn.SetReadDeadline(time.Now().Add(i.t.cfg.SnapshotReceiveStallTimeout))
 	n, err := i.Conn.Read(b)
 	i.snapshot.addBytes(n)

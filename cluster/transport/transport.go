@@ -34,8 +34,9 @@ type Config struct {
 	// DialTimeout is the timeout for each connection attempt. Zero means 2s. It also determines how
 	// long reconnecting can take after a network partition heals.
 	DialTimeout time.Duration
-	// SnapshotReceiveStallTimeout is how long an inbound snapshot may make no progress. Zero means
-	// 5s. The node cannot vote while it waits.
+	// SnapshotReceiveStallTimeout is how long an inbound snapshot may stall before the transfer is
+	// aborted. Zero means 5s. While the node is waiting for snapshot data, it cannot vote in
+	// elections.
 	SnapshotReceiveStallTimeout time.Duration
 	// SnapshotSendStallTimeout is how long an outbound snapshot may make no progress. Zero means
 	// 15s.
@@ -124,9 +125,9 @@ func (t *Transport) Close() error {
 	return err
 }
 
-// AbortOutboundAndSnapshots aborts the operations that would delay Raft's shutdown. These are
-// outbound requests, and snapshot transfers in either direction. Any such operation that starts
-// later fails immediately. Inbound requests other than snapshots are still served.
+// AbortOutboundAndSnapshots aborts all outbound requests and all snapshot transfers, both inbound
+// and outbound, so that they do not delay Raft's shutdown. After the call, new outbound requests
+// and snapshot transfers fail immediately. The transport continues to serve other inbound requests.
 func (t *Transport) AbortOutboundAndSnapshots() {
 	t.mu.Lock()
 	t.cancelOutbound()
@@ -194,9 +195,12 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 	return newPipeline(p), nil
 }
 
-// AppendEntries implements raft.Transport. If the node is unreachable, a request other than a
-// heartbeat is retried as soon as a heartbeat to the node succeeds. The retry is not left to Raft,
-// because Raft's backoff grows to ten seconds. That backoff would delay a node that has come back.
+// AppendEntries implements raft.Transport. If the node is unreachable, AppendEntries waits for a
+// heartbeat to the node to succeed and then resends the request. Heartbeats themselves are not
+// resent.
+//
+// Raft would also retry the request, but its backoff grows to ten seconds. A node that has come
+// back could wait that long for its entries.
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	send := func() error { return t.raftTransport.AppendEntries(id, t.encodeTarget(id, addr), req, resp) }
 	if !isHeartbeat(req) {
@@ -214,9 +218,9 @@ func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 	return req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 }
 
-// heartbeatWaitTimeout limits how long a request waits for a successful heartbeat. Raft cannot stop
-// replicating to a node while a request is waiting. If the node is removed from the cluster,
-// replication to it can therefore take up to this much longer to stop.
+// heartbeatWaitTimeout limits how long a request to an unreachable node waits in
+// retryAfterHeartbeat. Raft cannot stop replicating to the node during that wait. After a node is
+// removed from the cluster, Raft may therefore take up to this long to stop replicating to it.
 const heartbeatWaitTimeout = 30 * time.Second
 
 // retryAfterHeartbeat calls the send function. If the call fails because the node is unreachable,
@@ -322,9 +326,11 @@ func (t *Transport) encodeTarget(id raft.ServerID, addr raft.ServerAddress) raft
 	return destination{nodeID: string(id), addr: t.resolveAddress(id, addr)}.encode()
 }
 
-// retryOnStaleConn sends a request, and retries it if the connection turns out to be closed. A
-// pooled connection may be dead because the other node has restarted. Without a retry, a candidate
-// would lose that node's vote. The request must be idempotent.
+// retryOnStaleConn sends a request, and retries it if the connection turns out to be closed. The
+// request must be idempotent.
+//
+// When a peer restarts, the pooled connections to it are dead. Without a retry, a vote request sent
+// over a dead connection would fail, and the candidate would lose the peer's vote.
 func (t *Transport) retryOnStaleConn(request func() error) error {
 	var err error
 	for range maxIdleConns + 1 {

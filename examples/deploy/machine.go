@@ -34,8 +34,9 @@ func (m appInstaller) registerHandlers(a *agent.Agent) {
 	agent.Handle(a, "app.state", m.appState)
 }
 
-// install is safe to run again after a crash at any point, because the release directory and the
-// link are each put in place by an atomic rename.
+// install installs the requested version and makes it the active version. It is safe to run again
+// after a crash at any point, because it uses atomic renames to create the release directory and to
+// switch the "current" link.
 func (m appInstaller) install(_ context.Context, j *agent.Job[InstallArgs]) (any, error) {
 	version := j.Args.Version
 	if !fs.ValidPath(version) || strings.Contains(version, "/") || version == "." {

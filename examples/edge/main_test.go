@@ -68,7 +68,7 @@ func TestResumesFromCheckpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	s <- 1
-	s <- 2 // the second read happens after the first checkpoint is stored
+	s <- 2 // this send returns only after the checkpoint for the first sample is stored
 	_ = first.Close()
 
 	file := filepath.Join(t.TempDir(), "sensor")

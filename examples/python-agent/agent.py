@@ -17,7 +17,7 @@ class Agent:
         self.ended = collections.deque(maxlen=1000)  # recently finished attempts, to detect duplicates
         self.slots, self.given, self.nodes = asyncio.Semaphore(slots), nodes, nodes
         self.ws, self.draining, self.seen, self.sent = None, False, 0, []  # self.sent holds the send time of each heartbeat
-        self.base = 0  # start of the lease: when the last acknowledged heartbeat or hello was sent
+        self.base = 0  # lease start: the send time of the latest hello or heartbeat that the node acknowledged
 
     def send(self, kind, key=None, **fields):
         if self.ws:
@@ -28,12 +28,12 @@ class Agent:
         return {"held": held, "outbox": [key._asdict() for key in self.outbox], "last_dispatch_seq": self.seen}
 
     def heartbeat(self):
-        self.sent.append(clock())  # before sending, so that the lease is never overestimated
+        self.sent.append(clock())  # record the time before sending, so that the lease is never overestimated
         self.send("heartbeat", seq=len(self.sent) - 1, **self.lists())
 
     def stop(self, key, outcome=None):
         if task := self.held.get(key):
-            task.outcome = task.outcome and outcome  # an outcome of None means that no result is reported
+            task.outcome = task.outcome and outcome  # None means "report no result", and is kept once set
             task.cancel()
 
     def dispatch(self, key, d):
@@ -69,7 +69,7 @@ class Agent:
         del self.held[key]
         self.ended.append(key)
         if task.outcome is None:
-            return self.heartbeat()  # lets the leader see that the attempt has stopped
+            return self.heartbeat()  # send no result; the heartbeat shows the leader that the attempt has stopped
         self.outbox[key] = {"outcome": task.outcome} if task.cancelled() else task.result()
         self.send("result", key, **self.outbox[key])
 

@@ -1,4 +1,5 @@
-# Launches in each region after its own approval and signal. A failed launch is rolled back too.
+# Launches in one region at a time. Each region needs an approval before the launch and a health
+# signal after it. On failure, the launches are rolled back, including a launch that itself failed.
 workflow: regional-launch
 on_failure: compensate
 steps:

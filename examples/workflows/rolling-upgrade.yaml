@@ -1,5 +1,5 @@
-# Upgrades machines in batches of 25%. Each batch waits for the previous batch, and the rollout
-# stops after the second failure.
+# Upgrades 25% of the machines at a time. Each batch starts after the previous batch has finished.
+# The rollout tolerates one failed machine and stops if a second machine fails.
 workflow: rolling-upgrade
 input:
   version: {type: string}

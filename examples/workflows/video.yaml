@@ -1,5 +1,5 @@
-# Runs several steps for each video. If a step fails, compensation deletes the stored copy of that
-# video only.
+# Copies and encodes each video in a list. If a step fails for one video, compensation deletes that
+# video's copy. The copies of the other videos are kept.
 workflow: video
 input:
   files: {type: array, items: {type: string}}

@@ -13,11 +13,11 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-// These statements create and read the backup table, which marks a database file as a backup and
-// records where it came from. A restore drops the table.
+// These statements create and read the table named "backup". That table marks a database file as a
+// backup and records where it came from. A restore drops the table.
 //
-// sqlConvertToBackup also clears the applied index and the snapshot marker, so that the file is not
-// tied to a position in any Raft log. It clears the stamp (file ID and transaction count) as well.
+// sqlConvertToBackup also clears the fields that tie the file to a running node: the Raft log
+// position, the snapshot marker and the stamp (file ID and transaction count).
 const (
 	sqlCreateBackupTable = "CREATE TABLE backup (made_at INTEGER, cluster_id TEXT, applied_index INTEGER, applied_term INTEGER, version TEXT)"
 	sqlConvertToBackup   = sqlCreateBackupTable + `;
@@ -61,10 +61,11 @@ func FreeBytesNeeded(size, reserve int64) int64 {
 }
 
 // Create writes a verified backup to path. It calls copyTo to copy the database to a temporary
-// file, then converts and checks that file. An existing file at path is replaced only if the checks
-// pass, and the temporary file is removed after an error. The diverged argument sets Info.Diverged.
+// file, converts the copy to a backup, checks it, and renames it to path. If a step before the
+// rename fails, the temporary file is removed and any existing file at path is kept.
 //
-// If the copied rows are corrupt, Create returns the result of onCorrupt.
+// The diverged argument sets Info.Diverged. If the check of the copied rows fails, Create passes
+// the error to onCorrupt and returns the result.
 func Create(ctx context.Context, path string, createdAt time.Time, version string, diverged bool, copyTo func(path string) error, onCorrupt func(error) error) (info Info, err error) {
 	part := path + ".part"
 	defer func() {

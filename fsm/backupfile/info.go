@@ -85,8 +85,10 @@ func errNewerBackup(version int) error {
 			"restore it with the version that created it, or a newer one", version, schema.NewestSupportedVersion)
 }
 
-// errDamagedBackup converts an error from reading a backup to an API error that reports the backup
-// as damaged. If ctx is cancelled or the file could not be opened, it reports that problem instead.
+// errDamagedBackup converts an error from reading a backup into a "backup_damaged" API error. There
+// are two exceptions, because they do not indicate damage. If ctx is cancelled, it returns the
+// cause of the cancellation. If the file could not be opened, it returns a "backup_unreadable"
+// error.
 func errDamagedBackup(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -143,8 +145,8 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 	return info, nil
 }
 
-// backupInvariants extends database.Invariants with checks of the backup table. The log index and
-// term keep growing after a restore, so their recorded values must be low enough to rule out an
+// backupInvariants extends database.Invariants with checks of the backup table. One check rejects a
+// very high log index or term, because these numbers keep growing after a restore and could
 // overflow.
 var backupInvariants = append(slices.Clone(database.Invariants), []database.Invariant{
 	{ViolationMessage: "the backup table does not have exactly one row", ViolationCountSQL: "SELECT count(*) <> 1 FROM backup"},

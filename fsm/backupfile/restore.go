@@ -20,11 +20,10 @@ import (
 // sqlRestoreBackup updates a backup's metadata so that the backup can be installed at a given index
 // and term of the cluster's Raft log.
 //
-//   - The time of the last log entry becomes the backup's time or the cluster's time, whichever is
-//     later. The result is capped at the current time. If a wrong clock has pushed the log's time
-//     into the future, a restore therefore repairs it.
+//   - The timestamp of the last log entry becomes min(max(backup's, cluster's), now). If a wrong
+//     clock has pushed that timestamp into the future, the restore brings it back to the present.
 //   - The ID counters never decrease, so IDs that were issued after the backup are not reused.
-//   - The backup's events are marked as trimmed, but they stay in the table. Triggers may still
+//   - The backup's events are marked as trimmed but are not deleted, because triggers may still
 //     need to process them. See feed.Feed.SubscribeIncludingTrimmed.
 const sqlRestoreBackup = `DROP TABLE backup;
 DELETE FROM feed WHERE idx >= ?1;
@@ -51,8 +50,8 @@ type RestoreTarget struct {
 	Now job.Time
 	// LongestLease is the longest lease that the cluster's agents may hold.
 	LongestLease job.Duration
-	// RestoreHoldDuration is how long the cluster's agents may keep running attempts that are not
-	// recorded in the backup.
+	// RestoreHoldDuration is how long to suspend dispatching after the restore. During that time,
+	// agents may still be running attempts that the backup does not record.
 	RestoreHoldDuration job.Duration
 }
 
@@ -73,10 +72,10 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 		}
 		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, to.SchemaVersion, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
-			if foreign { // agents of the cluster that created the backup may still be running attempts
+			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
 			}
-			if to.LongestLease > own { // agents may hold a lease that was granted after the backup
+			if to.LongestLease > own { // the cluster's agents may hold longer leases than the backup's settings allow for
 				row.LongestLease = to.LongestLease
 			}
 			row.RestoreIndex, row.RestoredAt, row.RestoreHoldDuration = to.Index, to.Now, to.RestoreHoldDuration
@@ -126,12 +125,12 @@ func clearDigest(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// editSettings changes the settings row of a backup.
+// editSettings calls the "change" callback on the settings row of a backup and stores the result.
 //
-// A backup may be too old to have a settings table. If the cluster's schema has no such table
-// either, editSettings does nothing. Otherwise, it first migrates the backup to the schema version
-// that added the table. It does not run later migrations, because those also change rows. The
-// leader proposes them after the restore.
+// If the backup predates the settings table, editSettings first migrates it to
+// schema.VersionSettings. Later migrations also change rows, so they are left for the leader to
+// propose after the restore. If the cluster's schema also predates the settings table, editSettings
+// does nothing.
 func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change func(*model.SettingsRow)) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {

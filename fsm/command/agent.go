@@ -32,9 +32,10 @@ type CordonAgents struct {
 	IDs      []string `msg:"i"`
 	Cordoned bool     `msg:"c,omitempty"`
 	Reason   string   `msg:"r,omitempty"`
-	// Until is when the cordon expires, or zero if it does not expire. In a command that uncordons,
-	// a nonzero Until is a condition: the cordon is removed only if it expires at exactly that
-	// time.
+	// Until is when the cordon expires, or zero if it does not expire.
+	//
+	// When uncordoning, a nonzero Until identifies the timed cordon to end. An agent is skipped if
+	// its current cordon has a different end time.
 	Until job.Time `msg:"u,omitempty"`
 }
 

@@ -57,8 +57,9 @@ func (*CancelBatch) Kind() Kind { return KindCancelBatch }
 // skipped and are not counted in the Result.
 type DeleteBatches struct {
 	Batches []job.ID `msg:"b"`
-	// AllNamespaces allows the batches to be in any namespace. It also allows deleting unfinished
-	// batches whose namespace no longer exists.
+	// AllNamespaces allows deleting batches from any namespace, not just the command's namespace.
+	// If a batch's namespace no longer exists, AllNamespaces also allows deleting the batch before
+	// it has finished.
 	AllNamespaces bool `msg:"a,omitempty"`
 }
 

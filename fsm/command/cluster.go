@@ -41,9 +41,9 @@ type Init struct {
 	ClusterID string `msg:"c"`
 	// PreviousClusterID is the ID to replace, or "" for a new cluster.
 	PreviousClusterID string `msg:"r,omitempty"`
-	// AfterRecovery marks the first entry after a recovery. IDs and revisions then continue from
-	// this entry's log index. This avoids reusing IDs and revisions that were issued by the lost
-	// entries.
+	// AfterRecovery marks the first log entry after a recovery. A recovery can lose entries that
+	// had already issued IDs and revisions. To avoid reusing those numbers, new IDs and revisions
+	// continue from this entry's log index.
 	AfterRecovery bool `msg:"b,omitempty"`
 }
 
@@ -66,8 +66,9 @@ type TrimFeed struct {
 // Kind implements Command.
 func (*TrimFeed) Kind() Kind { return KindTrimFeed }
 
-// Verify makes every node hash its logical rows as of this entry, in the background. Use
-// fsm.Machine.WaitForStateHash to get the hash.
+// Verify makes every node hash its state as of this log entry. The hash covers the contents of the
+// rows, not the bytes of the database file, and is computed in the background. Use
+// fsm.Machine.WaitForStateHash to get it.
 type Verify struct{}
 
 // Kind implements Command.

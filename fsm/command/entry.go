@@ -20,8 +20,9 @@ type Command interface {
 
 // Item is one command in a log entry, together with its metadata.
 type Item struct {
-	// Request makes the command idempotent: a repeated proposal returns the first result and is not
-	// applied again. Request is nil for commands whose preconditions already prevent duplicates.
+	// Request makes the command idempotent. If the same request is proposed again, the command is
+	// not applied a second time, and the original result is returned. Request is nil if the
+	// command's own preconditions already prevent it from being applied twice.
 	Request *Request
 	// RequestPart is the position of this command in a request that consists of several commands.
 	RequestPart uint32
@@ -34,8 +35,9 @@ type Item struct {
 
 // Entry is the decoded content of one Raft log entry.
 type Entry struct {
-	// LeaderTime is the time on the leader's clock when it proposed the entry. If the previous
-	// entry's time is later, the state machine uses that time instead.
+	// LeaderTime is the time on the leader's clock when it proposed the entry. The state machine
+	// normally uses it as the entry's timestamp. If the previous entry has a later timestamp, that
+	// timestamp is reused, so that timestamps never decrease.
 	LeaderTime job.Time
 	// WriterVersion is the Orrery version that wrote the entry.
 	WriterVersion string

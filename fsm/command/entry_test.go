@@ -173,7 +173,7 @@ func TestEverythingEncodableDecodes(t *testing.T) {
 			for _, f := range sliceFieldsOf(reflect.ValueOf(c), seen) {
 				name := fmt.Sprintf("%T: %s of length %d", c, f.Type(), n)
 				if f.Type().Elem().Size() > 64 && n > 100_001 {
-					continue // this size needs too much memory, and the field is already tested with smaller sizes
+					continue // this many large elements would need too much memory; shorter lengths already test the field
 				}
 				old := reflect.ValueOf(f.Interface())
 				f.Set(reflect.MakeSlice(f.Type(), n, n))
@@ -191,9 +191,9 @@ func TestEverythingEncodableDecodes(t *testing.T) {
 	}
 }
 
-// sliceFieldsOf returns the slice fields reachable from v, without descending into slices. It skips
-// struct fields that are already in seen, because a type is encoded by the same code wherever it
-// appears.
+// sliceFieldsOf returns the slice fields reachable from v. It does not look inside the elements of
+// slices. It skips the struct fields recorded in the "seen" map. Testing each field once is enough,
+// because a struct is encoded by the same code in every command that contains it.
 func sliceFieldsOf(v reflect.Value, seen map[string]bool) []reflect.Value {
 	switch v.Kind() {
 	case reflect.Slice:
@@ -291,8 +291,9 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		// After one decode, further round trips must not change the encoding. Otherwise a replica
-		// that reloads a row from disk would encode different bytes.
+		// Encoding e, decoding it and encoding it again must produce the same bytes both times.
+		// Otherwise a replica that has reloaded a row from disk would encode the row differently
+		// from a replica that has kept it in memory.
 		once := mustEncodeEntry(t, e)
 		again, err := Decode(once)
 		if err != nil {

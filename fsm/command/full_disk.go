@@ -62,8 +62,9 @@ func allowNever(Command, Origin) bool { return false }
 
 func allowAlways(Command, Origin) bool { return true }
 
-// allowSmallResult lets a running job finish if its result is small. These results need only a
-// bounded amount of space in total, because no new jobs are dispatched while the disk is full.
+// allowSmallResult accepts a Finish command with a small result or error, so that running jobs can
+// finish while the disk is full. No new jobs are dispatched during that time, so the number of such
+// commands is bounded.
 func allowSmallResult(c Command, _ Origin) bool {
 	f, ok := c.(*Finish)
 	if !ok {
@@ -107,8 +108,9 @@ func allowSmallRunStop(c Command, _ Origin) bool {
 	return ok && len(a.JobsToSubmit)+len(a.RunsToStart)+len(a.Events)+len(a.MessagesToRuns) == 0 && len(a.JobsToCancel) <= maxCancelledJobsOnFullDisk && a.Msgsize() <= maxRunStopBytesOnFullDisk
 }
 
-// allowLeaderCursorUpdate allows leader services to record their progress. These commands overwrite
-// an existing value, so they need no additional space.
+// allowLeaderCursorUpdate accepts commands in which a leader service records its progress, such as
+// its position in the event feed. They overwrite an existing value and need no additional space. A
+// SeenEvents command that also reports trigger errors is rejected.
 func allowLeaderCursorUpdate(c Command, from Origin) bool {
 	seen, ok := c.(*SeenEvents)
 	return from.FromLeaderService && (!ok || len(seen.Errors) == 0)

@@ -91,8 +91,9 @@ type Assign struct {
 }
 
 // RateCharge sets the earliest time at which the next job that uses Key may start. The time is
-// given as a delay from the entry's timestamp. An absolute time would be unreliable, because
-// different leaders have different clocks. Entry timestamps, in contrast, never decrease.
+// expressed as a delay from the entry's timestamp, because entry timestamps never decrease. An
+// absolute time from the leader's clock would be unreliable after a leader change, because the new
+// leader's clock may differ.
 type RateCharge struct {
 	Key model.Key `msg:"k"`
 	// DelayMicros is how long after the entry's time the next job may start, in microseconds. It is
@@ -162,9 +163,10 @@ type SaveCheckpoint struct {
 // Kind implements Command.
 func (*SaveCheckpoint) Kind() Kind { return KindSaveCheckpoint }
 
-// AppendLog appends lines to an attempt's log. Duplicate lines are ignored. If sequence numbers are
-// missing before a line, the line's DroppedLines field must account for the gap. Otherwise the line
-// is ignored.
+// AppendLog appends lines to an attempt's log. Duplicate lines are ignored.
+//
+// A line that skips sequence numbers is ignored too, unless its DroppedLines field covers the gap.
+// For example, line 8 may follow line 5 only if its DroppedLines is at least 2.
 type AppendLog struct {
 	Job   job.ID        `msg:"j"`
 	Fence job.Fence     `msg:"f"`
@@ -204,9 +206,10 @@ type Finish struct {
 	// StepWait is set if the job was snoozed because one of its durable steps is waiting for a
 	// signal or a timer. NextState is then Scheduled, and RunAt is zero.
 	StepWait *job.StepWait `msg:"w,omitempty"`
-	// NextTransition, if not nil, advances the job's workflow run in the same log entry. It takes
-	// effect only if this job's result is the run's only unprocessed message. Otherwise a later
-	// entry advances the run.
+	// NextTransition, if not nil, advances the job's workflow run in the same log entry. The leader
+	// computed it on the assumption that this job's result is the only message in the run's inbox.
+	// If the inbox has other messages, or the run has advanced in the meantime, NextTransition is
+	// ignored and a later entry advances the run.
 	NextTransition *AdvanceRun `msg:"th,omitempty"`
 }
 
@@ -300,9 +303,10 @@ type SetQueue struct {
 	Queue  string `msg:"q"`
 	Paused bool   `msg:"p,omitempty"`
 	Reason string `msg:"r,omitempty"`
-	// Until is when the pause expires, or zero if it does not expire. In a command that resumes the
-	// queue, a nonzero Until is a condition: the pause is removed only if it expires at exactly
-	// that time.
+	// Until is when the pause expires, or zero if it does not expire.
+	//
+	// When resuming the queue, a nonzero Until identifies the timed pause to end. The command is
+	// ignored if the current pause has a different end time.
 	Until job.Time `msg:"u,omitempty"`
 }
 

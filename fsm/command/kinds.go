@@ -90,8 +90,9 @@ const (
 type kindInfo struct {
 	name       string
 	newCommand func() Command
-	// createsRows is true if the command creates jobs, custom events or rows that stay in memory.
-	// The leader rejects such commands when the cluster is at capacity.
+	// createsRows is true if the command creates jobs or custom events, or adds rows to a table
+	// that is kept entirely in memory. The leader rejects such commands when the cluster is at
+	// capacity.
 	createsRows bool
 	// minSchemaVersion is the schema version that introduced the kind. The leader does not propose
 	// the command until the cluster has migrated to that version.
@@ -218,8 +219,8 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// CreatesRows reports whether commands of this kind create jobs, custom events or rows that stay in
-// memory.
+// CreatesRows reports whether commands of this kind create jobs or custom events, or add rows to a
+// table that is kept entirely in memory.
 func (k Kind) CreatesRows() bool { return k.info().createsRows }
 
 // MinSchemaVersion returns the schema version that introduced the kind, or zero if the kind is

@@ -31,8 +31,8 @@ func TestKindTable(t *testing.T) {
 			t.Errorf("kinds %d and %d are both named %q", other, k, k)
 		}
 		names[k.String()] = k
-		// Kinds are numbered in the order they were added, so a kind never requires an older schema
-		// version than the previous kind.
+		// Kinds are numbered in the order in which they were added, so each kind must require the
+		// same schema version as the previous kind or a later one.
 		if k.MinSchemaVersion() < minVersion {
 			t.Errorf("%s requires schema version %d, want at least %d like the previous kind", k, k.MinSchemaVersion(), minVersion)
 		}

@@ -35,9 +35,9 @@ type StartOperation struct {
 // Kind implements Command.
 func (*StartOperation) Kind() Kind { return KindStartOperation }
 
-// StepOperation applies a bulk operation to a group of jobs and atomically advances the operation's
-// position. The command is rejected unless the operation's revision is ExpectedRev. This check
-// prevents a step from being applied twice.
+// StepOperation processes the next group of jobs in a bulk operation. It changes the jobs and
+// records the operation's progress atomically. To prevent a step from being applied twice, the
+// command is rejected if the operation's revision differs from ExpectedRev.
 type StepOperation struct {
 	Operation   job.ID `msg:"o"`
 	ExpectedRev uint64 `msg:"v"`

@@ -28,7 +28,8 @@ func newPooled(k Kind) Command {
 }
 
 // Release returns the commands of a decoded entry to their pools. The caller must not use the entry
-// or its commands afterward, but may keep values that the commands point to.
+// or its commands afterward. Only the command structs are reused, so slices and pointers copied
+// from their fields remain valid.
 func (e *Entry) Release() {
 	for i := range e.Items {
 		switch c := e.Items[i].Command.(type) {

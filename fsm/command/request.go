@@ -7,11 +7,9 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// RequestTTL is how long the result of a request is kept after the request is applied. The time is
-// measured by the timestamps of log entries.
-//
-// The value is copied into each Request, and nodes use the copy. Nodes therefore behave identically
-// even if they were built with different values of this constant.
+// RequestTTL is how long the result of an applied request is kept, as measured by the timestamps of
+// log entries. The state machine does not read this constant. It reads Request.TTL from the log, so
+// nodes expire results at the same time even if their builds define different values here.
 const RequestTTL = 10 * job.Minute
 
 // MaxRequestIDBytes is the maximum length of a request ID.

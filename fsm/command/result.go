@@ -19,16 +19,20 @@ type Result struct {
 	// Jobs lists the jobs of a SubmitAll, in submission order.
 	Jobs []job.ID `msg:"js,omitempty"`
 	// Existing is true if the submission matched an existing job, so no job was created. The Job
-	// field then holds the existing job's ID. DedupOutcome describes how the submission was merged
-	// into the existing job. If the job was found by its idempotency key, DedupOutcome is zero.
+	// field then holds the existing job's ID.
+	//
+	// DedupOutcome describes how a duplicate submission was merged into that job. It is zero if the
+	// submission matched by idempotency key rather than by deduplication key.
 	Existing     bool             `msg:"x,omitempty"`
 	DedupOutcome job.DedupOutcome `msg:"jn,omitempty"`
 	// Dispatched reports that this entry dispatched the job to the agent in Submit.Assign. It is
 	// never set in a replayed result.
 	Dispatched bool `msg:"d,omitempty"`
-	// Run is the ID of the workflow run that the command started. If the command finished a
-	// workflow step, Run is the ID of that step's run. Transitioned is true if the same entry also
-	// applied the run's next transition. A replayed result has neither field set.
+	// Run is the ID of the workflow run that the command started, or of the run whose step the
+	// command finished.
+	//
+	// Transitioned is true if the same log entry also advanced that run by one transition. Neither
+	// field is set in a replayed result.
 	Run          job.ID `msg:"ru,omitempty"`
 	Transitioned bool   `msg:"tu,omitempty"`
 	// Replayed reports that the request was already applied by the entry at Index. Nothing was

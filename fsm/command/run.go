@@ -49,11 +49,12 @@ type StartRun struct {
 	// request.
 	IdempotencyKey string `msg:"k,omitempty"`
 	BodyHash       []byte `msg:"h,omitempty"`
-	// TriggeringRunID identifies the workflow run that caused the triggering event, either directly
-	// or through one of its jobs. It is zero if no workflow run caused the event. The new run joins
-	// the triggering run's chain (see model.RunChain).
+	// TriggeringRunID is set when an event triggers the new run, and that event came from another
+	// workflow run or from one of that run's jobs. It is the ID of the other run. The new run joins
+	// the other run's chain (see model.RunChain).
 	TriggeringRunID job.ID `msg:"o,omitempty"`
-	// AfterTriggerError is copied to the new run's chain; see model.RunChain.
+	// AfterTriggerError is true if the run is a consequence of a workflow.trigger_failed event. See
+	// model.RunChain.AfterTriggerError.
 	AfterTriggerError bool `msg:"af,omitempty"`
 	// FirstTransition is the run's first transition. The state machine fills in the run ID. If
 	// FirstTransition is nil, a later entry advances the run.
@@ -84,14 +85,14 @@ type AdvanceRun struct {
 	ExpectedTransitionCount uint64              `msg:"t,omitempty"`
 	Transition              model.RunTransition `msg:"c"`
 	// JobsToSubmit and RunsToStart are the jobs and child runs that the transition starts. Each
-	// executes a workflow step, which is identified by the RunStep field of a job and by the Parent
-	// field of a child run.
+	// job's RunStep field and each child run's Parent field identify the workflow step that it
+	// executes.
 	JobsToSubmit []Submit        `msg:"j,omitempty"`
 	RunsToStart  []model.RunSpec `msg:"rs,omitempty"`
-	// StepEndedMessages holds results that the leader supplies itself, because no job or child run
-	// will report them. This happens if a step or loop item failed to start, or if it started a
-	// detached workflow run (one that it does not wait for). The same log entry delivers these
-	// messages to the inbox.
+	// StepEndedMessages holds step results to add to the run's inbox in this log entry. Normally a
+	// job or child run reports a step's result. The leader supplies the result itself in two cases:
+	//   - A step or loop item failed to start.
+	//   - A step or loop item started a detached workflow run, which it does not wait for.
 	StepEndedMessages []model.RunMessage `msg:"e,omitempty"`
 	// JobsToCancel lists the jobs that the transition cancels. MessagesToRuns lists the messages
 	// that it sends to its child runs or ancestors.
@@ -160,8 +161,8 @@ type SeenEvents struct {
 type TriggerError struct {
 	Workflow model.Key `msg:"w"`
 	Text     string    `msg:"t"`
-	// SuppressEvent, if true, causes the error to be recorded without emitting an event. See
-	// model.RunChain.AfterTriggerError.
+	// SuppressEvent records the error without emitting a workflow.trigger_failed event. It is set
+	// when that event could repeat forever; see model.RunChain.AfterTriggerError for an example.
 	SuppressEvent bool `msg:"q,omitempty"`
 }
 

@@ -80,10 +80,12 @@ type Tick struct {
 	// if the revision has changed.
 	ScheduleRev uint64   `msg:"v"`
 	Planned     job.Time `msg:"p"`
-	// RequiredCursor is a precondition: the schedule's cursor must already have reached this
-	// position. The check matters if the command for an earlier tick was rejected. Without the
-	// check, this command would move the cursor past the earlier tick, which would then never be
-	// recorded.
+	// RequiredCursor is the minimum value that the schedule's cursor must have. If the cursor is
+	// lower, the command is rejected.
+	//
+	// This prevents ticks from being lost. Suppose that the leader proposes ticks for 10:00 and
+	// 10:01, and the first command is rejected. Without this check, the second command would move
+	// the cursor past 10:00, and that tick would never be recorded.
 	RequiredCursor job.Time `msg:"af,omitempty"`
 	// LastPlanned is the last planned time of a range of ticks, or zero for a single tick. Count is
 	// the number of ticks, or a lower bound if CountIsLowerBound is set.
@@ -91,15 +93,17 @@ type Tick struct {
 	Count             int      `msg:"c"`
 	CountIsLowerBound bool     `msg:"l,omitempty"`
 	// Action is TickFired, TickCaughtUp, TickQueued, TickMissed, TickSkipped or TickPaused.
-	// TickFired and TickCaughtUp create the job. If the schedule does not allow overlap, these two
-	// actions are rejected while the schedule has unfinished jobs.
+	//
+	// TickFired and TickCaughtUp create the tick's job. Both are rejected if the schedule forbids
+	// overlap and one of its earlier jobs is still unfinished.
 	Action job.TickAction `msg:"a"`
 	Reason string         `msg:"r,omitempty"`
 	// NextTickAt is the first planned time after this tick, or zero if there is none.
 	NextTickAt job.Time `msg:"x,omitempty"`
 	// RunSpec is the run to start if the schedule targets a workflow instead of a job.
 	RunSpec *model.RunSpec `msg:"rn,omitempty"`
-	// TemplateKeys replace the computed keys of the schedule's template. Nil leaves them unchanged.
+	// TemplateKeys, if not nil, replaces the concurrency, rate and fairness keys in the schedule's
+	// job template.
 	TemplateKeys *TemplateKeys `msg:"k,omitempty"`
 }
 
@@ -158,8 +162,9 @@ type ReportTicks struct {
 	Schedule   string `msg:"s"`
 	ScheduleID job.ID `msg:"i"`
 	Agent      string `msg:"a"`
-	// AgentRev is the schedule revision that the agent has. NextTickAt is the next planned time
-	// after the reported ticks. If AgentRev is not the current revision, NextTickAt is ignored.
+	// AgentRev is the revision of the schedule that the agent is using. NextTickAt is the agent's
+	// next planned tick after the reported ticks. It is ignored if AgentRev is outdated, because
+	// the agent then computed it from an old definition.
 	AgentRev   uint64      `msg:"v"`
 	NextTickAt job.Time    `msg:"x,omitempty"`
 	Ticks      []LocalTick `msg:"t,omitempty"`
@@ -179,7 +184,8 @@ type LocalTick struct {
 	// created no job.
 	Attempts      []job.Attempt `msg:"at,omitempty"`
 	FinalJobState job.State     `msg:"st,omitempty"`
-	// These fields override the corresponding fields of the schedule's template.
+	// These fields describe the job that the agent actually ran. They override the corresponding
+	// fields of the schedule's current template.
 	Type         string   `msg:"t,omitempty"`
 	Payload      job.JSON `msg:"p,omitempty"`
 	PayloadBytes []byte   `msg:"pb,omitempty"`

@@ -21,9 +21,9 @@ func (it *Item) encodedNamespace() string {
 // namespaceAndActorSize returns an upper bound on the bytes that appendNamespaceAndActor appends.
 func (it *Item) namespaceAndActorSize() int { return 1 + 2*(2+2) + len(it.Namespace) + len(it.Actor) }
 
-// appendNamespaceAndActor encodes the item's namespace and actor as a map, which precedes the
-// item's kind. To save space, the map is omitted if the previous item has the same namespace and
-// actor. The first item is compared with an empty namespace and actor.
+// appendNamespaceAndActor appends the item's namespace and actor to b, encoded as a map. To save
+// space, it appends nothing if both are the same as in the previous item, "before". For the first
+// item, "before" is nil, and the map is omitted if the item has the default namespace and no actor.
 func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) {
 	if before == nil {
 		before = &Item{}

@@ -18,9 +18,9 @@ type SetSettings struct {
 // Kind implements Command.
 func (*SetSettings) Kind() Kind { return KindSetSettings }
 
-// NarrowLease is proposed after the lease setting has been shortened. It records that every agent
-// has switched to the new duration, so no agent still holds a longer lease. The command is ignored
-// unless SettingsRev is the current revision of the settings.
+// NarrowLease records that no agent holds a lease longer than the current lease setting. The leader
+// proposes it after the setting has been shortened and every agent has switched to the new
+// duration. The command is ignored if the settings have changed since revision SettingsRev.
 type NarrowLease struct {
 	SettingsRev uint64 `msg:"rv"`
 }

@@ -22,7 +22,9 @@ type ChangeTwin struct {
 	Replace bool     `msg:"r,omitempty"`
 	// Precondition is checked against the document's version.
 	Precondition Condition `msg:"w"`
-	// SeenDesiredVersion and Error are set when an agent reports its state; see job.Twin.
+	// SeenDesiredVersion and Error are set when an agent reports its state. SeenDesiredVersion is
+	// the latest version of the desired state that the agent has received. The values are stored in
+	// the ObservedVersion and Error fields of job.Twin.
 	SeenDesiredVersion uint64 `msg:"s,omitempty"`
 	Error              string `msg:"e,omitempty"`
 }

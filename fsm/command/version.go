@@ -1,8 +1,8 @@
 package command
 
-// Versioned is implemented by commands that gained fields in a later schema version. Such fields
-// must not be used until the cluster has migrated to that version. An older node would skip the
-// fields, and its state would diverge.
+// Versioned is implemented by commands that have fields that are newer than the command itself.
+// Such a field must not be set until the cluster has migrated to the schema version that added it.
+// An older node would ignore the field, and its state would diverge.
 type Versioned interface {
 	Command
 	// MinSchemaVersion returns the schema version required by the fields that are set in the

@@ -52,9 +52,10 @@ func (e *Estimator) JobCost(id job.ID) int {
 }
 
 // AddJobCost adds the cost of changing the given jobs to c. The cost includes each job's
-// dependencies, because their rows are rewritten when the job stops waiting for them. If a job is
-// large and not in memory, its dependencies are not counted. Finding them would require loading the
-// job.
+// dependencies, because their rows are rewritten when the job stops waiting for them.
+//
+// The dependencies of a large job that is not cached are left out, because finding them would
+// require loading the large job.
 func (e *Estimator) AddJobCost(c *EntryCost, ids ...job.ID) {
 	for _, id := range ids {
 		e.addOneJobCost(c, id)
@@ -83,9 +84,10 @@ func (e *Estimator) addOneJobCost(c *EntryCost, id job.ID) {
 	}
 }
 
-// batchCostShare returns the part of a batch's cost that is charged to the job with the given ID.
-// Finishing the job may end its batch and the parent batches, which rewrites those batches and
-// creates their callbacks. The cost of each batch is divided among its unfinished members.
+// batchCostShare returns one job's share of the cost of ending its batch. When the job finishes,
+// the batch and its ancestors may end too, which rewrites their rows and creates their callback
+// jobs. Each batch's cost is divided evenly among its unfinished members. For example, if a batch
+// has 10 unfinished jobs, each job is charged a tenth of that batch's cost.
 func (e *Estimator) batchCostShare(id job.ID) (n int) {
 	if e.liveStore.Tables.Batches.PendingCallbackBytes.Load() <= minCallbackBytesToCount {
 		return 0
@@ -106,14 +108,14 @@ func (e *Estimator) batchCostShare(id job.ID) (n int) {
 	return n
 }
 
-// ItemsFittingInEntry returns n such that items[:n] fit into one log entry. The first item always
-// fits. It also returns the approximate size of the rows that those items load or copy (see
-// WriteAmplificationBytes). The rows stay in memory until the entry is flushed.
+// ItemsFittingInEntry returns the number of leading items that fit into one log entry of at most
+// "limit" bytes of cost. The first item always fits. The second result is the approximate size of
+// the rows that those items load or copy (see WriteAmplificationBytes). Those rows stay in memory
+// until the entry is flushed.
 //
-// Related jobs, such as dependencies, do not count toward the limit argument. They have a separate
-// budget of MaxRelatedBytes, which is the same budget that an atomic batch gets. A related job is
-// rewritten once per entry, so splitting items that share related jobs across entries would repeat
-// the rewrite in every entry.
+// Related jobs, such as dependencies, have a separate budget of MaxRelatedBytes and do not count
+// toward the limit. This helps to keep items that share related jobs in one entry. If the items
+// were split up, every entry would rewrite the same related jobs.
 func (e *Estimator) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes int) {
 	if e == nil {
 		return len(items), 0
@@ -132,12 +134,12 @@ func (e *Estimator) ItemsFittingInEntry(items []command.Item, limit int) (n, byt
 	return n, bytes
 }
 
-// entrySplitCostFactor lets an entry hold more dependencies when its related jobs are large. Each
-// byte of related jobs adds this many bytes to the entry's budget for dependencies.
+// entrySplitCostFactor discourages splitting a request whose dependencies have large rows. When
+// ItemsFittingInEntry decides whether an entry is full, it subtracts
+// entrySplitCostFactor*RelatedBytes from the cost of the entry's dependencies.
 //
-// A request with many dependencies may be split into several entries, and each entry rewrites the
-// related jobs again. The factor is chosen so that these repeated rewrites total at most
-// MaxRelatedBytes.
+// Splitting is expensive, because each entry rewrites the shared rows again. The factor is chosen
+// so that these repeated rewrites total at most MaxRelatedBytes.
 const entrySplitCostFactor = job.MaxBatchJobs*costBytesPerDependency/MaxRelatedBytes + 1
 
 func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.Command) {
@@ -236,10 +238,9 @@ func (e *Estimator) addRelatedCost(cost *EntryCost, namespace string, c *command
 	}
 }
 
-// costBytesPerDependency is the cost assigned to one dependency. The value is deliberately higher
-// than the memory that a dependency uses, because a dependency takes as long to apply as a whole
-// submission. The high cost keeps an entry from holding too many dependencies before it reaches its
-// size limit.
+// costBytesPerDependency is the cost of one dependency, for the purpose of filling a log entry. It
+// reflects time rather than memory. A dependency uses much less memory than this, but takes as long
+// to apply as a whole submission. The high value limits the number of dependencies in an entry.
 const costBytesPerDependency = 32 << 10
 
 func dependencyCount(s *model.Spec) int {

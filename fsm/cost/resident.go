@@ -50,9 +50,10 @@ func (e *Estimator) CheckTriggerMemory(it *command.Item) *job.Error {
 		WithHint("move its steps to a child workflow, delete other workflows with event triggers, or raise --memory on all nodes")
 }
 
-// GrowsResidentMemory reports whether a command adds to the rows that always stay in memory. This
-// is the case if the command creates such a row, or could enlarge one without bound. For a command
-// that submits or edits a job, the result is true only if the command creates a new queue.
+// GrowsResidentMemory reports whether a command would increase the memory used by resident rows,
+// which are the rows that always stay in memory. It returns true if the command creates a resident
+// row, or if it could enlarge one without bound. Jobs are not resident, so submitting or editing a
+// job counts only if it creates a queue.
 func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	if e == nil {
 		return false

@@ -34,7 +34,7 @@ func (d *DB) BeginSnapshot(ctx context.Context) (*ReadSnapshot, error) {
 	if r.Conn, err = r.pool.Conn(ctx); err == nil {
 		_, err = r.ExecContext(ctx, "BEGIN")
 	}
-	if err == nil { // SQLite takes the snapshot at the transaction's first read
+	if err == nil { // read a row now, because SQLite does not take the snapshot until the first read
 		err = r.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(new(int64))
 	}
 	if err != nil {
@@ -51,9 +51,11 @@ func (r *ReadSnapshot) Close() error {
 	return r.pool.Close()
 }
 
-// CopyTo writes the snapshot to a new file, fsyncs the file and returns its size. The parameter
-// "reserve" is the disk space that is normally kept free, in bytes. If the copy would use too much
-// of that space, CopyTo fails without writing.
+// CopyTo writes the snapshot to a new file, fsyncs the file and returns its size.
+//
+// The parameter "reserve" is the number of bytes that are normally kept free on the disk. The copy
+// may use part of this reserve. If it would leave too little free space, CopyTo fails without
+// writing.
 func (r *ReadSnapshot) CopyTo(ctx context.Context, path string, reserve int64) (size int64, err error) {
 	before, err := os.Stat(r.databasePath)
 	if err != nil {

@@ -34,7 +34,7 @@ type DB struct {
 	writerConn         *sql.Conn // the writer's only connection
 	writerDriverConn   driver.Conn
 	writerStatements   map[string]*Statement // prepared on writerConn, keyed by SQL text
-	lastCommitStamp    fileStamp             // written by the last committed transaction
+	lastCommitStamp    fileStamp             // the stamp that the last committed transaction wrote; see stamp.go
 	walCheckpointPages int                   // see setCheckpointThreshold
 	encodeBuf          []byte                // see Tx.EncodeWithChecksum
 
@@ -44,8 +44,8 @@ type DB struct {
 	lookupPool *sql.DB
 	// lookupStatements holds the statements prepared on lookupPool, keyed by SQL text.
 	//
-	// It is a plain map rather than a sync.Map to keep builds fast. The implementation of sync.Map
-	// is generic, so Go would compile it again in every package that uses DB, even indirectly.
+	// Using a sync.Map here would slow down builds. Its implementation is generic, so Go would
+	// recompile it for every package that uses DB, even indirectly.
 	lookupStatements   map[string]*sql.Stmt
 	lookupStatementsMu sync.RWMutex
 }
@@ -85,9 +85,9 @@ func writerDSN(path string) (string, error) {
 		"synchronous(NORMAL)",
 		"temp_store(MEMORY)",
 	}
-	// Set auto_vacuum only for a new file. In an existing file, the pragma would commit a
-	// transaction of its own. That transaction would be missing from the file's transaction count,
-	// which must be exact (see stamp.go).
+	// Set auto_vacuum only for a new file. On an existing file, the pragma commits a transaction
+	// that does not advance the file's stamp. The stamp must count every transaction (see
+	// stamp.go).
 	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
 		pragmas = slices.Insert(pragmas, 1, "auto_vacuum(INCREMENTAL)")
 	}

@@ -97,8 +97,8 @@ func OpenImmutable(path string) (*sql.DB, error) {
 }
 
 // CheckReceivedFile verifies the pages, schema and invariants of a database file received from
-// another node. It rebuilds damaged indexes. If all checks pass, it calls inspect with a connection
-// to the file and returns the error from inspect.
+// another node. If only the indexes are damaged, it rebuilds them. If all checks pass, it calls the
+// "inspect" callback with a connection to the file, and returns the callback's error.
 func CheckReceivedFile(ctx context.Context, path string, migrations []schema.Migration, log *slog.Logger, inspect func(Queryer) error) error {
 	if err := checkOpenable(path, os.O_RDWR); err != nil {
 		return err

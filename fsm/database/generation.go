@@ -81,9 +81,10 @@ func FindCurrentGeneration(dir string) (Generation, error) {
 	return g, nil
 }
 
-// adviceForBadCurrentFile returns the fix to suggest when the CURRENT file does not point to a
-// database. If any generation has a database, the fix is to write the name of the newest such
-// generation into CURRENT. If none does, the result is the general advice for a lost database.
+// adviceForBadCurrentFile returns the advice to give an operator when the CURRENT file does not
+// point to a database. The parameter "found" lists the existing generation numbers in ascending
+// order. The advice is to point CURRENT at the newest generation that contains a database file. If
+// no generation contains one, the result is remedy.LostDatabaseAdvice.
 func (g Generation) adviceForBadCurrentFile(found []int) string {
 	for _, g.Number = range slices.Backward(found) {
 		if _, err := os.Stat(g.DatabasePath()); err == nil {

@@ -48,9 +48,9 @@ func Quarantine(dir string) (path string, err error) {
 	if err := os.Mkdir(path, 0o700); err != nil {
 		return "", fmt.Errorf("quarantine the database: %w", err)
 	}
-	// The names are sorted, so the CURRENT file is moved before the generation directories. If the
-	// process crashes midway, no CURRENT file points to the remaining directories. The node
-	// therefore cannot mistake one of them for the current database.
+	// The order matters: "CURRENT" sorts before "gen-N", so it is moved first. If the process
+	// crashes midway, the generation directories that remain have no CURRENT file pointing to them,
+	// and the node cannot mistake one of them for the current database.
 	for _, name := range move {
 		if err := os.Rename(filepath.Join(dir, name), filepath.Join(path, name)); err != nil {
 			return "", fmt.Errorf("quarantine the database: %w", err)

@@ -126,9 +126,9 @@ func LookupDoc[T any, P record.Document[T]](ctx context.Context, d *DB, query st
 	return v, nil
 }
 
-// lookupStatement returns the prepared statement for query. It prepares each statement on first
-// use. Open cannot prepare them in advance, because a database with an older schema may lack some
-// of the tables.
+// lookupStatement returns the prepared statement for query, preparing it on first use. Statements
+// cannot be prepared when the database is opened, because an older schema may not have all the
+// tables that they refer to.
 func (d *DB) lookupStatement(ctx context.Context, query string) (*sql.Stmt, error) {
 	d.lookupStatementsMu.RLock()
 	known := d.lookupStatements[query]

@@ -46,7 +46,7 @@ var quotedOrBlankSQL = regexp.MustCompile(`'[^']*'|"[^"]*"|` + "`[^`]*`" + `|\[[
 // editing a comment in a migration would make existing databases fail the schema check.
 func normalizeSQL(text string) string {
 	if strings.Contains(text, "\x00") {
-		return text // SQLite ignores all text after a NUL, so stripping a comment that contains one could change the meaning
+		return text // SQLite stops parsing at a NUL, even inside a comment, so removing comments could change the meaning
 	}
 	return quotedOrBlankSQL.ReplaceAllStringFunc(text, func(match string) string {
 		if strings.ContainsAny(match[:1], "'\"`[") {
@@ -60,9 +60,9 @@ func normalizeSQL(text string) string {
 // no size limit, because a process uses only a few schemas.
 var schemaObjectCache sync.Map // maps string to []schemaObject
 
-// ExpectedSchemaObjects returns the tables and indexes of a schema version. The optional trailing
-// arguments are additional SQL statements, whose tables and indexes are also included. The caller
-// must not modify the result.
+// ExpectedSchemaObjects returns the tables and indexes that a database with the given schema
+// version should have. The result also includes any tables and indexes created by the SQL
+// statements in "more". The caller must not modify the result.
 func ExpectedSchemaObjects(ctx context.Context, list []schema.Migration, version int, more ...string) ([]schemaObject, error) {
 	key := fmt.Sprint(list, version, more)
 	if objects, ok := schemaObjectCache.Load(key); ok {
@@ -98,12 +98,12 @@ func computeSchemaObjects(ctx context.Context, list []schema.Migration, version 
 	return readSchemaObjects(ctx, db)
 }
 
-// CheckSchemaObjects compares the SQL text of a database's schema with the result of
-// ExpectedSchemaObjects, ignoring comments. It returns a description of the first difference, or ""
-// if there is none.
+// CheckSchemaObjects checks that a database has exactly the tables and indexes returned by
+// ExpectedSchemaObjects. It compares their SQL text, ignoring comments, and returns a description
+// of the first difference, or "" if there is none.
 //
-// SQLite does not know which schema to expect. Without this check, SQLite would open a file with a
-// missing column, and would execute any SQL trigger that someone had added to the file.
+// SQLite itself accepts any valid schema. Without this check, a node would open a file with a
+// missing column, or run an SQL trigger that someone had added to the file.
 func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration, more ...string) (detail string, err error) {
 	var version int
 	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {

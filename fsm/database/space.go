@@ -8,14 +8,14 @@ import (
 	"strconv"
 )
 
-// SQLite checkpoints its write-ahead log (WAL) when the WAL reaches this many pages.
+// SQLite checkpoints its write-ahead log (WAL) when the WAL reaches one of these sizes, in pages.
 //
-// A large checkpoint can delay the whole cluster. The checkpoint competes with the Raft log for the
-// disk, and all nodes reach the threshold at about the same time. Even a light load reaches the
-// threshold within seconds, because every flush appends new copies of the same pages to the WAL.
+// A large checkpoint can stall the whole cluster, because it competes with the Raft log for the
+// disk, and all nodes checkpoint at about the same time. This can happen even under a light load,
+// because every flush appends new copies of the same pages and the WAL fills within seconds.
 //
-// An idle node therefore uses a low threshold, which keeps checkpoints too small to notice. A busy
-// node uses a higher threshold, because under load it is more important to checkpoint less often.
+// A lightly loaded node therefore uses a low threshold, which keeps each checkpoint too small to
+// notice. A busy node uses a higher threshold, because it gains more from checkpointing less often.
 // See docs/internals/performance.md.
 const (
 	IdleCheckpointPages = 250

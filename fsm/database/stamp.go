@@ -52,9 +52,9 @@ func (s fileStamp) next() fileStamp {
 const (
 	sqlWriteStamp = "UPDATE meta SET stamp = ?"
 	sqlReadStamp  = "SELECT stamp FROM meta"
-	// The row of the meta table is on one of these pages. The table is the first in the schema, so
-	// it is normally on page 2. With auto_vacuum, SQLite uses page 2 for a pointer map, and the
-	// table is on page 3.
+	// The meta table's only row is on page 2 or page 3. The table is created first, so it normally
+	// gets page 2. If auto_vacuum is on, SQLite reserves page 2 for a pointer map, and the table
+	// gets page 3.
 	firstMetaPage, lastMetaPage = 2, 3
 )
 
@@ -94,7 +94,7 @@ func CheckWALMatches(path string) error {
 	case err != nil:
 		return errUnreadableWAL(path, err)
 	case !ok, first.transactionCount() == 0 && first != fileStamp{}:
-		return nil // the WAL is empty, or contains the database's entire history
+		return nil // nothing to compare: the WAL is empty, or starts with the transaction that created the database
 	}
 	have, err := readStampIgnoringWAL(path)
 	if err != nil {
@@ -153,9 +153,9 @@ func ignoreEOF(err error) error {
 	return err
 }
 
-// readWALStamps returns the stamps as of the first and last committed transactions in a write-ahead
-// log (WAL). A returned stamp is zero if neither that transaction nor an earlier one in the WAL
-// wrote a stamp. If the WAL has no complete transaction, ok is false. SQLite ignores such a WAL.
+// readWALStamps returns the database's stamp after the first and after the last committed
+// transaction in a write-ahead log (WAL). A result is zero if the WAL contains no stamp up to that
+// point. If the WAL has no committed transaction, ok is false. SQLite ignores such a WAL.
 //
 // See https://www.sqlite.org/fileformat2.html#walformat for the format.
 func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
@@ -235,9 +235,10 @@ func stampFromMetaPage(page []byte) (s fileStamp) {
 		n := slices.IndexFunc(cell, func(b byte) bool { return b < 0x80 })
 		cell = cell[n+1:]
 	}
-	// A record consists of the header size, a type for each column, and the values. The first
-	// column, id, is an alias of the row ID, so it has type NULL and no stored value. The stamp
-	// column comes next.
+	// An SQLite record starts with a header: the header's size, followed by the type of each
+	// column. The column values come after the header. The first column, id, is an alias of the row
+	// ID, so its type is NULL and it has no stored value. The first value after the header is
+	// therefore the second column, which is the stamp.
 	if len(cell) < 3 || cell[0] >= 0x80 || cell[1] != 0 || cell[2] != blob || len(cell) < int(cell[0])+stampSize {
 		return s
 	}

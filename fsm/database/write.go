@@ -45,9 +45,9 @@ func (d *DB) Write(o WriteOptions, f func(*Tx) error) error {
 	})
 }
 
-// SyncWAL fsyncs the write-ahead log (WAL). A previous process may have written WAL data that is
-// still only in the operating system's cache. SyncWAL commits a transaction with synchronous=FULL,
-// which makes SQLite sync the whole WAL.
+// SyncWAL fsyncs the write-ahead log (WAL), including any data that a previous process wrote but
+// left in the operating system's cache. It does this by committing a transaction with
+// synchronous=FULL, which makes SQLite sync the whole WAL.
 func (d *DB) SyncWAL() error {
 	return d.withWriter(func() error {
 		return d.runStampedTransaction(WriteOptions{Sync: true}, func(*Tx) error { return nil })
@@ -190,8 +190,8 @@ func (s *Statement) Exec() error {
 
 // setSynchronous sets whether a commit waits for fsync. Call it inside withWriter.
 //
-// It cannot reuse a prepared statement, because this pragma takes effect when SQLite compiles the
-// statement, not when SQLite executes it.
+// SQLite applies this pragma when the statement is prepared, not when it is executed. The statement
+// must therefore be prepared again on every call.
 func (d *DB) setSynchronous(level string) error { return d.execRaw("PRAGMA synchronous = " + level) }
 
 // execRaw runs one or more statements. Call it inside withWriter.

@@ -57,7 +57,9 @@ func TestFeedEntryEncoding(t *testing.T) {
 	}
 }
 
-// The feed stores built-in types by their position in job.EventTypes.
+// TestStoredEventTypeCodesDoNotChange checks that the existing entries of job.EventTypes keep their
+// order. The feed stores a built-in event type as its position in that list, so reordering the list
+// would change the meaning of stored events.
 func TestStoredEventTypeCodesDoNotChange(t *testing.T) {
 	t.Parallel()
 	const count, want = 72, 0x1ba1fc93

@@ -44,9 +44,11 @@ func (f *Feed) Reset(applied, trimmed uint64, size int64) {
 	f.ring.reset(applied)
 }
 
-// Publish delivers the events of a log entry to subscribers. The entry e is nil if there are no
-// events. The parameter "trimmed" is the last log index whose events have been trimmed, and
-// "stored" is the last log index that has been flushed to SQLite.
+// Publish delivers the events of a log entry to subscribers. Pass a nil Entry if the log entry
+// emitted no events.
+//
+// The other two arguments are log indexes. Events up to the first index have been trimmed, and
+// events up to the second have been flushed to SQLite.
 func (f *Feed) Publish(e *Entry, trimmed, stored uint64) {
 	if trimmed != f.trimmedThroughIndex.Load() {
 		f.trimmedThroughIndex.Store(trimmed)
@@ -96,8 +98,9 @@ func (f *Feed) LastEvent() job.EventID {
 	return f.ring.lastEventID
 }
 
-// CheckCursorAfterRestore returns an "events_trimmed" error if an event ID is from before the last restore or
-// recovery.
+// CheckCursorAfterRestore returns an "events_trimmed" error if a consumer's cursor predates the
+// cluster's last restore or recovery. Such a consumer cannot resume, because events that it has
+// seen may have been rolled back.
 func (f *Feed) CheckCursorAfterRestore(after job.EventID) error {
 	f.liveStore.SwapMu.RLock()
 	base := f.liveStore.Tables.SettingsRow().RestoreIndex
@@ -129,7 +132,7 @@ type Entry struct {
 	time                job.Time
 	events              []model.Event
 	retainedBytes       int // estimated memory that the entry keeps alive
-	UnsharedMemoryBytes int // the part of that memory that is not shared with the jobs' current versions
+	UnsharedMemoryBytes int // estimated memory for this entry alone, without the specs shared with current jobs
 }
 
 // eventOverheadBytes is the approximate size of a model.Event, without the values that it points to.
@@ -143,9 +146,10 @@ func dataBytes(events []model.Event) (n int) {
 	return n
 }
 
-// NewEntry returns an Entry that holds an exactly sized copy of the events slice. replacedBytes is
-// the size of the old job specs that the log entry replaced. These specs count toward the Entry's
-// memory, because only its events still reference them.
+// NewEntry returns an Entry that holds a copy of the events.
+//
+// If the log entry replaced any job specs, replacedBytes is the size of the old specs. The events
+// are all that keeps those specs in memory, so their size is added to UnsharedMemoryBytes.
 func NewEntry(index uint64, now job.Time, events []model.Event, replacedBytes int) *Entry {
 	e := &Entry{logIndex: index, time: now, events: make([]model.Event, len(events))}
 	e.retainedBytes = eventOverheadBytes*len(events) + dataBytes(events)

@@ -23,9 +23,11 @@ const (
 	maxRowlessEventsPerRead = 512
 )
 
-// Soft limits on the data of the custom events that one call to Subscription.Next returns.
+// These are soft limits on the bytes of custom event data that one call to Subscription.Next
+// returns.
 const (
-	// maxDataBytesPerRead applies to reads from SQLite. Reads from the ring share its memory.
+	// maxDataBytesPerRead applies to reads from SQLite. A read from the ring needs no limit,
+	// because it does not copy the data.
 	maxDataBytesPerRead = 1 << 20
 	// maxRowlessDataBytesPerRead applies to every read of a subscription that was created by
 	// SubscribeWithoutRows.
@@ -83,8 +85,10 @@ func (r *eventRing) reset(base uint64) {
 }
 
 // eventsAfter returns the events after the cursor. It never splits a log entry, so it may return
-// more events than the limit. If some events after the cursor have been evicted, ok is false. The
-// second result is the log index of the last evicted entry.
+// more events than the limit.
+//
+// If the ring has already evicted some of the requested events, ok is false. The caller must then
+// read from SQLite up to base, which is the log index of the last evicted entry.
 func (r *eventRing) eventsAfter(cursor job.EventID, limit int) (events []model.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

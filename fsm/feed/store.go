@@ -80,9 +80,9 @@ func (f *Feed) TrimIndexForSize(limit int64) (through uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	// Always return an index above the current trim index. After a restore, the backup's events are
-	// marked as trimmed but still take up space. They are deleted only when the trim index
-	// advances, so returning the current index would free nothing.
+	// Return an index above the current trim index, even if a lower index would be enough. This
+	// matters after a restore, when the backup's events are marked as trimmed but are still stored.
+	// Write does not delete them until the trim index advances.
 	return max(through, f.trimmedThroughIndex.Load()+1), nil
 }
 
@@ -99,9 +99,10 @@ func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex ui
 			return 0, err
 		}
 	}
-	// A restore or recovery marks all earlier events as trimmed, which hides them from clients.
-	// Triggers may still need those events (see SubscribeIncludingTrimmed). Therefore, delete
-	// events only once the trim index has advanced past restoreIndex.
+	// A restore or recovery sets the trim index to restoreIndex, which hides all earlier events
+	// from clients. Workflow triggers may still need to read those events (see
+	// SubscribeIncludingTrimmed), so keep them until a later trim moves the index past
+	// restoreIndex.
 	if trimmed <= max(f.deletedThroughIndex, restoreIndex) {
 		return f.storedBytesAfterFlush, nil
 	}

@@ -27,9 +27,10 @@ func (f *Feed) Subscribe(after job.EventID) *Subscription {
 	return &Subscription{feed: f, cursor: after}
 }
 
-// SubscribeWithoutRows is like Subscribe, but is meant for slow consumers. To save memory, Next
-// returns fewer events at a time and omits their job rows. It also splits a log entry whose custom
-// events have a lot of data. The returned slice is valid only until the next call.
+// SubscribeWithoutRows is like Subscribe, but uses less memory, which suits slow consumers. Next
+// returns fewer events at a time, and each event's Row field is nil. If a log entry has a lot of
+// custom event data, Next spreads its events over several calls. The slice that Next returns is
+// valid only until the next call.
 func (f *Feed) SubscribeWithoutRows(after job.EventID) *Subscription {
 	return &Subscription{feed: f, cursor: after, omitJobRows: true}
 }
@@ -53,8 +54,8 @@ func (f *Feed) SubscribeIncludingTrimmed(after job.EventID, types ...job.EventTy
 // Cursor returns the position after which Next continues.
 func (s *Subscription) Cursor() job.EventID { return s.cursor }
 
-// ReachedDataLimit reports whether the last read of a subscription from SubscribeWithoutRows ended
-// because of the size of the events' data. More events are then probably available.
+// ReachedDataLimit reports whether the last read stopped at the limit on event data. If so, more
+// events are probably available. It applies only to subscriptions created by SubscribeWithoutRows.
 func (s *Subscription) ReachedDataLimit() bool { return s.reachedDataLimit }
 
 // Next blocks until events are available and returns at least one, in order and without gaps or
@@ -122,8 +123,9 @@ func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 	return events, nil
 }
 
-// copyWithoutRows copies events to s.rowlessEventBuf, without their job rows, until their data
-// reaches maxRowlessDataBytesPerRead. It copies at least one event.
+// copyWithoutRows copies events to s.rowlessEventBuf and clears the Row field of each copy. It
+// stops once the copied events have maxRowlessDataBytesPerRead bytes of data in total. The first
+// event is copied regardless of its size.
 func (s *Subscription) copyWithoutRows(events []model.Event) []model.Event {
 	clear(s.rowlessEventBuf)
 	buf, size := s.rowlessEventBuf[:0], 0
@@ -143,9 +145,9 @@ func (s *Subscription) isBehindTrim(trimmed uint64) bool {
 // readFromDatabase reads the next events from SQLite, up to the given last log index.
 func (s *Subscription) readFromDatabase(ctx context.Context, last uint64, limit, maxData int) ([]model.Event, error) {
 	events, err := s.feed.storedEvents(ctx, s.cursor, last, limit, maxData)
-	// A concurrent flush may delete trimmed events at any time, so check after the read whether
-	// events could be missing. A flush deletes all trimmed events in one transaction. If SQLite
-	// still has any trimmed event, the deletion has not happened yet and the read was complete. If
+	// If the cursor is in the trimmed part of the feed, a concurrent flush may have deleted events
+	// that the read should have returned. A flush deletes all trimmed events in one transaction. So
+	// if SQLite still has any trimmed event now, nothing was deleted and the read is complete. If
 	// the read or this check fails, assume that the events were deleted.
 	if trimmed := s.feed.trimmedThroughIndex.Load(); s.isBehindTrim(trimmed) {
 		kept := false

@@ -55,8 +55,8 @@ func (l *Log) SetRejectHook(f func(items []command.Item) error) {
 	l.rejectHook = f
 }
 
-// SetPrepareHook sets a function that is called before each entry is encoded, as in the real
-// proposer. Pass nil to remove the hook.
+// SetPrepareHook sets a function that is called before each entry is encoded. The real proposer
+// calls Scheduler.Prepare at that point. Pass nil to remove the hook.
 func (l *Log) SetPrepareHook(f PrepareFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -36,8 +36,8 @@ func StartMachine(t testing.TB, dir string) (m *fsm.Machine, stop func()) {
 	}
 }
 
-// PrepareFunc is called before an entry is encoded, in the same way that the proposer calls
-// Scheduler.Prepare. The returned function is called with the entry's results.
+// PrepareFunc is a test's stand-in for Scheduler.Prepare. It receives an entry's items before the
+// entry is encoded, and returns a callback that later receives the entry's results.
 type PrepareFunc func(items []command.Item) func([]command.Result, error)
 
 // Sequencer stands in for Raft by assigning each entry an index and a time. It is not safe for

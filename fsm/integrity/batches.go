@@ -87,8 +87,8 @@ func batchAnomaly(b *model.Batch) string {
 	)
 }
 
-// subtractFromBatch subtracts j from the checker's copy of the job counts of j's batch. After all
-// jobs have been subtracted, reconcileBatches checks the remainders.
+// subtractFromBatch accounts for job j in its batch by decrementing the batch's entry in
+// unmatchedBatchCounts. After every job has been subtracted, reconcileBatches checks what remains.
 func (c *checker) subtractFromBatch(j *model.Job) {
 	if counts := c.unmatchedBatchCounts[j.Batch]; counts != nil {
 		counts[j.State]--

@@ -27,7 +27,7 @@ type checker struct {
 	jobCountsByQueue     map[model.Key]*[10]int64 // each queue's number of jobs in each state
 	openJobsBySchedule   map[model.Key]*scheduleOpenJobs
 	unmatchedBatchCounts map[job.ID]*job.StateCounts   // each batch's job counts, minus the jobs found so far
-	workflowsToReconcile map[model.Key]*model.Workflow // each workflow's counts, minus the runs found so far
+	workflowsToReconcile map[model.Key]*model.Workflow // each workflow's stored run counts, minus the runs found so far
 	jobKeyBalance        multisetHash                  // compares the idempotency and deduplication keys in use with the keys table
 	dependencyBalance    multisetHash                  // compares the jobs' lists of dependents with their lists of dependencies
 	logHeadBalance       multisetHash                  // compares the attempts that have logs with the log_heads table
@@ -56,7 +56,8 @@ func subtractFromHash[T comparable](h *multisetHash, x T) {
 	h.sum -= maphash.Comparable(multisetSeed, x)
 }
 
-// jobKeyPair is an idempotency key with its job.
+// jobKeyPair pairs an idempotency or deduplication key with the job or run that owns the key. It is
+// the element type of checker.jobKeyBalance.
 type jobKeyPair struct {
 	key model.Key
 	job job.ID

@@ -30,7 +30,7 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 	if v.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
-	c.counterCheck.countedAfterID = 0 // the default if the row is missing, as in TypeCountTable.load
+	c.counterCheck.countedAfterID = 0 // if no row below sets this, count all jobs, as TypeCountTable.load does
 	err := v.forEachRow(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.Row) error {
 		var key record.QueueTypeKey
 		counts, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)

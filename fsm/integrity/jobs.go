@@ -43,12 +43,12 @@ func jobCorruption(j *model.Job, index uint64) string {
 // jobAnomaly describes the first rule that a stored job breaks, or returns "".
 func jobAnomaly(j *model.Job) string {
 	spec := *j.Spec
-	spec.RunAt, spec.ExpiresAt = 0, 0 // RunAt may have moved past ExpiresAt since submission
+	spec.RunAt, spec.ExpiresAt = 0, 0 // skip these two: RunAt may have been postponed past ExpiresAt since submission
 	if j.Collected == nil {
 		spec.Collect = nil // the job has finished collecting payloads, so validate its payload like any other
 	}
 	if u := spec.Unique; u != nil && u.OnConflict == job.ConflictReplace {
-		spec.Unique = new(*u) // ConflictReplace forbids dependencies, but this job may have inherited some, so validate it with ConflictReturn
+		spec.Unique = new(*u) // validate a copy with ConflictReturn, because ConflictReplace would reject dependencies that the job has inherited
 		spec.Unique.OnConflict = job.ConflictReturn
 	}
 	switch problem := validationProblem(model.ValidateSpec(&spec)); {
@@ -125,10 +125,12 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 	})
 }
 
-// addRelationsToBalances records a job's relations in the checker's multiset hashes: its
-// dependents, the jobs that it waits for if it is scheduled, and its deduplication key unless the
-// key expires. Later, reconcileAll verifies that each dependency is recorded on both jobs and that
-// each recorded key has a matching row.
+// addRelationsToBalances records a job's dependencies and deduplication key in the checker's
+// multiset hashes, for reconcileAll to verify.
+//
+// A dependency is stored on both jobs. It is added to the hash for the job that is awaited and
+// subtracted for the job that waits, so the two cancel out. Likewise, a deduplication key is added
+// here and subtracted when its row in the keys table is read. Keys that expire are skipped.
 func (c *checker) addRelationsToBalances(j *model.Job) {
 	type tie struct{ on, job job.ID }
 	if j.State == job.Scheduled {
@@ -196,7 +198,7 @@ func (v *dbView) checkLegacyTableEmpty(ctx context.Context) error {
 
 func (c *checker) checkIdempotencyKeys(ctx context.Context, v *dbView) error {
 	return v.forEachRow(ctx, "SELECT key, job, hash FROM keys", func(r database.Row) error {
-		var key any // not a string, because Scan would convert a number to a string
+		var key any // scanning into a string would hide a key that is wrongly stored as a number
 		var row record.KeyRow
 		if err := r.Scan(&key, &row.JobOrRunID, &row.BodyHashOrExpiry); err != nil {
 			return err

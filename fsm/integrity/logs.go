@@ -10,8 +10,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// chunkSummary holds the properties of a log chunk that must agree between the chunk and its log
-// head.
+// chunkSummary describes a log chunk for checker.logChunkBalance. The checker builds one summary
+// from the chunk's own row and another from the record.LogHead that lists the chunk. The two must
+// be equal.
 type chunkSummary struct {
 	id                 int64
 	fence              job.Fence

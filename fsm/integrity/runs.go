@@ -55,8 +55,9 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 	})
 }
 
-// checkRuns validates the workflow runs and their items. It also subtracts each run from the
-// checker's copies of the counts stored in the run's workflow and schedule.
+// checkRuns validates the workflow runs and their items. Workflows and schedules store counts of
+// their runs. To verify those counts, checkRuns subtracts each run that it reads from the checker's
+// copies of them.
 func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 	if s.schemaVersion < schema.VersionRuns {
 		return nil

@@ -73,8 +73,8 @@ func scheduleAnomaly(s *model.Schedule) string {
 	)
 }
 
-// checkTicks checks that each schedule's tick history has no gaps, and that it ends with the entry
-// that the schedule's row records as the latest.
+// checkTicks checks each schedule's tick history. The history must have no gaps, and its last entry
+// must be the one that the schedule records as its latest.
 func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
 	if v.schemaVersion < schema.VersionSchedules {
 		return nil

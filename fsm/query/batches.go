@@ -114,9 +114,9 @@ func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 	return list, next, nil
 }
 
-// CancellingBatchIDs returns the IDs of the batches that are being cancelled, in all namespaces. It
-// first checks the in-memory counters. If they show that a batch is being cancelled, it flushes the
-// state to SQLite before querying, so that the result is current.
+// CancellingBatchIDs returns the IDs of the batches that are being cancelled, in all namespaces.
+// The result is current, because the state is flushed before the query. Both the flush and the
+// query are skipped if the in-memory counters show no such batch.
 func (rd *Reader) CancellingBatchIDs(ctx context.Context) (ids []job.ID, err error) {
 	rd.live.SwapMu.RLock()
 	cancelling := rd.live.Tables.Batches.CountsByState[job.BatchCancelling].Load()

@@ -47,11 +47,11 @@ func (rd *Reader) JobIDsDueForCheck(ctx context.Context, until job.Time, limit i
 	return rd.scanTimeIndex(ctx, sqlExpiringJobs, until, limit, record.ExpiryOrNotifyTime)
 }
 
-// scanTimeIndex scans an index of timestamps from the start. It returns the jobs that are due by
-// the given time, and the timestamp of the next job.
+// scanTimeIndex reads jobs from an index that is ordered by time, earliest first. It returns the
+// jobs that are due by the given time, and the time at which the next job is due.
 //
-// If a job is in memory, its index entry may be out of date. For such a job, scanTimeIndex gets the
-// current timestamp from the callback. If the callback returns 0, the job is skipped.
+// The index reflects only the last flush. If a job is in memory, scanTimeIndex therefore passes it
+// to the callback to get its current time. The callback returns 0 to skip the job.
 func (rd *Reader) scanTimeIndex(ctx context.Context, query string, until job.Time, limit int, at func(*model.Job) job.Time) (ids []job.ID, next job.Time, err error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
@@ -101,7 +101,8 @@ func (rd *Reader) EachActiveJob(ctx context.Context, f func(*model.Job) error) e
 }
 
 // maxActivePageBytes is a soft limit on the total size of a page of active jobs. Dispatched jobs
-// and running jobs each get half of the limit, and each half can be exceeded by one job.
+// and running jobs are read by separate queries, and each query stops after the job that brings it
+// to half of this limit.
 const maxActivePageBytes = 4 << 20
 
 // ActiveJobs returns a page of dispatched or running jobs whose IDs are greater than the given ID.
@@ -115,7 +116,7 @@ func (rd *Reader) ActiveJobs(ctx context.Context, after job.ID, limit int) ([]*m
 	defer unpin()
 	for {
 		parts := [2][]*model.Job{}
-		end := job.ID(math.MaxInt64) // results are incomplete beyond this ID
+		end := job.ID(math.MaxInt64) // the lowest ID at which either query stopped for size; the page must end there
 		for i, s := range []string{"3", "4"} {
 			size := 0
 			err := rd.live.DB.QueryRows(ctx, sqlActiveJobs+s+sqlActiveOrder, []any{int64(after), limit}, func(r database.Row) (bool, error) {

@@ -50,15 +50,16 @@ type FinishedJobsQuery struct {
 	// AfterID selects jobs with greater IDs, and Limit is the maximum number of jobs to return.
 	AfterID job.ID
 	Limit   int
-	// Now is the current time, and MinRetention is the shortest default retention of completed
-	// jobs. The query uses these fields to skip segments whose jobs are all too recent to delete.
+	// Now is the current time. MinRetention is the shortest default retention period that applies
+	// to any completed job. The query uses both to skip segments whose jobs are all too recent to
+	// delete.
 	Now          job.Time
 	MinRetention job.Duration
 	// WithQueueAndType requests the Queue and Type fields of each job.
 	WithQueueAndType bool
-	// SkipRange, if not nil, reports whether to skip a segment of completed jobs. Its arguments are
-	// the first ID in the segment's ID range and the time at which the last job in the segment
-	// finished.
+	// SkipRange, if not nil, is called for each segment of completed jobs and reports whether to
+	// skip it. It receives the start of the ID range that contains the segment, and the latest
+	// finish time of the segment's jobs.
 	SkipRange func(block job.ID, newest job.Time) bool
 }
 

@@ -42,7 +42,7 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, li
 	err := rd.withSearch(ctx, s, func() error {
 		for size := 0; ; {
 			if n := len(page.Jobs); n > 0 && timeout > 0 && s.scannedCount > 0 && (n == limit || size >= maxJobPageBytes) {
-				page.NextAfterID = page.Jobs[n-1].ID // assume that there is another page, because checking could be slow
+				page.NextAfterID = page.Jobs[n-1].ID // the page is full; assume that another follows, because finding the next match could take a long scan
 				return nil
 			}
 			j, at, more, err := s.nextMatch(ctx)
@@ -82,12 +82,12 @@ type JobRevision struct {
 	Rev uint64
 }
 
-// SelectJobRevisions returns the current revisions of the matching jobs, oldest first. It searches
-// the IDs in the range (after, through] and returns no more than "limit" jobs. It may miss a job
-// that matches only because of a change since the last flush.
+// SelectJobRevisions returns the current revisions of the matching jobs, oldest first. It considers
+// only jobs with after < ID <= through, and the limit argument caps the number of results. A job
+// that started to match after the last flush may be missed.
 //
-// The search stops early if the timeout expires. The second result shows how far the search got:
-// all jobs up to that ID have been examined.
+// The search stops early if the timeout expires. The second result is the ID up to which all jobs
+// have been examined.
 func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.Filter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
 	s := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxJobPageBytes, deadline: time.Now().Add(timeout), shouldPinJobCache: true}
 	err = rd.withSearch(ctx, s, func() error {

@@ -19,9 +19,9 @@ type LogQuery struct {
 	TailLines int
 	// Limit, if positive, is the maximum number of lines to return.
 	Limit int
-	// MaxBytes, if positive, is a soft limit on the text returned for each attempt. The result
-	// includes the line that exceeds the limit. It also includes the next line, if any, so that the
-	// caller can detect that the log continues.
+	// MaxBytes, if positive, is a soft limit on the text returned for each attempt. The result can
+	// run two lines over: it includes the line that crosses the limit and the line after it. The
+	// extra line shows the caller that the log continues.
 	MaxBytes int
 }
 
@@ -73,7 +73,7 @@ func (rd *Reader) seqBeforeTail(ctx context.Context, head *record.LogHead, q Log
 			return 0, err
 		}
 		if chunk == nil {
-			continue // the chunk was evicted from the log after the LogHead was read
+			continue // the log has grown and dropped this chunk since its LogHead was read
 		}
 		for _, line := range slices.Backward(chunk.Lines) {
 			if q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {
@@ -105,7 +105,7 @@ func (rd *Reader) appendAttemptLog(ctx context.Context, rows []LogRow, id job.ID
 			return nil, err
 		}
 		if chunk == nil {
-			continue // the chunk was evicted from the log after the LogHead was read
+			continue // the log has grown and dropped this chunk since its LogHead was read
 		}
 		for n, line := range chunk.Lines {
 			if line.Seq <= q.AfterSeq || q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {

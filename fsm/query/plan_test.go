@@ -13,9 +13,9 @@ func TestQueryPlans(t *testing.T) {
 	r := newTestReader(t, testJob(1, job.Pending, nil), testJob(2, job.Pending, func(s *model.Spec) { s.Queue = "b" }))
 	// These additional filter fields must not affect the choice of index.
 	others := model.Filter{Tags: []string{"x"}, Agents: []string{"g"}, FinishedAfter: 3, FinishedBefore: 4, ErrorKinds: []string{"e"}}
-	// The helper "list" returns two SQL queries for a filter, both on the first index that the
-	// search uses. One query reads the matching jobs. The other finds the ID at which a chunk of
-	// index rows ends.
+	// For a given filter, the list helper returns the two SQL queries that a search runs on its
+	// first index. The first query reads the matching jobs. The second finds the ID at which the
+	// next chunk of the scan ends.
 	list := func(change func(*model.Filter), up bool) (list, part string) {
 		f := others
 		change(&f)

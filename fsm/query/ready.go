@@ -12,10 +12,10 @@ import (
 
 // Queries on pending jobs. Like the queries in due.go, they reflect only the last flush.
 const (
-	// These two queries read the jobs of one priority that come after a given position in the
-	// dispatch order. The first reads jobs with the same ready time as that position, and the
-	// second reads jobs with later times. A single query with the condition (ready_at, id) > (?, ?)
-	// would be slow, because SQLite would scan all jobs with the same ready time.
+	// These two queries continue reading the jobs of one priority from a ReadyPos. The first reads
+	// the remaining jobs that have the same ready time, and the second reads jobs with later ready
+	// times. One query with the condition (ready_at, id) > (?, ?) would be slow, because SQLite
+	// would scan all jobs with the same ready time.
 	sqlReadyAtSameTime = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
 		AND ready_at = ? AND id > ? ORDER BY id LIMIT ?`
 	sqlReadyAtLaterTime = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
@@ -34,8 +34,8 @@ const (
 // maxQueueTypeColumn sorts after every value of the "place" column, which holds the queue and type.
 const maxQueueTypeColumn = "\x7f"
 
-// ReadyPos is a position in the dispatch order. Its fields identify a job, and the position is just
-// after that job. The zero value is before all jobs.
+// ReadyPos is a cursor in the order in which pending jobs are dispatched. It points just past the
+// job with the given priority, ready time and ID. The zero value points before the first job.
 type ReadyPos struct {
 	Priority int
 	ReadyAt  job.Time
@@ -107,9 +107,10 @@ func (rd *Reader) NextReadyGroup(ctx context.Context, g *ReadyGroup) (found bool
 }
 
 // OldestReadyTime returns the time at which the oldest pending job of a queue became ready, or 0 if
-// there is none. In each ReadyGroup, it examines the first job at each priority. The parameter
-// "seeks" is an approximate limit on the number of index seeks. If a queue has many groups, the
-// search may reach that limit before it finds the oldest job.
+// there is none.
+//
+// It needs about one index seek for each priority in each ReadyGroup, and stops after roughly the
+// given number of seeks. In a queue with many groups, it may therefore miss the oldest job.
 func (rd *Reader) OldestReadyTime(ctx context.Context, queue model.Key, seeks int) (oldest job.Time, err error) {
 	group := ReadyGroup{Queue: queue}
 	for seeks > 0 {
@@ -147,8 +148,8 @@ func (rd *Reader) OldestReadyTimeOfType(ctx context.Context, queue model.Key, ty
 	return oldest, nil
 }
 
-// oldestReadyTimeInGroup is like OldestReadyTime, for one group. It subtracts the number of seeks
-// it uses from *seeks.
+// oldestReadyTimeInGroup is like OldestReadyTime, for one group. It decrements *seeks for each
+// index seek, and stops when *seeks reaches zero.
 func (rd *Reader) oldestReadyTimeInGroup(ctx context.Context, g *ReadyGroup, seeks *int) (oldest job.Time, err error) {
 	found := true
 	for priority := job.MaxPriority + 1; found && *seeks > 0; *seeks-- {
@@ -211,9 +212,10 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 	if after == (ReadyPos{}) {
 		last.Priority = job.MaxPriority + 1
 	}
-	// Some of the rows that a query returns, or even all of them, may have been dispatched since
-	// the last flush. Keep reading until there are enough jobs or the index ends. Try the same
-	// ready time first, then later times at the same priority, then lower priorities.
+	// Jobs that were dispatched since the last flush are still in the index and must be skipped, so
+	// a query may yield few jobs or none. Keep reading until there are enough jobs or the index
+	// ends. Try the same ready time first, then later times at the same priority, then lower
+	// priorities.
 	for more := true; more && len(jobs) < limit; {
 		scanned = 0
 		for _, step := range []struct {

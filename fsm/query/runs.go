@@ -20,8 +20,8 @@ type RunFilter struct {
 	States    []job.RunState
 	// Parent selects the child runs of this run. Zero selects top-level runs.
 	Parent job.ID
-	// AnyParent selects the child runs of all runs, and overrides Parent. It requires States, which
-	// must not include job.RunCompleted.
+	// AnyParent selects child runs regardless of their parent, and overrides Parent. If you set it,
+	// you must also set States, and States must not include job.RunCompleted.
 	AnyParent bool
 	Tags      []string // a run must have all of these tags
 }
@@ -164,8 +164,8 @@ type DueRun struct {
 }
 
 // DueRuns returns a page of the workflow runs that are due at or before the given time, in all
-// namespaces. The page is ordered by wake time and ID, and starts after the given DueRun. The
-// result may miss changes since the last flush.
+// namespaces. The page is ordered by wake time and ID. To get the next page, pass the last DueRun
+// of this page. The result may miss changes since the last flush.
 func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, limit int) (list []DueRun, err error) {
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
@@ -198,9 +198,9 @@ func (rd *Reader) RunsAwaitingConcurrencyKey(ctx context.Context) ([]*model.Run,
 	return rd.queryRunSummaries(ctx, sqlPendingRuns)
 }
 
-// RunIDsWithLeaderActions returns the IDs of the workflow runs with a step that the leader itself
-// executes, in all namespaces. It flushes the state to SQLite first, so that the result is current.
-// It returns only IDs, because the full rows may not all fit in memory.
+// RunIDsWithLeaderActions returns the IDs of the workflow runs, in all namespaces, that have a step
+// for the leader itself to execute. It flushes first, so that the result is current. It does not
+// return the full rows, because they may not all fit in memory.
 func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, err error) {
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
@@ -215,9 +215,8 @@ func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, er
 	return ids, err
 }
 
-// queryRunSummaries executes a query that selects the IDs of workflow runs. For each ID, it returns
-// a summary of the latest version of the row. It returns summaries because the full rows may not
-// all fit in memory.
+// queryRunSummaries runs a query that selects workflow run IDs, and returns the runSummary of each
+// run's latest version. The full rows may not all fit in memory.
 func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...any) (list []*model.Run, err error) {
 	var ids []job.ID
 	err = rd.live.QueryRows(ctx, query, args, func(r database.Row) (bool, error) {
@@ -238,8 +237,9 @@ func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...a
 	return list, err
 }
 
-// runSummary returns a small copy of a run. The copy has only the run's identifying fields, its
-// state and the kind of each message in its inbox. Messages that carry step results are left out.
+// runSummary returns a small copy of a workflow run, with only its identifying fields, its state
+// and a reduced inbox. In that inbox, each message has only its Kind set, and RunStepEnded messages
+// are left out.
 func runSummary(r *model.Run) *model.Run {
 	s := &model.Run{
 		ID: r.ID, Namespace: r.Namespace, RunStatus: model.RunStatus{State: r.State},

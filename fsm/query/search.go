@@ -33,16 +33,16 @@ type jobSearch struct {
 	maxJobs, maxBytes int
 	// deadline is when to stop searching, or zero for no deadline.
 	deadline time.Time
-	// shouldPinJobCache makes the search call PinFlushedRows on the job cache. Set it if you pass
-	// the results to CacheIfAbsent. Without the pin, CacheIfAbsent could cache an outdated version
-	// of a job.
+	// shouldPinJobCache must be set if you pass the search's results to CacheIfAbsent. It makes the
+	// search call PinFlushedRows on the job cache. Without that call, CacheIfAbsent could cache an
+	// outdated version of a job.
 	shouldPinJobCache bool
 
 	readTx          database.Queryer
 	schemaVersion   int
 	singleNamespace bool // true if no namespace other than the default exists
-	// filtersBeyondState is true if the filter has conditions other than job states. In that case,
-	// each job in a segment must be tested against the filter, so it counts toward scannedCount.
+	// filtersBeyondState is true if the filter tests anything besides the job state. Jobs in
+	// segments must then be tested one by one, and each is added to scannedCount.
 	filtersBeyondState bool
 	cursors            []*sourceCursor
 	// scannedCount is the number of jobs that were examined individually.
@@ -56,8 +56,7 @@ type sourceCursor struct {
 	indexSource
 	residualWhereSQL  string // filter conditions that the index does not cover
 	residualWhereArgs []any
-	// readThroughID is the ID up to which the source has been read. endID is the last ID that may be
-	// read.
+	// The cursor has read its source up to readThroughID, and stops at endID.
 	readThroughID, endID job.ID
 	exhausted            bool
 	bufferedMatches      []*model.Job
@@ -166,10 +165,10 @@ func (js *jobSearch) startID() job.ID {
 // precedes reports whether a comes before b in scan order.
 func (js *jobSearch) precedes(a, b job.ID) bool { return a != b && (a < b) == js.ascending }
 
-// nextMatch returns the next matching job. It returns a nil job in two cases:
-//   - The search is finished. The boolean result is false.
-//   - The deadline has passed. The boolean result is true, and the results so far are complete up
-//     to the returned ID.
+// nextMatch returns the next matching job. If it returns a nil job, the boolean result gives the
+// reason:
+//   - False means that the search is finished.
+//   - True means that the deadline has passed. All jobs up to the returned ID have been examined.
 func (js *jobSearch) nextMatch(ctx context.Context) (j *model.Job, at job.ID, more bool, err error) {
 	for {
 		var first, lagging *sourceCursor
@@ -215,7 +214,7 @@ func (js *jobSearch) readNextChunk(ctx context.Context, s *sourceCursor) error {
 		return js.readRows(ctx, s)
 	}
 	if len(s.unscannedSegmentJobs) > 0 {
-		return nil // scanPacked continues with the current ID range
+		return nil // the current ID range still has jobs for scanPacked to examine
 	}
 	if err := s.segmentScan.LoadNextRange(ctx); err != nil {
 		return err
@@ -225,9 +224,9 @@ func (js *jobSearch) readNextChunk(ctx context.Context, s *sourceCursor) error {
 	return js.skipByCreationTime(s)
 }
 
-// skipByCreationTime drops the leading jobs in s.unscannedSegmentJobs that were created outside the
-// filter's time range. Job IDs increase with creation time, so it can use binary search instead of
-// decoding every job.
+// skipByCreationTime drops jobs from the front of s.unscannedSegmentJobs until it reaches the
+// filter's range of creation times. The jobs are in ID order, and therefore in order of creation,
+// so a binary search avoids decoding most of them.
 func (js *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 	outside := func(i int) bool {
 		j, bad := s.unscannedSegmentJobs[i].Decode()
@@ -374,7 +373,7 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 		return nil
 	}
 	s.readThroughID = id
-	if js.needsResidualFilter(s) { // the rest of the chunk was not read, so leave it out of the number of scanned rows
+	if js.needsResidualFilter(s) { // nextChunkEnd added the whole chunk to scannedCount, so subtract the rows that were not read
 		left, _, err := js.countIndexRange(ctx, s, s.readThroughID, end, math.MaxInt32)
 		js.scannedCount -= left
 		return err

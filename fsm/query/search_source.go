@@ -31,9 +31,9 @@ const (
 	sqlNextStateOfQueueType = "SELECT place, state FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state > ? ORDER BY state LIMIT 1"
 	sqlNextQueueType        = "SELECT place, state FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place > ? AND place < ? ORDER BY place, state LIMIT 1"
 
-	// This query takes a creation time and returns two IDs. Jobs up to the first ID were created
-	// before that time. Jobs from the second ID on were created at or after that time. The query
-	// uses binary search, which works because IDs increase with creation time.
+	// This query converts a creation time to two job IDs, A and B. Jobs with ID <= A were created
+	// before that time, and jobs with ID >= B were created at or after it. The query does a binary
+	// search, which works because IDs increase with creation time.
 	sqlSearchByCreationTime = `WITH RECURSIVE halves (low, high, time) AS (
 		SELECT 0, (SELECT coalesce(max(id), 0) + 1 FROM jobs NOT INDEXED), ?
 		UNION ALL SELECT iif(` + sqlMidpointCreatedEarlier + `, (low + high) / 2 + 1, low), iif(` + sqlMidpointCreatedEarlier + `, high, (low + high) / 2), time
@@ -213,9 +213,9 @@ func (js *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeS
 		}
 		return scanner.matchingRanges, scanner.withinBudget(), scanner.err
 	}
-	// Walk the index to find the namespace's queues. Queue keys in the default namespace have no
-	// prefix, so the keys of other namespaces can sort between them. When the walk reaches another
-	// namespace, skip all of that namespace's keys.
+	// Walk the index to find the namespace's queues. The default namespace needs extra care: its
+	// queue keys have no prefix, so they are interleaved with the keys of other namespaces. When
+	// the walk reaches a key of another namespace, jump past all of that namespace's keys.
 	at, prefix := model.Key(""), ""
 	if f.Namespace != "" {
 		prefix = string(model.KeyOf(f.Namespace, ""))
@@ -284,8 +284,8 @@ func (s *queueTypeScanner) walkQueue(queue model.Key) {
 	}
 }
 
-// walkStates collects the matching index ranges for one queue and type, both taken from its
-// argument. It visits only the job states whose numeric value is greater than state.state.
+// walkStates collects the matching index ranges for one queue and type. The argument names the
+// queue and type, and the job state after which the walk starts.
 func (s *queueTypeScanner) walkStates(state queueTypeState) {
 	state, found := s.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(state.queue, state.typ), int64(state.state))
 	for found {
@@ -344,7 +344,7 @@ func (js *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args [
 		in("type", f.Types)
 	}
 	cond(s.coveredFilterFields&coversState == 0 && len(f.States) > 0, stateInSQL(f.States))
-	if len(f.Batches) > 0 && len(f.Schedules) > 0 { // a filter with both fields uses the schedule index, so the batch needs its own condition
+	if len(f.Batches) > 0 && len(f.Schedules) > 0 { // the search uses the schedule index in this case, so no index enforces the batch filter
 		ids := make([]string, len(f.Batches))
 		for i, id := range f.Batches {
 			ids[i] = id.String()

@@ -21,7 +21,7 @@ func TestContainsFold(t *testing.T) {
 		{"", "", true},
 		{"", "a", false},
 		{"aab", "ab", true},
-		{"x", "ü", true}, // non-ASCII text is never ruled out
+		{"x", "ü", true}, // a non-ASCII search text is always reported as a possible match
 	} {
 		if got := new(jobSearch).mayContainFold([]byte(tt.doc), tt.text); got != tt.want {
 			t.Errorf("mayContainFold(text %q, doc %q) = %t, want the opposite", tt.text, tt.doc, got)

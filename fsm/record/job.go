@@ -7,8 +7,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// LogLineOverhead is the number of bytes added to the length of a log line's text when computing
-// the size of a log.
+// LogLineOverhead is a fixed cost per log line, in bytes. Each line adds the length of its text
+// plus this overhead to the size of its log.
 const LogLineOverhead = 16
 
 // MaxEventDetailBytes is the length at which an event's detail text is truncated. The row that the
@@ -45,9 +45,9 @@ func CollectedPayload(c *model.Collected) job.JSON {
 	return append(b, ']')
 }
 
-// JobsToWaitFor returns the jobs that a new job may have to wait for. The result includes the
-// predecessor job, if one is given, and the dependencies listed in s. The parameter "done" lists
-// the dependencies that have already completed, and those are left out.
+// JobsToWaitFor returns the jobs that a new job may have to wait for: its predecessor, if nonzero,
+// and the dependencies listed in s. The predecessor is an existing job with the same deduplication
+// key. The last argument lists dependencies that have already completed, which are left out.
 func JobsToWaitFor(s *model.Spec, predecessor job.ID, done []job.ID) (on []job.ID) {
 	if predecessor != 0 {
 		on = append(on, predecessor)

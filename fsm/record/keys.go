@@ -14,8 +14,8 @@ const SettingsKey = "cluster"
 // this character, so the two kinds of keys never collide in their shared table.
 const DedupKeyPrefix = '\x01'
 
-// DedupKey returns the key by which a unique, debounced or collecting submission finds an existing
-// job, or "" for other submissions.
+// DedupKey returns the deduplication key of a spec that sets Unique, Debounce or Collect. A
+// submission uses this key to find an existing duplicate. For other specs, DedupKey returns "".
 func DedupKey(s *model.Spec) string {
 	switch {
 	case s.Unique != nil:
@@ -28,8 +28,8 @@ func DedupKey(s *model.Spec) string {
 	return ""
 }
 
-// ExpiresAt returns when a deduplication key expires. It returns 0 if the key has no fixed expiry.
-// Such a key is released when its job changes to a state that no longer needs the key.
+// ExpiresAt returns when a deduplication key expires. It returns 0 if the key has no fixed expiry,
+// in which case the key is released by a change in its job's state.
 func (k *KeyRow) ExpiresAt() job.Time {
 	if len(k.BodyHashOrExpiry) != 8 {
 		return 0

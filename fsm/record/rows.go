@@ -44,8 +44,8 @@ type LogHead struct {
 	HeadBytes  int64 `msg:"hb,omitempty"`
 	TailBytes  int64 `msg:"tb,omitempty"`
 	HeadIsFull bool  `msg:"hf,omitempty"`
-	// LastSeq is the sequence number of the newest line. Every earlier line is either stored or
-	// counted as dropped, so a line that is sent again is ignored.
+	// LastSeq is the sequence number of the newest line. If a line up to this number is sent again,
+	// it is ignored, because it has already been either stored or counted as dropped.
 	//
 	// A dropped line is counted in one of two places: LogHead.DroppedLines, or the DroppedLines
 	// field of the next stored line.

@@ -30,8 +30,8 @@ func RunWakeTime(r *model.Run) job.Time {
 }
 
 // RunConcurrencyKeyColumn returns the value of the "key" column, which groups the active workflow
-// runs that share a concurrency key. The value is nil if r has no concurrency key. It is also nil
-// if r has ended, unless a retry is waiting in the inbox.
+// runs that share a concurrency key. The value is nil if r has no concurrency key or is not active.
+// A run that has ended still counts as active while a retry request waits in its inbox.
 func RunConcurrencyKeyColumn(r *model.Run) any {
 	if r.ConcurrencyKey == "" || r.State.Ended() && !r.HasMessage(model.RunRetry) {
 		return nil

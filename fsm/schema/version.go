@@ -1,8 +1,8 @@
 package schema
 
-// Each constant is the first schema version that has a feature. The schema version also serves as
-// the version of the cluster as a whole. A node uses a feature only after the cluster has migrated
-// to the feature's version.
+// Each constant is the schema version that introduced a feature. Schema versions also gate features
+// that change no table. A node uses a feature only after the whole cluster has migrated to that
+// feature's version.
 const (
 	VersionSchedules  = 2 // schedules and their tick history
 	VersionSettings   = 3 // cluster settings

@@ -26,8 +26,8 @@ var webFiles embed.FS
 const ContentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// AssetPrefix is the URL prefix of the dashboard's static files. In a file's URL, the prefix is
-// followed by a version and the file's path.
+// AssetPrefix is the URL prefix of the dashboard's static files. A file's full URL is
+// /dashboard/VERSION/PATH.
 const AssetPrefix = "/dashboard/"
 
 // Site serves the dashboard's page and static files. It is safe for concurrent use.
@@ -136,8 +136,8 @@ func (s *Site) ServeIndexPage(w http.ResponseWriter, r *http.Request) {
 }
 
 // ServeAsset serves the named static file and reports whether it exists. During a rolling upgrade,
-// a browser may request a version that this node does not have. In that case, the node serves its
-// own version of the file with caching disabled.
+// a browser may load the page from one node and request its files from a node with a different
+// version. That node serves its own version of the file, with caching disabled.
 func (s *Site) ServeAsset(w http.ResponseWriter, r *http.Request, version, name string) bool {
 	a := s.assetsByPath[name]
 	if a == nil {

@@ -80,7 +80,7 @@ func TestImportsResolve(t *testing.T) {
 	for name, a := range s.assetsByPath {
 		find := imports
 		if path.Dir(name) == "vendor/lazy" {
-			find = statements // match only import statements, because comments in these files contain example imports
+			find = statements // comments in these vendored files contain example imports, so match only whole import statements
 		}
 		for _, m := range find.FindAllSubmatch(a.uncompressed, -1) {
 			if to := path.Join(path.Dir(name), string(m[1])); s.assetsByPath[to] == nil || !strings.HasPrefix(string(m[1]), ".") {

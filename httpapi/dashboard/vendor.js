@@ -1,7 +1,9 @@
-// Copies the dashboard's dependencies from node_modules to web/vendor. The released files are
-// unchanged, except that bare import specifiers, which browsers cannot resolve, become relative
-// paths. The script also writes web/vendor/vendor.json, which a test uses to verify the copies. Run
-// it with `scripts/dashboard.sh --vendor`.
+// Copies the dashboard's dependencies from node_modules to web/vendor. Run it with
+// `scripts/dashboard.sh --vendor`.
+//
+// Browsers cannot resolve bare imports such as "preact", so the script rewrites them as relative
+// paths. It changes nothing else in the files. It also writes web/vendor/vendor.json, which a test
+// uses to verify the copies.
 
 import { createHash } from "node:crypto";
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -134,7 +134,8 @@ func (g *generator) addImports(file *ast.File, code string) {
 	}
 }
 
-// copyStruct records a row and returns the declaration of its public type.
+// copyStruct returns the source code for the public copy of a marked struct. It also adds the
+// struct to g.rows.
 func (g *generator) copyStruct(decl *ast.GenDecl) (string, error) {
 	spec, ok := decl.Specs[0].(*ast.TypeSpec)
 	if !ok {
@@ -212,7 +213,9 @@ func (g *generator) conversions() string {
 	return b.String()
 }
 
-// convert returns an expression for the public form of value, which has the given type.
+// convert returns Go code that converts the expression in value to its public type, for example
+// "r.Loop.Public()". If the expression's type needs no conversion, convert returns the expression
+// unchanged.
 func (g *generator) convert(value, valueType string) string {
 	for _, r := range g.rows {
 		switch valueType {

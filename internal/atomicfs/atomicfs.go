@@ -48,8 +48,8 @@ func recordOrCheckOwner(dir, owner string) error {
 }
 
 // ListFilesAndRemovePartial returns the sorted paths of the files in dir whose names end in suffix.
-// If an interrupted WriteFile of such a file left a temporary file behind, that temporary file is
-// deleted.
+// It also deletes any partially written copies of such files, which WriteFile leaves behind if it
+// is interrupted.
 func ListFilesAndRemovePartial(dir, suffix string) ([]string, error) {
 	files, err := os.ReadDir(dir)
 	var names []string

@@ -27,9 +27,9 @@ type trackedFile struct {
 	originalInfo fs.FileInfo
 }
 
-// SetGroup records the files that are currently at paths, replacing any files recorded earlier for
-// the group. Before deliberately replacing a file, clear its group by calling SetGroup without
-// paths.
+// SetGroup starts tracking the files that are currently at the given paths. A group is a named set
+// of tracked files, and each call replaces the group's previous files. Before you deliberately
+// replace a file, stop tracking it by calling SetGroup with no paths.
 func (p *FileIdentityChecker) SetGroup(group string, paths ...string) {
 	if p == nil {
 		return

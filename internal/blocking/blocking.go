@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// ErrTimeout means that a call, or an earlier one with the same Guard, did not return in time.
+// ErrTimeout means that a call did not return in time, or that an earlier call with the same Guard
+// is still stuck.
 var ErrTimeout = errors.New("the file system is not responding")
 
 // Guard allows one call at a time, so a hung resource blocks at most one thread. A Guard is safe
@@ -29,8 +30,9 @@ func NewGuard(timeout time.Duration) *Guard {
 //   - If the guard's timeout expires, Call returns ErrTimeout.
 //   - If ctx is cancelled, Call returns context.Cause(ctx).
 //
-// If f has already started, f keeps running in the background. While that f is running past the
-// timeout, later calls with the same guard return ErrTimeout immediately.
+// If f has already started, it keeps running in the background. Once it has run for longer than the
+// timeout, other calls with the same guard fail immediately with ErrTimeout. They work again when f
+// returns.
 func Call[T any](ctx context.Context, g *Guard, f func() (T, error)) (T, error) {
 	var zero T
 	if started := g.callStartedAt.Load(); started != nil && time.Since(*started) >= g.timeout {
@@ -64,10 +66,11 @@ func Call[T any](ctx context.Context, g *Guard, f func() (T, error)) (T, error) 
 // ErrNamedPipe means that a file is a named pipe, which blocks its reader until there is a writer.
 var ErrNamedPipe = errors.New("a named pipe cannot be reread; use a regular file")
 
-// CallRejectingPipes is like Call, for a function that rereads the files at paths. If any path is a
-// named pipe, CallRejectingPipes returns ErrNamedPipe without calling the read function. Pipes are
-// rejected because opening one blocks until there is a writer, even if a regular file replaces the
-// pipe in the meantime.
+// CallRejectingPipes is like Call, for a function that rereads the files at the given paths. If any
+// path is a named pipe, it returns ErrNamedPipe without calling the function.
+//
+// Opening a pipe blocks until the pipe has a writer. Replacing the pipe with a regular file would
+// not unblock the call, so the guard would remain stuck.
 func CallRejectingPipes[T any](ctx context.Context, g *Guard, read func() (T, error), paths ...string) (T, error) {
 	value, err := Call(ctx, g, func() (T, error) {
 		for _, path := range paths {

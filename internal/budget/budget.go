@@ -49,8 +49,9 @@ func (b *Budget) Spend(steps int) bool {
 	case b.err != nil:
 		return false
 	case steps > b.stepLimit-b.stepsUsed:
-		// Reject the work, but still use up the rest of the budget. The caller may already have
-		// done that much work just to measure its input.
+		// The cost exceeds the remaining budget. Reject the work, and also use up the remaining
+		// steps. The caller may already have spent that many steps on measuring its input to
+		// compute the cost.
 		b.parent.Spend(b.stepLimit - b.stepsUsed)
 		b.stepsUsed, b.err = b.stepLimit, ErrExceeded
 		return false
@@ -67,8 +68,10 @@ func (b *Budget) Spend(steps int) bool {
 }
 
 // SpendWithoutParent deducts steps from b but not from the parent budget, and reports whether b had
-// enough steps. Use it to charge for a result that comes from a cache, so that b runs out at the
-// same point whether or not the result was cached.
+// enough steps.
+//
+// Use it to charge for a cached result. No real work is done, so the parent is not charged. But b
+// must run out at the same point as it would without the cache.
 func (b *Budget) SpendWithoutParent(steps int) bool {
 	b.stepLimit = max(b.stepLimit-steps, b.stepsUsed-1)
 	if b.stepLimit < b.stepsUsed && b.err == nil {

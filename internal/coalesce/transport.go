@@ -47,10 +47,12 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// BatchWrites calls write with buffering enabled, and then flushes the connection. size is the
-// approximate number of bytes to be written. Calls to BatchWrites must not overlap, but other
-// goroutines may write to the connection during a call. On a nil Transport, BatchWrites just calls
-// write.
+// BatchWrites runs the given function while buffering the connection's writes, and then flushes the
+// buffer. Pass the approximate number of bytes to be written as size. If size is small or t is nil,
+// the function runs without buffering.
+//
+// Calls to BatchWrites must not overlap, but other goroutines may write to the connection during a
+// call.
 func (t *Transport) BatchWrites(size int, write func() error) error {
 	if t == nil || size <= minBatchBytes {
 		return write()

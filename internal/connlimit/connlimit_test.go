@@ -35,7 +35,8 @@ func (f *fakeConn) Close() error {
 // fakeCloseNoticeDelay is how long the simulated server takes to notice that a connection was closed.
 const fakeCloseNoticeDelay = 10 * time.Millisecond
 
-// admitFakeConn admits a connection and advances the clock, so that connections differ in age.
+// admitFakeConn admits a connection from the given IP address. It then advances the clock, so that
+// no two connections have the same age.
 func admitFakeConn(l *Listener, from string) *conn {
 	defer time.Sleep(time.Microsecond)
 	f := &fakeConn{remoteAddr: netip.MustParseAddr(from)}
@@ -65,7 +66,8 @@ func TestAnonymousConnectionsAreEvictedFirst(t *testing.T) {
 		if admitFakeConn(l, "10.0.0.1") != nil {
 			t.Fatal("admitted a connection although all others are authenticated")
 		}
-		// A proxy reuses the first connection for a client without a token.
+		// The first connection now carries a request without a token, as when a proxy reuses a
+		// connection for another client. That makes the connection evictable again.
 		ReserveRequest(newRequestOn(first, 1))
 		if admitFakeConn(l, "10.0.0.1") == nil || !wasEvicted(first) {
 			t.Error("a connection that serves an unauthenticated request was not evicted")
@@ -154,7 +156,8 @@ func TestRequestsShareTheBudget(t *testing.T) {
 		}
 		onConnState(probe, http.StateIdle)
 
-		// An authenticated HTTP/2 connection stays open, but its anonymous requests are limited.
+		// An authenticated HTTP/2 connection can also carry unauthenticated requests. Those
+		// requests are rejected when the budget is full, but the connection is not evicted.
 		MarkAuthenticated(newRequestOn(proxy, 2))
 		var requests []*RequestReservation
 		for ok = true; ok && len(requests) < 100; {

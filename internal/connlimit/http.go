@@ -11,10 +11,12 @@ import (
 const (
 	// maxHTTP2Streams is the number of concurrent requests on one HTTP/2 connection.
 	maxHTTP2Streams = 128
-	// http2StreamsChargeBytes is charged while an anonymous HTTP/2 connection has any open stream.
-	// The amount is enough for the maximum number of streams, because the handler cannot tell how
-	// many are open: net/http responds to malformed requests without calling the handler, and a
-	// client can keep those streams open by stalling the responses.
+	// http2StreamsChargeBytes is a flat charge for an anonymous HTTP/2 connection that has at least
+	// one open stream. It is enough for the maximum number of streams.
+	//
+	// The charge is flat because the handler cannot count the open streams. net/http responds to
+	// malformed requests without calling the handler, and a client can keep those streams open by
+	// stalling the responses.
 	http2StreamsChargeBytes = maxHTTP2Streams * 12 << 10
 	// requestChargeBytes covers a handler's stack and buffers, and a body of up to 32 KiB.
 	requestChargeBytes = 48 << 10
@@ -76,19 +78,20 @@ func onConnState(nc net.Conn, state http.ConnState) {
 			c.streamOpenedAt = time.Now()
 		}
 	case state == http.StateIdle && c.activeWrites.Load() == 0:
-		// Release the charge only if no write is in progress. HTTP/2 frames may be queued behind a
-		// blocked write, and those frames still use memory.
+		// The connection is idle, so release the charge for its buffers. The condition above
+		// excludes a connection with a write in progress, because HTTP/2 frames may be queued
+		// behind a blocked write and still use memory.
 		c.servingHTTP1 = false
 		c.releaseBuffers()
 	}
 }
 
-// MarkAuthenticated records that r has valid credentials, and exempts the connection of r from the
-// budget and from eviction.
+// MarkAuthenticated records that r has valid credentials. From then on, the request's connection is
+// not charged to the budget and cannot be evicted.
 //
-// If Config.MaxAuthenticatedConns other connections are already authenticated, MarkAuthenticated
-// returns false. The handler must then treat r as unauthenticated and close the connection. If r
-// did not arrive through a Listener, MarkAuthenticated returns true.
+// It returns false if the limit on authenticated connections (Config.MaxAuthenticatedConns) has
+// been reached. The handler must then treat r as unauthenticated and close the connection. If r did
+// not arrive through a Listener, MarkAuthenticated returns true.
 func MarkAuthenticated(r *http.Request) bool {
 	c, _ := r.Context().Value(connContextKey{}).(*conn)
 	if c == nil || c.authenticated.Load() {
@@ -132,10 +135,10 @@ func ReserveRequest(r *http.Request) (_ *RequestReservation, ok bool) {
 	c, _ := r.Context().Value(connContextKey{}).(*conn)
 	req := &RequestReservation{conn: c}
 	if c != nil && r.ProtoMajor == 1 {
-		// Make an HTTP/1 connection anonymous again until its next authenticated request. A proxy
-		// reuses connections for different clients, so an earlier authentication says nothing about
-		// this client. HTTP/1 serves one request at a time, so no authenticated request is
-		// affected.
+		// Treat the connection as anonymous again until its next authenticated request. A proxy
+		// reuses connections for different clients, so the earlier credentials may have come from
+		// another client. This cannot disturb an authenticated request, because HTTP/1 serves one
+		// request at a time.
 		c.listener.mu.Lock()
 		if !c.closed {
 			c.listener.markAnonymous(c)

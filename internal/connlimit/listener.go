@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// A new connection has a grace period of minEvictionGrace, during which Accept and Read do not
-// evict it. As long as other connections keep authenticating, the grace period is extended, to a
-// total of at most maxEvictionGrace.
+// A new connection needs time to authenticate, so Accept and Read do not evict it during a grace
+// period. The period lasts at least minEvictionGrace. Each time another connection authenticates,
+// the period restarts, but it ends at most maxEvictionGrace after the connection was accepted.
 //
-// An HTTP/2 connection gets extra time for its first request to reach the handler. If the
-// connection opens a stream within 2*maxEvictionGrace of being accepted, chargeBuffers does not
-// evict it until firstStreamGrace after the stream opened.
+// An HTTP/2 connection also needs time for its first request to reach the handler. After it opens a
+// stream, chargeBuffers waits firstStreamGrace before evicting it. This applies only to connections
+// that are younger than 2*maxEvictionGrace.
 const (
 	minEvictionGrace = 250 * time.Millisecond
 	maxEvictionGrace = 2 * time.Second
@@ -140,10 +140,12 @@ func clientAddrOf(addr net.Addr) netip.Addr {
 	return ip
 }
 
-// evictionCandidate returns the anonymous connection with the highest usage. In a tie, it returns
-// the oldest connection. If one client address accounts for more than half of the total usage, only
-// connections from that address are considered. If the total usage is zero, the result is nil. The
-// caller holds mu.
+// evictionCandidate chooses an anonymous connection to evict. It picks the one for which the usage
+// function returns the highest value, and the oldest one in a tie. It returns nil if the usage of
+// every connection is zero.
+//
+// If one client address accounts for more than half of the total usage, the choice is limited to
+// that client's connections. The caller holds mu.
 func (l *Listener) evictionCandidate(usage func(*conn) int64) *conn {
 	var total, highest int64
 	var heaviest netip.Addr
@@ -166,9 +168,12 @@ func (l *Listener) evictionCandidate(usage func(*conn) int64) *conn {
 	return victim
 }
 
-// evictOrWait evicts victim if its grace period is over and the time notBefore has passed.
-// Otherwise it waits for the later of those two times, and returns without evicting. The wait ends
-// early if capacity is released. The caller holds mu.
+// evictOrWait evicts the given connection, or waits if the connection is still protected. The
+// protection lasts until its grace period is over and the time notBefore has passed.
+//
+// The wait ends when the protection does, or earlier if capacity is released. After a wait,
+// evictOrWait returns without evicting, so the caller must check its limits again. The caller holds
+// mu.
 func (l *Listener) evictOrWait(victim *conn, notBefore time.Time) {
 	if remaining := max(l.graceLeft(victim), time.Until(notBefore)); remaining > 0 {
 		l.waitForCapacity(time.After(remaining))
@@ -225,12 +230,12 @@ type conn struct {
 	acceptedAt           time.Time // the start of the grace period
 	closed               bool
 	bytesReadSinceIdle   int64     // bytes read since the connection was last idle
-	servingHTTP1         bool      // an HTTP/1 request is in progress, and its handler accounts for the input
+	servingHTTP1         bool      // an HTTP/1 request is in progress; its handler charges for the input, so Read does not
 	http2StreamsCharged  bool      // bufferChargeBytes includes http2StreamsChargeBytes
 	bufferChargeBytes    int64     // bytes charged for input and HTTP/2 streams
 	reservedRequestBytes int64     // bytes charged for unauthenticated requests
 	socketChargeBytes    int64     // bytes charged for kernel buffers at the last measurement
-	drainDeadline        time.Time // when to stop waiting for the client to read a closed connection's output; zero unless draining
+	drainDeadline        time.Time // set while a closed connection's socket is kept open for the client to read the remaining output
 	closingChargeBytes   int64     // this connection's part of closingConnBytes
 	streamOpenedAt       time.Time // when the HTTP/2 stream opened; firstStreamGrace is measured from this time
 }
@@ -266,12 +271,12 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// backdateGracePeriod moves the start of c's grace period back to the time of the client's last
-// input, so that idle time in the accept queue uses up the grace period. Otherwise the idle clients
-// in the queue would each get a full grace period, one after another, and would delay a health
-// check queued behind them.
+// backdateGracePeriod counts the time that c sat idle in the kernel's accept queue against its
+// grace period. It does so by moving the start of the period back to the client's last input. Read
+// calls it before waiting for input.
 //
-// backdateGracePeriod is called when the server waits for input from the client.
+// Without this adjustment, each idle client in the queue would get a full grace period in turn. A
+// health check at the back of the queue would have to wait for them.
 func (c *conn) backdateGracePeriod() {
 	silent := idleDuration(c.Conn)
 	if silent == 0 {
@@ -285,9 +290,11 @@ func (c *conn) backdateGracePeriod() {
 	}
 }
 
-// chargeBuffers charges n bytes to c, and waits until they fit in the budget. It returns without
-// charging if c is authenticated or closed in the meantime. It leaves a quarter of the budget free
-// for ReserveRequest and Grow, which cannot wait. The caller holds mu.
+// chargeBuffers waits until n bytes fit in the budget, and then charges them to c. If c is
+// authenticated or closed during the wait, nothing is charged.
+//
+// It uses only three quarters of the budget. The rest is kept for ReserveRequest and Grow, which
+// cannot wait. The caller holds mu.
 func (c *conn) chargeBuffers(n int64) {
 	l := c.listener
 	for n > 0 && !c.closed && !c.authenticated.Load() {

@@ -71,11 +71,12 @@ func (c *conn) setSocketCharge(n int64) {
 	c.socketChargeBytes = n
 }
 
-// startDraining keeps the socket of the closed connection c open if its send buffer exceeds
-// maxOrphanedSendBytes. It reports whether it kept the socket. Closing the socket immediately would
-// leave the buffer in the kernel, where the budget cannot count it. Instead, the socket counts as
-// an anonymous connection until the client has read the output or drainTimeout expires. The caller
-// holds mu.
+// startDraining delays closing the socket of c if its send buffer holds more than
+// maxOrphanedSendBytes. It reports whether it delayed the close. The caller holds mu.
+//
+// If the socket were closed immediately, the kernel would keep the buffer, and the budget could no
+// longer measure it. Instead, the socket counts as an anonymous connection until the client has
+// read the output or drainTimeout expires.
 func (l *Listener) startDraining(c *conn) bool {
 	tcp, ok := c.Conn.(*net.TCPConn)
 	if !ok {

@@ -62,8 +62,9 @@ func (c *calendar) hasFixedHours() bool {
 	return !c.coversAllHours() && c.minuteWildcardStep == 0 && c.secondWildcardStep == 0
 }
 
-// matchingDayBits returns a bit set of the matching days in a month that has n days. The weekday of
-// day 1 is passed as "first". If both day fields are restricted, a day needs to match only one of
+// matchingDayBits returns a bit set of the days on which the expression matches. The arguments
+// describe a month: its number of days, and the weekday of its first day. If the expression
+// restricts both the day of the month and the day of the week, a day needs to match only one of
 // them. Exclusions are not applied.
 func (c *calendar) matchingDayBits(n, first int) uint32 {
 	switch {

@@ -34,8 +34,12 @@ func (c *calendar) nextByWallClock(after int64) (tick, planned int64, ok bool) {
 }
 
 // nextByElapsedTime returns the next tick of an expression that has no fixed hours (see
-// hasFixedHours). It searches the zone's periods of constant UTC offset in order. The loop
-// invariant is that no matching civil time lies in the range [low, planned).
+// hasFixedHours). It steps through the zone's periods of constant UTC offset, and stops at the
+// first period that contains a matching civil time.
+//
+// In the loop, "low" is the civil time at which the last search started, and "planned" is the first
+// match at or after that time. The search is repeated only if a clock change moves the clock
+// outside of that range.
 func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool) {
 	t := after + 1
 	p := c.zone.periodAt(t)
@@ -48,10 +52,9 @@ func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool)
 		if p.endUnix > maxUnixTime {
 			return 0, 0, false
 		}
-		// Move to the next offset period. A change of offset can set the clock back, but only by a
-		// limited amount. So once t is far enough ahead, the clock cannot go back to before the
-		// civil time at which the last search started (low). The result of that search is then
-		// final.
+		// Move to the next offset period, which starts at t. If t is far enough ahead, no clock
+		// change can set the clock back to before the start of the last search (low). In that case,
+		// the search cannot have missed a match.
 		if t = p.endUnix; t >= low+maxOffsetSpreadSeconds/2 {
 			if !ok {
 				return 0, 0, false

@@ -35,8 +35,9 @@ func checkOneTickPerDay(t *testing.T, z testZone, r *Rule, second int64) {
 			at = want - 1
 		}
 		if want == at {
-			// This day shares its tick with the previous day. That is valid only if the clock skips
-			// this time, or if this time is the midnight after a skipped day.
+			// This day's tick falls at the same instant as the previous day's tick. That is valid
+			// in only two cases: the clock skips the planned time, or the planned time is midnight
+			// and the zone skipped the whole previous day.
 			if shared++; exists && second != 0 {
 				t.Fatalf("%s unexpectedly shares a tick with the previous day", civilToTime(c))
 			}

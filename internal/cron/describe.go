@@ -188,9 +188,10 @@ func (c *calendar) lastTimeOfDay() int64 {
 	return int64(h*3600 + m*60 + s)
 }
 
-// uniformStep returns n if set contains exactly the values 0, n, 2n and so on that are less than
-// size. The step n must be greater than 1 and must divide size. If set contains only 0, the result
-// is size. For any other set, the result is 0.
+// uniformStep returns n if the set is exactly what "*/n" matches in a field with the given number
+// of values. For example, it returns 15 for the set {0, 15, 30, 45} and the size 60. The step n
+// must be greater than 1 and must divide the size. For the set {0}, the result is the size itself.
+// For any other set, the result is 0.
 func uniformStep(set uint64, size int) int {
 	if set&1 == 0 {
 		return 0

@@ -30,8 +30,9 @@ func (c *calendar) describeDays() string {
 	return " on " + c.dayOfMonth.describe() + " of " + months
 }
 
-// withOnPrefix prefixes a description of days with " on ". If the description is "every day" or
-// starts with a range of weekdays, the prefix is just a space.
+// withOnPrefix prepares a description of days for appending to a sentence. For example, "Monday"
+// becomes " on Monday". Phrases such as "every day" and "Monday through Friday" need no "on", so
+// they get only a leading space.
 func withOnPrefix(days string) string {
 	if _, rest, _ := strings.Cut(days, " "); days == everyDayPhrase || strings.HasPrefix(rest, "through ") {
 		return " " + days

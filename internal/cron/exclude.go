@@ -129,8 +129,9 @@ func (e *exclusions) dateRangeEnd(number int64) (last int64, ok bool) {
 	return e.dateRanges[i].lastDay, true
 }
 
-// windowEnd returns the end of the excluded window that contains the given second of a weekday. If
-// no window contains it, windowEnd returns second unchanged.
+// windowEnd looks for an excluded window that contains the given time of day on the given weekday,
+// and returns the window's end. If there is no such window, it returns the time unchanged. Both
+// times are in seconds since midnight.
 func (e *exclusions) windowEnd(weekday int, second int64) int64 {
 	list := e.windowsByWeekday[weekday]
 	i := sort.Search(len(list), func(i int) bool { return list[i].endSecond > second })

@@ -20,8 +20,9 @@ func (c *calendar) String() string {
 	return strings.Join(fields, " ")
 }
 
-// formatMinutesOrSeconds formats a minutes or seconds field. It does not expand "*" or "*/n" into a
-// list. Those forms affect how the expression behaves when the clock changes (see hasFixedHours).
+// formatMinutesOrSeconds formats a minutes or seconds field. It keeps "*" and "*/n" as they are,
+// because the equivalent list of values can behave differently when the clock changes (see
+// hasFixedHours).
 func formatMinutesOrSeconds(every int, set uint64) string {
 	switch every {
 	case 0:

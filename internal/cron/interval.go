@@ -26,8 +26,10 @@ type searchCache struct {
 	populated, found                          bool
 }
 
-// next returns the result of search(after). If the cached result of the previous search still
-// applies, next returns that result without searching again.
+// next returns the first tick later than the given time. It returns the cached tick if the time
+// lies between the start of the previous search and that tick. If the previous search found
+// nothing, that result also applies to any later time. In all other cases, next calls the search
+// function and caches the result.
 func (c *searchCache) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -70,8 +72,9 @@ func (i *interval) searchNextTick(after int64) (tick, planned int64, ok bool) {
 		if end == wall {
 			return t, wall, true
 		}
-		// Skip to the end of the exclusion, but stop at the next change of UTC offset. The clock
-		// jumps at that point and may land outside the exclusion.
+		// The tick is excluded. Continue the search at the end of the exclusion, or at the next
+		// change of UTC offset if that comes first. A change of offset makes the clock jump,
+		// possibly out of the excluded period.
 		t = i.firstTickFrom(min(end-p.utcOffsetSeconds, p.endUnix))
 	}
 	return 0, 0, false

@@ -195,8 +195,9 @@ func TestNextAcrossClockChanges(t *testing.T) {
 	}
 }
 
-// TestExclusionsApplyToPlannedTimes checks that when a clock change moves a tick, exclusions apply
-// to the planned time and not to the time at which the tick fires.
+// TestExclusionsApplyToPlannedTimes checks exclusions on a day when the clock skips an hour. For
+// example, a tick that is planned for 02:30 fires at 03:00. Exclusions must be checked against
+// 02:30, not 03:00.
 func TestExclusionsApplyToPlannedTimes(t *testing.T) {
 	for _, tt := range []struct{ name, expression, exclude, want string }{
 		{"planned outside the window and moved into it", "30 2 * * *", "* 03:00-04:00", "2027-03-28 03:00:00 +0200"},

@@ -98,8 +98,9 @@ func (tr wallClockTrace) ticks(r *oracleRule) (list []int64) {
 		if r.usesElapsedTime {
 			fires = r.matches(wall)
 		} else {
-			// Check the civil times between the latest one seen so far and the current one. This
-			// includes times that the clock jumped over, but not times that it is repeating.
+			// Check each civil time that the clock has reached for the first time in this step.
+			// After a forward jump, this includes the skipped times. While the clock repeats an
+			// hour, there is nothing to check.
 			for c := highest + tr.stepSeconds; c <= wall && !fires; c += tr.stepSeconds {
 				fires = r.matches(c)
 			}
@@ -211,8 +212,8 @@ func compareWithOracle(t *testing.T, loc *time.Location, rule *oracleRule, r *Ru
 	}
 }
 
-// compareNextAt compares Next with the oracle's ticks at one instant, which need not be a tick
-// itself.
+// compareNextAt calls Next for one arbitrary instant, and checks that the result is the oracle's
+// first tick after that instant.
 func compareNextAt(t *testing.T, loc *time.Location, rule *oracleRule, r *Rule, want []int64, at, to int64) {
 	t.Helper()
 	i, found := slices.BinarySearchFunc(want, at, func(a, b int64) int { return cmp.Compare(a, b) })

@@ -16,8 +16,9 @@ type fieldSpec struct {
 	// maxHashedValue is the highest value that H can choose when it has no explicit range.
 	maxHashedValue int
 	valueNames     []string
-	// hashSalt makes the "H" syntax select a different value in each field. Never change a salt,
-	// because that would change when existing schedules fire.
+	// hashSalt is mixed into the hash for "H" (a value derived from Config.HashKey), so that each
+	// field gets an independent value. Never change a salt, because that would change when existing
+	// schedules fire.
 	hashSalt byte
 }
 
@@ -145,7 +146,7 @@ func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
 	var set uint64
 	for n := 0; n < size; n += by {
 		v := lo + n
-		if v > f.maxValue { // 7 means Sunday, and a weekday range can wrap around
+		if v > f.maxValue { // only weekdays can exceed the maximum: 7 is Sunday, and a range such as FRI-MON continues into the next week
 			v -= 7
 		}
 		set |= 1 << v
@@ -220,9 +221,9 @@ func (p *parser) parseHashRange(f *fieldSpec, t token) (lo, hi int, ok bool) {
 	return p.parseBounds(f, from, to, 0, 0)
 }
 
-// parseBounds parses the bounds of a hashed range, which must be in ascending order. If both bounds
-// are omitted, it returns lo and hi. If only the start is omitted, the start is lo. If only the end
-// is omitted, the end is the field's maximum.
+// parseBounds parses the two bounds of a hashed range such as "H(10-20)" or "10~20". The bounds
+// must be in ascending order. The arguments lo and hi are the defaults for omitted bounds. There is
+// one exception: if the start is given and the end is omitted, the end is the field's maximum.
 func (p *parser) parseBounds(f *fieldSpec, from, to token, lo, hi int) (int, int, bool) {
 	ok := true
 	if from.text != "" {
@@ -316,9 +317,9 @@ func (p *parser) parseValue(f *fieldSpec, t token) (int, bool) {
 	return 0, false
 }
 
-// suggestName returns the hint to append to the error for an unknown name. If the field has a
-// similar name, the hint suggests that name. Otherwise the hint repeats the argument "allowed",
-// which describes the valid values.
+// suggestName returns the hint to append to the error for an unknown month or weekday name. The
+// hint suggests a similar name if there is one, such as "; use MON" for "Monday". Otherwise it is
+// "; use " followed by the given description of the allowed values.
 func (f *fieldSpec) suggestName(word, allowed string) string {
 	if len(word) > 3 {
 		for _, name := range f.valueNames {

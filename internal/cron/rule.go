@@ -48,9 +48,9 @@ type Rule struct {
 
 // tickSource is one expression of a rule.
 type tickSource interface {
-	// next returns the first tick later than the given time. The argument and the tick are in Unix
-	// seconds. It also returns the tick's planned civil time. If there is no such tick, ok is
-	// false.
+	// next returns the first tick later than the given time, or false if there is none. The
+	// argument and the tick are in Unix seconds. It also returns the wall-clock time for which the
+	// tick was planned.
 	next(after int64) (tick, planned int64, ok bool)
 	// String returns the expression in canonical form, in which month names, weekday names and "H"
 	// are replaced by numbers.
@@ -130,15 +130,14 @@ func (r *Rule) parseExpressions(cfg Config) (terms []tickSource, fieldErrs []Fie
 }
 
 // Next returns the first tick strictly later than the given time. The tick is in UTC and in whole
-// seconds. If there is no such tick, ok is false, and it is also false for any later time.
+// seconds. If the rule has no more ticks, Next returns false, as it then does for every later time.
 //
 // Next does not allocate, and its search is bounded:
 //
-//   - A cron expression is considered finished if it has no tick for 100 years, not counting
+//   - The search gives up on a cron expression that has no tick for 100 years, not counting
 //     excluded date ranges. Without exclusions, the longest possible gap is 40 years (the fifth
 //     Monday of February).
-//   - An "@every" expression is considered finished if the search skips 100,000 excluded periods
-//     without finding a tick.
+//   - The search gives up on an "@every" expression after skipping 100,000 excluded periods.
 //   - There are no ticks after the year 9999.
 func (r *Rule) Next(after time.Time) (next time.Time, ok bool) {
 	t, ok := r.next(floorUnix(after))

@@ -123,8 +123,9 @@ func adjacentDateRanges(n int) (list []string) {
 	return list
 }
 
-// When all ticks of an "@every" expression are excluded, Next must search that expression only
-// once, not again for each tick of the rule's other expressions.
+// Every tick of this rule's "@every" expression is excluded, which takes a long search to discover.
+// Next must cache that result instead of repeating the search for each tick of the other
+// expression.
 func TestExcludedIntervalIsSearchedOnce(t *testing.T) {
 	r, err := New(Config{Expressions: []string{"* * * * *", "@every 24h"}, Exclude: []string{"* 00:00-01:00"}})
 	if err != nil {

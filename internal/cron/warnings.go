@@ -207,9 +207,9 @@ func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 // maxCountedTicks is the highest count that countPlannedBetween returns.
 const maxCountedTicks = 60
 
-// countPlannedBetween counts the planned civil times of t in the range [low, high). It ignores a
-// time whose tick is not later than now, or is outside the rule's start and end. It returns the
-// first time that it counted, and the count, which is capped at maxCountedTicks.
+// countPlannedBetween counts the ticks of t whose planned civil time is in the range [low, high).
+// It counts only future ticks that lie between the rule's start and end. It returns the first such
+// planned time and the count, which is capped at maxCountedTicks.
 func (r *Rule) countPlannedBetween(t tickSource, low, high, now int64) (first int64, n int) {
 	each := func(c, tick int64) {
 		if tick <= now || tick < r.startUnix || tick >= r.endUnix {

@@ -24,8 +24,9 @@ func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
 // most tens of milliseconds. Exclusions that are still unchecked at the limit get no warning.
 const maxExclusionProbes = 200_000
 
-// excludesAnyTick reports whether e excludes any future tick of t. Each tick lookup decrements
-// *remaining. If that budget runs out, the function gives up and returns true.
+// excludesAnyTick reports whether the exclusions e remove any future tick of the expression t. To
+// limit the work, each tick lookup decrements the counter *remaining. If the counter runs out, the
+// function returns true, so that no warning is issued.
 func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining *int) bool {
 	removed := func(tick, planned int64, ok bool) bool {
 		*remaining--

@@ -105,10 +105,10 @@ func (z zone) periodAt(t int64) offsetPeriod {
 		p.endUnix = end.Unix()
 	}
 	if p.endUnix <= t {
-		// The time package returned a period that ended at or before t. This happens in zones that
-		// follow a yearly rule: the package ends the year's last period after 365 days, even in a
-		// leap year. The offset does not change on day 366, so extend the period to the end of that
-		// day.
+		// Work around a bug in package time, which can return a period that has already ended. In a
+		// zone that follows a yearly rule, the package ends the year's last period after 365 days,
+		// even in a leap year. The offset does not change on day 366, so extend the period to the
+		// end of that day.
 		p.endUnix = t - floorMod(t, secondsPerDay) + secondsPerDay
 	}
 	return p
@@ -128,8 +128,10 @@ func (z zone) maxWallTime(t int64) (int64, offsetPeriod) {
 }
 
 // firstInstantReachingWall returns the first instant at which the wall clock shows the civil time c
-// or a later time. The search starts at the instant t, which must be in the period p or at its end.
-// The clock must not have reached c before t.
+// or a later time.
+//
+// The search starts at the instant t, so the caller must know that the clock did not reach c
+// earlier. Pass the offset period that contains t, or that ends at t, as p.
 func (z zone) firstInstantReachingWall(c, t int64, p offsetPeriod) int64 {
 	for {
 		if u := max(t, c-p.utcOffsetSeconds); u < p.endUnix {

@@ -58,18 +58,23 @@ type DatabaseUsage struct {
 	ProjectedBytes int64
 }
 
-// headroom returns the space that must stay available in addition to the reserve. It is enough
-// either for a backup or for a transaction that rewrites every existing row and creates the
-// projected rows. ProjectedBytes is doubled because new rows are written to the write-ahead log and
-// then to the database.
+// headroom returns the space that must stay available in addition to the reserve. It must be enough
+// for either of two operations:
+//   - A backup.
+//   - A transaction that rewrites every existing row and creates the rows in ProjectedBytes.
+//
+// ProjectedBytes is doubled because new rows are written to the write-ahead log and then to the
+// database.
 func (d DatabaseUsage) headroom() int64 { return d.UsedBytes + d.UnflushedBytes + 2*d.ProjectedBytes }
 
 // Allowance limits how many bytes of commands may be written before the disk space is measured
 // again. Without this limit, a burst of commands could fill the disk between two measurements.
 type Allowance struct {
-	// NewWorkBytes limits the commands that are rejected once the disk reaches the Low level.
+	// NewWorkBytes limits the total size of commands that add new work. These are the commands that
+	// the Low level rejects.
 	NewWorkBytes int64 `json:"new_work"`
-	// AnyWriteBytes limits the commands that are rejected once the disk reaches the Full level.
+	// AnyWriteBytes limits the total size of all commands, except those that are still allowed at
+	// the Full level.
 	AnyWriteBytes int64 `json:"writes"`
 }
 
@@ -210,9 +215,9 @@ func (b *Budget) measureFreeSpace() (int64, error) {
 }
 
 func (b *Budget) updateLevel(ctx context.Context) {
-	// Use the previous size of the scratch directory if it was larger than the current size. A
-	// deleted copy disappears from the directory before the file system frees its space. For a
-	// moment, that space would otherwise seem to be lost.
+	// If the scratch directory has shrunk since the last check, use its previous size. A deleted
+	// copy of the database disappears from the directory before the file system frees its space.
+	// For a moment, that space would otherwise count as neither free nor temporary.
 	previous := b.scratchBytes
 	b.scratchBytes = dirSize(b.cfg.ScratchDir)
 	temporary := max(previous, b.scratchBytes)
@@ -274,10 +279,12 @@ func (b *Budget) shrinkIfWorthwhile(ctx context.Context, db DatabaseUsage, free 
 	return true
 }
 
-// classifyLevel returns the Level for the measured disk space. The argument "free" is the free
-// space on the file system, and "available" is that space plus the database's free pages. Each
-// level has separate thresholds for the two, because the Raft log and the write-ahead log cannot
-// use the database's free pages.
+// classifyLevel returns the Level for the measured disk space. It takes two measurements:
+//   - free: the free space on the file system.
+//   - available: that space plus the free pages inside the database.
+//
+// Each level has a threshold for both, because the Raft log and the write-ahead log cannot use the
+// database's free pages.
 func classifyLevel(free, available, needed, reserve int64, old Level) Level {
 	if reserve == 0 {
 		return OK

@@ -27,9 +27,9 @@ func (e *SpaceError) Error() string {
 // CeilMiB converts bytes to MiB, rounding up, so that a message never understates a requirement.
 func CeilMiB(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
-// MinFreeBytes returns the part of the reserve that backups, restores and Raft snapshots must leave
-// free. These operations may use the rest of the reserve, because they matter most when disk space
-// is low.
+// MinFreeBytes returns the disk space that backups, restores and Raft snapshots must leave free,
+// which is a quarter of the reserve. These operations may use the other three quarters, because
+// they are most important when disk space is low.
 func MinFreeBytes(reserve int64) int64 { return reserve / 4 }
 
 // CheckSnapshotFits returns a [*SpaceError] if writing size bytes of a Raft snapshot to dir would leave

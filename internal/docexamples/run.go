@@ -150,12 +150,12 @@ func (r *pageRun) compare(want, got string) error {
 	return errors.New(`the output has more lines than the page shows; add them or "..."`)
 }
 
-// startProcess starts a command in the background, and waits until it is ready and has printed the
-// expected output.
+// startProcess starts a command in the background. It waits until the command has printed the
+// expected output and is ready (see isReady).
 func (r *pageRun) startProcess(ctx context.Context, s step) error {
 	script := s.command + " &"
 	if s.line == 0 {
-		script += " disown" // disown the default node, so that the page's own first background job is %1
+		script += " disown" // the implicit default node must not take the shell's job number %1, which pages use for their first background job
 	}
 	pid, err := r.source(ctx, s, script, "$!")
 	if err != nil {

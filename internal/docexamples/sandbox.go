@@ -30,7 +30,8 @@ const (
 var documentedPortPattern = regexp.MustCompile(`\b77\d\d\b`)
 
 // orreryWrapper is a script that stands in for the orrery program. If a command starts a node
-// without choosing an HTTP address, the script adds the page's default address.
+// without an HTTP address, the script adds --http with the port that the sandbox uses in place of
+// 7700.
 const orreryWrapper = `#!/usr/bin/env bash
 if [[ $1 == dev || $1 == server ]] && [[ -z $ORRERY_HTTP && ! " $* " =~ \ --http[\ =] ]]; then
 	config=$ORRERY_CONFIG
@@ -46,8 +47,9 @@ type sandbox struct {
 	// "example", and the support files that a reader of the page would not see.
 	root     string
 	basePort int
-	// portLock listens on the last port of the sandbox's port range. Only one listener can hold
-	// that port, so other pages and other processes cannot take the same range.
+	// portLock reserves the sandbox's port range by listening on the last port of the range. Any
+	// other sandbox, even in another process, then fails to listen on that port and cannot take the
+	// range.
 	portLock net.Listener
 	env      []string
 }
@@ -162,8 +164,8 @@ func (s *sandbox) copyFiles(from, to string) error {
 	})
 }
 
-// installGoSDK turns the working directory into a Go module, and creates a Go workspace that
-// contains both that module and the repository.
+// installGoSDK lets a page's examples import the Go SDK from the repository. It turns the working
+// directory into a Go module, and adds that module and the repository to a Go workspace.
 func (s *sandbox) installGoSDK(ctx context.Context, repo string) error {
 	// The sandbox changes HOME, so look up the go command's current settings and cache locations
 	// and pass them on explicitly.

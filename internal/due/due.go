@@ -13,12 +13,12 @@ import (
 // skipped, the schedule's history reports the count as a lower bound.
 const maxCountedTicks = 1000
 
-// DecideTicks returns the due ticks after a schedule's cursor, oldest first. It classifies each
-// tick as paused, missed, fired or caught up. The schedule must not currently be paused. The caller
-// is responsible for applying the overlap policy.
+// DecideTicks returns the ticks of a schedule that are due but not yet processed, oldest first. It
+// classifies each tick as paused, missed, fired or caught up. The schedule must not currently be
+// paused. The caller is responsible for applying the overlap policy.
 //
-// The result may not cover all due ticks. Call DecideTicks again after advancing the cursor past
-// the returned ticks.
+// The result may not cover all due ticks. Advance row.TickCursor past the returned ticks, and then
+// call DecideTicks again.
 func DecideTicks(row *model.Schedule, rule *cron.Rule, now job.Time) []model.Tick {
 	from := row.TickCursor
 	if row.LastResumedAt > from {
@@ -31,9 +31,9 @@ func DecideTicks(row *model.Schedule, rule *cron.Rule, now job.Time) []model.Tic
 	if next == 0 || JitteredFireTime(row, next) > now {
 		return nil
 	}
-	// Choose the latest planned time to consider. Jitter delays a tick by less than row.Jitter, so
-	// every tick planned at least row.Jitter ago is due. A more recent tick is considered only if
-	// it is the schedule's next tick, so that jitter cannot make ticks fire out of order.
+	// Choose the latest planned time to consider. The schedule's next tick is due, as checked
+	// above. A later tick is included only once the maximum jitter has passed since its planned
+	// time. By then, all earlier ticks are due too, so jitter cannot make ticks fire out of order.
 	through := max(next, now-job.Time(row.Jitter))
 	chosen := selectCatchUpTicks(row, rule, from, through, now)
 	if len(chosen) == 0 {

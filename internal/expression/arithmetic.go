@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// maxFraction is the magnitude from which a float64 can hold only integers.
+	// maxFraction is the magnitude at which a float64 runs out of bits for a fractional part. Every
+	// float64 that is at least this large is an integer.
 	maxFraction = 1 << 52
 	// maxArithmeticDigits limits the digits of the operands and results of exact arithmetic.
 	maxArithmeticDigits = 100
@@ -21,10 +22,11 @@ const (
 	exactArithmeticCost = 100
 )
 
-// operator is an arithmetic operation. Its forms are tried in order, from the fastest to the most
-// general. The first two may be nil.
+// operator is an arithmetic operation with up to three implementations. They are tried from the
+// fastest to the most general: onInts, onFloats and then exact. onFloats may be nil.
 type operator struct {
-	// onInts returns a types.Int if the exact result is one.
+	// onInts computes the result for two integers. If the exact result is not a 64-bit integer, it
+	// returns nil or an error value, and the next implementation is tried.
 	onInts   func(a, b types.Int) ref.Val
 	onFloats func(a, b float64) float64
 	exact    func(result, a, b *big.Rat) *big.Rat
@@ -106,8 +108,8 @@ func (o *operator) apply(s *evalState, a, b ref.Val) ref.Val {
 	return fromRat(o.exact(new(big.Rat), x, y))
 }
 
-// smallFloat returns v as a float64 if that conversion is exact and leaves room for a fraction.
-// Otherwise it returns NaN.
+// smallFloat converts v to a float64 for fast arithmetic. It returns NaN if v needs exact
+// arithmetic, because v is a decimal or an integer whose magnitude is at least maxFraction.
 func smallFloat(v ref.Val) float64 {
 	switch x := v.(type) {
 	case types.Double:
@@ -130,7 +132,9 @@ func toRat(v ref.Val) *big.Rat {
 	return r
 }
 
-// fromRat returns an integer exactly, and rounds a fraction to a float64.
+// fromRat converts the result of exact arithmetic to a CEL value. An integer keeps all of its
+// digits, and any other number is rounded to a float64. The result is an error value if the number
+// is too large.
 func fromRat(r *big.Rat) ref.Val {
 	if r.IsInt() {
 		text := r.Num().String()
@@ -152,8 +156,8 @@ func tooManyDigits() ref.Val {
 }
 
 func celAdd(c call) ref.Val {
-	// CEL concatenates lists lazily. Without the copy, each concatenation would slow down every
-	// later access to an element.
+	// If the result is a list, copy it. CEL represents a concatenated list as a view of the two
+	// operands, so repeated concatenation would make access to the elements slower and slower.
 	return copyIfList(addition.run(c))
 }
 
@@ -169,7 +173,8 @@ func negate(s *evalState, v ref.Val) ref.Val {
 	if !ok {
 		return subtraction.apply(s, types.IntZero, v)
 	}
-	// Keep every digit, because a long negative literal is the negation of a decimal.
+	// Flip the sign instead of subtracting from zero, which could round the number. A long negative
+	// literal is evaluated as a negation, and must keep all of its digits.
 	s.spendOrAbort(1 + byteLength(d)/bytesPerStep)
 	d.negative = !d.negative
 	if d.magnitude() == 19 { // -2^63 fits in a types.Int, although 2^63 does not
@@ -179,8 +184,9 @@ func negate(s *evalState, v ref.Val) ref.Val {
 	return d
 }
 
-// comparison returns the implementation of an operator that is true for the given results of
-// compareValues.
+// comparison returns the implementation of a comparison operator. The operator is true if
+// compareValues returns a result in the range [lowest, highest]. For example, comparison(-1, 0)
+// implements <=.
 func comparison(lowest, highest types.Int) func(call) ref.Val {
 	return func(c call) ref.Val {
 		if order, ok := compareValues(c.args[0], c.args[1]).(types.Int); ok {
@@ -200,7 +206,9 @@ func rounding(f func(float64) float64) func(call) ref.Val {
 			if x.exponent >= 0 {
 				return x
 			}
-			// Only the sign and the first digit of the fraction decide the direction.
+			// A decimal may not fit in a float64, so round its fractional part separately. The
+			// direction depends only on the sign and on whether the fraction is below 0.5, so ±0.25
+			// or ±0.75 can stand in for the fraction.
 			fraction := 0.25
 			if point := x.magnitude(); point >= 0 && x.digits[point] >= '5' {
 				fraction = 0.75
@@ -232,7 +240,8 @@ func celSqrt(c call) ref.Val {
 	return normalize(types.Double(math.Sqrt(f)))
 }
 
-// extreme returns math.least for the order -1, and math.greatest for 1.
+// extreme returns the implementation of math.least if its argument is -1, and of math.greatest if
+// its argument is 1.
 func extreme(order types.Int) func(call) ref.Val {
 	return func(c call) ref.Val {
 		all := c.args

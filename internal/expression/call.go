@@ -76,7 +76,8 @@ func (n *callNode) evalWithStack(s *evalState, frame *interpreter.ExecutionFrame
 func (c call) builtin() ref.Val {
 	for _, arg := range c.args {
 		if d, ok := arg.(decimal); ok && !c.node.acceptsAnyNumber {
-			// cel-go would accept the type of this number and then fail to convert it.
+			// Reject a decimal argument here. It reports its type as int or double, so cel-go would
+			// accept it and then fail to convert it to a Go number.
 			return types.NewErr("no such overload: %s does not accept the number %s", c.node.name, shortText(d))
 		}
 	}
@@ -94,10 +95,12 @@ func (c call) builtin() ref.Val {
 
 func (c call) wrongTypes() ref.Val { return types.NewErr("no such overload: %s", c.node.name) }
 
-// text returns argument i, which a signature must declare as a string.
+// text returns argument i as a Go string. The function's signature must declare that argument as a
+// string, or text may panic.
 func (c call) text(i int) string { return string(c.args[i].(types.String)) }
 
-// bindingOf returns the implementation that selects an overload by the types of the arguments.
+// bindingOf returns cel-go's implementation of the function f, or nil if there is none. That
+// implementation covers all overloads, and chooses one at run time from the types of the arguments.
 func bindingOf(f *decls.FunctionDecl) (*functions.Overload, error) {
 	all, err := f.Bindings()
 	for _, b := range slices.Backward(all) {
@@ -124,12 +127,13 @@ func declareOverload(id string, s signature) decls.FunctionOpt {
 	return decls.Overload(id, s.params, s.result)
 }
 
-// redeclare adapts a cel-go declaration to the language's types; see staticType.
+// redeclare returns a copy of a cel-go function declaration in which the parameter and result types
+// have been converted with staticType.
 func redeclare(f *decls.FunctionDecl) (*decls.FunctionDecl, error) {
 	var all []decls.FunctionOpt
 	for _, o := range f.OverloadDecls() {
 		if slices.Contains(o.ArgTypes(), types.DoubleType) || slices.Contains(o.ArgTypes(), types.UintType) {
-			continue // no expression has these static types
+			continue // this overload cannot apply, because the type checker sees every number as numberType
 		}
 		s := signature{isMethod: o.IsMemberFunction(), result: staticType(o.ResultType(), maxTypeDepth)}
 		for _, t := range o.ArgTypes() {

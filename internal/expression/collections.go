@@ -77,8 +77,9 @@ func celUnique(c call) ref.Val {
 	return toList(all)
 }
 
-// celSort sorts the first argument by the keys in the last argument. For sort(), those are the
-// same list. Elements with equal keys keep their order.
+// celSort sorts the list in its first argument. The last argument is a list with one sort key for
+// each element. The CEL function sort() passes only one list, so its elements are their own keys.
+// The sort is stable.
 func celSort(c call) ref.Val {
 	values, keys := elementsOrKeys(c.args[0]), elementsOrKeys(c.args[len(c.args)-1])
 	positions := make([]int, len(keys))
@@ -148,7 +149,7 @@ func celMapInsert(c call) ref.Val {
 		return c.wrongTypes()
 	}
 	result := c.args[0]
-	for _, key := range sortedKeys(entries) { // the order decides which duplicate is reported
+	for _, key := range sortedKeys(entries) { // sort the keys, so that the error for duplicate keys is deterministic
 		if _, found := result.(traits.Mapper).Find(key); found {
 			return types.NewErr("transformMapEntry() produced the key %q twice; make the keys unique", shortText(key))
 		}

@@ -50,7 +50,8 @@ const maxTypeDepth = 3
 // standard CEL.
 type Language struct {
 	Variables map[string]*types.Type
-	// Abbreviations are qualified variable names that may be written without their prefix.
+	// Abbreviations lists qualified variable names that may be written without their prefix. For
+	// example, "job.type" allows "type".
 	Abbreviations []string
 	// StringPredicates are additional string methods, keyed by name. Each takes one string argument
 	// and must run in linear time.
@@ -86,7 +87,9 @@ func NewEnv(l Language) (*Env, error) {
 	if l.EnableRecordedValues {
 		for name, f := range recordedFunctions() {
 			e.functions[name] = f
-			// CEL's planner requires a binding for a call without arguments. A callNode replaces it.
+			// Give the function a placeholder implementation. CEL cannot build a program that calls
+			// a function without arguments if the function has no implementation. The placeholder
+			// never runs, because a callNode replaces the call.
 			options = append(options, cel.Function(name, cel.Overload(name, nil, f.signatures[0].result,
 				cel.FunctionBinding(func(...ref.Val) ref.Val { return recordedValue(nil, false) }))))
 		}
@@ -117,7 +120,8 @@ func NewEnv(l Language) (*Env, error) {
 	return e.WithVariables(l.Variables)
 }
 
-// declareFunctions makes e.functions known to the type checker. An expression can call no others.
+// declareFunctions declares e.functions to the type checker. These are the only functions that an
+// expression can call.
 func (e *Env) declareFunctions() error {
 	builtins := e.celEnv.Functions()
 	for name, f := range e.functions {
@@ -217,8 +221,8 @@ func (t *Tree) Type() *types.Type { return t.GetType(t.Expr().ID()) }
 
 var exprFactory = ast.NewExprFactory()
 
-// NewNodeID returns an unused ID for a node that is added to the tree before type checking. The
-// node gets the source position of the node at.
+// NewNodeID returns an unused ID for a node that is added to the tree before type checking. The new
+// node gets the same source position as the given node.
 func (t *Tree) NewNodeID(at ast.Expr) int64 {
 	t.lastNodeID++
 	if position, ok := t.SourceInfo().GetOffsetRange(at.ID()); ok {
@@ -308,8 +312,9 @@ func errorOffset(text string, err *Error) int {
 	return at
 }
 
-// qualifyFunctionName rewrites a call such as math.abs(x), which the parser reads as a method of
-// the variable "math".
+// qualifyFunctionName fixes the parse of a call such as math.abs(x). The parser reads it as a call
+// of the method "abs" on a variable "math". If a function named "math.abs" exists, the node is
+// rewritten to call that function.
 func (e *Env) qualifyFunctionName(x ast.Expr) {
 	call := x.AsCall()
 	if !call.IsMemberFunction() || call.Target().Kind() != ast.IdentKind {

@@ -26,8 +26,9 @@ const (
 // A costRule returns the cost of a function call, including the memory for the call's result.
 // Measuring the arguments takes work too, so a rule may stop early once the cost exceeds the limit.
 //
-// Work that depends on more than the size of the arguments, such as exact arithmetic and regular
-// expression searches, is charged by the function itself, also before it is done.
+// Some costs cannot be predicted from the size of the arguments, such as those of exact arithmetic
+// and regular expression searches. In those cases, the function itself charges the budget just
+// before it does the work.
 type costRule func(args []ref.Val, limit int) int
 
 func noCost([]ref.Val, int) int { return 0 }
@@ -43,8 +44,8 @@ func bytesCost(passes int) costRule {
 	}
 }
 
-// sizeCost is the rule for a function that makes the given number of passes over everything that
-// its arguments contain.
+// sizeCost returns the cost rule for a function that traverses its arguments completely, including
+// nested lists and maps. The argument is the number of traversals.
 func sizeCost(passes int) costRule {
 	return func(args []ref.Val, limit int) int {
 		size := 0
@@ -55,14 +56,16 @@ func sizeCost(passes int) costRule {
 	}
 }
 
-// elementsCost is the rule for a function that does not look inside the elements of its list.
+// elementsCost returns the cost rule for a function that does a fixed amount of work for each
+// element of a list, regardless of the element's size.
 func elementsCost(perElement int) costRule {
 	return func(args []ref.Val, _ int) int {
 		return perElement * (elementCount(args[0]) + byteLength(args[0])/bytesPerStep)
 	}
 }
 
-// timeCost is the rule for a function that has a time zone if it has more than n arguments.
+// timeCost returns the cost rule for a time function that takes n arguments and an optional time
+// zone. A call that passes the time zone costs timeZoneCost more.
 func timeCost(n int) costRule {
 	return func(args []ref.Val, _ int) int {
 		cost := 0
@@ -197,8 +200,9 @@ func replaceCost(args []ref.Val, limit int) int {
 	return cost + occurrences/2 + occurrences*byteLength(args[2])/bytesPerStep
 }
 
-// occurrenceCost returns the cost of finding every occurrence of the second argument in the first.
-// It counts the occurrences only if that cost is within the limit.
+// occurrenceCost returns the cost of finding every occurrence of the string args[1] in the string
+// args[0]. It also returns the number of occurrences. If the cost exceeds the limit, it skips the
+// search and reports 0 occurrences.
 func occurrenceCost(args []ref.Val, limit int) (cost, occurrences int) {
 	if cost = 3 * substringSearchCost(args[0], args[1]) / 2; cost > limit {
 		return cost, 0
@@ -263,7 +267,7 @@ func byteLength(v ref.Val) int {
 	case decimal:
 		return len(x.digits) + min(max(x.exponent, -x.exponent), maxPaddingZeros)
 	case types.Double:
-		if math.Abs(float64(x)) < 1e-9 { // written with many leading zeros
+		if math.Abs(float64(x)) < 1e-9 { // a tiny number is formatted with many leading zeros
 			return maxPaddingZeros
 		}
 	}
@@ -287,8 +291,9 @@ func elementCount(v ref.Val) int {
 	return int(v.(traits.Sizer).Size().(types.Int))
 }
 
-// checkMapKey is the meterHook for the keys of a map literal and for subscripts. It accepts only
-// keys that can be sorted, because loops visit a map's keys in sorted order.
+// checkMapKey is the meterHook for each key in a map literal and for the k in x[k]. It rejects
+// anything other than a string, an integer or a boolean. Keys must be sortable, because loops visit
+// a map's keys in sorted order.
 func checkMapKey(s *evalState, key ref.Val) ref.Val {
 	switch key = normalize(key); key.(type) {
 	case types.String, types.Int, types.Bool:

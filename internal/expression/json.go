@@ -54,7 +54,7 @@ func convertNumbers(v any) any {
 		if n, ok := parseNumber(string(x)); ok {
 			return n
 		}
-		return types.Double(math.NaN()) // the exponent is out of range, so every use fails
+		return types.Double(math.NaN()) // the exponent is out of range; NaN makes operations on this number fail
 	case []any:
 		for i := range x {
 			x[i] = convertNumbers(x[i])
@@ -67,9 +67,11 @@ func convertNumbers(v any) any {
 	return v
 }
 
-// NormalizeNumbers returns valid JSON with its numbers spelled as EncodeJSON spells them. It
-// returns raw itself if nothing changes. It charges the budget b for the numbers that it rewrites,
-// but not for scanning raw. If b.Err() returns an error afterward, ignore the result.
+// NormalizeNumbers rewrites the numbers in raw to the form that EncodeJSON produces, for example
+// 1.50 to 1.5. The input must be valid JSON. If no number changes, the result is raw itself.
+//
+// The budget b is charged for each rewritten number, but not for scanning the input. If b.Err()
+// returns an error afterward, ignore the result.
 func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
 	var out []byte
 	copied := 0
@@ -103,7 +105,8 @@ func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
 	return append(out, raw[copied:]...)
 }
 
-// isNormalized reports whether a JSON number certainly has its normal spelling.
+// isNormalized is a quick check that a JSON number is already in the form that EncodeJSON produces.
+// It can return false for a number that is in that form.
 func isNormalized(number []byte) bool {
 	return len(number) <= maxPaddingZeros && !bytes.ContainsAny(number, "eE") && string(number) != "-0" &&
 		(number[len(number)-1] != '0' || bytes.IndexByte(number, '.') < 0)

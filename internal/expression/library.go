@@ -15,18 +15,22 @@ import (
 
 // function defines a function or operator of the language.
 type function struct {
-	// cost is charged before each call. It is required unless inline is set.
+	// cost computes the amount to charge to the budget before each call. Only an inline function
+	// may leave it nil.
 	cost costRule
-	// inline marks an operation that takes constant time and that CEL's interpreter must evaluate
-	// itself, for example because it does not evaluate all of its arguments.
+	// inline is set if CEL's interpreter must evaluate the operation itself, without a callNode. An
+	// example is an operator that may skip some of its arguments. An inline operation must take
+	// constant time.
 	inline bool
-	// acceptsAnyNumber is set if cel-go's implementation only stores or compares its arguments, so
-	// it can be given a decimal.
+	// acceptsAnyNumber is set if it is safe to pass a value of this package's decimal type to
+	// cel-go's implementation. That is the case if the implementation only stores or compares its
+	// arguments.
 	acceptsAnyNumber bool
-	// signatures replaces cel-go's declaration, if there is one. The arguments are checked against
-	// the signatures before cost and run are called.
+	// signatures, if set, lists the ways to call the function and overrides cel-go's declaration.
+	// The arguments of each call are checked against the signatures before the cost and run
+	// functions see them.
 	signatures []signature
-	// run replaces cel-go's implementation, if there is one.
+	// run, if set, implements the function. If it is nil, cel-go's implementation is used.
 	run func(call) ref.Val
 }
 
@@ -45,7 +49,8 @@ func method(result *types.Type, params ...*types.Type) []signature {
 	return []signature{{true, result, params}}
 }
 
-// withOptional adds a signature that has one more parameter.
+// withOptional adds an optional final parameter to a function. It appends a copy of the last
+// signature in s, extended by that parameter.
 func withOptional(s []signature, param *types.Type) []signature {
 	longer := s[len(s)-1]
 	longer.params = append(slices.Clip(longer.params), param)
@@ -75,9 +80,9 @@ const (
 // extensions returns the cel-go libraries that Language.EnableLibrary enables. Their versions are
 // fixed, so that a cel-go upgrade does not change the language.
 //
-// The math and regex libraries are not used, although their function names are. The first treats
-// integers and fractions as different types. The second compiles its pattern on every call and
-// cannot be interrupted.
+// This package implements the math.* and regex.* functions itself. cel-go's math library treats
+// integers and fractions as different types. Its regex library compiles the pattern on every call
+// and cannot be interrupted.
 func extensions() []cel.EnvOption {
 	return []cel.EnvOption{
 		cel.OptionalTypes(cel.OptionalTypesVersion(4)), ext.Strings(ext.StringsVersion(5)), ext.Lists(ext.ListsVersion(2)),
@@ -118,7 +123,7 @@ func standardFunctions() map[string]function {
 		"contains":   {cost: func(args []ref.Val, _ int) int { return substringSearchCost(args[0], args[1]) }},
 		"startsWith": {cost: affixCost},
 		"endsWith":   {cost: affixCost},
-		"matches":    {cost: noCost, run: celMatches}, // charges for its pattern
+		"matches":    {cost: noCost, run: celMatches}, // celMatches charges the budget itself, because the cost depends on the pattern
 	}
 	for _, name := range []string{
 		operators.LogicalAnd, operators.LogicalOr, operators.LogicalNot, operators.NotStrictlyFalse, operators.Conditional,
@@ -213,9 +218,10 @@ func libraryFunctions() map[string]function {
 	}
 }
 
-// The hidden variables that supply the results of now() and uuid(). A VariableResolver returns a
-// time.Time for NowVariable, once per evaluation. It returns a string for UUIDVariable, once per
-// call of uuid().
+// The functions now() and uuid() get their results from these hidden variables, which the
+// VariableResolver must provide:
+//   - NowVariable is a time.Time. It is resolved at most once per evaluation.
+//   - UUIDVariable is a string. It is resolved again for each call of uuid().
 const (
 	NowVariable  = "@now"
 	UUIDVariable = "@uuid"

@@ -9,8 +9,9 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// maskLongNumbers replaces each number literal that CEL's parser would reject or round with an
-// identifier of the same length. It returns the new text and the value of each identifier.
+// maskLongNumbers hides long number literals from CEL's parser, which could reject or round them.
+// It replaces each such literal with a placeholder identifier of the same length. It returns the
+// new text and a map from each placeholder to its number.
 func maskLongNumbers(text string) (string, map[string]ref.Val) {
 	const longestExactLiteral = 15
 	var masked []byte
@@ -83,8 +84,9 @@ func stringEnd(text string, i int) int {
 	return len(text)
 }
 
-// normalizeLiteral gives a number literal its one representation. The masked argument comes from
-// maskLongNumbers.
+// normalizeLiteral converts a number literal to its canonical representation (see numberType). If e
+// is a placeholder from maskLongNumbers, it is replaced by the number that the masked map holds for
+// it.
 func normalizeLiteral(e ast.Expr, masked map[string]ref.Val) {
 	switch {
 	case e.Kind() == ast.LiteralKind:

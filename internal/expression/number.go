@@ -12,17 +12,20 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// Every number has exactly one run-time representation, so its spelling cannot affect a result:
-//   - types.Int for an integer that fits in 64 bits.
-//   - types.Double for a fraction that is the shortest decimal form of a float64.
-//   - decimal for any other number.
+// numberType is the type that the type checker uses for every number.
 //
-// The type checker sees all three as numberType.
+// At run time, the value of a number determines its Go type, so 1, 1.0 and 1e0 behave identically.
+// This canonical representation is:
+//   - types.Int for an integer that fits in 64 bits.
+//   - types.Double for a non-integer that survives conversion to a float64 and back to decimal
+//     text.
+//   - decimal for any other number.
 var numberType = types.IntType
 
 const (
-	// maxPaddingZeros is the largest number of zeros that is written out instead of an exponent.
-	// Without a limit, 1e999999 would expand to a megabyte.
+	// maxPaddingZeros is the maximum number of leading or trailing zeros in a formatted number. A
+	// number that needs more zeros is written with an exponent. Without this limit, 1e999999 would
+	// expand to a megabyte.
 	maxPaddingZeros = 100
 	maxExponent     = 1_000_000_000
 )
@@ -77,7 +80,8 @@ func parseNumber(text string) (ref.Val, bool) {
 			return types.Int(n), true
 		}
 	case d.exponent < 0 && len(d.digits) <= 17 && d.magnitude() > -330:
-		// A float64 in the normal range preserves any 15 digits.
+		// Use the float64 only if the conversion loses no digits. That is guaranteed for up to 15
+		// digits, except for extremely small numbers. In other cases, convert back and compare.
 		if f := types.Double(parseFloat(text)); len(d.digits) <= 15 && d.magnitude() > -300 || toDecimal(f) == d {
 			return f, true
 		}
@@ -85,8 +89,8 @@ func parseNumber(text string) (ref.Val, bool) {
 	return d, true
 }
 
-// normalize converts a number to its one representation. It returns other values unchanged, as
-// well as NaN and the infinities, which an agent's gauges can hold.
+// normalize converts a number to its canonical representation (see numberType). It returns other
+// values unchanged. That includes NaN and the infinities, which can come from an agent's gauges.
 func normalize(v ref.Val) ref.Val {
 	switch x := v.(type) {
 	case types.Uint:
@@ -126,7 +130,7 @@ func toDecimal(v ref.Val) decimal {
 	return d
 }
 
-// formatNumber returns the one spelling of a finite number.
+// formatNumber formats a finite number in canonical form, so equal numbers produce the same string.
 func formatNumber(v ref.Val) string {
 	if n, ok := v.(types.Int); ok {
 		return strconv.FormatInt(int64(n), 10)
@@ -147,7 +151,8 @@ func compareValues(a, b ref.Val) ref.Val {
 	return types.NoSuchOverloadErr()
 }
 
-// magnitude returns the position of the decimal point relative to the first digit.
+// magnitude returns the number of digits before the decimal point, such as 3 for 123.45. For a
+// number below 1, it is zero or negative: 0 for 0.5, and -2 for 0.005.
 func (d decimal) magnitude() int { return len(d.digits) + d.exponent }
 
 func (d decimal) sign() int {

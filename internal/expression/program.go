@@ -177,8 +177,9 @@ func (p *meterInserter) insertMeter(e ast.Expr, h meterHook) ast.Expr {
 	return call
 }
 
-// replaceNode replaces the placeholder calls that insertMeter adds with meterNodes, and the calls
-// of functions that have a cost rule with callNodes.
+// replaceNode substitutes this package's metered nodes for CEL's interpreter nodes:
+//   - A placeholder call that insertMeter added becomes a meterNode.
+//   - A call of a function that has a cost rule becomes a callNode.
 func (p *meterInserter) replaceNode(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 	call, ok := node.(interpreter.InterpretableCall)
 	if !ok {

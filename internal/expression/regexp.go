@@ -16,9 +16,10 @@ import (
 // compiledRegexp is the pattern of one call.
 type compiledRegexp struct {
 	*pattern.Pattern
-	// afterOneRune matches any character followed by the pattern, which is its first group. It
-	// resumes a search in the middle of a text, where ^ and \b depend on the previous character. It
-	// is nil for functions that need only the first match.
+	// afterOneRune is "(?s:.)(PATTERN)": any character, followed by the pattern as group 1. It is
+	// used to resume a search in the middle of a text. The search starts one character early,
+	// because ^ and \b depend on the previous character. The field is nil for functions that need
+	// only the first match.
 	afterOneRune *pattern.Pattern
 }
 
@@ -31,9 +32,12 @@ func compileRegexp(text string, findsAll bool, b *budget.Budget) (*compiledRegex
 	return re, err
 }
 
-// meteredReader charges for each character before a search reads it. Finding all matches can take
-// quadratic time, because each search may read to the end of the text. Most searches stop early, so
-// charging for that worst case in advance would rule out ordinary uses.
+// meteredReader feeds text to a regular expression search, and charges the budget for each
+// character that the search reads.
+//
+// Charging in advance would have to assume the worst case. Finding all matches can take quadratic
+// time, because each search may read to the end of the text. Most searches stop early, so such a
+// high charge would reject ordinary expressions.
 type meteredReader struct {
 	state       *evalState
 	rest        string
@@ -144,8 +148,9 @@ func celReplacePattern(c call) ref.Val {
 	return types.String(b.String() + text[copied:])
 }
 
-// expandReplacement appends the replacement for one match, in which \0 to \9 stand for its groups.
-// It returns an error value, or nil.
+// expandReplacement appends the replacement text for one match to b. In that text, \0 stands for
+// the whole match, and \1 to \9 stand for its groups. The result is a CEL error value, or nil on
+// success.
 func (c call) expandReplacement(b *strings.Builder, replacement string, match []int) ref.Val {
 	for replacement != "" {
 		piece, rest, escaped := strings.Cut(replacement, `\`)

@@ -105,7 +105,8 @@ func celSHA256(c call) ref.Val {
 	return types.String(hex.EncodeToString(sum[:]))
 }
 
-// percentEncode writes a space as %20, which is valid in both a path and a query.
+// percentEncode escapes s for use in a URL. It encodes a space as %20 instead of "+", so that the
+// result is valid in both a path and a query.
 func percentEncode(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
 func celURLDecode(c call) ref.Val {

@@ -57,8 +57,9 @@ func celTimePart(c call) ref.Val {
 	return c.builtin()
 }
 
-// expandTimeFormat replaces each directive of a format with the result of f, which returns "" for
-// a directive that it does not support.
+// expandTimeFormat replaces each directive in a time format, such as %Y, with the string that f
+// returns for the directive's letter. If f returns "", the directive is unsupported, and
+// expandTimeFormat returns a CEL error value.
 func (c call) expandTimeFormat(format string, f func(directive byte) string) (string, ref.Val) {
 	var b strings.Builder
 	for {
@@ -114,8 +115,10 @@ func celParseTime(c call) ref.Val {
 	if err != nil {
 		return err
 	}
-	// Package time has no way to escape literal text. Detect text that it would read as a field by
-	// formatting a time whose fields all differ from those of the reference time.
+	// Reject a format whose literal text looks like part of a Go time layout, such as "Jan" or "1".
+	// Package time has no way to escape such text. To detect it, format a test time in two ways,
+	// with the whole layout and one directive at a time, and compare the results. The test time
+	// differs from Go's reference time in every field.
 	probe := time.Date(1987, 11, 28, 9, 48, 37, 123456789, time.UTC)
 	if want, _ := c.expandTimeFormat(c.text(1), func(d byte) string { return probe.Format(goLayouts[d]) }); probe.Format(layout) != want {
 		return types.NewErr("parseTime() cannot use the literal text in the format %q; remove that text from both arguments", shortText(c.args[1]))
@@ -169,7 +172,7 @@ func celStartOf(c call) ref.Val {
 		return types.NewErr("startOf(%q): the unit must be hour, day, week, month or year", shortText(c.args[1]))
 	}
 	start := time.Date(year, month, day, 0, 0, 0, 0, zone)
-	if start.Hour() == 23 { // a clock change skipped midnight, so the day starts with that change
+	if start.Hour() == 23 { // a clock change skipped midnight, so time.Date returned a time on the previous day; use the instant of the change
 		_, start = start.ZoneBounds()
 	}
 	return toTimestamp(start)

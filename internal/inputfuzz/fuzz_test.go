@@ -201,8 +201,8 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		"deeply nested comments": "workflow: w\nsteps:\n" + strings.Repeat("- ", 9000) + "a\n" + strings.Repeat("#\n #\n", 90_000) + "b: 1",
 		"long suggestions":       "workflow: w\ndescription: &x " + strings.Repeat("É-", 15_000) + "\nsteps: [{set: 1, needs: [" + repeatItem("x§", ",", 9000) + "]}" + strings.Repeat(", {set: 1, id: *x}", 20) + "]",
 	}
-	// The function below returns a schema that applies a subschema to the same value repeatedly,
-	// until the budget is exhausted.
+	// repeated(subschema, keywords) returns a schema that applies the subschema to the same value
+	// 30^6 times, which is enough to exhaust the budget.
 	repeated := func(subschema, keywords string) string {
 		defs := `"d0": ` + subschema
 		for i := range 6 {

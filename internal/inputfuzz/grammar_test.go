@@ -40,8 +40,9 @@ func repeatItem(item, separator string, bytes int) string {
 	return b.String()
 }
 
-// A grammar maps each nonterminal, written as ‹name›, to its productions. The first production must
-// not be recursive.
+// A grammar maps each nonterminal, written as ‹name›, to its productions. The first production of
+// each nonterminal must not be recursive, because expand uses that production when it reaches the
+// depth limit.
 type grammar map[string][]string
 
 func (g inputGenerator) expand(rules grammar, text string, depth int) string {

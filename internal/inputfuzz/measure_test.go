@@ -19,8 +19,9 @@ const (
 // resourceUsage is the CPU time and memory that one operation used.
 type resourceUsage struct {
 	cpuTime time.Duration
-	// memoryBytes is the total number of bytes allocated. If that total exceeds maxMemory,
-	// memoryBytes is the peak growth of the live heap instead.
+	// memoryBytes is normally the total number of bytes allocated. That total includes garbage, so
+	// if it exceeds maxMemory, measureUsage also measures the peak growth of the live heap and
+	// stores the smaller value.
 	memoryBytes uint64
 }
 

@@ -74,9 +74,11 @@ func checkValueKeys(dec *jsontext.Decoder, t reflect.Type) error {
 	return err
 }
 
-// readKeyAndValueType returns the type of the next element of the container t, and consumes the
-// element's key if it has one. The seen argument lists the struct fields that earlier keys
-// selected.
+// readKeyAndValueType returns the Go type into which the next JSON value will be decoded. t is the
+// type of the enclosing slice, array, map or struct. For a map or struct, the function first reads
+// the value's key from dec. It returns nil if the key matches no struct field.
+//
+// *seen lists the struct fields that earlier keys have set. Setting a field twice is an error.
 func readKeyAndValueType(dec *jsontext.Decoder, t reflect.Type, seen *[]*structField) (reflect.Type, error) {
 	if t.Kind() == reflect.Slice || t.Kind() == reflect.Array {
 		return t.Elem(), nil

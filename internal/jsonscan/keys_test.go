@@ -44,8 +44,9 @@ func TestCheckKeys(t *testing.T) {
 	}
 }
 
-// FuzzCheckKeys checks that whenever RejectAmbiguousKeys accepts a JSON text, the decoded User
-// field gets its value from the key that is spelled exactly "user".
+// FuzzCheckKeys checks that RejectAmbiguousKeys catches keys such as "USER", which encoding/json
+// would treat as "user". If a JSON text is accepted, the decoded User field must equal the value of
+// the exact key "user".
 func FuzzCheckKeys(f *testing.F) {
 	for text := range keyCheckCases {
 		f.Add([]byte(text))

@@ -71,8 +71,8 @@ func checkDependenciesDocumented(doc string, mod, tools modFile, node packageJSO
 		known = append(known, r.Path)
 		want(r.Path, "tool in tools.mod")
 	}
-	// In the tools module, the dependencies of the tools themselves are all marked indirect. A
-	// direct requirement is therefore imported by one of our scripts and must be documented.
+	// Every direct requirement in tools.mod must be documented, because one of our scripts imports
+	// it. Skip the indirect requirements, which are the dependencies of the tools themselves.
 	for _, r := range tools.Require {
 		if !r.Indirect {
 			known = append(known, r.Path)
@@ -100,8 +100,8 @@ func checkDependenciesDocumented(doc string, mod, tools modFile, node packageJSO
 
 func readModFile(t *testing.T, name string) modFile {
 	t.Helper()
-	// Stat the file so that the go command invalidates the cached test result when the file
-	// changes.
+	// The go test cache does not track files that a subprocess reads. Stat the file here, so that a
+	// change to the file invalidates the cached test result.
 	if _, err := os.Stat(filepath.Join(repoRoot, name)); err != nil {
 		t.Fatal(err)
 	}

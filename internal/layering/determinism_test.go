@@ -15,10 +15,11 @@ import (
 )
 
 // The result of applying a log entry must depend only on the current state and the entry. The
-// linter rejects clocks and randomness in fsm/apply*.go. This test also checks the other packages
-// that run while a log entry is applied, and it rejects go and select statements. Neither the
-// linter nor this test detects a dependency on map order; code review and the tests that compare
-// replicas must catch that.
+// linter rejects clocks and randomness in fsm/apply*.go. This test extends that check to the other
+// packages that run while an entry is applied. It also rejects go and select statements.
+//
+// Code that depends on map iteration order passes both the linter and this test. Code review and
+// the tests that compare replicas must catch such code.
 
 // applyPackages lists the packages whose code runs while a log entry is applied. All their files
 // are checked, except for filesOutsideApply.
@@ -48,9 +49,9 @@ var applyImportExceptions = map[string][]string{
 	"fsm/internal/tables":     {modulePath + "/fsm/database"},
 }
 
-// nondeterministicPackages lists the standard packages, including their subpackages, that must not
-// be imported by code that applies log entries. Within this module, such code may import only
-// applyPackages.
+// nondeterministicPackages lists the standard packages that code must not import if it runs while a
+// log entry is applied. The ban includes their subpackages. A stricter rule covers this module's
+// own packages: the code may import only the packages in applyPackages.
 var nondeterministicPackages = []string{"crypto/rand", "hash/maphash", "log", "math/rand", "net", "os", "runtime", "syscall"}
 
 // applyMayImport reports whether a file whose code applies log entries may import the package imp.

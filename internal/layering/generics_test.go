@@ -8,17 +8,21 @@ import (
 	"testing"
 )
 
-// genericMethodPattern matches the symbol of a compiled method of a generic type that is declared in fsm
-// or one of its subpackages, such as ".../tables.(*cachedTable[go.shape.string,...]).take".
+// genericMethodPattern matches the symbol that the compiler emits for a method of a generic type,
+// such as ".../tables.(*cachedTable[go.shape.string,...]).take". It matches only the types declared
+// in fsm and its subpackages.
 var genericMethodPattern = regexp.MustCompile(regexp.QuoteMeta(modulePath) + `/fsm[\w/]*\.\(\*?\w+\[go\.shape\.`)
 
-// TestGenericCodeIsCompiledOnce prevents a regression in build time. The compiler compiles the
-// methods of a generic type in every package that can reach an instance of it, even through
-// unexported fields and method signatures. When the generic row caches were reachable from
-// fsm.Machine, each of the ten packages that import fsm took over ten seconds to compile.
+// TestGenericCodeIsCompiledOnce checks that the generic row caches are compiled only in the package
+// that instantiates them, which keeps builds fast.
 //
-// The test searches the compiled archives directly, because building `go tool nm` takes longer than
-// all other tests of this package.
+// The methods of a generic type are compiled again in every package that can reach the type, even
+// through an unexported field or a method signature. The row caches were once reachable from
+// fsm.Machine. As a result, each of the ten packages that import fsm took over ten seconds to
+// compile.
+//
+// The test searches the compiled archives for symbols itself. Building `go tool nm` would take
+// longer than all other tests of this package.
 func TestGenericCodeIsCompiledOnce(t *testing.T) {
 	const owner = "fsm/internal/tables" // the package that instantiates the row caches
 	args := []string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}", modulePath + "/" + owner}

@@ -227,9 +227,12 @@ func listPackages(t *testing.T) []listedPackage {
 // listedPackages caches the result of listPackages. The tests of this package do not run in parallel.
 var listedPackages []listedPackage
 
-// addSourcesToTestCacheKey accesses every directory and Go file in the module. The test cache
-// tracks the files that the test process accesses, but not those that a `go list` subprocess reads.
-// Without this, go test would report a cached result after an import has changed.
+// addSourcesToTestCacheKey makes go test rerun the test whenever a Go file in the module changes.
+// It does so by reading the module's directories and calling os.Stat on each Go file.
+//
+// The test cache tracks the files that the test process accesses, but not the files that a `go
+// list` subprocess reads. Without this function, go test would report a cached result after an
+// import has changed.
 func addSourcesToTestCacheKey(t *testing.T) {
 	t.Helper()
 	err := filepath.WalkDir(repoRoot, func(name string, d fs.DirEntry, err error) error {

@@ -19,8 +19,9 @@ var (
 )
 
 // missingPaths finds the backquoted paths in a Markdown document and returns those that do not
-// exist. A bare file name is looked up in the directory of the previous path and in the root of the
-// repository.
+// exist. A file name without a directory may be in the repository root, or in the same directory as
+// the previous path. For example, after `fsm/apply.go`, the name `state.go` can refer to
+// fsm/state.go.
 func missingPaths(text string, exists func(glob string) bool) (missing []string) {
 	dir := "."
 	for _, code := range mdInlineCode.FindAllString(mdCodeBlock.ReplaceAllString(text, ""), -1) {

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestSDKModuleDependencies checks which modules "go mod tidy" downloads for a user of the Go SDK.
-// If the SDK imports a package from this module, that package's test dependencies are downloaded
-// too.
+// TestSDKModuleDependencies checks that a program that uses the Go SDK has to download only a few
+// allowed modules. The check includes the test dependencies of each Orrery package that the SDK
+// imports, because "go mod tidy" downloads those too.
 func TestSDKModuleDependencies(t *testing.T) {
 	base := []string{modulePath, "github.com/go-json-experiment/json", "github.com/philhofer/fwd", "github.com/tinylib/msgp"}
 	agent := slices.Concat(base, []string{"github.com/coder/websocket"})

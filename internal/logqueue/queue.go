@@ -19,8 +19,8 @@ const (
 	// written. If a goroutine panics, the process exits without flushing the queue. Without this
 	// wait, an error logged just before the panic would be lost.
 	urgentLineWait = 5 * time.Millisecond
-	// dropReportInterval is the minimum time between two reports of dropped lines. It applies only
-	// while other lines are waiting in the queue.
+	// dropReportInterval is the minimum time between two warnings about dropped lines while the
+	// queue has a backlog. Once the queue is empty, the warning is written without delay.
 	dropReportInterval = 10 * time.Second
 )
 
@@ -48,8 +48,9 @@ type Queue struct {
 	// drained is closed when the writing goroutine exits. It is nil while that goroutine is not
 	// running.
 	drained chan struct{}
-	// longestTimedOutWait is the longest timeout that has expired in waitUntilDrained since the
-	// queue was last empty. Later waits with the same or a shorter timeout are skipped.
+	// longestTimedOutWait is the longest timeout that has expired in waitUntilDrained. If a later
+	// call has the same or a shorter timeout, it returns immediately. The field is reset to zero
+	// when the queue becomes empty.
 	longestTimedOutWait time.Duration
 }
 
@@ -57,7 +58,7 @@ type Queue struct {
 func (q *Queue) DroppedLines() int64 { return q.droppedLines.Load() }
 
 // Flush waits up to one second for all queued lines to be written. Call it before the process
-// exits. After a timeout, further calls return immediately until the backlog is gone.
+// exits. If Flush times out, later calls do not wait, until the queue has become empty again.
 func (q *Queue) Flush() { q.waitUntilDrained(flushTimeout) }
 
 // Writer returns a writer that queues each write to w as one line and waits briefly for it to be

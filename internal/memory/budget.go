@@ -21,7 +21,7 @@ const (
 	// However, it is never less than minNonHeapBytes, and never less than one eighth of the budget.
 	minNonHeapBytes, typicalNonHeapBytes = 48 << 20, 96 << 20
 	// heapCheckInterval is how often WatchHeap samples the heap. While the budget is full,
-	// WatchHeap forces a garbage collection if none has run within the last forceGCAfter.
+	// WatchHeap also forces a garbage collection whenever forceGCAfter passes without a collection.
 	heapCheckInterval = 100 * time.Millisecond
 	forceGCAfter      = time.Second
 )
@@ -107,8 +107,9 @@ func (b *Budget) WatchHeap(ctx context.Context) error {
 	}
 }
 
-// observeHeap records the size of the live heap. The budget becomes full when the live heap exceeds
-// four fifths of HeapLimit, and stays full until it drops below three quarters of HeapLimit.
+// observeHeap records the size of the live heap and updates the result of Full. Full becomes true
+// when the live heap exceeds 80% of HeapLimit. It becomes false again when the live heap drops
+// below 75%.
 func (b *Budget) observeHeap(live int64) {
 	b.liveHeapBytes.Store(live)
 	switch full := b.heapNearLimit.Load(); {

@@ -8,13 +8,13 @@ import (
 // Cache retains values that are expensive to compute, up to a total size. When it is full, it
 // evicts random values. It is safe for concurrent use.
 //
-// The cache keeps weak pointers to evicted values and to values that are larger than the limit. Get
-// finds such a value until the garbage collector frees it. The value therefore stays available as
-// long as any caller holds it.
+// The cache keeps a weak pointer to each value that was evicted or is too large to retain. Get
+// still returns such a value until the garbage collector frees it. A value therefore stays
+// available as long as any caller has a reference to it.
 //
-// Cache is an interface so that the generic implementation is compiled only in packages that call
-// NewCache. A struct would be compiled again in every package that can reach a cache through a
-// field.
+// Cache is an interface in order to keep builds fast. The methods of a generic struct would be
+// compiled again in every package that can reach a cache through a field. Behind an interface, they
+// are compiled only in the packages that call NewCache.
 type Cache[K comparable, V any] interface {
 	// Get returns the value of key, or nil.
 	Get(key K) *V
@@ -25,8 +25,10 @@ type Cache[K comparable, V any] interface {
 	Put(key K, v *V, bytes int)
 	// Delete removes the value of key.
 	Delete(key K)
-	// Prune removes the keys whose values the garbage collector has freed. It also passes the key
-	// of each retained value to the callback, and removes the value if the callback returns true.
+	// Prune removes the entries that are no longer useful:
+	//   - Entries whose values the garbage collector has freed.
+	//   - Retained entries for whose key the callback returns true.
+	//
 	// No lock is held while the callback runs.
 	Prune(obsolete func(K) bool)
 	// Bytes returns the total size of the retained values.

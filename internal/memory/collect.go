@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// smallHeapBytes is the largest live heap for which a garbage collection takes only
-	// milliseconds.
+	// smallHeapBytes is the size below which CollectSmallHeap considers the live heap small.
+	// Garbage collection of such a heap takes only milliseconds.
 	smallHeapBytes = 48 << 20
 	// minGarbageBytes is the smallest amount of garbage that justifies running the garbage
 	// collector.

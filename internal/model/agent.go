@@ -34,8 +34,9 @@ type Agent struct {
 	// connection.
 	Session string `json:"session,omitempty" msg:"se,omitempty"`
 	Node    string `json:"node,omitempty" msg:"no,omitempty"`
-	// SessionLogIndex is the log index at which Session was recorded. Attempts with a higher
-	// fencing token were dispatched during that session.
+	// SessionLogIndex is the index of the log entry that recorded Session. If one of the agent's
+	// attempts has a fencing token above SessionLogIndex, the attempt was dispatched during this
+	// session.
 	SessionLogIndex uint64 `json:"-" msg:"si,omitempty"`
 
 	// ServerLabels are labels set by operators. If the agent has its own label with the same key,

@@ -32,7 +32,7 @@ func (e *CustomEvent) Validate() (errs []job.FieldError) {
 	}
 	if len(e.Data) > job.MaxEventDataBytes {
 		bad("/data", "is %d bytes long; the limit is %d; store large values elsewhere and send a reference", len(e.Data), job.MaxEventDataBytes)
-	} else if depth := e.Data.Depth(); depth >= job.MaxJSONDepth { // the event itself adds one level
+	} else if depth := e.Data.Depth(); depth >= job.MaxJSONDepth { // use >= because the enclosing event object adds one level of nesting
 		bad("/data", "is nested %d levels deep; the limit is %d", depth, job.MaxJSONDepth-1)
 	}
 	return errs

@@ -34,8 +34,9 @@ type Unique struct {
 // Collected holds the payloads that a job with a Collect policy has gathered. When the job stops
 // collecting, the gathered payloads become the job's payload.
 //
-// Successive versions of a job's row share the backing array of Payloads. This is safe because only
-// the newest version appends to the array.
+// When the state machine creates a new version of the job's row, it does not copy Payloads. The old
+// and new versions share one backing array. This is safe because only the newest version appends to
+// the array.
 //
 //apigen:public
 type Collected struct {

@@ -12,12 +12,13 @@ type Relations struct {
 	// DedupKey is the deduplication key that the job holds, or "". Later submissions find the job
 	// by this key.
 	DedupKey string `msg:"c,omitempty"`
-	// Dependents lists the jobs that wait for this job to finish, oldest first.
-	// DependentsAwaitingRetry lists the jobs that have been notified of this job's failure. Those
-	// jobs now wait for this job to be retried.
+	// Dependents lists the jobs that are waiting for this job to finish, oldest first.
+	// DependentsAwaitingRetry lists the dependents that already know that this job failed, and are
+	// waiting for it to be retried.
 	//
-	// Successive versions of a job's row share the backing arrays of these two slices. This is safe
-	// because only the newest version appends to the arrays.
+	// When the state machine creates a new version of the job's row, it does not copy these slices.
+	// The old and new versions share the backing arrays. This is safe because only the newest
+	// version appends to the arrays.
 	Dependents              []job.ID `msg:"d,omitempty"`
 	DependentsAwaitingRetry []job.ID `msg:"p,omitempty"`
 }

@@ -41,9 +41,11 @@ func isWordRune(r rune) bool {
 	return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '_'
 }
 
-// maskWord writes word to b, and replaces each sequence of digits with #. If the word looks like an
-// ID, it writes a single # instead. A word looks like an ID if it is hexadecimal, or if it
-// alternates repeatedly between letters and digits.
+// maskWord writes word to b with each run of digits replaced by #, so "port8080" becomes "port#". A
+// word that looks like an ID is replaced by a single #. Two kinds of word look like an ID:
+//   - A hexadecimal word of six or more characters that has both letters and digits, such as
+//     "3fa85f".
+//   - A word that switches between letters and digits at least three times, such as "x7k2".
 func maskWord(b *strings.Builder, word string) {
 	alternations, digits, letters, hexadecimal := 0, false, false, len(word) >= 6
 	last := ' '
@@ -79,9 +81,9 @@ func maskWord(b *strings.Builder, word string) {
 	}
 }
 
-// maskNonWord consumes the start of message and returns the number of bytes consumed. If message
-// starts with a quoted string, maskNonWord writes the quotes with # between them. Otherwise, it
-// copies a single character unchanged.
+// maskNonWord writes the start of message to b and returns the number of bytes that it consumed. If
+// message starts with a quoted string such as "abc", maskNonWord consumes that string and writes
+// "#". Otherwise it copies one character unchanged.
 func maskNonWord(b *strings.Builder, message string) int {
 	r, size := utf8.DecodeRuneInString(message)
 	if r == '"' || r == '\'' || r == '`' {

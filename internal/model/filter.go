@@ -207,8 +207,8 @@ func emptyOrContains[T comparable](list []T, x T) bool {
 	return len(list) == 0 || slices.Contains(list, x)
 }
 
-// inTimeRange reports whether after <= t < before. A bound that is zero is ignored. If t is zero,
-// such as the finish time of an unfinished job, it matches only when neither bound is set.
+// inTimeRange reports whether after <= t < before. A zero bound is ignored. A zero t, such as the
+// finish time of an unfinished job, is in range only if both bounds are zero.
 func inTimeRange(t, after, before job.Time) bool {
 	return after == 0 && before == 0 || t != 0 && t >= after && (before == 0 || t < before)
 }

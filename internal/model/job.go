@@ -162,22 +162,24 @@ type Job struct {
 	// Relations holds the job's deduplication key and dependents, or is nil if it has neither.
 	Relations *Relations `json:"-" msg:"ti,omitempty"`
 
-	// QueueChanged is set if the job was moved to another queue while waiting, and has not been
-	// dispatched since. The leader may have chosen an agent for the job before the move. That agent
-	// might not serve the new queue.
+	// QueueChanged is set when a waiting job is moved to another queue, and cleared when the job is
+	// dispatched. It helps the state machine to detect an outdated dispatch. The leader may have
+	// chosen an agent before the move, and that agent might not serve the new queue.
 	QueueChanged bool `json:"-" msg:"mv,omitempty"`
 
 	// ExcludedFromTypeCounts is set if the per-type counters do not include this job. That happens
 	// when there are too many job types to count separately.
 	ExcludedFromTypeCounts bool `json:"-" msg:"uc,omitempty"`
 
-	// UnvalidatedInput is set if the job's type or payload was never validated. Such a job cannot
-	// run again. This happens when an agent creates a job from a local schedule, but reports a
-	// different type or payload than the schedule specifies.
+	// UnvalidatedInput is set if the job's type or payload came from an agent and was never
+	// validated. This happens when an agent reports a job that it ran for a local schedule, and the
+	// reported type or payload differs from the schedule's. Such a job cannot be retried or
+	// redriven.
 	UnvalidatedInput bool `json:"-" msg:"ua,omitempty"`
 
-	// EventIndexes holds the log indexes of up to MaxEventIndexes of the job's most recent changes,
-	// oldest first. They locate the job's events in the event feed.
+	// EventIndexes holds the log indexes of the job's most recent changes, oldest first. The
+	// indexes are used to find the job's events in the event feed. At most MaxEventIndexes are
+	// kept.
 	EventIndexes []uint64 `json:"-" msg:"tr,omitempty"`
 }
 

@@ -47,8 +47,9 @@ func (j *Job) withoutInternalFields() Job {
 
 // DecodeRows decodes the output of AppendRows. The jobs share no memory with b.
 func DecodeRows(b []byte) ([]*Job, error) {
-	// Check that the data is really as long as its encoded lengths claim. The generated decoders
-	// allocate memory based on those lengths, so a false length could cause a huge allocation.
+	// First check that b really contains as many elements as its length headers declare. The
+	// generated decoders allocate memory based on those headers, so a false length could cause a
+	// huge allocation.
 	if _, err := msgp.Skip(b); err != nil {
 		return nil, err
 	}

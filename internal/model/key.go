@@ -10,10 +10,12 @@ import (
 // Key identifies a named resource among all resources of its kind. Keys are used to store and look
 // up rows.
 //
-// A key joins the namespace and the name with keySeparator. In the default namespace, the key is
-// normally just the name. If the name itself contains the separator, the key starts with an extra
-// separator so that Split works. This can happen only with idempotency keys and limit keys.
-// Namespaces and resource names never contain the separator.
+// A key joins the namespace and the name with keySeparator, as in "billing~emails". In the default
+// namespace, the key is just the name, as in "emails".
+//
+// Idempotency keys and limit keys are the only names that can contain the separator. In the default
+// namespace, such a name gets a leading separator: "a~b" becomes "~a~b". Otherwise Split would
+// mistake "a" for a namespace.
 type Key string
 
 const keySeparator = '~'

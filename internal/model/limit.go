@@ -75,8 +75,9 @@ func (l *Limit) Summary() string {
 	return strings.Join(parts, ", ")
 }
 
-// IntervalMicros returns the time between two units under the rate limit l (l.Per divided by l.N),
-// in microseconds, rounded up. Zero means that the rate is unlimited.
+// IntervalMicros returns the number of microseconds in which the rate limit l allows one unit,
+// rounded up. For example, it returns 100,000 for a limit of 10 per second. Zero means that the
+// rate is unlimited.
 func IntervalMicros(l job.RateLimit) int64 {
 	if l.N <= 0 || l.Per <= 0 {
 		return 0
@@ -84,13 +85,15 @@ func IntervalMicros(l job.RateLimit) int64 {
 	return (int64(l.Per)*1000 + int64(l.N) - 1) / int64(l.N)
 }
 
-// defaultBurstMicros determines the default burst. By default, the burst is the number of units
-// that the rate allows in this many microseconds. The burst lets the scheduler catch up after a
-// timer fires slightly late. With a shorter period, late timers would reduce the actual rate.
+// defaultBurstMicros determines the burst of a rate limit that does not set Burst. Such a limit may
+// use 20 ms worth of units at once, which is 20 units at a rate of 1,000 per second.
+//
+// The burst lets the scheduler catch up after a timer fires slightly late. With a smaller burst,
+// late timers would keep the actual rate below the limit.
 const defaultBurstMicros = 20_000
 
-// EffectiveBurst returns the number of rate limit units that jobs may use all at once after an idle
-// period.
+// EffectiveBurst returns the number of units that jobs may use at once after the rate limit l has
+// been idle. The result is l.Burst if that is set, and otherwise a default of at least 1.
 func EffectiveBurst(l job.RateLimit) int64 {
 	if l.Burst > 0 {
 		return int64(l.Burst)

@@ -43,9 +43,9 @@ type Operation struct {
 	MaxJobID job.ID `json:"max_job_id" msg:"t"`
 	// Position is the job ID up to which the operation has scanned.
 	Position job.ID `json:"position" msg:"p,omitempty"`
-	// JobsToRevisit lists jobs that the operation must check again, although Position has already
-	// passed them. Each of these jobs was modified after the operation selected it but before the
-	// operation processed it.
+	// JobsToRevisit lists jobs that the operation must check again, even though its scan (Position)
+	// has already passed them. A job is added if the operation selects it, but the job changes
+	// before the action is applied.
 	JobsToRevisit []job.ID `json:"-" msg:"ag,omitempty"`
 
 	// Total is the number of jobs that matched when the operation started. TotalIsLowerBound is set
@@ -75,7 +75,7 @@ func MayChangeKeys(c *job.JobChange) bool {
 	return c.SetsPayload() || c.Queue != "" || c.Priority != nil
 }
 
-// MaxAcceptedOperationJobs is the most jobs that the state machine accepts in one chunk of an
-// operation. The same limit applies to Operation.JobsToRevisit. The leader stays below this limit:
-// it proposes chunks of at most job.MaxOperationStepJobs jobs.
+// MaxAcceptedOperationJobs is the maximum number of jobs that the state machine accepts in one
+// chunk of a bulk operation. It is also the maximum length of Operation.JobsToRevisit. The leader
+// has its own, lower limit for the chunks that it proposes: job.MaxOperationStepJobs.
 const MaxAcceptedOperationJobs = 1000

@@ -51,8 +51,8 @@ func fillRandomly(v reflect.Value, random *rand.Rand, pZero float64) {
 }
 
 func TestRowAndPublicTypeEncodeToSameJSON(t *testing.T) {
-	// These types are enough to cover the other types marked //apigen:public, which are nested
-	// inside them.
+	// It is enough to list the top-level types. The other types marked //apigen:public are nested
+	// inside these, and so are tested too.
 	for _, row := range []any{
 		Agent{},
 		Batch{},
@@ -101,8 +101,8 @@ func TestPublicTypesHaveNoHiddenFields(t *testing.T) {
 				t.Fatal(err)
 			}
 			for node := range ast.Preorder(file) {
-				// Skip job.Error, which is a Go error and not a resource. It needs its hidden Kind
-				// field for errors.Is.
+				// Exempt job.Error, because it is a Go error and not an API resource. Its Kind
+				// field is hidden from JSON, but errors.Is needs that field.
 				if spec, ok := node.(*ast.TypeSpec); ok && spec.Name.IsExported() && spec.Name.Name != "Error" {
 					checkNoHiddenFields(t, path, spec)
 				}

@@ -88,8 +88,9 @@ func AppendAgentHistory(history []job.AgentChange, c job.AgentChange) []job.Agen
 	return append(append(make([]job.AgentChange, 0, len(kept)+1), kept...), c)
 }
 
-// AdvanceWorkflowVersion sets w.Version to w.Version+1 or to base, whichever is higher. If that
-// skips any version numbers, it records the gap in w.VersionGaps.
+// AdvanceWorkflowVersion increments w.Version. If the new version would be lower than the base
+// argument, w.Version jumps to that value instead, and the skipped numbers are recorded in
+// w.VersionGaps.
 func AdvanceWorkflowVersion(w *Workflow, base int) {
 	next := max(w.Version+1, base)
 	if next > w.Version+1 {

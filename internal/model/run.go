@@ -23,9 +23,9 @@ type RunChain struct {
 	Depth int    `msg:"d,omitempty"`
 	// AncestorWorkflows are the distinct workflows of the runs that caused this one.
 	AncestorWorkflows []string `msg:"w,omitempty"`
-	// AfterTriggerError is set if a workflow.trigger_failed event started the chain. If a trigger
-	// fails in such a chain, no new workflow.trigger_failed event is emitted. The new event would
-	// start another chain, which could fail in the same way forever.
+	// AfterTriggerError is set if a workflow.trigger_failed event started the chain. When a trigger
+	// fails in such a chain, no new workflow.trigger_failed event is emitted. This prevents an
+	// endless loop in which each failure starts another chain that fails in the same way.
 	AfterTriggerError bool `msg:"f,omitempty"`
 }
 
@@ -71,8 +71,9 @@ type Run struct {
 	// HasItemRows is set once a transition has stored a RunItem for the run.
 	HasItemRows bool `json:"-" msg:"ir,omitempty"`
 
-	// RetainedWorkflows lists the workflows that a rollback of this run may need, each once. It is
-	// set only on a top-level run. They cannot be deleted while the run is unfinished.
+	// RetainedWorkflows lists the workflows of finished descendant runs that a rollback of this run
+	// may still have to compensate. These workflows cannot be deleted while this run is unfinished.
+	// The field is set only on a top-level run, and has no duplicates.
 	RetainedWorkflows []RetainedWorkflow `json:"-" msg:"rw,omitempty"`
 
 	// Chain is set if another run caused this one. ChainTotals is set on the root of a chain.
@@ -87,10 +88,13 @@ type Run struct {
 	IdempotencyKey string `json:"idempotency_key,omitempty" msg:"ik,omitempty"`
 }
 
-// RetainedWorkflow names the workflow of a descendant run that finished with uncompensated work.
+// RetainedWorkflow identifies a workflow that must not be deleted yet, because a rollback may need
+// its definition. A child run of that workflow has finished, and the rollback would have to
+// compensate that child run's steps.
 type RetainedWorkflow struct {
 	Name string `msg:"n"`
-	// Run is the descendant's ID. It distinguishes the workflow from a later one with the same name.
+	// Run is the ID of the child run. The ID distinguishes the child run's workflow from a workflow
+	// that is created later with the same name.
 	Run job.ID `msg:"r"`
 }
 
@@ -116,7 +120,9 @@ type RunSpec struct {
 	LoopStep string `json:"loop_step,omitempty" msg:"b,omitempty"`
 	// LoopIndex is the position of the iteration in its loop, starting at 0.
 	LoopIndex int64 `json:"-" msg:"x,omitempty"`
-	// EventCursor is the position after which an iteration's first step looks for events.
+	// EventCursor is used if the run is a loop iteration. It is a position in the event feed. If
+	// the iteration's first step waits for an event, the step considers only events after this
+	// position.
 	EventCursor *EventCursor `json:"-" msg:"ec,omitempty"`
 	// Input is the validated input with defaults applied. For an iteration of foreach, it is the
 	// item. For an iteration of repeat, it is the previous iteration's output, if the body reads it.
@@ -215,8 +221,9 @@ type RunStatus struct {
 	// CompensationRequested is set if the parent run has asked this run to roll back. That happens
 	// when this run has already completed and the parent is compensating its own steps.
 	CompensationRequested bool `json:"compensation_requested,omitempty" msg:"ud,omitempty"`
-	// OutcomeBeforeRollback and ErrorBeforeRollback are set while Error reports a failed
-	// compensation. They are restored if a retry completes the rollback.
+	// OutcomeBeforeRollback and ErrorBeforeRollback save the run's original Outcome and Error when
+	// a compensation fails, because that failure overwrites both fields. The saved values are
+	// restored when the failed compensations are retried.
 	OutcomeBeforeRollback job.RunState  `json:"-" msg:"bo,omitempty"`
 	ErrorBeforeRollback   *job.RunError `json:"-" msg:"be,omitempty"`
 	// Seed holds the random bytes from which the uuid function derives its results. It is nil until
@@ -262,18 +269,22 @@ type RunStep struct {
 	Stopping   job.RunStepState `json:"stopping,omitempty,omitzero" msg:"sp,omitempty"`
 	StartedAt  job.Time         `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
 	FinishedAt job.Time         `json:"finished_at,omitempty,omitzero" msg:"ea,omitempty"`
-	// EndOrder orders the steps by the time at which they finished. A step with nested steps or
-	// items shares the number of the one that finished last.
+	// EndOrder is a sequence number that increases in the order in which the run's steps finish. A
+	// step that contains nested steps or loop items has the same EndOrder as the nested step or
+	// item that finished last.
 	EndOrder int `json:"-" msg:"o,omitempty"`
 	// Flags describes the result of the step's latest attempt.
 	Flags ResultFlags `json:"-" msg:"f,omitempty"`
-	// CompensationCount is the number of executions that a rollback must compensate. An execution is
-	// an attempt, a repetition or a loop item. CompensationOrder is like EndOrder for the latest
-	// such execution.
+	// CompensationCount is the number of the step's executions that a rollback must compensate. An
+	// execution is an attempt, a repetition or a loop item.
+	//
+	// CompensationOrder is a sequence number that records when the latest of those executions
+	// finished. A rollback compensates the step with the highest CompensationOrder first.
 	CompensationCount int64 `json:"-" msg:"cc,omitempty"`
 	CompensationOrder int   `json:"-" msg:"co,omitempty"`
-	// LastExecution is the number of the RunItem that records the latest attempt. It is used only by
-	// a step that has a compensation and is repeated or retried.
+	// LastExecution is the item number of the RunItem row that stores the step's latest execution.
+	// Such rows exist only for a step that has a compensation and is repeated or retried, because a
+	// rollback may have to compensate several of its executions.
 	LastExecution int64 `json:"-" msg:"le,omitempty"`
 	// PacedUntil limits the rate of an unlimited repeat. It is the time at which the repetitions so
 	// far would have finished at the highest sustained rate.
@@ -300,9 +311,12 @@ type RunStep struct {
 	Votes []job.Vote `json:"votes,omitempty" msg:"v,omitempty"`
 	// WaitStartLogIndex is the log index at which the step started waiting for an event.
 	WaitStartLogIndex uint64 `json:"-" msg:"si,omitempty"`
-	// EventCursor is the position after which a step that waits for an event starts looking. While
-	// this step is unfinished, the cursor applies to the step itself and to its nested steps.
-	// Afterward it applies to the steps that follow. It is nil if the workflow waits for no events.
+	// EventCursor is a position in the event feed. A step that waits for an event considers only
+	// events after the cursor that applies to it.
+	//
+	// While this step is unfinished, EventCursor applies to this step and its nested steps. Once
+	// this step has finished, EventCursor applies to the steps that follow. It is nil if no step in
+	// the workflow waits for an event.
 	EventCursor *EventCursor `json:"-" msg:"ec,omitempty"`
 }
 
@@ -358,7 +372,8 @@ type RunItem struct {
 	OutputOmitted bool `json:"output_omitted,omitempty" msg:"oo,omitempty"`
 	// Flags describes the item's result.
 	Flags ResultFlags `json:"-" msg:"f,omitempty"`
-	// Repetition is set in a row that records an attempt of a repeated step. It counts from 0.
+	// Repetition is used if the row stores one execution of a repeated step instead of a loop item.
+	// It is the number of that repetition, counted from 0.
 	Repetition int `json:"-" msg:"rp,omitempty"`
 	// The iterations that wait for a signal form a linked list of rows, which starts at row 0.
 	// QueueNext is the number of the next row, or zero. AttemptID identifies the waiting step in the
@@ -440,11 +455,15 @@ const (
 	RunAdmit
 	// RunDrain asks a loop iteration to stop at the level StopDrain. Text is the reason.
 	RunDrain
-	// RunAwaitSignal notifies a run that its loop iteration Run is waiting for the signal Name.
+	// RunAwaitSignal notifies a run that one of its loop iterations is waiting for a signal. The
+	// message's Run field identifies the iteration, and its Name field identifies the signal.
 	RunAwaitSignal
-	// RunSignalTimeout is sent by a loop iteration whose wait for a signal has reached its timeout.
-	// The run that holds the signals sends the message back, and only then does the step time out.
-	// A signal that arrived in time therefore always comes first.
+	// RunSignalTimeout makes sure that a loop iteration does not time out while a signal is still
+	// on its way to the iteration. Signals reach an iteration through the run that owns the loop.
+	//
+	// When the wait expires, the iteration sends this message to the owning run, which sends it
+	// back. The waiting step times out only when the message returns. By then, the owning run has
+	// forwarded any signal that arrived in time.
 	RunSignalTimeout
 	// RunAbandonSignal notifies a run that one of its loop iterations has stopped waiting for the
 	// signal Name without receiving it.
@@ -465,8 +484,9 @@ type RunMessage struct {
 	Job   job.ID           `msg:"j,omitempty"`
 	Run   job.ID           `msg:"r,omitempty"`
 	State job.RunStepState `msg:"st,omitempty"`
-	// AttemptID is the RunStep.AttemptID that the message applies to. It is set for a step that has
-	// no job or child run to identify the attempt.
+	// AttemptID identifies the attempt that the message applies to, and is compared with
+	// RunStep.AttemptID. It is set if the step has no job or child run, whose ID would otherwise
+	// identify the attempt.
 	AttemptID int `msg:"ts,omitempty"`
 	// OutputOmitted, Flags and EventCursor are the values in a finished child run's RunStatus.
 	OutputOmitted bool         `msg:"oo,omitempty"`

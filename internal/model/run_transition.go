@@ -35,7 +35,7 @@ func ApplyTransition(r *Run, t *RunTransition) *Run {
 		return next
 	}
 	next.Steps = slices.Grow(slices.Clone(r.Steps), len(t.ChangedSteps))
-	find := next.StepFinder(len(t.ChangedSteps)) // the appends below do not invalidate find, because the changed IDs are distinct and the slice has enough capacity
+	find := next.StepFinder(len(t.ChangedSteps)) // find stays valid below: the appends never reallocate the slice, and no appended ID is looked up again
 	for i := range t.ChangedSteps {
 		if old := find(t.ChangedSteps[i].ID); old != nil {
 			*old = t.ChangedSteps[i]
@@ -47,14 +47,18 @@ func ApplyTransition(r *Run, t *RunTransition) *Run {
 	return next
 }
 
-// WakeImmediately is the WakeAt value of a run that can advance now. This value is in the past on
-// every clock. Using the time of the run's last transition would not be safe. That time can be in
-// the future if the clock is set back or the leader changes.
+// WakeImmediately is the WakeAt value of a run that can advance now. It is a fixed time that is in
+// the past on every clock.
+//
+// The time of the run's last transition would not work for this purpose. After a clock adjustment
+// or a leader change, that time can be in the future, which would delay the run.
 const WakeImmediately job.Time = 1
 
-// ItemListRunItemNumber is the number of the RunItem whose Output holds the list of a foreach step.
-// Real items count from 1. Storing the list in the RunStep would be expensive, because every
-// transition of the loop writes the RunStep to the log again.
+// ItemListRunItemNumber is the item number of a special RunItem, whose Output holds the list that a
+// foreach step iterates over. The loop's real items are numbered from 1.
+//
+// The list is not stored in the RunStep, because every transition of the loop writes the whole
+// RunStep to the Raft log again.
 const ItemListRunItemNumber = 0
 
 // ResultMessage returns the message that reports the result of the finished run r to its parent.
@@ -74,19 +78,19 @@ func ResultMessage(r *Run) *RunMessage {
 	return m
 }
 
-// SpilledPayloadItemRef identifies the RunItem row that holds a spilled payload in its Output
-// field. A spilled payload belongs to an inbox message but is stored outside the run. The RunItem
-// row is deleted when the message is consumed.
+// SpilledPayloadItemRef returns a reference to the RunItem row that holds a spilled payload. A
+// payload is spilled when it is moved from an inbox message to the Output field of a separate row.
+// That row is deleted when the message is consumed.
 //
-// Payloads are spilled because a run and its inbox are stored as one row. If thousands of steps
+// Spilling is needed because a run and its inbox are stored as one row. If thousands of steps
 // finish together, that row cannot hold all of their outputs.
 func SpilledPayloadItemRef(run job.ID, spilled int64) job.StepRef {
 	return job.StepRef{Run: run, Item: spilled}
 }
 
-// IsQueuedRetryCancelled reports whether a queued retry of the run has been cancelled. A retry is
-// queued while it waits for a free slot under the run's concurrency key. A cancelled retry is
-// discarded.
+// IsQueuedRetryCancelled reports whether the run was cancelled while a retry was waiting for a free
+// slot under the run's concurrency key. In that case, the inbox has a RunCancel message after the
+// last RunRetry message, and the retry is discarded.
 func IsQueuedRetryCancelled(r *Run) bool {
 	if r.ConcurrencyKey == "" || !r.State.Ended() || r.State == job.RunCompleted || r.HasMessage(RunAdmit) {
 		return false

@@ -31,14 +31,15 @@ type Template struct {
 	// OmittedFields lists the fields that the template does not set. Each time a job is submitted,
 	// these fields take the job type's current defaults.
 	//
-	// If the template omits concurrency or rate limits, it still stores their keys. The keys were
-	// computed from the type's key expressions when the template was saved.
+	// Limit keys are an exception. The job type's key expressions are evaluated when the template
+	// is saved, and the template stores the resulting keys. A template can therefore hold
+	// concurrency and rate keys even though those fields are listed as omitted.
 	OmittedFields FieldSet `json:"-" msg:"u,omitempty"`
 }
 
-// IsZero reports whether the template has no public fields set. The omitzero option of
-// encoding/json calls IsZero. As a result, a Template is omitted from JSON in the same cases as its
-// public type.
+// IsZero reports whether all of the template's public fields are zero. encoding/json calls it for
+// the omitzero option. Because IsZero ignores internal fields, JSON omits a Template exactly when
+// it would omit the corresponding public type.
 func (t Template) IsZero() bool { return reflect.ValueOf(t.publicValue()).IsZero() }
 
 // ScheduleSpec is the validated definition of a schedule with its defaults filled in.

@@ -176,9 +176,9 @@ func (r *SettingsRow) EffectiveSettings() *Settings {
 		for _, v := range r.Overrides {
 			if setting, ok := FindSetting(v.Name); ok { // ignore settings from newer versions
 				*setting.fieldPointer(s) = v.Value
-				// The allowed range may have changed since the value was stored. If the value is
-				// now out of range, clamp it. However, keep a positive value that is below the
-				// minimum, because such a value still works.
+				// The allowed range may have changed since the value was stored. Clamp the value to
+				// the range if it is above the maximum, or if it is a disallowed zero or negative
+				// value. A positive value below the minimum still works, so keep it.
 				if !setting.allows(v.Value) && (v.Value <= 0 || v.Value > setting.Max) {
 					*setting.fieldPointer(s) = min(max(v.Value, setting.Min), setting.Max)
 				}
@@ -278,9 +278,9 @@ func (s *Setting) allows(v int64) bool {
 	return v >= s.Min && v <= s.Max || s.CanBeOff && v == SettingOff
 }
 
-// Validate returns "" if the row is valid. Otherwise it describes an impossible value, in a phrase
-// that completes the sentence "the settings have ...". Like EffectiveSettings, it ignores settings
-// from newer versions.
+// Validate describes the first problem in the row, or returns "" if the row is valid. The
+// description completes the sentence "the settings have ...", as in "an invalid longest lease of
+// -1s". An unknown setting is not a problem, because a newer version may have stored it.
 func (r *SettingsRow) Validate() string {
 	for i, v := range r.Overrides {
 		if i > 0 && v.Name <= r.Overrides[i-1].Name {
@@ -333,7 +333,8 @@ func (s *Setting) DescribeRange() string {
 	return text
 }
 
-// DescribeOutOfRange describes the first stored value that this version would not accept, or returns "".
+// DescribeOutOfRange describes the first override whose value is outside the range that this
+// version of Orrery allows. It returns "" if there is no such override.
 func (r *SettingsRow) DescribeOutOfRange() string {
 	for _, v := range r.Overrides {
 		if s, ok := FindSetting(v.Name); ok && !s.allows(v.Value) {

@@ -23,9 +23,9 @@ type SettingsRow struct {
 	// is higher than every log index and fencing token that the cluster issued before the restore
 	// or recovery.
 	RestoreIndex uint64 `msg:"b,omitempty"`
-	// RestoredAt is the time of the last restore or recovery. A restore discards recent history,
-	// but agents may still be executing attempts from that history. RestoreHoldDuration is how long
-	// after RestoredAt those attempts may continue.
+	// RestoredAt is the time of the last restore or recovery. A restore discards the records of
+	// recent attempts, but agents may still be executing those attempts. They may continue until
+	// RestoreHoldDuration has passed since RestoredAt.
 	RestoredAt          job.Time     `msg:"ra,omitempty"`
 	RestoreHoldDuration job.Duration `msg:"sf,omitempty"`
 	// Overrides are the settings that do not use their default, sorted by name.

@@ -48,12 +48,13 @@ func ResolveRelativeTimes(s *Spec, now job.Time, delay, expiresIn job.Duration) 
 	}
 }
 
-// TemplateSpecWithDefaults returns the template's spec with the job type's defaults applied.
-// defaults may be nil.
+// TemplateSpecWithDefaults returns the template's spec with the job type's defaults applied. The
+// defaults argument may be nil.
 //
-// A default limit can compute its key with an expression. Such expressions are evaluated only when
-// the template is saved. If an expression was added to the type later, the template has no key for
-// it, so that limit is left out.
+// Some of the type's default limits compute their key with an expression. This function does not
+// evaluate expressions. It uses the keys that were computed when the template was saved. If the
+// type gained an expression after that, the template has no key for it, and the result omits that
+// limit.
 func TemplateSpecWithDefaults(t *Template, defaults *job.Defaults) Spec {
 	s := t.Spec
 	if t.OmittedFields&FieldConcurrency != 0 {
@@ -81,8 +82,11 @@ func TemplateSpecWithDefaults(t *Template, defaults *job.Defaults) Spec {
 	return s
 }
 
-// limitsWithSavedKeys fills in the key of each limit that has a key expression. It uses the keys
-// that were saved in t. If t has no saved key for a limit's expression, that limit is dropped.
+// limitsWithSavedKeys returns the given concurrency or rate limits with their keys filled in. If a
+// limit has a key expression, it gets the key that the expression produced when the template t was
+// saved. If t has no key for the expression, the limit is dropped.
+//
+// The callback returns a limit's key expression and a pointer to its Key field.
 func limitsWithSavedKeys[T any](list []T, key func(*T) (from string, to *string), t *Template) []T {
 	if !slices.ContainsFunc(list, func(x T) bool { from, _ := key(&x); return from != "" }) {
 		return list

@@ -14,7 +14,8 @@ func TestTemplateInheritsTypeLimits(t *testing.T) {
 		Rate:            []job.Rate{{KeyFrom: "a", N: 1, Per: job.Second}},
 		FairnessKeyFrom: "b",
 	}
-	// The template was saved when the type had some of the same expressions but different limits.
+	// The job type has changed since this template was saved. Its limits are different now, but it
+	// still uses some of the same key expressions.
 	template := Template{OmittedFields: all, FairnessKeyFrom: "b", Spec: Spec{
 		Type: "x", FairnessKey: "B", Concurrency: []job.Concurrency{{KeyFrom: "a", Key: "A", Limit: 1}},
 	}}

@@ -174,8 +174,8 @@ func WrongStateError(id job.ID, s job.State, a Action) *job.Error {
 		WithHint("check the job's current state with GET /v1/jobs/%d", id)
 }
 
-// bulkActionRules gives the job action and the default states for each bulk action. If the filter
-// specifies no states, the bulk action selects the jobs in the default states.
+// bulkActionRules maps each bulk action to the action that it applies to each job. It also lists
+// the job states that the bulk action selects if the filter specifies no states.
 var bulkActionRules = [...]struct {
 	action Action
 	states []job.State
@@ -187,9 +187,9 @@ var bulkActionRules = [...]struct {
 	job.BulkSet:     {ActChange, []job.State{job.Scheduled, job.Pending}},
 }
 
-// RestrictFilterStates makes the filter select only states in which the bulk action is allowed. If
-// the filter has no states, it gets the action's default states. If the filter names a state in
-// which the action is not allowed, RestrictFilterStates returns an error.
+// RestrictFilterStates makes sure that f selects only job states that allow the bulk action. If f
+// lists no states, RestrictFilterStates sets f.States to the action's default states. It returns an
+// error if f lists a state that does not allow the action.
 func RestrictFilterStates(a job.BulkAction, f *Filter) error {
 	b := bulkActionRules[a]
 	if len(f.States) == 0 {

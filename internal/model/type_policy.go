@@ -2,8 +2,9 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-// DefaultsOf builds a job type's defaults from s. The "named" argument is the set of fields that
-// the user specified explicitly. If that set is empty, DefaultsOf returns nil.
+// DefaultsOf builds a job type's defaults from the values in s. The FieldSet argument lists the
+// fields that the user specified explicitly. If the user specified no fields, DefaultsOf returns
+// nil.
 func DefaultsOf(s *Spec, named FieldSet) *job.Defaults {
 	if named == 0 {
 		return nil

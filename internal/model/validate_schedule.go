@@ -90,7 +90,7 @@ func validateLocalSchedule(s *ScheduleSpec) []job.FieldError {
 		errs = append(errs, job.FieldError{Pointer: "/agent", Detail: detail})
 	}
 	own := *s
-	own.Template.Spec = TemplateSpecWithDefaults(&s.Template, nil) // exclude the limits inherited from the job type
+	own.Template.Spec = TemplateSpecWithDefaults(&s.Template, nil) // the checks below must ignore limits inherited from the job type
 	if text, _ := json.Marshal(&own); len(text) > job.MaxLocalScheduleBytes {
 		errs = append(errs, job.FieldError{Pointer: "/template", Detail: fmt.Sprintf("makes the definition %d bytes long; the limit for a local schedule is %d", len(text), job.MaxLocalScheduleBytes)})
 	}

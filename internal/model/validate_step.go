@@ -2,9 +2,11 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-// ValidateStepSpec is like ValidateSpec, but for the job of a workflow step. It also rejects fields
-// that set an absolute time or relate the job to other jobs. In particular, a step's job never takes
-// part in deduplication, so no other submission can replace it or stand in for it.
+// ValidateStepSpec is like ValidateSpec, but for the job of a workflow step. It also rejects
+// absolute times, idempotency keys, batches, dependencies and deduplication.
+//
+// Deduplication is rejected because a step must get its own job. The job must not be merged into an
+// existing job, or be replaced by a later submission.
 func ValidateStepSpec(s *Spec) []job.FieldError {
 	for _, x := range []struct {
 		set             bool

@@ -48,19 +48,21 @@ type Workflow struct {
 	// TriggerErrorAt is when it occurred.
 	TriggerError   string   `json:"trigger_error,omitempty" msg:"f,omitempty"`
 	TriggerErrorAt job.Time `json:"trigger_error_at,omitempty,omitzero" msg:"fa,omitempty"`
-	// CreatedAfterID is the last ID issued before the workflow was created. A run whose ID is at
-	// most CreatedAfterID belongs to an earlier workflow with the same name.
+	// CreatedAfterID is the last ID that the cluster issued before the workflow was created. It is
+	// needed because a workflow can be deleted and created again with the same name. The runs of
+	// this workflow have higher IDs, and the runs of an earlier workflow do not.
 	CreatedAfterID job.ID `json:"-" msg:"si,omitempty"`
 	// Runs counts the workflow's runs by state, excluding child runs.
 	Runs job.RunCounts `json:"runs" msg:"r"`
 	// OpenChildRunCount counts the unfinished child runs, which Runs excludes.
 	OpenChildRunCount int64 `json:"-" msg:"oc,omitempty"`
-	// RetainingRunCount counts the unfinished runs that list the workflow in RetainedWorkflows.
+	// RetainingRunCount counts the unfinished runs that may need this workflow for a rollback.
+	// Those runs prevent the workflow from being deleted. See Run.RetainedWorkflows.
 	RetainingRunCount int64 `json:"-" msg:"rr,omitempty"`
 }
 
-// VersionGap is a range of unused version numbers. The range lies between LastBefore and
-// FirstAfter, and includes neither of them.
+// VersionGap is a range of skipped version numbers. For example, if LastBefore is 3 and FirstAfter
+// is 7, versions 4 to 6 do not exist.
 type VersionGap struct {
 	LastBefore int `msg:"a"`
 	FirstAfter int `msg:"n"`

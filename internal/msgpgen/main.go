@@ -58,8 +58,8 @@ func run(ctx context.Context, args []string) error {
 var (
 	// omitCheckPattern matches the condition under which an encoder omits a pointer, slice or map.
 	omitCheckPattern = regexp.MustCompile(`if (\S+) == nil( \{\s+zb\d+Len--)`)
-	// pointerCheckPattern matches a nil check that msgp generates only for pointers, not for slices
-	// or maps.
+	// pointerCheckPattern matches a nil check that msgp generates only for pointers. It is used to
+	// distinguish pointer fields from slice and map fields.
 	pointerCheckPattern = regexp.MustCompile(`if (\S+) == nil \{\s+o = msgp\.AppendNil\(o\)`)
 )
 

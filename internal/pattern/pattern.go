@@ -94,8 +94,8 @@ func parseCost(text string) int {
 
 var caseInsensitiveFlagPattern = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
 
-// programSize returns upper bounds for the size of the compiled pattern, after repetitions are
-// expanded. The results are the number of instructions and the number of character ranges. The
+// programSize returns upper bounds for the number of instructions and the number of character
+// ranges in the compiled pattern. A repetition such as x{100} counts as 100 copies of x. The
 // results cannot overflow, because the parser limits the product of nested repetition counts to
 // 1000.
 func programSize(re *syntax.Regexp) (size, ranges int) {

@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 )
 
-// Callers assume that a compiled pattern retains at most 10 bytes for each budget step spent on
-// compiling it. This test checks that assumption.
+// Callers estimate the memory of a compiled pattern from the budget that Compile spent. This test
+// checks their assumption that a pattern retains at most 10 bytes per budget step.
 func TestBudgetCoversRetainedMemory(t *testing.T) {
 	heap := func() int {
 		runtime.GC()

@@ -16,8 +16,11 @@ const RestoreAdvice = "move the data directory of every node aside, start the no
 
 const rescueFileLocation = "orrery-rescue-* next to a data directory or in the temporary directory"
 
-// CompareCopiesAdvice follows any advice to recover the node with the most recent data. The term
-// comes first, because a former leader can have a high index from entries that were never committed.
+// CompareCopiesAdvice explains how to determine which node has the most recent data. Append it to
+// any advice that tells the operator to recover that node.
+//
+// The Raft term is compared before the log index, because a former leader can have a high index
+// from entries that were never committed.
 const CompareCopiesAdvice = "the most recent copy has the highest term, then the highest index; " +
 	"if that copy is a rescue file from this incident (" + rescueFileLocation + "), start a new cluster and run `orrery restore` with that file instead"
 

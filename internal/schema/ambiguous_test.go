@@ -28,9 +28,9 @@ func TestAmbiguousKeysAreRejected(t *testing.T) {
 	}
 }
 
-// If a subschema allows two keys that differ only in case, that subschema itself must declare both
-// spellings. Otherwise, if one subschema constrained "argv" and another declared "ARGV", a value
-// could bypass the constraint by using the key "ARGV".
+// A value may use both "id" and "ID" only if the same subschema declares both spellings. It is not
+// enough that different subschemas declare them. Otherwise, if one subschema constrained "argv" and
+// another declared "ARGV", a value could bypass the constraint by using the key "ARGV".
 func TestEachSubschemaMustDeclareBothSpellings(t *testing.T) {
 	const both = `"properties": {"id": {}, "ID": {}}`
 	for _, tt := range []struct {

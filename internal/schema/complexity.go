@@ -23,8 +23,8 @@ const (
 // complexity accumulates measurements of a schema document, such as its depth and the cost of
 // compiling it.
 type complexity struct {
-	// subschemaCount is the number of objects and booleans, and refCount is the number of
-	// references.
+	// subschemaCount counts the objects and booleans in the document, because each of them could be
+	// a subschema. refCount counts the references, such as $ref.
 	subschemaCount, refCount    int
 	deepestNesting, compileCost int
 	// irregularRefCount counts the references that do not match simpleRefPattern.
@@ -74,8 +74,9 @@ func compileCost(doc any) (int, *FieldError) {
 	return steps, nil
 }
 
-// measure adds the cost of v to the totals. The key argument is the name of the field that holds v.
-// The pointer argument is the combined length, in bytes, of v's base URL and JSON pointer.
+// measure adds the cost of the JSON value v and its descendants to the totals. The key argument is
+// the name of the field that holds v. The pointer argument is the length of v's location in bytes.
+// A location consists of a base URL and a JSON pointer.
 func (c *complexity) measure(v any, key string, depth, pointer int) {
 	if c.deepestNesting = max(c.deepestNesting, depth); depth > maxDepth {
 		return
@@ -119,7 +120,7 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		for name, x := range v {
 			c.measure(x, name, depth+1, pointer+1+len(name))
 			if !isSchema(x) && slices.Contains(subschemaObjectKeywords, key) {
-				c.compileCost += subschemaCost // charge extra: an invalid subschema is reported once per metaschema vocabulary
+				c.compileCost += subschemaCost // x should be a subschema but is not; the library reports that once per metaschema vocabulary, which costs extra
 			}
 		}
 	case []any:
@@ -156,9 +157,12 @@ func numberCost(n json.Number) int {
 	return 8 + digits/2
 }
 
-// hasRefCycle reports whether a chain of references leads from a subschema back to itself while
-// validating the same JSON value. Recursion that first descends into a property or item of the
-// value is not a cycle. The JSON Schema specification leaves the behavior of a cycle undefined.
+// hasRefCycle reports whether validation could follow references in a circle without moving to a
+// different JSON value. An example is {"$ref": "#"}. The JSON Schema specification leaves the
+// behavior of such a cycle undefined.
+//
+// Ordinary recursion, such as {"items": {"$ref": "#"}}, is not a cycle, because each round descends
+// into an item or property of the value.
 func hasRefCycle(all []*jsonschema.Schema) bool {
 	const visiting, done = 1, 2
 	state := make(map[*jsonschema.Schema]int)

@@ -48,8 +48,8 @@ type meteredSchema struct {
 	union             *taggedUnion
 	allowedTypes      []string
 	format            *jsonschema.Format
-	// requiredNamesCost is the cost of looking up the property names that remainingKeywords lists
-	// as required or as dependencies.
+	// requiredNamesCost is the cost of checking that an object has its required properties. It
+	// covers the names in the "required" and dependency keywords of remainingKeywords.
 	requiredNamesCost int
 	bounds            []numberBound
 	uniqueItems       bool
@@ -73,7 +73,7 @@ func (s *Schema) meterSubschemas() *FieldError {
 		if x.DynamicRef != nil || x.RecursiveRef != nil {
 			return &FieldError{"", "uses $dynamicRef or $recursiveRef, which is not supported; use $ref"}
 		}
-		if !strings.HasPrefix(x.Location, defaultSchemaURL+"#") { // reject references to a metaschema, which is shared and so must not be modified
+		if !strings.HasPrefix(x.Location, defaultSchemaURL+"#") { // reject a reference to a metaschema: metaschemas are shared, and this function would overwrite their subschemas
 			return &FieldError{"", "refers to " + textutil.Truncate(x.Location, maxQuotedBytes) + "; only references within the schema, such as #/$defs/name, are allowed"}
 		}
 		s.usesUnevaluatedKeywords = s.usesUnevaluatedKeywords || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
@@ -244,7 +244,7 @@ func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	}
 	switch {
 	case err == nil:
-		s.heldErrorWeight = before // restore the weight, because on success the library discards the errors of nested alternatives
+		s.heldErrorWeight = before // validation succeeded, so the library has discarded any errors from nested alternatives
 	case before >= maxErrorWeight:
 		ctx.AddErr(errOmitted)
 	default:
@@ -266,8 +266,8 @@ func (m *meteredSchema) reportError(ctx *jsonschema.ValidatorContext, k jsonsche
 // numberBound is a minimum or maximum.
 type numberBound struct {
 	limit *big.Rat
-	// violatingSign is -1 for a minimum and +1 for a maximum. A number violates the bound if
-	// number.Cmp(limit) returns violatingSign.
+	// violatingSign is the result of number.Cmp(limit) for a number on the wrong side of the limit.
+	// It is -1 for a minimum and +1 for a maximum.
 	violatingSign int
 	exclusive     bool
 	errorKind     jsonschema.ErrorKind

@@ -130,10 +130,11 @@ func (s *Schema) CheckWithin(value []byte, b *budget.Budget) []FieldError {
 	return s.check(value, b, true)
 }
 
-// CheckOrExhaustIfBusy is like CheckWithin, but never blocks. Instead of waiting, it marks the
-// budget b as exhausted and returns an error. It does so in two cases:
+// CheckOrExhaustIfBusy is like CheckWithin, but never blocks. If it might have to wait, it marks
+// the budget b as exhausted and returns an error instead. This happens in two cases:
 //   - Another goroutine is validating a value against s.
-//   - The value is large, so decoding it might have to wait until other large values are released.
+//   - The value is large. The number of large values in memory is limited, so decoding it might
+//     have to wait for other validations to finish.
 //
 // The budget must not be nil.
 func (s *Schema) CheckOrExhaustIfBusy(value []byte, b *budget.Budget) []FieldError {
@@ -211,8 +212,9 @@ func decodeJSONWithNumberLimits(text []byte) (any, []FieldError) {
 	return v, nil
 }
 
-// findHugeNumber reports whether v contains a number that exceeds the limits, and returns a JSON
-// pointer to the innermost field that contains it.
+// findHugeNumber reports whether v contains a number that exceeds maxNumberLength or
+// maxExponentDigits. If so, it also returns a JSON pointer that names the innermost object field
+// around that number. The pointer omits the outer fields and array indexes.
 func findHugeNumber(v any, at string) (string, bool) {
 	switch v := v.(type) {
 	case json.Number:

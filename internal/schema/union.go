@@ -13,12 +13,13 @@ import (
 // limit, looking up a tag takes constant time.
 const maxUnionTagBytes = 256
 
-// taggedUnion is a oneOf or anyOf whose alternatives can be told apart by one property, called the
-// tag. Each alternative allows only one value for the tag, and these values are all different.
+// taggedUnion is a oneOf or anyOf in which one property, called the tag, determines which
+// alternative applies. Each alternative requires a different constant value for the tag. For
+// example, one alternative may require "kind" to be "circle", and another may require it to be
+// "square".
 //
-// If an object's tag has one of these values, the object can match only the corresponding
-// alternative. Validation then skips the other alternatives, so its cost does not grow with their
-// number.
+// If an object's tag has one of these values, validation checks only the corresponding alternative.
+// Its cost therefore does not grow with the number of alternatives.
 type taggedUnion struct {
 	tagProperty string
 	// schemaByTag maps each tag value to a copy of the schema that contains the oneOf or anyOf. In
@@ -56,10 +57,10 @@ func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 	return nil
 }
 
-// alternativeIndexByTag tests whether the named property can serve as the tag. It can if each
-// alternative allows only one value for the property, and these values are all different. The
-// result maps each value to the index of its alternative. It is nil if the property cannot be the
-// tag.
+// alternativeIndexByTag treats the named property as the tag of a union, and maps each tag value to
+// the index of the alternative that allows it. It returns nil if the property cannot be the tag. To
+// qualify, the property must have exactly one allowed value in each alternative, and these values
+// must all differ.
 func alternativeIndexByTag(alternatives []*jsonschema.Schema, name string) map[any]int {
 	if len(name) > maxUnionTagBytes {
 		return nil
@@ -96,9 +97,11 @@ func declaredProperties(x *jsonschema.Schema) map[string]*jsonschema.Schema {
 	return x.Properties
 }
 
-// isTagValue reports whether v can be the tag of a tagged union. A tag must be a short string or a
-// short integer in plain notation. Tags are used as Go map keys, so Go and JSON Schema must agree
-// on which tags are equal. They would disagree about numbers such as 1 and 1.0.
+// isTagValue reports whether v can be the tag of a tagged union. A tag must be a short string, or a
+// short integer without a decimal point or exponent.
+//
+// Other numbers are excluded because tags are used as Go map keys. For example, JSON Schema
+// considers 1 and 1.0 equal, but they would be different map keys.
 func isTagValue(v any) bool {
 	switch v := v.(type) {
 	case string:
@@ -109,7 +112,9 @@ func isTagValue(v any) bool {
 	return false
 }
 
-// schemaFor returns the subschema for the tag of v, or nil if v has no known tag or u is nil.
+// schemaFor reads the tag of the object v and returns the schema that contains only the matching
+// alternative. It returns nil if no alternative has that tag, if v is not an object, or if u is
+// nil.
 func (u *taggedUnion) schemaFor(v any) *jsonschema.Schema {
 	if object, ok := v.(map[string]any); ok && u != nil && isTagValue(object[u.tagProperty]) {
 		return u.schemaByTag[object[u.tagProperty]]

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// repeatNumbered joins n copies of text. In each copy, § is replaced by the copy's index modulo the
-// period argument.
+// repeatNumbered joins n copies of text with commas. In each copy, § is replaced by a counter that
+// starts at 0 and wraps around after the given period.
 func repeatNumbered(text string, n, period int) string {
 	items := make([]string, n)
 	for i := range items {

@@ -92,9 +92,9 @@ func (s *Selector) compileCEL(b *budget.Budget) error {
 	return nil
 }
 
-// rejectComputedCollections returns an error if an expression builds any map, or a list with an
-// element that is not a literal. The map() and filter() macros build such lists, so they are
-// rejected too.
+// rejectComputedCollections returns an error if an expression constructs a map or a computed list.
+// Only lists of literals, such as ["a", "b"], are allowed. The map() and filter() macros construct
+// computed lists, so they are rejected too.
 func rejectComputedCollections(tree *expression.Tree) (err *expression.Error) {
 	computed := func(e ast.Expr) bool { return e.Kind() != ast.LiteralKind }
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {

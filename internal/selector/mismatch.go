@@ -13,8 +13,8 @@ import (
 // DescribeMismatches explains why agents do not match the selector. It groups agents with the same
 // reason, as in `env is "dev" (web-1, web-2)`.
 //
-// For a CEL selector, it describes only the agents that lack one of the selector's index keys (see
-// IndexKeys). If every agent has all of those keys, it returns "".
+// For a CEL selector, it can explain only failed equality tests such as labels.env == "prod" (see
+// IndexKeys). If every agent passes those tests, it returns "".
 func (s *Selector) DescribeMismatches(agents []Agent) string {
 	by := make(map[string][]string)
 	for _, a := range agents {
@@ -83,8 +83,9 @@ func (t *term) describeAgentValue(a Agent) string {
 	return name + " is not set"
 }
 
-// describeIndexKeyMismatch finds the first of the selector's index keys that the agent does not
-// have, and describes the agent's actual value. It returns "" if the agent has all of the keys.
+// describeIndexKeyMismatch finds the first attribute in which the agent differs from the selector's
+// index keys. It describes the agent's value, as in `env is "dev"` or `env is not set`. It returns
+// "" if the agent matches all of the keys.
 func (s *Selector) describeIndexKeyMismatch(a Agent) string {
 	has := make(map[string]string)
 	EachIndexKey(a.Agent, func(k IndexKey) { has[k.Field] = k.Value })

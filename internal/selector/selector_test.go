@@ -61,13 +61,13 @@ func TestMatches(t *testing.T) {
 		{"k8s.io/zone=eu-*", true},
 		{"id=web-1", true},
 		{"name=Web One", true},
-		{"group=web", true}, // the agent's group, not its label named group
+		{"group=web", true}, // "group" refers to Agent.Group, although the agent also has a label with that name
 		{"labels.group=own", true},
 		{"node=n1,version=v1.10.2", true},
 		{"version>=1.9", true},
 		{"version<1.9", false},
 		{"version>1.10.2", false},
-		{"kernel>=6.9", true}, // the label, not the gauge
+		{"kernel>=6.9", true}, // the agent has both a label and a gauge named kernel, and the label takes precedence
 		{"gauges.kernel>=6.9", false},
 		{"kernel<6", false},
 		{"gpu_utilization<50", true},

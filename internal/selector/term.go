@@ -20,9 +20,9 @@ type term struct {
 	// operands are the values to compare with. For = and != there may be several alternatives, as
 	// in env=dev|prod.
 	operands []globValue
-	// numericOperand is the operand for comparisons with a gauge. If the operand is not a number,
-	// hasNumericOperand is false. A comparison with a gauge then matches only if the operator is
-	// !=.
+	// numericOperand is the operand parsed as a number, for comparisons with a gauge.
+	// hasNumericOperand is false if the operand is not a number, as in load=high. No gauge equals
+	// such an operand, so != matches and the other comparisons do not.
 	numericOperand    float64
 	hasNumericOperand bool
 }
@@ -184,8 +184,8 @@ func (t *term) agentStringValue(a *model.Agent) (string, bool) {
 	}
 }
 
-// matchesAny evaluates the term against a list of strings. If the operator is "=", at least one
-// string must match one of the term's operands. If it is "!=", no string may match.
+// matchesAny evaluates the term against an attribute that has several values, such as the agent's
+// queues. For example, queue=a|b is true if any queue is a or b, and queue!=a|b is true if none is.
 func (t *term) matchesAny(texts func(yield func(string) bool)) bool {
 	found := false
 	for s := range texts {

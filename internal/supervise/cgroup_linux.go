@@ -99,8 +99,8 @@ func ownCgroup() (string, error) {
 		return "", err
 	}
 	for line := range strings.Lines(string(mounts)) {
-		// In proc_pid_mountinfo(5), field 4 is the mount's root, field 5 is the mount point, and
-		// the file system type follows the dash.
+		// Each line has the format described in proc_pid_mountinfo(5). f[3] is the mount's root,
+		// and f[4] is the mount point. The file system type is the first field after the dash.
 		before, after, _ := strings.Cut(line, " - ")
 		f := strings.Fields(before)
 		if !strings.HasPrefix(after, "cgroup2 ") || len(f) < 5 {

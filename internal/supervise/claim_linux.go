@@ -14,9 +14,10 @@ import (
 // lockSocketsByName maps the name of each lock that this process holds to its socket.
 var lockSocketsByName sync.Map // string → *os.File
 
-// Claim acquires a named lock. The lock is held until this process and all its supervisors have
-// exited. If another process holds the lock, Claim waits for it. Claim returns false only if the
-// other process still holds the lock after timeout.
+// Claim acquires a named lock, and holds it until this process and all its supervisors have exited.
+// If another process holds the lock, Claim waits for up to the given timeout. It returns false if
+// the lock is still taken after that. If locking fails for any other reason, Claim returns true
+// without the lock.
 func (p *Pool) Claim(name string, timeout time.Duration) bool {
 	if f, ok := lockSocketsByName.Load(name); ok {
 		p.lockSocket = f.(*os.File) //nolint:forcetypeassert // the map holds only *os.File values

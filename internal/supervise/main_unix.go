@@ -38,8 +38,9 @@ func Main() {
 		fmt.Fprintln(os.Stderr, ProcessTitle+": this is an internal helper that the agent starts; do not run it directly")
 		os.Exit(2)
 	}
-	// Stay on one thread. A command receives its parent-death signal as soon as the thread that
-	// forked it exits, even if the supervisor is still running.
+	// Keep this goroutine on one thread. The kernel sends the parent-death signal (SIGKILL) to a
+	// command when the thread that forked the command exits, even if the supervisor is still
+	// running.
 	runtime.LockOSThread()
 	// Catch and discard the signals that gracefully stop the agent. They may be sent to the
 	// supervisor too, and the supervisor must keep running. Do not use signal.Ignore, because

@@ -47,7 +47,7 @@ func (s *supervisorConn) waitExit() {
 // killOrphanedProcesses kills the command's processes after the supervisor has died or stopped
 // responding. group is the command's process group, or zero if it is unknown.
 func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
-	_ = s.supervisorCmd.Process.Kill() // it may still be alive after sending an invalid frame
+	_ = s.supervisorCmd.Process.Kill() // the supervisor may still be alive, for example if it sent an invalid frame
 	if group > 0 {
 		_ = unix.Kill(-group, unix.SIGKILL)
 	}
@@ -55,8 +55,9 @@ func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
 	if !enableSubreaper() {
 		return exit
 	}
-	// Wait for the supervisor to exit before looking for orphans. The supervisor's socket closes
-	// first, and its children become children of this process only afterward.
+	// Wait for the supervisor to exit completely before looking for orphans. A closed socket is not
+	// enough, because the kernel closes the socket before it makes the supervisor's children the
+	// children of this process.
 	timeout := time.NewTimer(killTimeout)
 	defer timeout.Stop()
 	select {
@@ -74,13 +75,13 @@ func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
 	}
 }
 
-// killOrphans kills the orphans that this process has adopted, along with their descendants. It
-// skips orphans that started before the time "since". It returns the names of the processes to
-// which it sent SIGKILL, which may not have exited yet.
+// killOrphans sends SIGKILL to the orphans that this process has adopted, and to their descendants.
+// It skips orphans that started before the given time. It returns the names of the signaled
+// processes, which may not have exited yet.
 //
-// allExited is true if no orphans were found, which implies that none of their descendants remain
-// either. If an orphan had exited and left children behind, it would still have been found as a
-// zombie, because only this process can reap it.
+// allExited is true if no orphans were found. In that case no descendants remain either, even if an
+// orphan exits during the scan. Only this process can reap an orphan, so the scan would still find
+// that orphan as a zombie.
 func killOrphans(since Time) (survivors []string, allExited bool) {
 	supervisorPIDs.Lock()
 	defer supervisorPIDs.Unlock()

@@ -19,8 +19,9 @@ const (
 	// idleTimeout is how long an idle supervisor is kept for reuse.
 	idleTimeout = 10 * time.Second
 	// startResponseTimeout is how long the agent waits for a supervisor to respond to a start
-	// request. After a kill request, the agent waits for killTimeout plus startResponseTimeout.
-	// Without a timeout, the agent would wait forever for a suspended supervisor.
+	// request. For a kill request, the agent waits for the sum of killTimeout and
+	// startResponseTimeout. These timeouts keep a suspended supervisor from blocking the agent
+	// forever.
 	startResponseTimeout = 10 * time.Second
 )
 
@@ -72,9 +73,9 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 			}
 			return exit, nil
 		}
-		// If err is a bare syscall.Errno, the supervisor has reported that the command failed to
-		// start. Do not use errors.As here, because a wrapped errno, such as EPIPE, comes from the
-		// socket and not from the supervisor.
+		// An unwrapped syscall.Errno is the supervisor's report that the command failed to start.
+		// Use a type assertion and not errors.As. errors.As would also match socket errors, which
+		// wrap an errno such as EPIPE.
 		if errno, ok := err.(syscall.Errno); ok { //nolint:errorlint // see above
 			p.release(conn)
 			return Exit{DeadlineExceeded: errno == errDeadlinePassed}, &os.PathError{Op: "start", Path: c.Path, Err: errno}
@@ -84,8 +85,9 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 			lifetime.OnStarted() // the command may have started, so it must not be started again
 			return conn.killOrphanedProcesses(0), nil
 		}
-		// If the supervisor was newly started, fail. A reused supervisor may simply have been
-		// killed while it was idle, so in that case try another supervisor.
+		// The request could not be sent. A reused supervisor may have been killed while it was
+		// idle, so loop and try another supervisor. If this supervisor was newly started, return
+		// the error instead.
 		if isNew {
 			return Exit{}, fmt.Errorf("send the command to its supervisor process: %w", err)
 		}
@@ -148,9 +150,9 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	c.supervisorCmd.Args = []string{ProcessTitle}
 	c.supervisorCmd.Env = []string{"GOMAXPROCS=1"} // do not inherit the agent's environment, which may contain secrets
 	c.supervisorCmd.Stderr = os.Stderr
-	c.supervisorCmd.ExtraFiles = []*os.File{childEnd} // becomes socketFD
+	c.supervisorCmd.ExtraFiles = []*os.File{childEnd} // the supervisor receives this socket as descriptor socketFD
 	if claim != nil {
-		c.supervisorCmd.ExtraFiles = append(c.supervisorCmd.ExtraFiles, claim) // inherited only to keep the lock held
+		c.supervisorCmd.ExtraFiles = append(c.supervisorCmd.ExtraFiles, claim) // the supervisor inherits the socket from Claim, which keeps the lock held while the supervisor runs
 	}
 	c.supervisorCmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := c.launch(); err != nil {

@@ -28,7 +28,8 @@ func FuzzCutFrame(f *testing.F) {
 			t.Errorf("the round trip turned %x into %x", in, again)
 		}
 		if c, _, deadline, err := decodeStart(got.body); err == nil {
-			// The stdin flag is returned separately from the Command, so it is not compared.
+			// Ignore the stdin flag. decodeStart does not store it in the Command, so it does not
+			// survive this round trip.
 			again, _, at, err := decodeStart(encodeStart(&c, deadline))
 			if err != nil || at != deadline || !reflect.DeepEqual(c, again) {
 				t.Errorf("the round trip turned %+v into %+v, with error %v", c, again, err)

@@ -71,9 +71,9 @@ func startCommand(c *Command, files []uintptr, pidfd *int, deadline Time) (pid i
 	return pid, nil
 }
 
-// awaitExec waits until the helper has execed the command. It detects the exec when the helper's
-// end of the pipe closes. If the helper fails, the helper writes an errno to the pipe, and
-// awaitExec returns that errno.
+// awaitExec waits until the rlimit helper has execed the command. A successful exec closes the
+// helper's end of the pipe. If the helper fails, it writes an errno to the pipe instead, and
+// awaitExec returns that errno. If the wait times out, awaitExec returns EBUSY.
 func awaitExec(pipe int, deadline Time) error {
 	for end := min(Now().Add(rlimitHelperTimeout), deadline); ; {
 		remaining := time.Duration(end - Now())
@@ -117,8 +117,9 @@ func setRlimitsAndExec(args []string) error {
 	if err != nil {
 		return err
 	}
-	// Set the parent-death signal again. The setting is per thread, and the fork applied it only to
-	// this process's initial thread. This code may be running on a different thread.
+	// Set the parent-death signal again. The setting belongs to a thread, and so far only this
+	// process's initial thread has it. The exec below may run on a different thread, in which case
+	// the command would lose the setting.
 	if err := dieWithParent(); err != nil {
 		return err
 	}
@@ -136,7 +137,7 @@ func setRlimitsAndExec(args []string) error {
 		}
 		now.Cur = min(now.Max, limit)
 		if name == "cpu" {
-			limit++ // the hard limit is one second higher, so that SIGXCPU arrives before SIGKILL
+			limit++ // set the hard limit one second above the soft limit, so that SIGXCPU arrives before SIGKILL
 		}
 		now.Max = min(now.Max, limit)
 		if err := unix.Setrlimit(resource, &now); err != nil {

@@ -74,8 +74,9 @@ type Lifetime struct {
 	// Deadline returns the deadline, and a channel that is closed when the deadline may have
 	// changed. The result must never be later than the true deadline.
 	//
-	// If you compute the result as Now plus the remaining time, call Now first. In the opposite
-	// order, a pause between the two steps would make the result too late.
+	// If you compute the deadline as Now() plus the remaining time, call Now before you read the
+	// remaining time. Otherwise, if the process is paused between the two reads, the result is late
+	// by the length of the pause.
 	Deadline func() (Time, <-chan struct{})
 	// Stop is closed when the command should end. StopGrace then returns how long the command has
 	// to exit after SIGTERM. If StopGrace returns zero, the command is killed immediately. The
@@ -85,9 +86,9 @@ type Lifetime struct {
 	// OnStarted is called as soon as it is safe for the caller to close its copies of the command's
 	// files.
 	OnStarted func()
-	// OutputDrained is closed when no process holds the command's output open. After the command's
-	// own process exits, any leftover processes are killed as soon as OutputDrained is closed. They
-	// are killed after OutputDrainTimeout at the latest.
+	// The caller closes OutputDrained when no process has the command's output open anymore. After
+	// the command's own process exits, Run waits until OutputDrained is closed or
+	// OutputDrainTimeout has passed. It then kills any leftover processes.
 	OutputDrained      <-chan struct{}
 	OutputDrainTimeout time.Duration
 }

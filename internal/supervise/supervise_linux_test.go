@@ -89,9 +89,12 @@ func TestRun(t *testing.T) {
 	}{
 		{name: "an exit code", script: "exit 7", want: Exit{Code: 7}},
 		{name: "a signal", script: "kill -15 $$", want: Exit{Code: 128 + 15, Signal: 15}},
-		// The inner shell prints a line once it is running. A signal sent earlier, between fork and
-		// exec, would hit the outer shell's trap and be lost. The trap waits for the inner shell.
-		// Otherwise the inner shell could outlive the script, and Run would wait for OutputDrained.
+		// The test must not send SIGTERM until the inner shell is running, so the inner shell
+		// prints a line first. Between fork and exec, the child still has the outer shell's trap,
+		// and the signal would be lost.
+		//
+		// The trap calls wait so that the inner shell exits before the script does. Otherwise Run
+		// would treat the inner shell as a leftover process and wait for OutputDrained.
 		{name: "exits within the grace period", script: "trap 'wait; exit 3' TERM; sh -c 'echo there; exec sleep 3600' & wait", lines: 1, grace: time.Hour, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 3, Stopped: true}},
 		{name: "is killed after the grace period", script: detachedChildScript + "wait", lines: 1, grace: time.Millisecond, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
 		{name: "is killed without a grace period", script: detachedChildScript + "wait", lines: 1, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
@@ -196,7 +199,8 @@ func TestParseStat(t *testing.T) {
 }
 
 func TestRunReplacesKilledIdleSupervisor(t *testing.T) {
-	// The supervisor's end of the socket is closed, but readLoop has not noticed yet.
+	// Simulate a supervisor that was killed while idle, before readLoop has noticed. To do that,
+	// put a connection in the pool whose other end is already closed.
 	agentEnd, supervisorEnd, err := socketPair()
 	if err != nil {
 		t.Fatal(err)

@@ -222,7 +222,7 @@ func (s *supervisor) startCommand(body []byte) error {
 		files[0] = uintptr(s.receivedFDs[2])
 	}
 	pidfd := -1
-	if Now() >= deadline { // the agent may have been suspended while sending the request
+	if Now() >= deadline { // the deadline may already have passed if the agent was suspended while it sent the request
 		s.send(eventStartFailed, []byte(formatInt(int64(errDeadlinePassed))))
 		return nil
 	}

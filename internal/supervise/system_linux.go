@@ -53,8 +53,9 @@ func scrubEnv(names []string) error {
 	if err != nil {
 		return err
 	}
-	// In proc_pid_stat(5), field 3 is the first after the name. Fields 50 and 51 are the start and
-	// end addresses of the environment.
+	// Split the text after the process name, so that fields[0] is field 3 in proc_pid_stat(5). The
+	// start and end addresses of the environment are fields 50 and 51, which are fields[47] and
+	// fields[48] here.
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	if len(fields) < 49 {
 		return errors.New("/proc/self/stat is shorter than expected")
@@ -155,9 +156,10 @@ func listProcesses() processTree {
 
 // parseStat parses the contents of /proc/PID/stat.
 func parseStat(text string) (parent int, i processInfo, ok bool) {
-	// In proc_pid_stat(5), the name is in parentheses and may contain any character. Field 3 is the
-	// first after the name, field 6 is the session, and field 22 is the start time in hundredths of
-	// a second since boot.
+	// The process name is in parentheses and may contain any character, so search for the last
+	// closing parenthesis. The fields after the name start at number 3 in proc_pid_stat(5). Field 6
+	// (fields[3]) is the session. Field 22 (fields[19]) is the start time, in hundredths of a
+	// second since boot.
 	open, closeParen := strings.IndexByte(text, '('), strings.LastIndexByte(text, ')')
 	if open < 0 || closeParen < open {
 		return 0, i, false

@@ -13,7 +13,7 @@ func ClosestMatch(word string, known []string) string {
 	best, bestDistance := "", 1+max(1, len(word)/3)
 	for _, k := range known {
 		p := normalizeSpelling(k[:min(len(k), 2*longest)]) // truncate k, because the known words may also be user input
-		d := max(len(word)-len(p), len(p)-len(word))       // a lower bound of the distance
+		d := max(len(word)-len(p), len(p)-len(word))       // the edit distance is at least the difference in length
 		if d < bestDistance {
 			d = editDistance(word, p)
 		}

@@ -91,9 +91,9 @@ func (s *Set) replace(tokens []Token) (changed bool) {
 	return changed
 }
 
-// newGrant returns a grant for a token. If an existing token has been renamed, pass its previous
-// grant as the last argument. The new grant then reuses the revocation context, so that revoking
-// the token also cancels requests that started under the old name.
+// newGrant returns a grant for a token. The last argument is the token's previous grant if the
+// token was renamed, and nil otherwise. A renamed token keeps its revocation context. Revoking the
+// token later therefore also cancels the requests that started under its old name.
 func newGrant(name string, sum [sha256.Size]byte, before *Grant) *Grant {
 	g := &Grant{Name: name, secretHash: sum}
 	if before != nil {

@@ -23,12 +23,12 @@ import (
 type Config struct {
 	// CAFile is the path of a PEM file with the CA certificates to trust instead of the system's.
 	CAFile string
-	// Pins lists public key pins. A pin is "sha256/" followed by the base64 SHA-256 hash of a key.
-	// If Pins is not empty, a pin must match either the node's key or the key of a CA in the node's
-	// certificate chain.
+	// Pins lists the public keys to trust. Each pin is "sha256/" followed by the base64 SHA-256
+	// hash of a key. If Pins is not empty, one pin must match the node's own key or the key of a CA
+	// in the node's certificate chain.
 	//
-	// If Pins is set without CAFile, the system's CAs are not used. In that case, if the node's own
-	// key is pinned, the name and issuer of its certificate are not checked.
+	// If Pins is set and CAFile is not, the system's CAs are not used. A node whose own key is
+	// pinned is then accepted regardless of the name and issuer in its certificate.
 	Pins []string
 }
 
@@ -60,7 +60,7 @@ func (c Config) TLS() (*tls.Config, error) {
 		}
 		pins = append(pins, sum)
 	}
-	cfg.InsecureSkipVerify = c.CAFile == "" // VerifyConnection checks the pins instead
+	cfg.InsecureSkipVerify = c.CAFile == "" // without a CA file, skip the standard verification and rely on the pin check below
 	cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyPins(s, pins) }
 	return cfg, nil
 }

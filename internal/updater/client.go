@@ -14,9 +14,12 @@ type Client struct {
 }
 
 // Connect connects this process to its updater. It returns nil if the process was not started by an
-// updater. A background goroutine calls stop when the updater asks this process to exit, and calls
-// onUpdaterExit when the updater has exited. Children of this process do not inherit the updater's
-// environment variable or pipes.
+// updater.
+//
+// The two callbacks run on a background goroutine. The first is called when the updater asks this
+// process to exit. The second is called when the updater itself has exited.
+//
+// Children of this process do not inherit the updater's environment variable or pipes.
 func Connect(stop, onUpdaterExit func()) *Client {
 	path := os.Getenv(executablePathEnvVar)
 	if path == "" {

@@ -124,12 +124,13 @@ func (u *updater) handleMessage(message string) {
 
 func (c *child) requestStop() { _, _ = io.WriteString(c.stopPipe, "stop\n") }
 
-// restartUpdateOrRollBack starts a new child after the previous child has exited. If the previous
-// child was a new version that never became ready, the update is rolled back first. Otherwise any
-// requested update is installed first.
+// restartUpdateOrRollBack starts a new child after the previous child has exited. It first chooses
+// the version to run:
+//   - If the previous child was a new version that never became ready, it rolls back the update.
+//   - Otherwise, if the previous child requested an update, it installs the new version.
 //
-// If stopping is true, the rollback still happens, but no update is installed and no child is
-// started. Instead, u.child is set to nil.
+// If the stopping argument is true, it only performs the rollback, if one is needed, and sets
+// u.child to nil.
 func (u *updater) restartUpdateOrRollBack(stopping bool) (err error) {
 	if u.readyTimeoutCh != nil {
 		u.readyTimeoutCh = nil

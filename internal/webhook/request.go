@@ -11,11 +11,13 @@ import (
 )
 
 // FormPayload returns the JSON text in a body that GitHub sends with the content type
-// application/x-www-form-urlencoded. See https://docs.github.com/webhooks/using-webhooks/creating-webhooks.
+// application/x-www-form-urlencoded. See
+// https://docs.github.com/webhooks/using-webhooks/creating-webhooks.
 //
-// The body must consist of the single field "payload". The signature does not cover the content
-// type, so a lenient parser would let an attacker relabel a signed JSON body as a form, and select
-// a payload that is embedded in one of its strings.
+// The body must consist of the single field "payload". This prevents an attack that relies on the
+// content type not being signed. Suppose that a signed JSON body has a string that contains
+// "&payload=...". An attacker could resend that body as a form, and a lenient parser would accept
+// the embedded text as the payload.
 func FormPayload(body []byte) ([]byte, error) {
 	encoded, ok := bytes.CutPrefix(body, []byte("payload="))
 	text, err := url.QueryUnescape(string(encoded))
@@ -25,11 +27,12 @@ func FormPayload(body []byte) ([]byte, error) {
 	return []byte(text), nil
 }
 
-// IsGitHubPing reports whether a request is the test that GitHub sends when a webhook is created.
-// See https://docs.github.com/webhooks/webhook-events-and-payloads#ping.
+// IsGitHubPing reports whether a request is the test event that GitHub sends when a webhook is
+// created. See https://docs.github.com/webhooks/webhook-events-and-payloads#ping.
 //
-// It also recognizes the ping's JSON body. The header is not signed, so a captured ping could
-// otherwise be replayed as another event.
+// It checks both the X-GitHub-Event header and the JSON body. Checking only the header would be
+// unsafe, because the header is not signed. An attacker could replay a captured ping with a
+// different event name.
 func IsGitHubPing(h http.Header, body []byte) bool {
 	if h.Get("X-GitHub-Event") == "ping" {
 		return true
@@ -41,8 +44,9 @@ func IsGitHubPing(h http.Header, body []byte) bool {
 	return json.Unmarshal(body, &ping) == nil && ping.Zen != nil && ping.HookID != nil
 }
 
-// credentialWords identifies headers that may carry credentials. Proxies and senders define their
-// own, such as X-Gitlab-Token, so a list of exact names would be incomplete.
+// credentialWords lists words that mark a header name as possibly carrying credentials. A list of
+// exact header names would be incomplete, because proxies and senders define their own headers,
+// such as X-Gitlab-Token.
 var credentialWords = []string{"auth", "cookie", "signature", "hmac", "token", "secret", "password", "credential", "jwt", "oidc", "api-key", "apikey"}
 
 // HeadersJSON returns the request headers that expressions may read, as a JSON object with

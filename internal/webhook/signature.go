@@ -16,9 +16,10 @@ import (
 
 // Scheme is a way of signing webhook requests.
 //
-// The receiver's configuration selects the scheme, never the request. All schemes use HMAC-SHA256,
-// so a captured Stripe signature is also a valid GitHub signature of a slightly longer body. If the
-// request could select the scheme, that would bypass the timestamp check.
+// The scheme must come from the receiver's configuration, never from the request. Otherwise an
+// attacker could bypass the timestamp check by replaying a Stripe request as a GitHub request. Both
+// schemes use HMAC-SHA256, so a Stripe signature is also a valid GitHub signature for the body
+// "TIMESTAMP.BODY".
 type Scheme string
 
 // Signature schemes.
@@ -45,15 +46,18 @@ const maxClockSkew = 5 * time.Minute
 
 // Delivery identifies a webhook request.
 type Delivery struct {
-	// ID is the sender's name for the delivery, or "". It is for display, and may be unsigned.
+	// ID is the identifier that the sender assigned to the delivery, or "". Use it only for
+	// display, because the signature may not cover it.
 	ID string
-	// DedupKey is the same for all repetitions of a request, or "" if they cannot be recognized. For a
-	// signed request, it depends only on signed data.
+	// DedupKey is used to detect duplicates: a request has the same key each time it is resent. It
+	// is "" if the request has nothing from which to derive a key. For a signed request, the key
+	// depends only on signed data.
 	DedupKey string
 }
 
-// UnsignedDelivery identifies a request that was authenticated with a token, and whose headers can
-// therefore be trusted.
+// UnsignedDelivery returns the Delivery for a request that was authenticated with a token instead
+// of a signature. The headers of such a request can be trusted, so both the ID and the DedupKey
+// come from a header.
 func UnsignedDelivery(h http.Header) Delivery {
 	for _, name := range []string{"Webhook-Id", "Svix-Id", "X-GitHub-Delivery", "Idempotency-Key"} {
 		if id := h.Get(name); id != "" {
@@ -90,7 +94,7 @@ func verifyGitHub(secret []byte, h http.Header, body []byte) (Delivery, error) {
 	if signature, err := hex.DecodeString(text); err != nil || !hmac.Equal(signature, sign(secret, "", body)) {
 		return Delivery{}, errMismatch("X-Hub-Signature-256")
 	}
-	return newDelivery(h.Get("X-GitHub-Delivery"), body), nil // the delivery ID is not signed
+	return newDelivery(h.Get("X-GitHub-Delivery"), body), nil // derive the dedup key from the body, because the delivery ID is not signed
 }
 
 // verifyStripe checks a header of the form t=TIME,v1=HEX,v1=HEX. There are several v1 values while
@@ -116,7 +120,8 @@ func verifyStripe(secret []byte, h http.Header, body []byte, now time.Time) (Del
 	if !anyEqual(signatures, hex.DecodeString, sign(secret, timestamp+".", body)) {
 		return Delivery{}, errMismatch("Stripe-Signature")
 	}
-	// Each retry has a new timestamp and signature, but the same event ID.
+	// Derive the dedup key from the event ID in the body. When Stripe retries a request, the
+	// timestamp and signature change, but the event ID does not.
 	var event struct {
 		ID string `json:"id"`
 	}

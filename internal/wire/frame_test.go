@@ -394,9 +394,9 @@ func jsonText(v any) string {
 	return string(b)
 }
 
-// firstDifferingKeyPath returns the path of the first structural difference between two decoded
-// JSON values. It does not compare leaves, because the two formats represent binary values and user
-// JSON differently.
+// firstDifferingKeyPath compares the structure of two decoded JSON values, and returns the path of
+// the first difference, such as a missing key. It ignores scalar values, because the JSON and
+// MessagePack formats represent binary data and user JSON differently.
 func firstDifferingKeyPath(path string, a, b any) string {
 	am, ok := a.(map[string]any)
 	bm, ok2 := b.(map[string]any)

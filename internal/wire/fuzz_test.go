@@ -36,9 +36,9 @@ func fuzzFrame(f *testing.F, format Format) {
 				t.Fatal("decoded a message without a kind")
 			}
 		}
-		// Decoded messages must survive a round trip in the same format. They are not converted to
-		// the other format, because MessagePack can carry a result that is invalid JSON. Detecting
-		// such a result is left to package agentconn.
+		// Decoded messages must survive a round trip in the same format. Do not test a conversion
+		// to the other format, because it can fail legitimately. A MessagePack frame can carry a
+		// result that is invalid JSON, and package agentconn, not this package, detects that.
 		out, err := AppendFrame(nil, format, msgs)
 		if err != nil {
 			t.Fatalf("encoding the decoded messages: %v", err)

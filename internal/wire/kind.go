@@ -48,7 +48,8 @@ const (
 	// ToSession marks messages that the agent's node handles itself.
 	ToSession RouteMask = 1 << iota
 	// ToLeader marks messages that are forwarded to the leader's scheduler. They are forwarded in
-	// order, except that later messages can overtake a heartbeat that lists no attempts.
+	// order, with one exception: a heartbeat that lists no attempts may be forwarded after messages
+	// that the agent sent later.
 	ToLeader
 	// ToJobSubscribers marks messages for the job's live log subscribers, on any node.
 	ToJobSubscribers

@@ -18,9 +18,11 @@ const (
 	MaxTickLogLines = 2000
 )
 
-// Schedules is the message that synchronizes an agent's list of local schedules. The agent sends
-// this message to announce support for local schedules and to report its current ListVersion. A
-// node sends this message to replace the agent's whole list.
+// Schedules is the message that synchronizes an agent's list of local schedules. It is sent in both
+// directions:
+//   - The agent sends it to announce that it supports local schedules, and to report the
+//     ListVersion that it has.
+//   - A node sends it to replace the agent's whole list.
 type Schedules struct {
 	ListVersion string `json:"version,omitempty" msg:"version,omitempty"`
 	// LeaderUnixMillis is the current time on the leader's clock.
@@ -54,8 +56,9 @@ type Ticks struct {
 // Tick reports the outcome of one tick of a schedule, or of several consecutive ticks. See
 // job.Tick.
 type Tick struct {
-	// PreviousPlannedMillis is the last planned time that the previous Tick covered. The receiver
-	// uses it to detect that ticks are missing in between.
+	// PreviousPlannedMillis is the planned time of the tick that precedes this entry. If the
+	// previous entry covers several ticks, this is the time of the last of them. The receiver uses
+	// this field to detect gaps in the reported ticks.
 	PreviousPlannedMillis int64  `json:"after_ms" msg:"after_ms"`
 	PlannedMillis         int64  `json:"planned_ms" msg:"planned_ms"`
 	LastPlannedMillis     int64  `json:"through_ms,omitempty" msg:"through_ms,omitempty"`

@@ -108,9 +108,9 @@ type Hello struct {
 	// HighestDispatchSeq is the highest DispatchSeq that the agent has received on any connection,
 	// or 0 if this process has never received a Welcome.
 	HighestDispatchSeq uint64 `json:"last_dispatch_seq,omitempty" msg:"last_dispatch_seq,omitempty"`
-	// TwinVersion, if not nil, subscribes the agent to its desired state, and reports which version
-	// of that state the agent already has. If TwinVersion is nil, the node does not send the
-	// desired state.
+	// TwinVersion reports which version of the desired state the agent already has. Setting it also
+	// subscribes the agent to the desired state. If it is nil, the node does not send the desired
+	// state.
 	TwinVersion *TwinVersion `json:"twin,omitempty" msg:"twin,omitempty"`
 }
 
@@ -162,29 +162,30 @@ type Dispatch struct {
 	// planned Unix time, or zero for a manual run.
 	Schedule          string `json:"schedule,omitempty" msg:"schedule,omitempty"`
 	PlannedTickMillis int64  `json:"tick_ms,omitempty" msg:"tick_ms,omitempty"`
-	// Batch is the batch that contains the job. If the job is a batch's completion callback,
-	// CallbackOfBatch is that batch. In both fields, zero means no batch.
+	// Batch is the ID of the batch that contains the job, or zero. CallbackOfBatch is the ID of the
+	// batch that submitted the job as a callback, or zero.
 	Batch           job.ID `json:"batch,omitempty" msg:"batch,omitempty"`
 	CallbackOfBatch job.ID `json:"callback_of,omitempty" msg:"callback_of,omitempty"`
 	// SnoozeCount is the number of earlier attempts that were snoozed.
 	SnoozeCount int `json:"snoozed,omitempty" msg:"snoozed,omitempty"`
-	// StartWithinMillis is the time limit for starting the handler, or 0 for no limit. It is set
-	// for rate-limited jobs. If the handler has not started within the limit, the agent rejects the
-	// attempt.
+	// StartWithinMillis sets a deadline for starting the handler of a rate-limited job. Zero means
+	// no deadline. If the agent cannot start the handler in time, it rejects the attempt.
 	//
-	// The limit is not measured from the arrival of this message. It is measured from the time at
-	// which the agent sent a heartbeat: the latest one that had been acknowledged when this message
-	// arrived.
+	// To compute the deadline when this message arrives, the agent finds its most recently
+	// acknowledged heartbeat. The deadline is the time at which the agent sent that heartbeat, plus
+	// StartWithinMillis.
 	StartWithinMillis int64 `json:"start_within_ms,omitempty" msg:"start_within_ms,omitempty"`
 	// Checkpoint is the latest checkpoint that an earlier attempt saved.
 	Checkpoint []byte `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
 	// CompletedSteps are the durable steps that earlier attempts completed.
 	CompletedSteps []CompletedStep `json:"steps,omitempty" msg:"steps,omitempty"`
-	// DispatchSeq increases with each dispatch to an agent, even across connections and leaders. In
-	// each hello and heartbeat, the agent lists its attempts and reports the highest DispatchSeq
-	// that it has received. If an attempt is missing from the list, the leader compares the
-	// attempt's DispatchSeq with the reported one. The comparison shows whether the attempt was
-	// lost or its dispatch had not arrived yet.
+	// DispatchSeq increases with each dispatch to an agent, even across connections and leaders. It
+	// lets the leader distinguish a lost attempt from a dispatch that is still in transit.
+	//
+	// In each hello and heartbeat, the agent lists its attempts and reports the highest DispatchSeq
+	// that it has received. Suppose that the agent reports 103 and an attempt is missing from the
+	// list. If the attempt's DispatchSeq is 103 or lower, the attempt is lost. If it is higher, the
+	// dispatch had not arrived yet.
 	DispatchSeq uint64 `json:"dispatch_seq,omitempty" msg:"dispatch_seq,omitempty"`
 }
 
@@ -223,8 +224,8 @@ type Progress struct {
 
 // LogLine is one line of an attempt's log.
 type LogLine struct {
-	// Seq is the line's number in the attempt's log, starting at 1. Dropped lines use up numbers
-	// too.
+	// Seq is the line's number in the attempt's log, starting at 1. Dropped lines are numbered too,
+	// so they leave gaps in the sequence.
 	Seq        int64  `json:"seq" msg:"seq"`
 	UnixMillis int64  `json:"time_ms" msg:"time_ms"`
 	Level      string `json:"level" msg:"level"`
@@ -333,9 +334,10 @@ type Chunk struct {
 	CallID uint64    `json:"call,omitempty" msg:"call,omitempty"`
 	Job    job.ID    `json:"job,omitempty" msg:"job,omitempty"`
 	Fence  job.Fence `json:"fence,omitempty" msg:"fence,omitempty"`
-	// OutputOffset is the number of bytes of the attempt's output before this chunk, including the
-	// newline that follows each earlier Data value. PrecedingLogSeq is the Seq of the last log line
-	// before this chunk.
+	// OutputOffset is the position of this chunk in the attempt's output, in bytes. In that output,
+	// each Data value is followed by a newline, which counts as one byte.
+	//
+	// PrecedingLogSeq is the Seq of the last log line before this chunk.
 	OutputOffset    int64 `json:"offset,omitempty" msg:"offset,omitempty"`
 	PrecedingLogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
 	// LogLine is a line that the handler logged. Its Seq is zero.
@@ -390,12 +392,15 @@ type AgentMessage struct {
 	Bytes []byte   `json:"bytes,omitempty" msg:"bytes,omitempty"`
 }
 
-// Credit is a flow control message that allows the peer to send more chunks. The Bytes field is the
-// amount of additional credit. The receiver of the chunks normally sends Credit after it has read
-// that many bytes. As long as the peer has any credit left, it may send a chunk of any size.
+// Credit is a flow control message that allows the sender of a stream to send more chunks. The
+// receiver of the stream normally sends Credit after it has read some chunks, and sets Bytes to the
+// amount that it has read.
+//
+// The sender may send a chunk as long as it has any credit left, even if the chunk is larger than
+// the remaining credit.
 type Credit struct {
-	// The credit is for the call CallID, or for the output of the attempt that Job and Fence
-	// identify.
+	// CallID is set if the credit is for a call. Job and Fence are set if the credit is for the
+	// output of an attempt.
 	CallID uint64    `json:"call,omitempty" msg:"call,omitempty"`
 	Job    job.ID    `json:"job,omitempty" msg:"job,omitempty"`
 	Fence  job.Fence `json:"fence,omitempty" msg:"fence,omitempty"`
@@ -452,8 +457,8 @@ type ResultAck struct {
 }
 
 // LogAck confirms that an attempt's log lines up to AckedThroughSeq were stored or permanently
-// rejected. In both cases, the agent can discard the lines. A ResultAck also acknowledges the
-// attempt's lines, so no separate LogAck is sent for those lines.
+// rejected. In both cases, the agent can discard the lines. A ResultAck implicitly acknowledges the
+// attempt's remaining lines, and no LogAck is sent for them.
 type LogAck struct {
 	Job             job.ID    `json:"job" msg:"job"`
 	Fence           job.Fence `json:"fence" msg:"fence"`

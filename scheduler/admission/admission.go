@@ -104,13 +104,13 @@ func newRejection(code string, fields []job.FieldError) *Rejection {
 	return &Rejection{Code: code, Fields: fields}
 }
 
-// AdmitJob admits the job that t describes and returns the command that submits the job. It does
-// not modify t. The job's delay and deadline are checked against the now argument.
+// AdmitJob validates the job that the template t describes and returns the command that submits the
+// job. It does not modify t. The job's delay and deadline are checked against the time in now.
 //
-// A client may repeat a request that was already accepted. By then, the job's deadline may have
-// passed, or its schema may have changed. So if only the job's times or the schema cause the
-// rejection, AdmitJob returns both the command and the rejection. The caller may propose that
-// command to look up the result of the original request.
+// AdmitJob can return both a command and a rejection. This happens when the only problem is the
+// job's start time, its deadline or a schema violation. The request may be a retry that was valid
+// when the client first sent it, before the deadline passed or the schema changed. The caller may
+// propose the command to look up the result of the original request.
 func (a *Admitter) AdmitJob(namespace string, t *model.Template, now job.Time) (*command.Submit, *Rejection) {
 	return a.admit(a.jobTypeOrEmpty(namespace, t), t, now)
 }
@@ -131,9 +131,9 @@ func (a *Admitter) AdmitSimpleJob(namespace string, t *model.Template, now job.T
 	return c
 }
 
-// AdmitTemplate runs admission on the job that the template t would create now. It then stores that
-// job's computed limit keys and uniqueness digest in t, so that the state machine can create the
-// job without evaluating anything.
+// AdmitTemplate validates the job that the template t would create at the given time. If the job is
+// valid, AdmitTemplate stores its computed limit keys and uniqueness digest in t. The state machine
+// can then create the job without evaluating any expressions.
 //
 // You may pass a shallow copy of a stored template. AdmitTemplate replaces the slices and pointers
 // in t, and never modifies the data that they point to.
@@ -195,7 +195,8 @@ func specWithTypeDefaults(typ *model.Type, t *model.Template) (spec model.Spec, 
 	return spec, fairness
 }
 
-// admit implements AdmitJob. All other ways to admit a job or a payload also call it.
+// admit implements AdmitJob. The Admitter's other methods for admitting a job or a payload call it
+// too.
 func (a *Admitter) admit(typ *model.Type, t *model.Template, now job.Time) (*command.Submit, *Rejection) {
 	if a.workBudget.Err() != nil {
 		return nil, workLimitRejection()
@@ -205,9 +206,9 @@ func (a *Admitter) admit(typ *model.Type, t *model.Template, now job.Time) (*com
 	c.Spec, fairness = specWithTypeDefaults(typ, t)
 	computed := slices.Concat(setUniqueDigest(&c.Spec), a.computeLimitKeys(&c.Spec, fairness), a.validateSelector(c.Spec.Requires))
 
-	// Convert the delay and expiry to absolute times, so that they can be validated. Use a copy of
-	// the spec, because the stored times are computed later from the leader's clock. This node's
-	// clock is close enough for validation.
+	// ValidateSpec checks absolute times, so convert the relative delay and expiry using this
+	// node's clock. Do this on a copy of the spec. This node's clock is close enough for
+	// validation, but the times that get stored are computed later from the leader's clock.
 	spec := c.Spec
 	model.ResolveRelativeTimes(&spec, now, t.Delay, t.ExpiresIn)
 	fieldErrs := append(model.ValidateSpec(&spec), computed...)

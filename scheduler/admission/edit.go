@@ -22,8 +22,9 @@ type EditAdmitter struct {
 	cachedRejections map[editCacheKey]*Rejection
 }
 
-// editCacheKey is the key of EditAdmitter.cachedRejections. It holds the only properties of a job
-// that affect whether the new values are valid.
+// editCacheKey is the key of EditAdmitter.cachedRejections. Whether an edit's new values are valid
+// depends only on the job's type and on whether the job uses the collect option. Jobs that agree on
+// both can share a cached result.
 type editCacheKey struct {
 	jobType          model.Key
 	collectsPayloads bool
@@ -86,8 +87,9 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 	defer budget.AcquireForValue(len(before.Payload) + len(after.Payload))()
 	oldVars, newVars := keyExpressionVars(&before), keyExpressionVars(&after)
 	for _, text := range stored.KeyExpressions {
-		// The errors can be ignored. If an expression fails, Eval returns "", which differs from
-		// every valid key.
+		// Ignore the errors. Eval returns "" for an expression that fails, and "" is not a valid
+		// key. If the edit makes an expression fail, the comparison therefore reports a changed
+		// key.
 		old, _ := e.admitter.keyExpressionCache.Eval(text, oldVars, nil)
 		if key, _ := e.admitter.keyExpressionCache.Eval(text, newVars, nil); key != old {
 			return changes("the key " + strconv.Quote(textutil.Excerpt(old)) + ", which is computed from " + textutil.Excerpt(text))

@@ -16,10 +16,10 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// admissionTestByEntryPoint lists every function that builds a command or an agent call containing
-// job input, and every state machine function that creates a job. Each value is either the name of
-// a test that shows the function rejecting a schema violation, or the reason why no admission is
-// needed.
+// admissionTestByEntryPoint lists the functions through which user input can become a job: those
+// that build a command or an agent call from the input, and the state machine functions that create
+// a job. Each function maps to the name of a test that shows it rejecting a schema violation. If
+// the function needs no admission, it maps to the reason instead.
 //
 // If TestEntryPointsAreListed reports a new function, pass that function's input through an
 // Admitter, add a case to one of these tests, and then list the function here.
@@ -85,7 +85,8 @@ func jobInputTypeNames() map[string]bool {
 	// The payload of a signal is not a job payload.
 	delete(names, "command.SignalJob")
 	delete(names, "command.TellRun")
-	// These commands carry job input only in an embedded AdvanceRun, which is tracked separately.
+	// These two commands contain job input only inside an AdvanceRun command, which is already in
+	// the set.
 	delete(names, "command.Finish")
 	delete(names, "command.StartRun")
 	return names

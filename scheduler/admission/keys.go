@@ -47,16 +47,16 @@ func hasKeyExpressions(s *model.Spec, fairness string) bool {
 		slices.ContainsFunc(s.Rate, func(r job.Rate) bool { return r.KeyFrom != "" })
 }
 
-// computeLimitKeys evaluates the key expressions in s and stores the resulting keys. It then moves
-// the expressions to s.KeyExpressions. If any expression fails, computeLimitKeys returns validation
-// errors and does not move any expression.
+// computeLimitKeys evaluates the key expressions in s and stores the resulting keys in s. On
+// success, it also moves the expressions from their individual fields to the list s.KeyExpressions.
+// If any expression fails, it returns validation errors and leaves the expressions where they are.
 func (a *Admitter) computeLimitKeys(s *model.Spec, fairness string) []job.FieldError {
 	if !hasKeyExpressions(s, fairness) {
 		return nil
 	}
 	// Clone the slices, because they may be shared with the job type's defaults.
 	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
-	list := keyExpressions(s, new(fairness)) // &fairness would cause a heap allocation even for jobs without expressions
+	list := keyExpressions(s, new(fairness)) // copy the string; taking &fairness would allocate on every call, even for jobs without expressions
 	fieldErrs := a.evaluateKeyExpressions(s, list)
 	if len(fieldErrs) == 0 {
 		for _, e := range list {
@@ -102,9 +102,12 @@ func (a *Admitter) evaluateKeyExpressions(s *model.Spec, list []keyExpression) (
 	return fieldErrs
 }
 
-// copyKeysToTemplate copies the computed keys of an admitted job into the job's template. Each key
-// is stored next to the expression that produced it. If a limit comes from the job type's defaults,
-// the limit is copied only if it has a key expression. See job.Template.
+// copyKeysToTemplate copies the computed keys of an admitted job into the template t. Each key is
+// stored next to the expression that produced it.
+//
+// The job may have inherited limits from its type's defaults. An inherited limit with a key
+// expression is copied into t along with its key. Other inherited limits are left out. See
+// job.Template.
 func copyKeysToTemplate(t *model.Template, typ *model.Type, admitted *model.Spec) {
 	spec, fairness := specWithTypeDefaults(typ, t)
 	t.Concurrency, t.Rate = nil, nil

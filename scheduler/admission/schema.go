@@ -38,9 +38,9 @@ func (a *Admitter) validatePayloadSchema(typ *model.Type, s *model.Spec) (fieldE
 	return fieldErrs
 }
 
-// These constants estimate the heap size of a compiled schema. The length of the source is not
-// enough for this, because a short regular expression can compile to a large program. So the
-// estimate also grows with the work that compilation took.
+// These constants estimate the heap size of a compiled schema. The estimate depends on both the
+// length of the source and the work that compilation took. The length alone would be misleading,
+// because a short regular expression can compile to a large program.
 const (
 	schemaBaseBytes          = 2 << 10
 	schemaBytesPerSourceByte = 4

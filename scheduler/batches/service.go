@@ -111,8 +111,8 @@ func (s *Service) cancelBatchOrLogError(ctx context.Context, id job.ID) {
 // one proposal.
 const cancelPageSize = 500
 
-// maxBatchRowBytesPerEntry limits how many nested batches one proposal cancels. Each cancellation
-// rewrites a batch's row, so the limit is on the total size of those rows.
+// maxBatchRowBytesPerEntry limits the total row size of the nested batches that one proposal
+// cancels. Size matters because cancelling a batch rewrites its row.
 const maxBatchRowBytesPerEntry = 4 << 20
 
 // cancelBatch cancels the unfinished jobs and nested batches of a batch that is being cancelled. It

@@ -68,13 +68,13 @@ func IsPermanent(err error) bool {
 // WithRetry returns a ProposeFunc that retries while the Raft log is unavailable or overloaded. If
 // that function returns an error, either the outcome is unknown or ctx is done.
 //
-// If the log rejects a proposal permanently, the items are proposed again in smaller groups. In the
-// end only the bad item fails, and its Result holds the error.
+// If the log rejects a proposal permanently, the function splits it into smaller and smaller
+// proposals until it has isolated the bad item. Only that item fails, and its Result holds the
+// error.
 //
-// If items are rejected for lack of disk space, they are retried with backoff until there is space.
-// A retried item may therefore be applied after later items of the same proposal. Before waiting
-// for space, the function splits a large proposal, because the smaller parts may fit in the space
-// that remains.
+// If the disk is full, the function first splits a large proposal, because the parts may fit in the
+// remaining space. It then retries the rejected items with backoff until there is space. A retried
+// item may therefore be applied after later items of the same proposal.
 func WithRetry(propose ProposeFunc, log *slog.Logger) ProposeFunc {
 	return retryingProposer{propose, log}.proposeRetryingDiskFull
 }
@@ -138,7 +138,7 @@ func (r retryingProposer) propose(ctx context.Context, items ...command.Item) ([
 		}
 		if rejection, ok := errors.AsType[*job.Error](err); ok && IsDiskFull(rejection) {
 			if len(items) > 1 && exceedsEncodedSize(items, minDiskFullSplitBytes) {
-				return r.proposeInHalves(ctx, items) // a smaller group may fit
+				return r.proposeInHalves(ctx, items) // half of the items may fit in the remaining disk space
 			}
 			return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
 		}
@@ -159,8 +159,8 @@ func (r retryingProposer) propose(ctx context.Context, items ...command.Item) ([
 	}
 }
 
-// minDiskFullSplitBytes applies when a proposal is rejected for lack of disk space. If the proposal
-// is larger than this number of bytes, it is split in half and each half is proposed separately.
+// minDiskFullSplitBytes is the size above which a proposal is split in half when it is rejected for
+// lack of disk space. Each half is then proposed separately.
 const minDiskFullSplitBytes = 64 << 10
 
 // exceedsEncodedSize reports whether the encoded size of the items exceeds the given limit, in

@@ -22,9 +22,9 @@ const (
 	// maxStepBytes limits the total size of the rows that the state machine loads into memory to
 	// apply one step.
 	maxStepBytes = 2 << 20
-	// maxQueueNameBytesOnLowDisk keeps job rows from growing much while disk space is low. If an
-	// operation moves jobs to a queue whose name is longer than this, the operation waits until
-	// space is available.
+	// maxQueueNameBytesOnLowDisk is the longest queue name that an operation may move jobs to while
+	// disk space is low. A longer name could make every job's row noticeably larger, so the
+	// operation waits until space is available.
 	maxQueueNameBytesOnLowDisk = 32
 	// jobSelectionTimeout is the time limit for one query that selects jobs. Such a query may scan
 	// many jobs without finding a match.
@@ -48,8 +48,9 @@ type operationWorker struct {
 	operationKey model.Key
 	// jobFilter is the operation's parsed filter, or nil before the first step.
 	jobFilter *model.Filter
-	// operationRev is the revision that this worker expects the operation's row to have.
-	// selectedJobs and scannedThroughJobID are valid only for this revision.
+	// operationRev is the revision that this worker expects the operation's row to have. If the row
+	// has a different revision, the worker discards selectedJobs and restarts from the stored
+	// cursor.
 	operationRev uint64
 	// selectedJobs are the jobs to change next. All jobs up to scannedThroughJobID have been examined.
 	selectedJobs        []query.JobRevision
@@ -92,9 +93,11 @@ func (w *operationWorker) runStepIfDue(ctx context.Context) time.Duration {
 // discardSelection makes the next step restart from the cursor in the operation's row.
 func (w *operationWorker) discardSelection() { w.selectedJobs, w.operationRev = nil, 0 }
 
-// step advances the operation. It selects more jobs if necessary, and then proposes a change to
-// some of the selected jobs. To stay within the operation's rate limit, the next step must start at
-// least minDuration after the start of this step.
+// step runs one step of the operation: it selects more jobs if necessary, and proposes a change to
+// the next few selected jobs.
+//
+// The result enforces the operation's rate limit. The caller must leave at least minDuration
+// between the start of this step and the start of the next.
 func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, err error) {
 	o, err := w.service.machine.Operation(w.operationKey)
 	if err != nil || o.State != job.OperationRunning {
@@ -112,8 +115,9 @@ func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, 
 		w.jobFilter = &f
 	}
 	if o.Rev != w.operationRev {
-		// Restart from the stored cursor. Either this worker has no valid selection, or a step from
-		// a previous leader was applied.
+		// The operation's row is not at the expected revision, so restart from the stored cursor.
+		// This happens when the worker is new or has discarded its selection, or when a step from a
+		// previous leader was applied.
 		w.selectedJobs, w.scannedThroughJobID, w.operationRev, w.checkpointedAt = nil, o.Position, o.Rev, time.Now()
 	}
 	reselected, err := w.changedJobsStillMatching(ctx, o)
@@ -160,8 +164,8 @@ func (w *operationWorker) changedJobsStillMatching(ctx context.Context, o *model
 	return reselected, nil
 }
 
-// proposeStep proposes one step that changes the reselected jobs and the next jobs in
-// w.selectedJobs.
+// proposeStep proposes one step of the operation. The step changes the reselected jobs (see
+// changedJobsStillMatching), and as many jobs from w.selectedJobs as fit.
 func (w *operationWorker) proposeStep(ctx context.Context, o *model.Operation, reselected []query.JobRevision) (minDuration time.Duration, err error) {
 	n := w.nextStepJobCount(o, len(reselected))
 	c := &command.StepOperation{Operation: o.ID, ExpectedRev: o.Rev, ScannedThroughID: w.scannedThroughJobID}
@@ -235,13 +239,13 @@ func (w *operationWorker) nextStepJobCount(o *model.Operation, others int) int {
 		related := weight.RelatedBytes
 		w.service.machine.CostEstimator().AddJobCost(&weight, r.ID)
 		weight.DirectBytes += len(o.Set.Payload) + len(o.Set.PayloadBytes)
-		// Stop before the first job that would make the step exceed maxStepBytes. However, always
-		// include at least one job, so that the operation makes progress.
+		// Stop before the first job that would make the step exceed maxStepBytes, but include at
+		// least one job, so that the operation makes progress.
 		//
-		// The limit applies separately to the jobs' own rows and to the related rows that are
-		// loaded with them. Jobs can share related rows, which are loaded only once. If this job
-		// adds no related rows, ignore the limit on related rows, even if the step is already over
-		// that limit.
+		// The limit applies separately to the jobs' own rows (DirectBytes) and to the other rows
+		// that are loaded with them (RelatedBytes). A related row that several jobs share is loaded
+		// only once. A job that adds no new related rows is therefore accepted even if RelatedBytes
+		// is already over the limit.
 		if i > 0 && (weight.DirectBytes > maxStepBytes || weight.RelatedBytes > max(maxStepBytes, related)) {
 			return i
 		}

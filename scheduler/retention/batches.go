@@ -20,7 +20,7 @@ func (s *Service) newBatchSweeper() *tableSweeper[*model.Batch] {
 // always kept at least as long as a completed job.
 func batchExpiry(_ context.Context, r *retentionRules, b *model.Batch, now job.Time) rowExpiry {
 	keep := r.namespaceRetention(b.Namespace, job.Completed)
-	due := now.Add(max(1, keep)) // check again by the time the batch would expire if it finished right now
+	due := now.Add(max(1, keep)) // an unfinished batch cannot expire before this time, even if it finishes right now
 	if b.State.Ended() {
 		for _, state := range job.States {
 			if b.Jobs[state] > 0 {

@@ -25,8 +25,8 @@ type expiryBlockCache struct {
 	rules          *retentionRules
 	sweepNumber    uint64 // incremented for each sweep
 	sweepStartedAt job.Time
-	// coversFinishedThrough is a cutoff time. The current sweep is guaranteed to account for every
-	// job that finished at or before the cutoff.
+	// coversFinishedThrough is the cutoff time of the current sweep. The sweep sees every job that
+	// finished at or before this time, but may miss jobs that finished later.
 	coversFinishedThrough job.Time
 	blocks                map[job.ID]jobBlockExpiry
 }
@@ -60,9 +60,9 @@ func (c *expiryBlockCache) startSweep(r *retentionRules, now job.Time) {
 	c.sweepNumber++
 }
 
-// canSkipBlock reports whether the cache shows that no job in a block has expired. The block is
-// identified by its first job ID. The "newest" argument is the latest finish time of any job in the
-// block.
+// canSkipBlock reports whether the sweep can skip a block of jobs. It can if an earlier sweep
+// summarized all of the block's jobs, and none of them has expired yet. The "block" argument is the
+// block's first job ID, and "newest" is the latest finish time of its jobs.
 func (c *expiryBlockCache) canSkipBlock(block job.ID, newest job.Time) bool {
 	e, ok := c.blocks[block]
 	return ok && e.sweepNumber != c.sweepNumber && newest <= e.coversFinishedThrough && e.earliestExpiry > c.sweepStartedAt

@@ -42,9 +42,10 @@ func (s *Service) deleteOrphanRunsLoop(ctx context.Context, _ uint64) error {
 // It returns nil when the caller should start a new scan.
 func (s *Service) deleteOrphanRuns(ctx context.Context) error {
 	deletions := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.RunDeleted)
-	// An unfinished orphan cannot be deleted yet, so it is skipped and must be retried later. When
-	// that happens, start a timer that calls rescan. Cancelling the context in this way makes this
-	// function return. The caller then starts a new scan, which finds the orphan again.
+	// An orphan that has not finished cannot be deleted yet, and must be retried later. When such
+	// an orphan is skipped, a timer is started. The timer calls rescan, which cancels the "follow"
+	// context and makes this function return. The caller then starts a new scan, which finds the
+	// orphan again.
 	follow, rescan := context.WithCancel(ctx)
 	defer rescan()
 	var timer *time.Timer

@@ -139,7 +139,7 @@ func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
 		if page, err := l.Machine.Query().AllRuns(t.Context(), 0, n); err != nil || len(page) != 16 {
 			t.Fatalf("a page has %d runs, want 16; error: %v", len(page), err)
 		}
-		completeRuns(l, ids[16:]...) // complete only the runs after the first page
+		completeRuns(l, ids[16:]...) // leave the first page of 16 runs unfinished, so that the sweep must read past it
 		advanceClock(10 * time.Minute)
 		for i, id := range ids {
 			if _, err := l.Machine.WorkflowRun(t.Context(), id); (err == nil) != (i < 16) {

@@ -19,8 +19,9 @@ import (
 // table.
 type tableSweeper[T interface{ Msgsize() int }] struct {
 	listRows func(ctx context.Context, after job.ID, limit int) ([]T, error)
-	// expiryOf returns the time at which a row may be deleted. A time in the future is only a lower
-	// bound. When that time arrives, the row must be checked again.
+	// expiryOf returns the time at which a row may be deleted. If that time is in the future, it is
+	// only the earliest possible expiry, and the sweeper calls expiryOf again when the time
+	// arrives.
 	expiryOf         func(ctx context.Context, r *retentionRules, row T, now job.Time) rowExpiry
 	newDeleteCommand func(ids []job.ID) command.Command
 
@@ -65,7 +66,9 @@ func (t *tableSweeper[T]) sweep(ctx context.Context, s *Service) error {
 	return nil // stop because the rules have changed; the next sweep will use the new rules
 }
 
-// takeUnexpiredPages empties the page cache and returns the cached pages that this sweep can skip.
+// takeUnexpiredPages empties the page cache and returns the summaries of the pages that this sweep
+// can skip. A page can be skipped if none of its rows has expired and all of their namespaces still
+// exist. If the retention rules have changed, no page can be skipped.
 func (t *tableSweeper[T]) takeUnexpiredPages(s *Service) (known []pageExpirySummary) {
 	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
 	if t.rulesOfCachedPages != nil && t.rulesOfCachedPages.equal(r) {

@@ -116,7 +116,8 @@ func TestLongRetainedJobsAreNotReread(t *testing.T) {
 		if q, err := l.Machine.Queue("kept"); err != nil || q.CountsByState[job.Completed] != 0 {
 			t.Errorf("job counts after 4h = %+v, %v; want no completed jobs", q.CountsByState, err)
 		}
-		// A job with a short retention in a cached block is still deleted on time.
+		// The cache must not cause the sweep to skip a new job with a short retention period, even
+		// if the job shares its block with long-retained jobs.
 		id := submitAndFinish(l, "", model.Spec{})
 		advanceClock(3 * time.Minute)
 		if _, err := l.Machine.Job(t.Context(), id); !errors.Is(err, job.ErrJobNotFound) {

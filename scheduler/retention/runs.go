@@ -44,9 +44,9 @@ func (s *Service) runExpiry(ctx context.Context, r *retentionRules, run *model.R
 	keep := func(state job.State) job.Duration {
 		return max(minimum, cmp.Or(run.Retention, r.namespaceRetention(run.Namespace, state)))
 	}
-	// Start with the earliest time at which the run could expire if it finished right now,
-	// considering each terminal state. Do this even if the run has already finished, because it can
-	// be retried and finish again.
+	// The result must be a lower bound on the run's expiry. Assume that the run finishes right now,
+	// in whichever terminal state has the shortest retention period. This bound also applies to a
+	// finished run, because it can be retried and finish again in a different state.
 	due := now.Add(max(1, min(keep(job.Completed), keep(job.Failed), keep(job.Cancelled), keep(job.TimedOut))))
 	if run.State.Ended() {
 		due = min(due, run.FinishedAt.Add(keep(cmp.Or(runStateToJobState[run.State], job.Failed))))

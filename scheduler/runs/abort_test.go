@@ -87,7 +87,8 @@ func TestOversizedTransitionAbortsTheRun(t *testing.T) {
 func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(h *harness) {
 		h.stopTerm()
-		// Start enough runs that the rejected run shares its shard and its proposal with others.
+		// Start several runs per shard. One run's transition is rejected below, and it must be in
+		// the same proposal as the transitions of other runs.
 		var ids []job.ID
 		for range 3 * numShards {
 			ids = append(ids, h.startRun("{}"))

@@ -130,9 +130,9 @@ const BytesPerAction = 16 << 10
 
 // queuedMemoryBytes returns the memory that an action needs while it waits for a slot.
 //
-// If the action watches a step's target agents, the result is zero. Such an action shares its data
-// with the run, so it needs little extra memory. It must also never be rejected, and actionLoop
-// always accepts an action of size zero.
+// It returns zero for an action that watches a step's target agents. Such an action must not be
+// rejected when the queue is full, and a size of zero guarantees this. Its real size is small,
+// because it shares its data with the run.
 func (a *leaderAction) queuedMemoryBytes() int {
 	const overhead = 512
 	if a.spec.AgentTargets != nil {

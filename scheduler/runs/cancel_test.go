@@ -49,8 +49,8 @@ func (h *harness) finishJobsWithLargeResults() map[job.ID]string {
 }
 
 func TestCancellationBehindLargeResults(t *testing.T) {
-	// The child run's inbox exceeds maxInboxBytesPerTransition, so its first transition stops
-	// reading the inbox before the cancellation message.
+	// The job results make the child run's inbox larger than maxInboxBytesPerTransition. The
+	// cancellation message arrives after them, so the child's first transition does not read it.
 	const source = `{workflow: w, steps: [{id: outer, foreach: [1], steps: [
 		{id: one, job: a}, {id: each, needs: [], foreach: "${{ range(50) }}", limit: 24, job: a}]}]}`
 	for _, level := range []disk.Level{disk.Low, disk.Critical} {
@@ -114,7 +114,7 @@ func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
 		id := h.startRun("{}")
 		synctest.Wait()
 		h.stopTerm()
-		for _, kind := range []model.RunMessageKind{model.RunStepEnded, model.RunSignal} { // step results are exempt from the inbox limit
+		for _, kind := range []model.RunMessageKind{model.RunStepEnded, model.RunSignal} { // fill the inbox; only the signals count toward its limit, not the step results
 			messages := make([]command.Command, 1000)
 			for i := range messages {
 				messages[i] = &command.TellRun{Run: id, Message: model.RunMessage{Kind: kind}}
@@ -166,7 +166,7 @@ func TestDescendantsDoNotCopyTheReason(t *testing.T) {
 			}
 			for run, parent := range map[job.ID]job.ID{child: id, grandchild: child} {
 				if tc.word == model.RunCancel {
-					parent = id // iterations pass on the reason for which they were stopped
+					parent = id // the grandchild inherits the child's reason for cancellation, so both name the root run
 				}
 				if got, want := h.getRun(run).Reason, fmt.Sprintf("run %d was %s", parent, tc.verb); got != want {
 					h.t.Errorf("reason of run %d = %q, want %q", run, got, want)

@@ -23,10 +23,11 @@ func (h *harness) wantCompleted(id job.ID) {
 	}
 }
 
-// A transition that is due immediately must run even if the previous transition was computed with a
-// clock that was ahead.
+// This test computes one transition while the clock is an hour ahead, and then corrects the clock.
+// The next transition is due immediately, and must not wait for that hour to pass.
 func TestImmediateTransitionIgnoresClock(t *testing.T) {
-	// The output of the set step fills the transition, so the log step needs another one.
+	// The output of the "set" step reaches the size limit of one transition, so the "log" step runs
+	// in a second transition, which is due immediately.
 	const source = `{workflow: w, steps: [{job: one}, {set: "${{ range(60000) }}"}, {log: done}]}`
 	runTestOnce(t, source, false, func(h *harness) {
 		id := h.startRun("{}")

@@ -151,9 +151,9 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// These constants limit the queries in openRunsForKey. The first query reads about
-// waitingRunsPageSize waiting runs, in addition to the active runs. If that page is not enough, a
-// second query reads up to maxRunsReadPerKey runs.
+// These constants limit how many runs openRunsForKey reads. Its first query reads enough runs to
+// fill the key's slots, plus waitingRunsPageSize more. If that is not enough to decide which runs
+// to admit, a second query reads up to maxRunsReadPerKey runs.
 const (
 	waitingRunsPageSize = 128
 	maxRunsReadPerKey   = 20_000
@@ -161,9 +161,9 @@ const (
 
 // openRunsForKey returns the unfinished workflow runs of a concurrency key, oldest first.
 //
-// If many runs are waiting, the newest may be omitted, but the result still has enough of them to
-// fill every free slot. It also includes every active run, because runs are admitted oldest first,
-// which puts the active runs before the pending runs.
+// If many runs are waiting, the result may omit the newest runs. It still contains enough waiting
+// runs to fill every free slot. It also contains all active runs: runs are admitted in order, so
+// the active runs are the oldest.
 func (t *leaderTerm) openRunsForKey(ctx context.Context, k runConcurrencyKey) ([]*model.Run, error) {
 	read := func(limit int) ([]*model.Run, error) {
 		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, k.workflow, k.key, limit)

@@ -35,8 +35,9 @@ func TestRetryOfAnOlderRunIsCancelledByTheKeyPolicy(t *testing.T) {
 	}
 }
 
-// A retry that finds its key full takes a few log entries and leaves the key usable, whether the
-// key belongs to the retried run or to its child.
+// This test retries a workflow run while another run holds the only slot of a concurrency key. The
+// key belongs either to the retried run or to its child. The retry must write only a few log
+// entries, and later runs must still be able to use the key.
 func TestRetryWithAFullKeySettles(t *testing.T) {
 	for _, policy := range []string{"queue", "cancel_oldest", "keep_newest", "drop"} {
 		for _, retried := range []string{"keyed", "w"} {

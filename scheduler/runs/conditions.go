@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// cachedBytesPerCostUnit sets the cost of growing the condition cache. A matcher is charged one
-// budget step each time it adds this many bytes.
+// cachedBytesPerCostUnit converts the growth of the condition cache into work. A matcher is charged
+// one budget step for every cachedBytesPerCostUnit bytes that it adds to the cache.
 const cachedBytesPerCostUnit = 64
 
 // conditionCache caches the data that is needed to evaluate the conditions of event waits:
@@ -45,10 +45,9 @@ func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, w *
 	}
 	b := m.workBudget.newBudget(m.workflow, e)
 	matches, failed = condition.Matches(text, b)
-	// Refund the cost of decoding to the workflow's budget. Values are decoded only on a cache
-	// miss, and the miss may not be this workflow's fault, because other workflows can evict this
-	// workflow's entries. The work of filling the cache is still charged to the matcher's time
-	// slice.
+	// Do not charge the workflow's budget for decoding values. Decoding happens only on a cache
+	// miss, and another workflow may have caused the miss by filling the shared cache. The
+	// matcher's time slice is still charged for the work, on the next line.
 	m.workBudget.refundedCost += c.conditions.DecodeCost() - decoded
 	m.sliceCostUsed += eventCompareCost + b.Used() + min((c.conditions.RetainedBytes()-size)/cachedBytesPerCostUnit, matchCostPerSlice)
 	switch {

@@ -88,8 +88,8 @@ func (d *Definitions) Get(ctx context.Context, name model.Key, version int) (*wo
 	return x.Definition, nil
 }
 
-// getCacheEntry is like Get, but returns the cache entry. The version is not parsed again while the
-// caller holds a reference to the entry.
+// getCacheEntry is like Get, but returns the cache entry. As long as the caller holds a reference
+// to the entry, later lookups reuse it instead of parsing the source again.
 func (d *Definitions) getCacheEntry(ctx context.Context, name model.Key, version int) (*cachedDefinition, error) {
 	row, err := d.machine.WorkflowVersion(ctx, name, version)
 	if err != nil {
@@ -118,7 +118,7 @@ func (d *Definitions) getCacheEntry(ctx context.Context, name model.Key, version
 		return known, known.parseErr
 	}
 	defer budget.StoredParsing.Acquire()()
-	if known := lookup(); known != nil { // another goroutine parsed it while this one waited
+	if known := lookup(); known != nil { // another goroutine may have parsed this version while this goroutine waited for its turn
 		return known, known.parseErr
 	}
 	options := d.parseOptions
@@ -220,8 +220,10 @@ func (d *Definitions) NewRunSpecWithin(ctx context.Context, namespace, name stri
 	return spec, nil
 }
 
-// checkVersionAllowed returns an error if the given version of w may not process new input. An old
-// version may lack an approval or a check that was added later, so the latest version must opt in.
+// checkVersionAllowed returns an error if the given version of w may not be run with new input. The
+// latest version is always allowed. An older version is allowed only if the latest version sets
+// allow_old_versions, because the older version may lack an approval or a check that was added
+// since.
 func (d *Definitions) checkVersionAllowed(ctx context.Context, w *model.Workflow, version int) error {
 	if version == w.Version {
 		return nil
@@ -230,7 +232,8 @@ func (d *Definitions) checkVersionAllowed(ctx context.Context, w *model.Workflow
 	if err != nil || latest.AllowOldVersions {
 		return err
 	}
-	// The fix is part of the message, because the error of a step has no hint.
+	// Put the suggested fix in the message instead of a hint. This error can become the error of a
+	// workflow step, which has no hint field.
 	return job.Errorf(job.Conflict, "old_version_not_allowed",
 		"version %d of workflow %s is not the latest; start version %d instead, or add `allow_old_versions: true` to the latest definition", version, w.Name, w.Version)
 }

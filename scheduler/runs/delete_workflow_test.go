@@ -47,7 +47,8 @@ func TestRetryOfChildOfDeletedWorkflowFailsStep(t *testing.T) {
 		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
 		h.MustApply(&command.DeleteWorkflow{Name: "other"})
 
-		// A transition that was computed before the deletion cannot reopen the child.
+		// Propose a transition that sets the failed child back to running, as if it had been
+		// computed before the child's workflow was deleted. The state machine must reject it.
 		child := h.getRun(h.getRun(id).Step("a").Run)
 		reopen := &command.AdvanceRun{Run: child.ID, ExpectedTransitionCount: child.TransitionCount, Transition: model.RunTransition{Status: model.RunStatus{State: job.RunRunning}}}
 		h.proposeAndWantRejected(reopen, "workflow_not_found")
@@ -97,7 +98,9 @@ func TestPossibleRollbackPreventsWorkflowDeletion(t *testing.T) {
 	})
 }
 
-// A retried run retains its child's workflow again, but not a new workflow with the same name.
+// While a retried run is active, the workflow of its child run cannot be deleted. If that workflow
+// was deleted before the retry, the run must not block the deletion of a new workflow with the same
+// name.
 func TestRetriedRunRetainsOnlyTheOriginalWorkflow(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{workflow: other}, {job: two}]}", false, func(h *harness) {
 		const other = "steps: [{job: one, compensate: {job: undo}}]"

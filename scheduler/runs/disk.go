@@ -76,7 +76,7 @@ func (t *leaderTerm) minimalStopTransition(ctx context.Context, d *workflow.Defi
 // inbox. If an output is the payload of a message that c consumes, the output is replaced with a
 // reference to that message.
 func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage) {
-	messages := make(map[*byte]int) // keyed by address: an output shares its bytes with the message's payload
+	messages := make(map[*byte]int) // maps a payload's address to its inbox index; an output from a message has the same address
 	for i := range inbox[:c.Transition.ConsumedMessageCount] {
 		if p := inbox[i].Payload; len(p) > 0 {
 			messages[&p[0]] = i

@@ -29,9 +29,10 @@ type runEnv struct {
 	memoryOnly bool
 	// inlineBudget is the work budget for a transition that is computed in Service.Prepare.
 	inlineBudget *budget.Budget
-	// forwardErrorsTo is an optional second runEnv that also receives the errors of this runEnv.
-	// For example, the transition of a child run reads the parent run through a separate runEnv.
-	// That runEnv forwards its errors to the child's runEnv.
+	// forwardErrorsTo, if set, is another runEnv to which this runEnv copies its errors. For
+	// example, the transition of a child run uses a second runEnv to read the parent run. A failed
+	// read of the parent must also discard the child's transition, so the second runEnv forwards
+	// its errors to the child's runEnv.
 	forwardErrorsTo *runEnv
 	// hasUnregisteredEventWait is set if a waiting step has reached its deadline, but the leader
 	// has not yet started to match events for the step.

@@ -35,11 +35,13 @@ type eventMatcher struct {
 
 	// These fields are guarded by eventWaitRegistry.mu.
 	waitsByEventType map[job.EventType]map[*eventWait]struct{}
-	// newWaits holds the waits that were added but are not active yet. The matcher activates them
-	// only between two reads of the feed. This ensures that each wait receives its events in order.
+	// newWaits holds the waits that were added but are not being matched yet. The matcher activates
+	// them between reads of the feed, never during a read, so that each wait sees its events in
+	// order.
 	newWaits     []*eventWait
 	expiredWaits []expiredWait
-	// feedPosition is how far the matcher has gotten in comparing the feed's events with its waits.
+	// feedPosition is the position in the event feed up to which the matcher has compared events
+	// with its waits.
 	feedPosition                    job.EventID
 	goroutineRunning, wakeRequested bool
 
@@ -87,9 +89,10 @@ func (t *leaderTerm) runMatchers(ctx context.Context, _ uint64) error {
 // runMatcher runs a matcher until it has processed the whole feed.
 func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 	w := t.eventWaits
-	// The "due" slice holds the waits whose deadline has passed. A matching event may have been
-	// committed before the deadline, so the matcher must not time them out yet. It must first
-	// process the feed up to the position in "horizon".
+	// The "due" slice holds the waits whose deadline has passed. They cannot time out yet, because
+	// a matching event may have been committed before the deadline without having been processed.
+	// They may time out once the matcher has reached "horizon", a feed position that is past all
+	// such events.
 	var due []expiredWait
 	var horizon job.EventID
 	for ctx.Err() == nil {
@@ -247,17 +250,20 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 	return rest, nil
 }
 
-// failWaitsAfterFeedGap is called when the feed was trimmed up to the given position before the
-// matcher read that far. It fails each wait that may have missed an event in the gap.
+// failWaitsAfterFeedGap handles events that were trimmed from the feed before the matcher read
+// them. The "first" argument is the position where the gap ends. Each wait that may have missed its
+// event in the gap fails.
 //
-// There is one exception. Until the matcher reaches the end of the feed for the first time, waits
-// that were inherited from an earlier leader are not failed. The earlier leader may already have
-// processed the trimmed events.
+// The exception is a wait that was inherited from an earlier leader, which may already have
+// processed the trimmed events. Such a wait is exempt until this matcher reaches the end of the
+// feed for the first time.
 func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher, types []job.EventType, first job.EventID) {
 	t.log.WarnContext(ctx, "events were trimmed before this leader matched them with waiting steps", obs.Workflow(string(m.workflow)), obs.LogIndex(first.Index))
 	for _, typ := range types {
 		for _, w := range t.eventWaits.waitsForEventType(m, typ) {
-			// Events from before the step started are searched only if the feed still has them.
+			// The wait has missed nothing if it started after the gap, or if it was already
+			// compared with the trimmed events. A step may also search events from before it
+			// started, but it does not fail if those events were trimmed.
 			processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || w.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
 			if !processed && (!w.fromEarlierLeader || m.hasReachedFeedEnd) {
 				t.resolveWait(m, w, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
@@ -282,9 +288,9 @@ func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, event job.JSON, 
 	}})
 }
 
-// acquireMatchSlot blocks until m may run. The two semaphores are channels, and a channel serves
-// blocked senders in FIFO order. Namespaces therefore take turns, and so do the workflows within a
-// namespace.
+// acquireMatchSlot blocks until m may run. It acquires the namespace's semaphore, and then the
+// semaphore that all namespaces share. Both are channels, which serve their waiters in FIFO order.
+// Workflows therefore take turns within a namespace, and namespaces take turns with each other.
 func (t *leaderTerm) acquireMatchSlot(m *eventMatcher) {
 	m.namespaceMatchers.matchSemaphore <- struct{}{}
 	t.eventWaits.matchSemaphore <- struct{}{}

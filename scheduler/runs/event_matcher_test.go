@@ -111,8 +111,8 @@ func TestWaitConditionErrors(t *testing.T) {
 }
 
 func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
-	// Evaluating the condition for one event costs about 2,000 budget steps. Evaluating it for
-	// every wait and every event costs more than the workflow's initial budget.
+	// One evaluation of the condition costs about 2,000 budget steps. The test has 50 waits and 100
+	// events, and those 5,000 evaluations together exceed the workflow's initial budget.
 	const waits, events = 50, 100
 	condition := `"${{ !range(10).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) && event.subject.name == 'last' }}"`
 	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "+condition+"}}}]}", false, func(h *harness) {

@@ -35,8 +35,8 @@ type eventWaitRegistry struct {
 	matchersByNamespace map[string]*namespaceMatchers
 	// runnableMatchers holds the matchers that are waiting for a goroutine.
 	runnableMatchers []*eventMatcher
-	// feedPosition is how far waitFeedLoop has read the feed. If a matcher is idle, no event up to
-	// this position is left for it to process.
+	// feedPosition is the position up to which waitFeedLoop has read the event feed. An idle
+	// matcher has no unprocessed events at or before this position.
 	feedPosition job.EventID
 }
 
@@ -81,9 +81,9 @@ type eventWait struct {
 
 	// closed is set once the step has a result or no longer waits.
 	closed bool
-	// lastReachedDeadline is the latest expired deadline for which the matcher was asked to look
-	// for a matching event. noMatchThroughTime is the latest deadline for which the matcher has
-	// confirmed that no event matched in time.
+	// These fields implement mayTimeOut. lastReachedDeadline is the step's deadline, recorded when
+	// the deadline passes and the matcher is asked to catch up with the feed. noMatchThroughTime is
+	// set to that deadline once the matcher has confirmed that no event matched in time.
 	lastReachedDeadline, noMatchThroughTime job.Time
 }
 
@@ -264,7 +264,7 @@ func (t *leaderTerm) waitFeedLoop(ctx context.Context, _ uint64) error {
 		w.mu.Lock()
 		if err != nil {
 			for _, m := range w.matchersByWorkflow {
-				w.wakeMatcher(m) // each matcher handles the gap itself
+				w.wakeMatcher(m) // events were trimmed, so wake every matcher to check whether its waits missed any
 			}
 		}
 		w.wakeForEvents(events)

@@ -9,9 +9,11 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// RouteMessage validates a user's message m for the run r, and returns the ID of the run to send it
-// to. That is r itself, except for a vote on a step inside a loop. RouteMessage may complete m, for
-// example by applying the defaults to the new input of a retry.
+// RouteMessage validates a user's message m for the run r, and returns the ID of the run that
+// should receive it. This is normally r. However, a vote on a step inside a loop goes to the run
+// that executes that iteration.
+//
+// RouteMessage may modify m. For example, it applies default values to the new input of a retry.
 func (d *Definitions) RouteMessage(ctx context.Context, r *model.Run, m *model.RunMessage) (job.ID, error) {
 	if r.LoopStep != "" && m.Kind != model.RunVote && m.Kind != model.RunCancel {
 		return 0, d.iterationError(ctx, r)
@@ -34,7 +36,9 @@ func (d *Definitions) RouteMessage(ctx context.Context, r *model.Run, m *model.R
 	return id, env.firstErr
 }
 
-// iterationError rejects a message for a loop iteration, and names the run that accepts it.
+// iterationError returns the error for a message that was sent to r, a run that executes one
+// iteration of a loop. The error names the enclosing run, to which the message should be sent
+// instead.
 func (d *Definitions) iterationError(ctx context.Context, r *model.Run) error {
 	owner := r
 	for owner.LoopStep != "" {
@@ -103,10 +107,11 @@ func (d *Definitions) validateRetry(ctx context.Context, r *model.Run, m *model.
 		return err
 	}
 	if m.Payload != nil && m.Payload.Equal(r.EffectiveInput()) {
-		m.Payload = nil // unchanged input is accepted even if the run's version can no longer be started
+		m.Payload = nil // treat unchanged input as no new input, so that the retry works even for an old workflow version
 	}
 	if m.Payload != nil && r.Parent != nil {
-		// The parent may have obtained an approval for this input, and adopts the child's result.
+		// A child run's input cannot change. The parent may have had the original input approved,
+		// and will use the child's result as if it came from that input.
 		return job.Errorf(job.Conflict, "input_owned_by_parent", "the input of run %d cannot change, because step %s of run %d computed it", r.ID, r.Parent.Step, r.Parent.Run).
 			WithHint("retry without changing the input, or start a new run")
 	}

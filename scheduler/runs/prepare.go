@@ -91,7 +91,7 @@ func (t *leaderTerm) firstTransition(namespace string, spec *model.RunSpec, b *b
 	}
 	r := &model.Run{Namespace: namespace, RunSpec: *spec, RunStatus: model.RunStatus{State: job.RunRunning}}
 	if t.Definitions.usesRunID(model.KeyOf(namespace, spec.Workflow), spec.Version) {
-		return nil // the run gets its ID only when the entry is applied
+		return nil // the definition may need the run's ID, which is not assigned until the entry is applied
 	}
 	return t.transitionFromMemory(r, b)
 }

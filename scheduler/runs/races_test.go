@@ -165,8 +165,8 @@ func TestOnlyOneConcurrentTransitionCommits(t *testing.T) {
 	})
 }
 
-// Runs in a long concurrency queue are admitted in order and within the limit, and only the head of
-// the queue is read.
+// When many runs wait for one concurrency key, they start in order and never exceed the key's
+// limit. To choose the next runs, the leader reads only the head of the queue.
 func TestLongConcurrencyQueueIsServedInOrder(t *testing.T) {
 	runTestOnce(t, "{workflow: w, concurrency: {limit: 30}, steps: [{job: one}]}", true, func(h *harness) {
 		var ids []job.ID
@@ -224,8 +224,8 @@ func TestStepCannotCreateInvalidJob(t *testing.T) {
 	})
 }
 
-// If a transition is rejected for a reason unrelated to the run's state, it is not proposed again
-// immediately.
+// When a proposed transition is rejected although the run has not changed, the leader waits before
+// it proposes the transition again.
 func TestRejectedTransitionIsNotRetriedImmediately(t *testing.T) {
 	runTestOnce(t, "workflow: w\nsteps: [{id: a, job: one}]\n", false, func(h *harness) {
 		synctest.Wait()

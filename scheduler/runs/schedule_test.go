@@ -10,8 +10,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// runSchedule creates the schedule "s" for the workflow "w", and starts one run for the given
-// backfill time, or a manual run if there is none.
+// runSchedule creates the schedule "s" for the workflow "w", starts one run from the schedule and
+// returns the run's ID. If a backfill time is given, the run is a backfill for that time. Otherwise
+// it is a manual run.
 func (h *harness) runSchedule(backfill ...job.Time) job.ID {
 	h.t.Helper()
 	definition := model.ScheduleSpec{Expressions: []string{"@daily"}, Workflow: "w"}
@@ -40,7 +41,7 @@ func TestJobsOfAScheduledRunReceiveItsTick(t *testing.T) {
 		for synctest.Wait(); !h.getRun(id).State.Ended() && executed < 5; synctest.Wait() {
 			wantOpen(1)
 			h.stopTerm()
-			h.Restore(h.Backup()) // checks the schedule's counts against the jobs
+			h.Restore(h.Backup()) // restoring verifies that the schedule's counts match the stored jobs
 			h.startTerm()
 			jobs := h.executePendingJobs()
 			if len(jobs) == 0 {

@@ -98,9 +98,9 @@ type leaderTerm struct {
 	actions             *leaderActionSet
 	eventWaits          *eventWaitRegistry
 	loopListCache       loopListCache
-	// lastNonBulkTransitionAt is the job.Time of the latest transition that was not part of a bulk
-	// loop. A bulk loop is a loop with very many items. Bulk loops are throttled for
-	// bulkThrottleWindow after this time. See throttle.go.
+	// lastNonBulkTransitionAt controls the throttling of bulk loops, which are loops with very many
+	// items. It holds the job.Time at which a run outside such a loop last advanced. Bulk loops are
+	// throttled for bulkThrottleWindow after this time. See throttle.go.
 	lastNonBulkTransitionAt atomic.Int64
 	// lastChainLimitMessage is the last message that reportChainLimit logged.
 	lastChainLimitMessage atomic.Pointer[string]
@@ -157,7 +157,7 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 			if events[i].Type != job.RunEnded {
 				t.enqueueRunInNamespace(events[i].Subject.Namespace, events[i].Subject.ID)
 			} else {
-				t.loopListCache.take(events[i].Subject.ID) // evicts the finished run's lists
+				t.loopListCache.take(events[i].Subject.ID) // removes the finished run's loop item lists from the cache
 			}
 			if events[i].Type != job.RunNotified {
 				t.recheckConcurrencyKey(ctx, events[i].Subject.ID)

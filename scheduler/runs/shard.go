@@ -35,9 +35,10 @@ type runShard struct {
 	queuesByNamespace   map[string][]job.ID
 	namespaceRoundRobin []string
 	wakeup              chan struct{}
-	// runsNeedingActionSync holds workflow runs whose last transition was added to the log by
-	// Prepare. Such a transition bypasses the shard. So the shard still has to register the run's
-	// actions, event waits and wake-up time.
+	// runsNeedingActionSync holds the runs whose actions, event waits and wake-up time the shard
+	// has yet to register. The shard normally registers them after it commits a transition. These
+	// runs missed that step, because Service.Prepare added their last transition to the log without
+	// going through the shard.
 	runsNeedingActionSync map[job.ID]struct{}
 	// throttledRuns holds the runs that are currently yielding to other runs. See throttle.go.
 	throttledRuns map[job.ID]struct{}

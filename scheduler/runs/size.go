@@ -24,8 +24,8 @@ const (
 	maxStartBytesPerTransition = 4 << 20
 	maxInboxBytesPerTransition = 4 << 20
 	// maxPreparedTransitionBytes limits the size of the transitions that Service.Prepare adds to a
-	// log entry. The limit is small because the proposer checks the entry's size before the
-	// transitions are added.
+	// log entry. Prepare runs after the proposer has checked the entry's size, so it must not add
+	// much.
 	maxPreparedTransitionBytes = 1 << 20
 	// maxBatchBytes is the size at which a shard proposes the transitions that it has computed.
 	maxBatchBytes = 1 << 20
@@ -47,9 +47,9 @@ const (
 // not counting the message's payload.
 const inboxMessageOverheadBytes = 512
 
-// maxAdmissionCost limits the work, in budget steps, that one transition spends on evaluating
-// schemas, keys and selectors for the jobs and child runs that it starts. A transition that needs
-// more is split.
+// maxAdmissionCost limits the work that one transition spends on admitting new jobs and child runs,
+// in budget steps (see budget.Budget). Admission evaluates schemas, keys and selectors. A
+// transition that needs more work is split.
 const maxAdmissionCost = 1_000_000
 
 // transitionBudget tracks the size of one transition.
@@ -102,9 +102,9 @@ func (*overBudgetError) Error() string { return "the transition exceeds its size
 
 // maxStartsPerTransition returns how many jobs and child runs the next transition of r may start.
 //
-// If r belongs to a chain of workflow runs that has reached its limit, the result is 1. At that
-// limit, the state machine rejects new runs. One rejection is enough to end a loop, so there is no
-// point in storing a thousand rejections.
+// The result is 1 if r's chain has reached its size limit. A chain is a root run plus all the runs
+// that the root caused. At the limit, the state machine rejects new runs, and the first rejection
+// ends a loop. Trying to start a thousand items would only store a thousand rejections.
 func (t *leaderTerm) maxStartsPerTransition(r *model.Run) int {
 	if r.Chain != nil && r.Chain.Root != 0 {
 		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.ChainTotals != nil &&
@@ -115,12 +115,11 @@ func (t *leaderTerm) maxStartsPerTransition(r *model.Run) int {
 	return workflow.MaxStartsPerTransition
 }
 
-// withInboxPrefix returns a copy of r whose inbox holds only the messages that fit into one
-// transition. If the payload of such a message was spilled to a separate row, the payload is loaded
-// back into the message.
+// withInboxPrefix returns a copy of r whose inbox holds only as many messages as fit into one
+// transition. It also loads any message payloads that are stored in separate rows.
 //
-// A pending or finished run keeps all of its messages. Such a run may be waiting for a RunAdmit
-// message, which could be the last message in the inbox.
+// The inbox of a pending or finished run is not shortened. Such a run may be waiting for a RunAdmit
+// message, which allows it to start, and that message could be the last in the inbox.
 func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.Run, error) {
 	keepAll := r.State == job.RunPending || r.State.Ended()
 	prefix, size := *r, 0
@@ -166,15 +165,13 @@ func (t *leaderTerm) cancelsTooLargeForEntry(ctx context.Context, c *command.Adv
 	return size > maxCancelledBytesPerEntry
 }
 
-// proposeCancelsInChunks handles a transition that stops too many jobs and child runs for one log
-// entry. It moves the job cancellations and the messages for child runs out of the transition. It
-// proposes them in small entries, ahead of the transition itself. It returns false if the outcome
-// of a proposal is unknown.
+// proposeCancelsInChunks splits a transition that stops too many jobs and child runs for one log
+// entry. It removes the cancellations from the transition and proposes them first, in small
+// entries. It returns false if a proposal fails or the log is overloaded.
 //
-// It is harmless if the leader changes after these entries but before the transition is committed.
-// The message that caused the transition is still in the run's inbox. The results of the
-// cancellations come after that message in the inbox, so the next leader processes the message
-// first.
+// The leader may change after the cancellations are committed but before the transition is. This is
+// harmless. The message that caused the transition is still in the run's inbox, ahead of the
+// results of the cancellations. The new leader therefore processes that message first.
 func (t *leaderTerm) proposeCancelsInChunks(ctx context.Context, x *transition) bool {
 	c := x.command
 	if !t.cancelsTooLargeForEntry(ctx, c) {
@@ -189,7 +186,8 @@ func (t *leaderTerm) proposeCancelsInChunks(ctx context.Context, x *transition) 
 	}
 	c.JobsToCancel = nil
 	c.MessagesToRuns = slices.DeleteFunc(c.MessagesToRuns, func(s command.MessageToRun) bool {
-		// Any other message must be committed together with the transition.
+		// Only these kinds of messages are safe to send twice, so only they can be proposed ahead
+		// of the transition. The other kinds stay in the transition.
 		repeatable := slices.Contains([]model.RunMessageKind{model.RunCancel, model.RunDrain, model.RunPause, model.RunResume}, s.Message.Kind)
 		if repeatable {
 			add(&command.TellRun{Run: s.Run, Message: s.Message})

@@ -127,7 +127,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 			name    string
 			run     model.Run
 			message model.RunMessage
-			want    string // expected substring of the error, or of the message's payload if there is no error
+			want    string // substring expected in the error, or in the message's payload if the message is accepted
 		}{
 			{"cancellation of a compensated run", compensated, model.RunMessage{Kind: model.RunCancel}, "has failed and no longer accepts"},
 			{"retry of a compensated run", compensated, retry("{}"), "its steps have been compensated"},

@@ -121,13 +121,13 @@ func (t *leaderTerm) reportTransitionFailures(ctx context.Context, x *transition
 		t.metrics.abortedRuns.Inc()
 		level := slog.LevelError
 		if x.runBefore.State.Ended() && x.runAfter.Error.Kind == "definition" {
-			level = slog.LevelWarn // only a warning: a run can be retried or compensated after its workflow was deleted
+			level = slog.LevelWarn // not a bug: someone may have retried or compensated a run whose workflow was deleted
 		}
 		t.log.Log(ctx, level, "run aborted", obs.RunID(x.runBefore.ID), obs.Workflow(x.runBefore.Workflow), obs.Reason(x.runAfter.Error.Message))
 	}
 	for i := range x.runBefore.Inbox[:x.command.Transition.ConsumedMessageCount] {
-		// Report the error only where it first occurs. A message from a child run only propagates
-		// an error that was already reported, so skip such messages.
+		// Report a chain limit error only for the run that hit the limit. If the message comes from
+		// a child run, the error was already reported for that child.
 		if m := &x.runBefore.Inbox[i]; m.Run == 0 && m.Job == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
 			t.reportChainLimit(ctx, m.Error.Message)
 		}
@@ -152,8 +152,9 @@ type transition struct {
 	command       *command.AdvanceRun
 	// isAbort is set if the transition fails the run because of a permanent error.
 	isAbort bool
-	// isMinimalStop is set if minimalStopTransition built the transition. Such a transition waits
-	// for disk space only if the disk is full and the Raft log would reject the transition.
+	// isMinimalStop is set if minimalStopTransition built the transition. Such a transition is
+	// proposed even when disk space is low. It waits for space only if the disk is full and the
+	// Raft log would reject it.
 	isMinimalStop bool
 }
 
@@ -205,9 +206,9 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	return x, err
 }
 
-// syncCommittedRun calls afterCommit for a run whose last transition was already committed. A shard
-// normally calls afterCommit for the transitions that it proposes. If Service.Prepare added the
-// transition to a log entry instead, the shard has not made that call yet.
+// syncCommittedRun schedules the wake-up, actions and event waits of a run whose last transition
+// was committed by way of Service.Prepare. Normally the shard does this by calling afterCommit for
+// each transition that it proposes, but the shard did not propose this one.
 func (t *leaderTerm) syncCommittedRun(ctx context.Context, r *model.Run, now job.Time) error {
 	x := &transition{runBefore: r, runAfter: r}
 	if !r.State.Ended() {
@@ -383,9 +384,9 @@ func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancella
 
 // admitStepJob returns the command that submits the job of a step.
 //
-// Prepare has no time to evaluate a schema, an expression or a selector. If the call comes from
-// Prepare and the job needs such an evaluation, admitStepJob returns errNeedsStorage. The run's
-// shard then computes the whole transition later.
+// Service.Prepare must be fast, so it cannot evaluate schemas, expressions or selectors. If Prepare
+// is the caller (e.memoryOnly is set) and the job needs such an evaluation, admitStepJob returns
+// errNeedsStorage. The run's shard then computes the whole transition later.
 func (t *leaderTerm) admitStepJob(r *model.Run, template *model.Template, e *runEnv, work *budget.Budget) (*command.Submit, error) {
 	if e.memoryOnly {
 		if c := t.Admitter.AdmitSimpleJob(r.Namespace, template, e.now); c != nil {

@@ -86,8 +86,8 @@ func (b *triggerBatch) reportFeedGap(ctx context.Context, list []eventTrigger, f
 	}
 }
 
-// flush starts the buffered workflow runs and then commits the buffered errors. If "through" is not
-// zero, it is a log index, and flush also advances the stored feed position to it. It returns false
+// flush starts the buffered workflow runs and then commits the buffered errors. It also advances
+// the stored feed position to the log index "through", unless that index is zero. It returns false
 // if ctx is done before the flush completes.
 func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 	// Start the runs in one proposal, and advance the feed position in a second proposal. With a

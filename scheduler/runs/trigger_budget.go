@@ -41,9 +41,9 @@ type triggerBudget struct {
 	periodStart            job.Time
 	reserveSpentByWorkflow map[model.Key]int
 
-	// currentBudget is the budget that currentWorkflow is using for the event currentEventID.
-	// refundedCost is the part of the work spent from currentBudget that is not charged to the
-	// workflow's reserve.
+	// currentBudget is the most recently created budget. It belongs to currentWorkflow and the
+	// event currentEventID. refundedCost is subtracted from the work spent in this budget before
+	// the workflow's reserve is charged. See refundInputCost.
 	currentBudget   *budget.Budget
 	currentWorkflow model.Key
 	currentEventID  job.EventID
@@ -63,8 +63,8 @@ func (b *triggerBudget) forEvent(workflow model.Key, e *model.Event) *budget.Bud
 // newBudget returns a new budget for the given workflow. The limit is triggerCostPerEvent plus
 // whatever is left of the workflow's reserve.
 //
-// It first settles the previous budget. If that budget was used beyond the per-event allowance, the
-// excess is charged to the reserve of the workflow that used it.
+// Before that, it accounts for the previous budget, which may belong to another workflow. Any work
+// beyond the per-event allowance is deducted from that workflow's reserve.
 func (b *triggerBudget) newBudget(workflow model.Key, e *model.Event) *budget.Budget {
 	if b.currentBudget != nil {
 		b.reserveSpentByWorkflow[b.currentWorkflow] += max(0, b.currentBudget.Used()-triggerCostPerEvent-b.refundedCost)

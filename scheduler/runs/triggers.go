@@ -100,8 +100,9 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 }
 
 // triggerStartIndex returns a trigger's starting position in the feed. The trigger receives only
-// events with a higher log index. If the latest version of the workflow added the trigger, the
-// trigger receives no events from before that version.
+// events with a higher log index. The position is normally the workflow's TriggerCursor. But a
+// trigger that is new in the workflow's latest version starts no earlier than that version, so it
+// does not fire for older events.
 func (t *leaderTerm) triggerStartIndex(ctx context.Context, w *model.Workflow, of *workflow.Trigger) uint64 {
 	if w.TriggerCursor >= w.Rev {
 		return w.TriggerCursor

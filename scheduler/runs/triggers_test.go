@@ -88,7 +88,8 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 		h.stopTerm()
 		h.MustApply(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
 
-		// The second backup is taken before any leader has run on the restored state.
+		// Back up and restore twice, with no leader in between. The events that the triggers have
+		// not processed yet must survive both restores.
 		h.Restore(h.Backup())
 		h.Restore(h.Backup())
 		if _, err := h.Machine.Feed().Subscribe(job.EventID{}).Next(h.t.Context()); !feed.IsTrimmed(err) {
@@ -200,7 +201,7 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 		// A waiting step that has caught up with the feed does not prevent trimming, however long
 		// it waits.
 		h.growFeed(limit + 1)
-		h.growFeed(1) // the entry at the waiting step's feed position is never trimmed
+		h.growFeed(1) // trimming stops before the entry at the step's feed position, so move that position forward
 		synctest.Wait()
 		if size := h.trimFeed(h.service.EventWaitIndex()); size > limit {
 			h.t.Errorf("the feed still has %d bytes after the step caught up", size)

@@ -54,11 +54,11 @@ func (w *wakeupHeap) Pop() any {
 	return last
 }
 
-// schedule adds a wake-up to the heap if the wake-up is due soon. A later wake-up is ignored here,
-// because loadWakeups will read it from the database in time.
+// schedule adds a wake-up to the heap if the wake-up is due soon. It ignores a more distant
+// wake-up, which loadWakeups will read from the database later.
 //
-// "Soon" means before q.loadedThrough, or within wakeupLookahead of the current time. The second
-// test is needed because the clock may have jumped forward since the last load.
+// A wake-up is due soon if it is before q.loadedThrough or within wakeupLookahead of the current
+// time. The second condition matters if the clock has jumped forward since the last load.
 func (q *wakeupQueue) schedule(when, now job.Time, id job.ID) {
 	q.mu.Lock()
 	first := false
@@ -132,9 +132,9 @@ func (t *leaderTerm) loadWakeupsLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// loadWakeups reads the workflow runs whose wake-up time lies between the given cursor and the
-// given horizon. If a run is already due, loadWakeups enqueues the run. Otherwise it schedules a
-// wake-up. It also updates the cursor.
+// loadWakeups reads from the database the runs whose wake-up time is between the cursor "after" and
+// the time "horizon". It enqueues the runs that are already due, and schedules a wake-up for the
+// others. It updates the cursor as it goes.
 func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horizon job.Time) error {
 	t.wakeups.mu.Lock()
 	t.wakeups.loadedThrough = horizon // from here on, afterCommit schedules each new wake-up that is due before the horizon
@@ -157,11 +157,13 @@ func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horiz
 			*after = r
 		}
 		if len(list) < wakeupPageSize {
-			// Reset the cursor, so that the next pass also rereads wake-up times that are in the
-			// past. This recovers lost wake-ups. If the clock is set back just after a run is
-			// enqueued, the run is no longer due and does not advance. The next pass finds that run
-			// again. A run that did advance is not found again, because its wake-up time has
-			// changed.
+			// Reset the cursor, so that the next pass also reads wake-up times that are in the
+			// past.
+			//
+			// This recovers wake-ups that a clock change would otherwise lose. Suppose that a due
+			// run is enqueued, and the clock is then set back. The shard sees that the run is not
+			// due and does nothing, so the next pass must find the run again. Runs that did advance
+			// have a new wake-up time and are not read twice.
 			*after = query.DueRun{WakeAt: model.WakeImmediately, ID: math.MaxInt64}
 			return nil
 		}

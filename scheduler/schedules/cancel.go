@@ -21,12 +21,13 @@ func replacedByTickReason(row *model.Schedule) string {
 	return "replaced by the next tick of schedule " + row.Name
 }
 
-// cancelUnlistedJobsLoop finishes applying the cancel_running policy to schedules that have many
-// unfinished jobs. The "queued" subscription delivers an event whenever a tick is queued.
+// cancelUnlistedJobsLoop completes the cancel_running policy for schedules that have many
+// unfinished jobs.
 //
-// A schedule's row lists only a limited number of its unfinished jobs. The schedule can have more,
-// for example after a backfill. A tick cancels only the listed jobs, because querying for the rest
-// would delay other schedules. This loop cancels the unlisted jobs in the background.
+// A schedule's row lists only a limited number of unfinished jobs, but the schedule can have more,
+// for example after a backfill. A tick cancels only the listed jobs, because a database query for
+// the rest would delay other schedules. This loop cancels the rest in the background. It learns
+// about each queued tick from the "queued" subscription.
 func (t *leaderTerm) cancelUnlistedJobsLoop(ctx context.Context, queued *feed.Subscription) error {
 	for _, row := range t.machine.Schedules() {
 		t.cancelUnlistedOpenJobs(ctx, row.Key())

@@ -48,7 +48,7 @@ func (d *tickDecider) decide() []command.Command {
 			d.addTick(&command.Tick{Planned: t.Planned, LastPlanned: t.Through, Count: t.Count, CountIsLowerBound: t.CountIsLowerBound, Action: t.Action, Reason: t.Reason})
 		}
 		if exclusive {
-			break // later ticks depend on the outcome of this tick
+			break // whether later ticks overlap depends on this tick's outcome, so decide them in a later pass
 		}
 	}
 	return d.commands
@@ -63,8 +63,9 @@ func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 	case row.Overlap == job.OverlapQueueOne && row.Queued != 0:
 		d.addTick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: "the tick planned for " + row.Queued.String() + " is already queued"})
 	case row.Overlap == job.OverlapCancelRunning:
-		// Add the tick before the cancellations. A queued tick fires as soon as the schedule has no
-		// unfinished jobs left, so the tick must already be queued at that point.
+		// Add the tick before the cancellations. When the schedule's last unfinished job ends, the
+		// state machine fires the queued tick. A cancellation can end that job, so the tick must
+		// already be queued by then.
 		d.addTick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "waiting because " + d.describeOpenJobs() + " not finished; cancellation was requested"})
 		for _, id := range row.OpenJobs {
 			if !d.isCancelling(id) {

@@ -23,9 +23,9 @@ const (
 	maxSchedulesPerBatch = 1000
 	maxCommandsPerBatch  = 2000
 	maxBatchBytes        = 4 << 20
-	// maxQueuedRunInputBytes is the largest workflow input that a queued tick may store in the
-	// schedule's row. The limit applies only while the state machine's in-memory rows are at their
-	// size limit.
+	// maxQueuedRunInputBytes limits the size of the workflow input that a queued tick stores in the
+	// schedule's row. Schedule rows stay in memory, so the limit applies only while the state
+	// machine's memory for such rows is full.
 	maxQueuedRunInputBytes = 4 << 10
 	// maxExprsInCachedRule is the maximum number of expressions and exclusions in a cron rule that
 	// is cached between ticks. A larger rule is compiled each time it is needed. The limit exists
@@ -131,7 +131,7 @@ func (t *leaderTerm) commitBatch(ctx context.Context, b *tickBatch) {
 func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, now job.Time, b *tickBatch) {
 	row, err := t.machine.Schedule(e.key)
 	if err != nil {
-		return // updateDueTime handles the deleted schedule
+		return // the schedule was deleted; updateDueTime will mark its entry as deleted
 	}
 	rule, err := e.getOrCompileRule(row)
 	if err != nil {
@@ -144,7 +144,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 	for _, c := range d.decide() {
 		at := job.Time(0)
 		switch v := c.(type) {
-		case *command.Cancel: // no size check: a cancellation must be in the same batch as its tick
+		case *command.Cancel: // add it even if the batch is full, because it must be in the same batch as its tick
 			if admitted != nil && admitted.rejectReason != "" {
 				continue // the tick was skipped, so do not cancel the unfinished jobs
 			}
@@ -207,12 +207,12 @@ func (a *jobOrRunAdmission) applyToTick(c *command.Tick) {
 	c.RunSpec, c.TemplateKeys = a.runSpec, a.templateKeys
 }
 
-// admitJobOrRun admits the job or workflow run that a schedule starts. Admission is repeated when
-// the schedule fires, because the job type or the workflow may have changed since the schedule was
-// saved.
+// admitJobOrRun validates the job or workflow run that a schedule starts, and prepares it for
+// submission. The same checks ran when the schedule was saved, but the job type or the workflow may
+// have changed since then.
 //
-// If the tick is queued, the run's input is stored in the schedule's row, which stays in memory. So
-// when memory is full, admitJobOrRun rejects a large input for a queued tick.
+// A queued tick stores the run's input in the schedule's row, which stays in memory. So if the tick
+// is queued and memory is full, admitJobOrRun rejects an input larger than maxQueuedRunInputBytes.
 func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now job.Time, queued bool) *jobOrRunAdmission {
 	a := new(jobOrRunAdmission)
 	if row.Workflow == "" {
@@ -303,7 +303,7 @@ func (t *leaderTerm) updateDueTime(e *scheduleEntry) {
 	}
 	rule, err := e.getOrCompileRule(row)
 	if err != nil {
-		e.dueAt = maxTime // addScheduleCommands has logged the error
+		e.dueAt = maxTime // an invalid rule never fires; addScheduleCommands has logged the error
 		return
 	}
 	next := due.NextTick(rule, max(row.TickCursor, row.LastResumedAt))

@@ -53,10 +53,9 @@ type scheduleQueue struct {
 	// processed, it goes to the end of the list. This way, a schedule with many ticks to catch up
 	// on does not starve other schedules.
 	dueEntries []*scheduleEntry
-	// diskBlockedEntries holds the entries that are waiting for disk space. popDue ignores these
-	// entries until diskRetryAt. After that time, popDue alternates between diskBlockedEntries and
-	// dueEntries. If another command is rejected for lack of disk space, diskRetryAt is moved
-	// forward again.
+	// diskBlockedEntries holds the entries that are waiting for disk space. popDue ignores them
+	// until diskRetryAt, and then takes entries alternately from diskBlockedEntries and dueEntries.
+	// Each rejection for lack of disk space postpones diskRetryAt.
 	diskBlockedEntries    []*scheduleEntry
 	diskRetryAt           time.Time
 	preferDiskBlockedNext bool

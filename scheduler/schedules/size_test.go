@@ -25,8 +25,8 @@ func setLargePayload(s *model.ScheduleSpec) { s.Template.Payload = largeJSON }
 func setCatchUpAll(s *model.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll }
 
 // restartAfterOutage stops the service for d, and then starts a new service with the given
-// ProposeFunc. The new service gives every run a large input, as a large default in the workflow's
-// input schema would.
+// ProposeFunc. Every run that the new service starts has a large input. This simulates a workflow
+// whose input schema has a large default value.
 func (h *harness) restartAfterOutage(d time.Duration, propose leader.ProposeFunc) {
 	h.stopTerm()
 	time.Sleep(d)
@@ -85,7 +85,7 @@ func TestSimultaneousLargeTicksAreSplit(t *testing.T) {
 
 func TestLargeCatchUpsTakeTurnsWithOtherSchedules(t *testing.T) {
 	runTest(t, func(h *harness) {
-		for _, name := range []string{"large1", "large2"} { // one schedule per tickLoop
+		for _, name := range []string{"large1", "large2"} { // two large schedules, to keep both tickLoop goroutines busy
 			h.putSchedule(name, "@every 1s", func(s *model.ScheduleSpec) { setLargePayload(s); setCatchUpAll(s) })
 		}
 		h.putSchedule("small", "@every 10s", nil)

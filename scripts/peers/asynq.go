@@ -61,18 +61,18 @@ func (a *asynq) Submit(ctx context.Context) error {
 	return err
 }
 
-// asynqServerCount is the number of Asynq servers that share the slots. The servers correspond to
-// the worker processes of a real deployment. Each server fetches one job at a time and waits for an
-// fsync for each job. Using only one server would therefore make Asynq many times slower.
+// asynqServerCount is the number of Asynq servers, which are Asynq's equivalent of worker
+// processes. The slots are divided among them. Each server fetches one job at a time and waits for
+// an fsync on every fetch, so a single server would make Asynq many times slower.
 const asynqServerCount = 10
 
 func (a *asynq) Work(ctx context.Context, slots int, done func()) error {
 	redis := a.redis
-	redis.PoolSize = slots / asynqServerCount // one connection per slot, to report finished jobs
+	redis.PoolSize = slots / asynqServerCount // each of a server's slots needs a Redis connection to report finished jobs
 	// Count each job in its handler, because Asynq has no hook that runs after the result is
-	// stored. Each job is therefore counted slightly before it is complete, and the total can be
-	// too high by one job per slot. The same excess occurs at the start and at the end of the
-	// measurement, so it cancels out.
+	// stored. The counter can therefore be ahead by up to one job per slot. This does not distort
+	// the rate, because the counter is equally far ahead at the start and at the end of the
+	// measurement.
 	handler := asynqueue.HandlerFunc(func(context.Context, *asynqueue.Task) error {
 		done()
 		return nil

@@ -87,7 +87,7 @@ func cpuTime(proc string, pids []int) (time.Duration, error) {
 // isSelfOrDescendant reports whether pid is one of the given processes or a descendant of one of
 // them.
 func isSelfOrDescendant(all map[int]procStat, pid int, from []int) bool {
-	for range len(all) + 1 { // bounded loop: /proc is not read atomically, so parent links may form a cycle
+	for range len(all) + 1 { // limit the iterations: processes can change while /proc is read, so parent links may form a cycle
 		if slices.Contains(from, pid) {
 			return true
 		}

@@ -163,8 +163,9 @@ func (l *loadGenerator) submitFunc(jobs int) (func(context.Context) error, error
 	return func(ctx context.Context) error { return b.SubmitBatch(ctx, jobs) }, nil
 }
 
-// runAndSample starts the load and samples the counter at the start and end of the measurement
-// window. It returns after all of the load's goroutines have exited.
+// runAndSample calls the start function, which must start the goroutines that generate the load. It
+// samples the "jobs" counter at the start and end of the measurement window. It then stops the
+// goroutines and waits for them to exit.
 func (l *loadGenerator) runAndSample(ctx context.Context, jobs *atomic.Int64, start func(context.Context, *errgroup.Group)) (begin, end progressSample, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -175,7 +176,7 @@ func (l *loadGenerator) runAndSample(ctx context.Context, jobs *atomic.Int64, st
 	}
 	stop()
 	if failed := group.Wait(); failed != nil {
-		return begin, end, failed // the load's error is the root cause, so prefer it to err
+		return begin, end, failed // a failed goroutine also makes the sampling fail, so return the goroutine's error
 	}
 	return begin, end, err
 }
@@ -266,8 +267,7 @@ func (b *backlogLimiter) acquire() bool {
 }
 
 // release frees the backlog space of one job. If a system executes a job twice, release is called
-// twice for that job. The extra call is harmless, because it only raises the effective limit by
-// one.
+// twice for that job. This is harmless: the backlog can then hold one job more than its limit.
 func (b *backlogLimiter) release() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -55,7 +55,7 @@ func (f *fakeQueue) Work(ctx context.Context, slots int, done func()) error {
 
 func (*fakeQueue) Close() {}
 
-// submitOnlyQueue hides the batcher and worker methods of a queue.
+// submitOnlyQueue wraps a queue so that it implements neither the batcher nor the worker interface.
 type submitOnlyQueue struct{ queue }
 
 func approxEqual(got, want float64) bool { return math.Abs(got-want) < want/50 }

@@ -26,9 +26,10 @@ import (
 )
 
 func main() {
-	// Lock this goroutine to the main thread, which lives as long as the process. Servers are
-	// started with Pdeathsig, so Linux kills a server when the thread that started it exits. If
-	// another thread started a server, that thread could exit in the middle of a benchmark.
+	// Lock this goroutine to the main thread, so that all servers are started from that thread.
+	// Because of Pdeathsig, Linux kills a server when the thread that started it exits. The main
+	// thread lives as long as the process, but any other thread could exit in the middle of a
+	// benchmark.
 	runtime.LockOSThread()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	context.AfterFunc(ctx, stop) // a second Ctrl-C exits immediately

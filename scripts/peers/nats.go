@@ -114,7 +114,8 @@ func natsConfig(i int, ports, clusterPorts []string, data, sync string) string {
 	return b.String()
 }
 
-// natsQueue has one connection per server, which callers use in round-robin order.
+// natsQueue is a NATS client with one connection per server. Callers use the connections in
+// round-robin order.
 type natsQueue struct {
 	log        *slog.Logger
 	conns      []*nats.Conn

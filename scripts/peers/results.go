@@ -40,7 +40,8 @@ func (c column) format(v float64) string {
 	return formatThousands(v) + "/s"
 }
 
-// advantageRatio returns the factor by which a is better than b.
+// advantageRatio returns how many times better the value a is than the value b. For example, it
+// returns 2 if a is twice the rate or half the CPU time.
 func (c column) advantageRatio(a, b float64) float64 {
 	if c == colCPUPerJob || c == colCPUPerCall {
 		return b / a // lower is better

@@ -149,7 +149,7 @@ func (r *river) Work(ctx context.Context, slots int, done func()) error {
 		Kinds: []riverqueue.EventKind{riverqueue.EventKindJobCompleted}, ChanSize: 2 * maxBacklogJobs,
 	})
 	defer unsubscribe()
-	if err := c.Start(context.WithoutCancel(ctx)); err != nil { // stopped explicitly below
+	if err := c.Start(context.WithoutCancel(ctx)); err != nil { // ignore ctx here, because StopAndCancel below stops the client
 		return err
 	}
 	for {

@@ -10,9 +10,11 @@ type system struct {
 	nodes int
 	// isOrrery is set for the configurations of Orrery.
 	isOrrery bool
-	// durability describes where a job is stored at the time that it is acknowledged.
-	// syncsBeforeAck is set if each job is acknowledged only after a majority of the nodes have
-	// synced it to disk, as Orrery guarantees.
+	// durability describes where a job is stored when the system acknowledges it, such as "on
+	// disk".
+	//
+	// syncsBeforeAck is set if the system offers the same guarantee as Orrery: a majority of the
+	// nodes sync each job to disk before the job is acknowledged.
 	durability     string
 	syncsBeforeAck bool
 	// version returns the versions of the system's programs. If it fails, the system is skipped.

@@ -45,16 +45,18 @@ func (r results) table(all []system) string {
 	return b.String()
 }
 
-// comparison is a row that shows the factor by which Orrery beats the best of the other systems.
+// comparison is a table row that shows how many times better Orrery is than the best of the other
+// systems.
 type comparison struct {
 	title  string
 	orrery []string // the comparison uses the best of these Orrery configurations
 	others []string
 }
 
-// comparisons returns the table rows that compare Orrery with other systems that have the same
-// number of nodes. For each cluster size, the first row includes only systems that sync a job to
-// disk before acknowledging it. If some systems do not sync, a second row includes all systems.
+// comparisons returns the table rows that compare Orrery with other systems. Each cluster size (1
+// and 3 nodes) gets up to two rows. The first covers only the systems that sync a job to disk
+// before acknowledging it. The second covers all systems, and is added only if some of them do not
+// sync.
 func comparisons(all []system) []comparison {
 	var out []comparison
 	for _, nodes := range []int{1, 3} {

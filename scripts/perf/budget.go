@@ -145,7 +145,8 @@ var unbudgetedRows = []row{
 // sameLabel is a placeholder for a row that has the same label as the previous row.
 const sameLabel = ""
 
-// fillLabels returns a copy of rows with each sameLabel replaced.
+// fillLabels returns a copy of rows in which each sameLabel placeholder is replaced with the
+// previous row's label.
 func fillLabels(rows []row) []row {
 	all := slices.Clone(rows)
 	for i := range all {

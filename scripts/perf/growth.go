@@ -15,7 +15,8 @@ type scalingSeries struct {
 	// name is the name of the section and the prefix of its plot files. axisLabel is the
 	// parameter's name in the plots.
 	name, axisLabel string
-	// key returns the store key of a metric at parameter value x.
+	// key returns the key in Store.Measurements under which a metric is stored for the parameter
+	// value x.
 	key    func(x int, metric string) string
 	bytes  bool
 	curves []curve
@@ -23,8 +24,8 @@ type scalingSeries struct {
 	expectLogarithmic bool
 }
 
-// curve is one metric across the parameter's values. Curves with the same plot name are drawn
-// together.
+// curve describes one line in a plot: how one metric changes with the parameter. Curves with the
+// same plot name are drawn in the same plot.
 type curve struct {
 	plot, label, metric string
 	unit                unit
@@ -34,8 +35,8 @@ func keyInSection(section string) func(int, string) string {
 	return func(x int, metric string) string { return fmt.Sprintf("%s/%d/%s", section, x, metric) }
 }
 
-// keyByNodeCount returns the store key of a measurement from the main table, for a cluster of x
-// nodes.
+// keyByNodeCount returns the store key of a metric for a cluster of x nodes. For example,
+// "batch/rate" with x = 3 becomes "batch/3/rate".
 func keyByNodeCount(x int, metric string) string {
 	section, rest, _ := strings.Cut(metric, "/")
 	return fmt.Sprintf("%s/%d/%s", section, x, rest)
@@ -101,15 +102,16 @@ func (g scalingSeries) xValues(s *Store) (all []int) {
 	return slices.Compact(all)
 }
 
-// noiseTolerance allows for measurement noise. Growth is flagged only if it exceeds logarithmic
-// growth by more than this factor. Repeated runs of the same benchmark vary by about the same
-// factor.
+// noiseTolerance allows for measurement noise. A cost is reported as worse than logarithmic only if
+// it grows over 1.2 times as much as the logarithm does. Repeated runs of one benchmark vary by
+// about that factor.
 const noiseTolerance = 1.2
 
-// compareWithLogGrowth describes whether the cost grew faster than the logarithm of x. It compares
-// only the last two points, because at small values of x the caches are still filling up, and
-// including those points would distort the result. If fewer than two points have an x of at least
-// 1,000, it returns "".
+// compareWithLogGrowth returns a verdict on whether the cost grew faster than the logarithm of x,
+// such as "logarithmic or better: cost × 1.10, log × 1.20".
+//
+// It compares only the last two points. At small values of x the caches are still filling up, which
+// would distort the result. It returns "" if fewer than two points have an x of 1,000 or more.
 func compareWithLogGrowth(pts []point, u unit) string {
 	pts = slices.DeleteFunc(slices.Clone(pts), func(p point) bool { return p.x < 1000 })
 	if len(pts) < 2 {

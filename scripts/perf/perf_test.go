@@ -205,8 +205,9 @@ func TestMissingSectionMarkers(t *testing.T) {
 	}
 }
 
-// TestEveryRowKeyIsMeasured checks that bench.sh produces results for the section named in each
-// row's key. A typo in a key would otherwise leave its row unmeasured.
+// TestEveryRowKeyIsMeasured checks that bench.sh mentions the first part of each row's key, such as
+// "batch" for "batch/1/rate". Without this test, a typo in a key would silently leave the row
+// unmeasured.
 func TestEveryRowKeyIsMeasured(t *testing.T) {
 	script, err := os.ReadFile("../bench.sh")
 	if err != nil {

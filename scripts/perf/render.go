@@ -75,8 +75,9 @@ func machineTable(f MachineInfo) string {
 	return b.String()
 }
 
-// resultTable returns a Markdown table of rows. Rows without a measurement are omitted unless
-// withBudget is set.
+// resultTable formats rows as a Markdown table. If withBudget is set, the table has budget and
+// status columns, and rows without a measurement are shown as "not measured". Otherwise such rows
+// are omitted.
 func resultTable(s *Store, rows []row, withBudget bool) string {
 	var b strings.Builder
 	if withBudget {
@@ -219,8 +220,8 @@ func soakSection(s *Store, plots string) (string, error) {
 	return b.String(), nil
 }
 
-// soakCurves lists the resources that must not grow during the soak test. To allow for noise, a
-// resource may grow by 10% plus the absolute amount in its slack field.
+// soakCurves lists the resources that must not grow during the soak test. Some growth is allowed
+// for noise: 10% plus the entry's slack. For example, 100 goroutines may grow to 130.
 var soakCurves = []struct {
 	plot, name string
 	unit       unit

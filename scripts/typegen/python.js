@@ -40,7 +40,8 @@ class Renderer extends PythonRenderer {
   emitClass(t) {
     this.inPolicy = !this.isTopLevel(t);
     if (!this.inPolicy) this.emitLine("@dataclass(kw_only=True)");
-    // A class body cannot declare a key that is a Python keyword, so declare it in a base class.
+    // "except" is a Python keyword, so a class body cannot declare a key with that name. Declare it
+    // in a base class, using the function form of TypedDict.
     const except = t.getProperties().get("except");
     const base = except ? ["_", this.nameForNamedType(t), "Keywords"] : "TypedDict";
     if (except) {
@@ -60,8 +61,8 @@ class Renderer extends PythonRenderer {
 }
 
 class Language extends PythonTargetLanguage {
-  // quicktype has no duration type. The schemas do not otherwise use the "time" format, so this
-  // generator uses that format to mark durations.
+  // Durations are marked with the "time" string format, because quicktype has no duration type. The
+  // schemas do not use that format for anything else.
   get stringTypeMapping() {
     return new Map([...super.stringTypeMapping, ["time", "time"]]);
   }

@@ -33,7 +33,10 @@ function kindOf(schema, propertyName) {
   return schema.type === "integer" && idFields.includes(propertyName) ? "id" : undefined;
 }
 
-/** Returns declarations for the schemas. typeNames gives the TypeScript type to use for each result of kindOf. */
+/**
+ * Returns the TypeScript declarations for the schemas. typeNames maps the kinds that kindOf
+ * returns, such as "duration", to the TypeScript types to use for them.
+ */
 async function declarations(schemas, typeNames = {}) {
   const overrides = new Map();
   for (const schema of Object.values(schemas)) {
@@ -51,8 +54,9 @@ async function declarations(schemas, typeNames = {}) {
 }
 
 /**
- * Describes the fields that need encoding, for each schema. A field maps to its kind (see kindOf).
- * If the field refers to another schema, it maps to the name of that schema instead.
+ * Returns a table of the fields that the SDK must encode, as { schemaName: { fieldName: kind } }.
+ * The kind is the result of kindOf, such as "duration". For a field that refers to another schema,
+ * it is that schema's name.
  */
 function fieldKinds(schemas) {
   const kinds = {};

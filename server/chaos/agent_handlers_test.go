@@ -32,8 +32,8 @@ type callPayload struct {
 	SleepSteps int `json:"steps,omitempty"`
 }
 
-// callPart is either a streamed part of a reply or the final result. Streamed parts are numbered
-// from 1, and the final result has no number.
+// callPart is either a streamed part of a reply or the call's final result. PartNumber starts at 1
+// for streamed parts, and is 0 for the final result.
 type callPart struct {
 	Token      string `json:"token"`
 	Agent      string `json:"agent"`

@@ -85,8 +85,8 @@ func monotonicNow() int64 {
 	return ts.Nano()
 }
 
-// executionRecorder appends records to a file. Writes are unbuffered, so the records survive if the
-// process is killed.
+// executionRecorder appends records to a file. It does not buffer its writes, so killing the
+// process does not lose any records.
 type executionRecorder struct {
 	mu               sync.Mutex
 	f                *os.File
@@ -142,9 +142,8 @@ func runAgent(ctx context.Context) error {
 		return rec.runJob(ctx, j, c)
 	})
 	agent.Handle(a, tickJobType, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) {
-		// All jobs of a schedule have the same payload. To make the jobs differ, derive the
-		// submission token from the schedule and tick, and derive the sleep duration from the job
-		// ID.
+		// All jobs of a schedule have the same payload, so vary it here. The schedule and the tick
+		// determine the submission token, and the job ID determines the sleep duration.
 		j.Args.SubmissionToken = tickToken(j.Schedule, job.TimeOf(j.Tick))
 		j.Args.SleepSteps = int(int64(j.ID) % int64(j.Args.SleepSteps+1))
 		return rec.runJob(ctx, j, c)

@@ -64,7 +64,7 @@ func (w *callWorkload) run(ctx context.Context, seed, workerID uint64) {
 		p := callPayload{Token: record.token, PartCount: record.wantPartCount}
 		limit := callTimeout
 		switch k := r.IntN(20); {
-		case k == 0: // abandon a call whose handler would otherwise run forever
+		case k == 0: // make the handler run forever, and abandon the call after 300 ms
 			p.SleepSteps, record.opts.Timeout, limit = 1<<30, 24*time.Hour, 300*time.Millisecond
 		case k < 6, k < 12 && record.targetAgentID == "" && !record.broadcast:
 			p.SleepSteps = r.IntN(30)

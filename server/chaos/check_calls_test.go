@@ -25,8 +25,8 @@ type callExecutions struct {
 }
 
 // checkCalls compares the responses that callers received with the agents' activity records
-// (invariant 17). The "live" parameter holds the PIDs of the running agents. checkCalls returns the
-// number of replies.
+// (invariant 17), and returns the number of replies. The live map holds the PIDs of the agents that
+// are still running.
 func checkCalls(all []*callRecord, activity []activityRecord, live map[int]bool, l *violationLog) (answers int) {
 	executions := map[string]*callExecutions{}
 	for _, r := range activity {

@@ -14,9 +14,11 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// creditRecoveryTimeout limits how long the leader may take to restore an agent's credit once the
-// last job has finished. The credit is the number of jobs that the leader may dispatch to the
-// agent. The leader needs one or two heartbeats to resolve unconfirmed dispatches.
+// creditRecoveryTimeout is how long the leader may take to restore an agent's credit after the last
+// job has finished. An agent's credit is the number of jobs that the leader may dispatch to it.
+//
+// The credit does not return immediately, because the leader needs one or two heartbeats to resolve
+// the dispatches that the agent has not confirmed.
 const creditRecoveryTimeout = 20 * time.Second
 
 // checkCredit checks the leader's accounting of agent slots once all jobs have finished (invariant
@@ -72,8 +74,9 @@ func (ha *harness) describeCreditShortfall(ctx context.Context) string {
 	return ""
 }
 
-// expectedCredit returns the credit that an idle agent should have. This is its slot count, unless
-// failed deliveries have put it in dispatch backoff.
+// expectedCredit returns the credit that an idle agent should have, which is normally its slot
+// count. If failed deliveries have put the agent in dispatch backoff, the credit is limited to the
+// backoff window, but is at least 1.
 func expectedCredit(slots int, l *api.AgentLoad) int {
 	if l.Backoff == nil {
 		return slots

@@ -18,16 +18,16 @@ import (
 // allWorkFinishTimeout is how long jobs and runs may take to finish after the last fault is healed.
 const allWorkFinishTimeout = 3 * time.Minute
 
-// noJobStartWindow is a safety margin: waitForJobs ignores a scheduled job only if the job is due
-// at least this far in the future. The margin ensures that no job starts while the nodes' rows are
-// being compared.
+// noJobStartWindow is how far in the future a job must be due for waitForJobs to ignore it. A job
+// that is due sooner could start while the test is comparing the nodes' rows.
 const noJobStartWindow = time.Minute
 
 // activeStates are the states of unfinished jobs.
 var activeStates = []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
 
-// waitForJobs waits until the jobs have finished, and returns how long it waited. It ignores jobs
-// that are due far in the future because they were scheduled while a clock was set forward.
+// waitForJobs waits until the jobs have finished, and returns how long it waited. A job that was
+// scheduled while a node's clock was set forward may be due far in the future. waitForJobs does not
+// wait for such jobs.
 func (ha *harness) waitForJobs(ctx context.Context) time.Duration {
 	start := time.Now()
 	var left []*job.Job

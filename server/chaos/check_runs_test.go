@@ -44,8 +44,9 @@ func (ha *harness) waitForRuns(ctx context.Context) {
 	}
 }
 
-// isRunDelayedByClockJump reports whether r, or a run that holds r's concurrency key, is waiting
-// until a wake-up time that was computed while a clock was set forward.
+// isRunDelayedByClockJump reports whether a forward clock jump has delayed r. A wake-up time that
+// was computed during the jump can lie far in the future. The run r counts as delayed if it is
+// waiting for such a time, or if the run that holds its concurrency key is.
 func (ha *harness) isRunDelayedByClockJump(ctx context.Context, r *api.Run) bool {
 	if len(ha.clockJumps) == 0 {
 		return false
@@ -137,9 +138,9 @@ func (ha *harness) checkRuns(ctx context.Context) {
 		ended[job.RunCompleted], ended[job.RunFailed], ended[job.RunCancelled])
 }
 
-// stepOutcomesByRunToken groups the outcomes of step jobs by run token, in order of job ID. The
-// "late" parameter holds the tokens of the runs that were delayed by a clock jump. The jobs of
-// those runs are allowed to be unfinished.
+// stepOutcomesByRunToken groups the outcomes of step jobs by run token, in order of job ID. It
+// reports an unfinished job as a violation, except in runs that a clock jump has delayed. The late
+// map holds the tokens of those runs.
 func stepOutcomesByRunToken(jobs []*job.Job, late map[string]bool, l *violationLog) map[string]runOutcome {
 	outcomes := map[string]runOutcome{}
 	for _, j := range slices.SortedFunc(slices.Values(jobs), func(a, b *job.Job) int { return int(a.ID - b.ID) }) {

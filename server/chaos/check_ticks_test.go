@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// maxUndecidedAge limits how old a schedule's last recorded tick may be when the test reads the
-// schedule's final state.
+// maxUndecidedAge is used to detect a schedule that has stopped ticking. When the test reads a
+// schedule's final state, the last recorded tick must be no older than this.
 const maxUndecidedAge = 5 * job.Second
 
 // tickEvent is a parsed schedule event. It covers tickCount ticks, from firstPlannedAt to
@@ -21,7 +21,7 @@ type tickEvent struct {
 	action                        job.TickAction
 	firstPlannedAt, lastPlannedAt job.Time
 	tickCount                     int64
-	countIsLowerBound             bool // the server stopped counting early
+	countIsLowerBound             bool // the server stopped counting early, so the real count may exceed tickCount
 	job                           job.ID
 	recordedAt                    job.Time
 	logIndex                      uint64 // Raft log index
@@ -68,17 +68,16 @@ type tickReplay struct {
 	earliestClockAt func(at job.Time) job.Time // see earliestClockFunc
 
 	nextUndecidedTick job.Time // planned time of the first tick that has no event yet
-	// unresolvedTimesChangeAt is the time at which the schedule's timing was changed while a tick
-	// was due. After such a change, some ticks may have no event, but events must resume no later
-	// than the first tick after the change. The next event that records a tick resets this field to
-	// zero.
+	// unresolvedTimesChangeAt is set to the time of the change if the schedule's timing is changed
+	// while a tick is due. Ticks before that time are then allowed to have no event, but the first
+	// tick after it must have one. The next event that records a tick resets this field to zero.
 	unresolvedTimesChangeAt job.Time
 	queuedTick              job.Time // zero if no tick is queued
 	paused                  bool
 	lastResumedAt           job.Time // end of the most recent pause
-	// When pausing a schedule drops its queued tick, the event for the dropped tick must be
-	// followed directly by the pause event, and both events must come from the same Raft log entry.
-	// expectedPauseEventIndex is the index of that entry, or zero if no pause event is expected.
+	// expectedPauseEventIndex is the Raft log index that the next event must have, or zero if there
+	// is no such requirement. It is set when an event reports that a pause dropped the queued tick.
+	// The next event must then be the pause event, from the same log entry.
 	expectedPauseEventIndex uint64
 	expectedTickCounts      job.TickCounts
 	expectedHistory         []tickEvent // oldest first
@@ -90,8 +89,8 @@ type tickReplay struct {
 	lastJobEndedAt job.Time
 }
 
-// applyDecision checks that the event t starts at the first tick that has no event yet, and then
-// advances nextUndecidedTick past the ticks that t covers.
+// applyDecision checks that event t continues where the previous tick event ended, with no tick
+// skipped or recorded twice. It then advances nextUndecidedTick past the ticks that t covers.
 func (r *tickReplay) applyDecision(t tickEvent) {
 	counted := r.unresolvedTimesChangeAt
 	r.unresolvedTimesChangeAt = 0
@@ -159,7 +158,7 @@ func (r *tickReplay) applyNotFired(t tickEvent) {
 	switch c := r.schedule.catchUp; t.action {
 	case job.TickMissed:
 		r.expectedTickCounts.Missed += t.tickCount
-		newer := 1 // ticks count as missed only if at least this many later ticks were also due
+		newer := 1 // a tick may be recorded as missed only if this many later ticks were also due
 		if c.Policy == job.CatchUpAll {
 			newer = c.Max
 		}

@@ -207,9 +207,9 @@ func TestCheckTicksNearClockJump(t *testing.T) {
 	}
 }
 
-// After a clock is set back, the timestamps in the Raft log stop advancing until the clock catches
-// up, but a schedule resumes at the earlier wall clock time. The resume event's timestamp may
-// therefore be later than the first tick that fires after it.
+// A resume event can have a later timestamp than the first tick that fires after it. This happens
+// after a clock is set back. The event's timestamp comes from the Raft log, whose time stands still
+// until the clock catches up. The schedule, however, resumes from the earlier wall clock time.
 func TestCheckTicksResumedAfterClockJump(t *testing.T) {
 	events := eventsFromScript(t, "s", "fired 1, pause, paused 2, at 20, resume, fired 3")
 	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, intervalAnchor: scheduleEpoch}}

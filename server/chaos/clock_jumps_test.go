@@ -20,9 +20,9 @@ type clockJump struct {
 	backwardBy job.Duration
 }
 
-// earliestClockFunc returns a function that maps a Raft log timestamp to the earliest wall clock
-// time that it can correspond to. The two can differ after a clock jump, because log timestamps
-// stop advancing until the clocks catch up.
+// earliestClockFunc returns a function that takes a Raft log timestamp and returns the earliest
+// time that the wall clock may have shown when the entry was written. After a clock jump, the log
+// can be ahead of the wall clock, because log timestamps never decrease.
 func earliestClockFunc(jumps []clockJump) func(at job.Time) job.Time {
 	return func(at job.Time) job.Time {
 		earliest := at
@@ -44,8 +44,9 @@ func isInForwardJump(jumps []clockJump, at job.Time) bool {
 	})
 }
 
-// forwardJumpMargin is an upper bound on the sum of two durations: how long a node's clock stays
-// set forward, and any delay that the node adds to that clock's time when it schedules work.
+// forwardJumpMargin is how far past the target of a forward clock jump a time may lie and still be
+// attributed to that jump. It must cover how long the clock stays set forward, plus any delay that
+// the node adds when it schedules work.
 const forwardJumpMargin = job.Time(time.Minute / time.Millisecond)
 
 // maxDecisionDelay is an upper bound on how long it takes to record a tick, and on how long the

@@ -28,8 +28,9 @@ import (
 )
 
 const (
-	// commandRole and detachedChildRole are the two processes of a command that ignores termination
-	// signals. The child runs in its own session and writes the execution records.
+	// commandRole and detachedChildRole are the roles of the two processes in a test command: a
+	// parent and its child. Both ignore termination signals. The child runs in its own session and
+	// writes the execution records.
 	commandRole       = "command"
 	detachedChildRole = "hidden"
 	// These environment variables hold the path of the record file and the number of steps to run.
@@ -100,9 +101,10 @@ func (ha *harness) commandSubmission(steps int) api.Submission {
 }
 
 // startOverdueCommand submits a command that will outlast its timeout, and returns the agent that
-// started it, or nil if none did within two seconds. The fault injector can then pause exactly that
-// agent. A randomly chosen agent would rarely be running such a command, because the command is
-// short.
+// is running it. It returns nil if no agent starts the command within two seconds.
+//
+// The caller uses the result to pause an agent in the middle of such a command. Pausing a random
+// agent would rarely achieve that, because the commands are short.
 func (ha *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentProcess {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -158,7 +160,7 @@ func cancelAndRetry(ctx context.Context, c *client.Client, id job.ID) {
 	for ctxutil.Sleep(ctx, 100*time.Millisecond) {
 		_, err := c.Retry(ctx, id)
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Kind() != job.Conflict {
-			return // keep trying only after a conflict, which means that the job has not finished yet
+			return // any outcome but a conflict is final; a conflict means that the job has not finished yet
 		}
 	}
 }

@@ -28,8 +28,8 @@ func leaseFaults() []fault {
 	return []fault{
 		{name: "delay-heartbeats", baseDuration: 3 * time.Second, scalesWithLease: true, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 			// Delay the messages from agents for less than the lease duration, but deliver the
-			// messages to agents on time. The leader then receives heartbeats that do not yet list
-			// the jobs it dispatched most recently.
+			// messages to agents on time. The heartbeats that reach the leader are then outdated:
+			// they do not list the most recently dispatched jobs.
 			var links []directedLink
 			for _, p := range h.agents {
 				for _, n := range h.nodes {

@@ -50,7 +50,7 @@ func diskFaults() []fault {
 }
 
 // hangDisk freezes the leader's disk until another node becomes the leader. The old leader must
-// exit. Otherwise its heartbeats could keep it the leader, even though it cannot write.
+// exit. If it kept sending heartbeats, it could remain the leader even though it cannot write.
 func hangDisk(ctx context.Context, h *harness, _ *rand.Rand, duration time.Duration) error {
 	n, err := h.waitForLeader(ctx)
 	if err != nil {
@@ -88,9 +88,12 @@ func hangDisk(ctx context.Context, h *harness, _ *rand.Rand, duration time.Durat
 	return awaitExitAfterHang(ctx, h, n)
 }
 
-// awaitExitAfterHang waits for a node to exit after its disk hung, and checks that it logged the
-// cause. The node may keep running if the whole process was blocked, for example by a page fault in
-// a memory-mapped file. In that case it sent no heartbeats, so another node took over anyway.
+// awaitExitAfterHang waits for a node to exit after its disk hung, and checks that the node logged
+// the cause.
+//
+// It is not a violation if the node keeps running. The hang may have blocked the whole process, for
+// example through a page fault in a memory-mapped file. A blocked node sends no heartbeats, so
+// another node takes over even though it does not exit.
 func awaitExitAfterHang(ctx context.Context, h *harness, n *node) error {
 	select {
 	case <-n.process().Exited:
@@ -137,7 +140,7 @@ func fillDisk(ctx context.Context, h *harness, r *rand.Rand, duration time.Durat
 func cutPower(ctx context.Context, h *harness, duration time.Duration, nodes ...*node) error {
 	for _, n := range nodes {
 		n.allowExit()
-		n.process().pause() // prevent acknowledgments between the power cut and the kill
+		n.process().pause() // pause first, so that the node cannot acknowledge anything after the power cut
 	}
 	for _, n := range nodes {
 		if err := n.disk.cutPower(); err != nil {
@@ -156,9 +159,9 @@ func cutPower(ctx context.Context, h *harness, duration time.Duration, nodes ...
 	return nil
 }
 
-// corruptFileFault returns a fault that stops a follower and corrupts one of its files. The node
-// must either fail to start or recover from the other nodes. A node that fails to start is replaced
-// with an empty node.
+// corruptFileFault returns a fault that stops a follower and corrupts one of its files. The
+// follower must then either fail to start or recover its data from the other nodes. If it fails to
+// start, the fault replaces it with a new, empty node.
 func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand, time.Duration) error {
 	return func(ctx context.Context, h *harness, r *rand.Rand, _ time.Duration) error {
 		n, err := h.randomFollower(ctx, r)

@@ -51,7 +51,8 @@ func newLogPipe(file *os.File) (*logPipe, error) {
 	return p, nil
 }
 
-// stall stops reading and fills the pipe with zero bytes, which never reach the file.
+// stall stops reading from the pipe and fills it with zero bytes, so that the node's next write
+// blocks. The zero bytes are not copied to the log file.
 func (p *logPipe) stall() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -32,7 +32,8 @@ func stopFaults() []fault {
 			ctxutil.Sleep(ctx, duration)
 			if heals {
 				h.net.heal()
-				// Vary the delay, so that the node may or may not have discovered the new leader.
+				// Wait for a random time, so that the node is sometimes stopped before it has
+				// discovered the new leader, and sometimes after.
 				ctxutil.Sleep(ctx, time.Duration(r.IntN(300))*time.Millisecond)
 			}
 			h.stopUnderLoad(ctx, n)

@@ -20,8 +20,8 @@ type fault struct {
 	// baseDuration is the minimum duration of the fault. The actual duration is random, between
 	// baseDuration and twice that.
 	baseDuration time.Duration
-	// minNodes is the smallest number of nodes that the fault needs. needsOwnDisk is set if each
-	// node needs its own file system, which requires root.
+	// minNodes is the smallest number of nodes that the fault needs. needsOwnDisk is set if the
+	// fault needs a separate file system for each node. Creating those file systems requires root.
 	minNodes     int
 	needsOwnDisk bool
 	// needsRoot is set if the fault targets the commands of exec jobs. Agents run those commands
@@ -118,8 +118,8 @@ func processFaults() []fault {
 			if err := h.cluster.setLease(ctx, lease, 10*time.Second); err != nil {
 				return err
 			}
-			// Kill the leader, so that the next leader must work out from the replicated state
-			// alone which leases were granted.
+			// Kill the leader. The next leader then has only the replicated state from which to
+			// determine the leases that agents were granted.
 			h.recordLeaderKill()
 			h.killNode(n)
 			ctxutil.Sleep(ctx, duration)
@@ -166,8 +166,9 @@ func processFaults() []fault {
 			if err != nil {
 				return err
 			}
-			// Keep most jumps small. After a forward jump, a schedule has already handled its ticks
-			// up to the new clock time, so it does not fire again until the real time catches up.
+			// Keep most jumps small, because a forward jump stalls the schedules. They process
+			// every tick up to the new clock time. Once the clock is restored, they do not fire
+			// again until the real time reaches that point.
 			by := time.Duration(3+r.IntN(18)) * time.Second
 			if r.IntN(3) == 0 {
 				by = time.Duration(1+r.IntN(30)) * time.Minute
@@ -299,8 +300,9 @@ func networkFaults() []fault {
 				ctxutil.Sleep(ctx, 20*time.Millisecond)
 				stall = max(stall, time.Since(start))
 			}
-			// Report a new term only if the machine did not stall. A stall can cause an election on
-			// its own, through missed heartbeats.
+			// A new term is a violation only if the test machine itself did not stall. A stall
+			// delays Raft's heartbeats, which can cause an election that has nothing to do with
+			// gossip.
 			if after := h.watcher.highestTerm(); after != before && stall < 200*time.Millisecond {
 				h.violations.add(0, "the term changed from %d to %d while only gossip was blocked", before, after)
 			}

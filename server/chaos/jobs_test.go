@@ -84,8 +84,8 @@ func (jw *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.
 		s.Delay = time.Duration(200+r.IntN(2000)) * time.Millisecond
 	}
 	s.Payload = w
-	// Omit the idempotency key from a third of the jobs, so that only the request ID prevents them
-	// from being duplicated.
+	// Omit the idempotency key from a third of the jobs. This tests that the request ID alone keeps
+	// a retried submission from creating a duplicate.
 	if r.IntN(3) > 0 {
 		s.IdempotencyKey = "key-" + token
 	}

@@ -26,9 +26,9 @@ const (
 	concurrencyLimit = 3
 )
 
-// rateLimit allows a burst of 20 jobs and then one job every ten seconds. A new leader that wrongly
-// resets the limiter would allow another burst. The burst is large enough to reveal that bug
-// regardless of commit latency.
+// rateLimit allows a burst of 20 jobs and then one job every ten seconds. If a new leader had a bug
+// that reset the limiter, a second burst would start. The burst is so large that the check detects
+// this bug regardless of commit latency.
 var rateLimit = job.Rate{Key: "slow", N: 6, Per: job.Minute, Burst: 20, WhenFull: job.DropWhenFull}
 
 // submitLimited submits concurrency-limited and rate-limited jobs until ctx is done.
@@ -98,9 +98,11 @@ func (ha *harness) checkBatches(ctx context.Context, callbacks map[job.ID]int) (
 	return batches
 }
 
-// checkConcurrencyLimit counts the attempts that ran concurrently according to the agents' records
-// (invariant 14). If an agent was paused, only the time before the pause counts, because the agent
-// cannot notice that its lease has expired until it resumes.
+// checkConcurrencyLimit checks that the number of attempts running at the same time never exceeds
+// limit, according to the agents' records (invariant 14). It returns the peak.
+//
+// If an agent was paused during an attempt, the attempt is treated as ending at the pause. The
+// agent cannot notice that its lease has expired until it resumes.
 func checkConcurrencyLimit(records []executionRecord, pauses map[string][]monotonicRange, limit int, l *violationLog) (peak int) {
 	type edge struct {
 		at int64

@@ -103,7 +103,7 @@ func withRestoredNamespace(f func() error) error {
 	defer originalNS.Close()
 	err = f()
 	if e := unix.Setns(int(originalNS.Fd()), unix.CLONE_NEWNET); e != nil {
-		return errors.Join(err, e) // the thread stays locked, so it exits with its goroutine
+		return errors.Join(err, e) // leave the thread locked, so that the runtime destroys it when the goroutine exits
 	}
 	runtime.UnlockOSThread()
 	return err
@@ -165,6 +165,6 @@ func (n *netNamespaces) applyBlockedLinks(cut, cutUDP map[directedLink]bool) err
 	if len(lines) == 0 {
 		return nil
 	}
-	slices.Sort(lines) // add rules before deleting any
+	slices.Sort(lines) // "add" sorts before "del", so new rules are in place before old ones are removed
 	return runIP(strings.Join(lines, "\n"))
 }

@@ -171,8 +171,8 @@ func (c *cluster) generateKeyFile(ctx context.Context) error {
 	if p.ExitErr != nil {
 		return fmt.Errorf("orrery cluster key: %w", p.ExitErr)
 	}
-	// The spawn function wrote a header line to the file before the key. Turn that line into a
-	// comment.
+	// The key file starts with a header line that the spawn function wrote. Comment that line out,
+	// so that it is not parsed as a key.
 	text, err := os.ReadFile(c.clusterKeyFile)
 	if err != nil {
 		return err

@@ -62,7 +62,7 @@ func (w *outputWorkload) submitAndFollowLoop(ctx, streamCtx context.Context, see
 		}
 		j, err := c.Submit(ctx, api.Submission{Type: outputJobType, Payload: p, MaxAttempts: 20, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}})
 		if err != nil {
-			continue // the job may exist, but its stream is not checked
+			continue // the submission may have succeeded anyway, but such a job's stream is not checked
 		}
 		w.streamReaderWG.Go(func() {
 			w.readStream(streamCtx, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{jobID: j.ID, linesPerAttempt: p.LineCount})
@@ -107,9 +107,9 @@ type streamChecker struct {
 	bytesRead, bytesMissing int64
 }
 
-// checkPart checks that p starts where the previous part ended, or else that p.Missing is the
-// number of bytes that were skipped. It returns a description of the problem, or "" if there is
-// none.
+// checkPart checks that p has the bytes expected at the reader's position in the stream. If the
+// stream skipped any bytes, p.Missing must say how many. checkPart returns a description of the
+// problem, or "" if there is none.
 func (c *streamChecker) checkPart(p *api.JobPart) (problem string) {
 	if p.Attempt < c.attempt || c.finished {
 		return fmt.Sprintf("got a part of attempt %d after attempt %d", p.Attempt, c.attempt)

@@ -199,7 +199,7 @@ func (n *network) proxyTCPAndUDP(host, target string) (string, error) {
 // proxyConn forwards a connection to the host behind the proxy.
 func (n *network) proxyConn(c net.Conn, to, target string) {
 	defer c.Close()
-	from := clientsHostName // with namespaces, only clients use proxies, so the slow lookup is skipped
+	from := clientsHostName // with network namespaces, only clients use the proxies, so there is no need to look up the sender
 	if n.netNamespaces == nil {
 		from = connectionOwner(c)
 	}
@@ -213,7 +213,8 @@ func (n *network) proxyConn(c net.Conn, to, target string) {
 	}
 	d, err := net.DialTimeout("tcp", target, 5*time.Second)
 	if err != nil {
-		// A reset is the closest that a proxy can get to "connection refused".
+		// The target is unreachable. The proxy has already accepted the connection and can no
+		// longer refuse it, so reset it instead.
 		_ = c.(*net.TCPConn).SetLinger(0)
 		return
 	}

@@ -149,9 +149,9 @@ func (rw *registerWorkload) requestOnce(ctx context.Context, node int, method, p
 	return r
 }
 
-// requestWithRetry sends a write. Unless the write succeeds or conflicts, requestWithRetry sends it
-// once more, to another node and with the same request ID. The second result is true if the outcome
-// is unknown.
+// requestWithRetry sends a write to a random node. If the write neither succeeds nor conflicts, it
+// is retried once on the next node, with the same request ID. The open result is true if the
+// outcome is still unknown.
 func (rw *registerWorkload) requestWithRetry(ctx context.Context, r *mrand.Rand, method, path string, body any) (a response, open bool, node int) {
 	request := rand.Text()
 	node = r.IntN(len(rw.addrs))
@@ -280,8 +280,8 @@ func (rw *registerWorkload) checkReadYourWrite(ctx context.Context, x *register,
 	}
 	node := r.IntN(len(rw.addrs))
 	a := rw.requestOnce(ctx, node, http.MethodGet, x.path()+"?min_index="+strconv.FormatUint(w.logIndex, 10), "", nil)
-	// The read must also return at least the revision reported in the write's response. That
-	// revision may be newer than the one that the write created.
+	// Check the revision as well as the log index. The write's response may show a newer revision
+	// than the write itself created, and the read must not return anything older than that.
 	if a.succeeded() && (a.logIndex < w.logIndex || a.decodedBody.Rev < w.decodedBody.Rev) {
 		rw.violations.add(5, "register %d: wrote revision %d at index %d, but node %d with min_index=%d returned revision %d at index %d",
 			x.jobID, w.decodedBody.Rev, w.logIndex, node+1, w.logIndex, a.decodedBody.Rev, a.logIndex)

@@ -20,9 +20,9 @@ import (
 // retriedJobType is the type of the jobs that retryWorkload submits. No agent handles them.
 const retriedJobType = "repeat"
 
-// maxRetryAge is the maximum age at which a request may still be resent. It is well below the
-// cluster's retention period for request IDs, because each forward clock jump can shorten that
-// period by up to a minute.
+// maxRetryAge is how long after its first attempt a request may still be resent. The cluster must
+// still remember the request's ID at that point. The value is well below the retention period for
+// request IDs, because each forward clock jump can shorten that period by up to a minute.
 const maxRetryAge = 4 * time.Minute
 
 // retryWorkload tests request IDs. It repeats requests later and on other nodes, and it reuses
@@ -36,7 +36,7 @@ type retryWorkload struct {
 	jobCountByToken        map[string]int  // number of jobs in each request
 	mustBeRejectedTokens   map[string]bool // tokens of requests that reuse the ID of a different request
 	replayCount            int             // repeated requests that got the stored response
-	mismatchedRequestCount int             // requests with a reused ID that got a response
+	mismatchedRequestCount int             // answered requests that reused the ID of a different request
 }
 
 // sentRequest is a request that may be repeated with the same ID.

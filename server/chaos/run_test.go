@@ -25,8 +25,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// nextReaderID gives each read in readFromPausedNode its own client ID, because the operations of
-// one client must not overlap.
+// nextReaderID generates a new client ID for each read in readFromPausedNode. Those reads run
+// concurrently, and the linearizability checker expects each client to have only one operation in
+// progress.
 var nextReaderID atomic.Int64
 
 // runChaos performs one run of the suite, from startup to the last check.
@@ -278,7 +279,7 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 		}
 		checkFeedsMatch(n.name, feed, seen, ha.violations)
 		if len(feed) > 0 && len(seen) > 0 && feed[0].ID == seen[0].ID {
-			seen = feed // use the longest feed as the reference
+			seen = feed // this feed starts at the same event, so make it the reference for the remaining nodes
 		}
 	}
 	dispatches := checkJobLifecycles(seen, ha.violations)

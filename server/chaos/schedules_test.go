@@ -110,8 +110,8 @@ type scheduleWorkload struct {
 // operation's outcome is known before the timeout expires.
 const operationTimeout = 60 * time.Second
 
-// retryUntilDone calls the do function until it succeeds, and reports whether it succeeded. A
-// rejection or a timeout is a violation.
+// retryUntilDone retries an operation until it succeeds, and reports whether it succeeded. It
+// records a violation if the operation times out or gets a 4xx status other than 409 or 429.
 func (w *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, description string, do func(ctx context.Context, c *client.Client) error) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
@@ -156,7 +156,7 @@ func (w *scheduleWorkload) recreate(ctx context.Context, r *rand.Rand, t schedul
 	if !w.retryUntilDone(ctx, r, "deleting schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		err := c.DeleteSchedule(ctx, t.name, client.Precondition{})
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusNotFound {
-			return nil // an earlier request deleted the schedule
+			return nil // an earlier attempt of this request already deleted the schedule
 		}
 		return err
 	}) {
@@ -165,9 +165,10 @@ func (w *scheduleWorkload) recreate(ctx context.Context, r *rand.Rand, t schedul
 	return w.create(ctx, r, t)
 }
 
-// maxNextTickDistance is how far in the future a schedule's next tick may be. If the tick is
-// further away, the suite recreates the schedule. Otherwise, after the clock jumps forward and then
-// back, the schedule would not fire again until the clock caught up.
+// maxNextTickDistance is how far in the future a schedule's next tick may be before the suite
+// recreates the schedule. A forward clock jump can push the next tick far ahead. If the schedule
+// were not recreated, it would stay idle after the clock was restored, until the real time reached
+// that tick.
 const maxNextTickDistance = 30 * time.Second
 
 // run creates a schedule and performs its periodic action until ctx is done.
@@ -223,7 +224,7 @@ func (w *scheduleWorkload) pause(ctx context.Context, r *rand.Rand, t scheduleCa
 		}
 		_, err := c.PauseSchedule(ctx, t.name, "chaos", until)
 		if e, ok := errors.AsType[*client.Error](err); ok && autoResume && e.Status == http.StatusBadRequest {
-			return errors.New(e.Detail) // the requested resume time has already passed, so retry
+			return errors.New(e.Detail) // the resume time has already passed; return a plain error, so that retryUntilDone tries again
 		}
 		return err
 	})

@@ -31,8 +31,8 @@ type twinWorkload struct {
 	preconditionFailureCount int
 }
 
-// counterBounds is the range of a counter's valid values: from ackedValue to ackedValue +
-// unknownWriteCount.
+// counterBounds describes the values that a counter may have. The minimum is ackedValue. Each write
+// with an unknown outcome may have added 1, so the maximum is ackedValue + unknownWriteCount.
 type counterBounds struct{ ackedValue, unknownWriteCount int }
 
 const sharedCounterField = "sum"
@@ -51,8 +51,8 @@ func (w *twinWorkload) run(ctx context.Context, seed, workerID uint64) {
 			w.incrementSharedCounter(ctx, c, agent)
 			continue
 		}
-		// After an update with an unknown outcome, switch to a new field, because that update may
-		// still be in flight and change the old field later.
+		// If an update is not acknowledged, use a new field for later updates. The unacknowledged
+		// update may still be in flight, and could overwrite a later value in the old field.
 		name := fmt.Sprintf("w%d-%d", workerID, fieldGeneration[agent])
 		if !w.setOwnCounter(ctx, c, agent, name) {
 			fieldGeneration[agent]++

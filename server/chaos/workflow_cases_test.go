@@ -272,7 +272,7 @@ steps:
   - {id: c, does(c, ${{ steps.a.output }}c, 3)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			o := runOutcome{state: job.RunCompleted, output: `"ac"`, completedSteps: append([]string{"a", "c"}, in.Items...)}
-			for i, name := range []string{"a", "", "c"} { // exactly one step or item failed before the retry
+			for i, name := range []string{"a", "", "c"} { // record the one step or item that failed before the run was retried
 				if in.isFailingStep(i + 1) {
 					o.failedSteps = []string{name}
 				}

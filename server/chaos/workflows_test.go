@@ -26,9 +26,10 @@ type workflowWorkload struct {
 
 	mu   sync.Mutex
 	runs []*workflowRun
-	// clockDelayedTokensOrWorkflows holds two kinds of keys. One is the token of a run that a
-	// forward clock jump has delayed. The other is the name of a workflow whose runs are waiting
-	// behind a delayed run. The map is nil until isRunDelayedByClockJump fills it.
+	// clockDelayedTokensOrWorkflows records the runs that a forward clock jump has delayed, by run
+	// token. If a delayed run has a concurrency key, the map also holds the name of its workflow,
+	// because other runs of that workflow may be waiting for the key. The map is nil until
+	// isRunDelayedByClockJump fills it.
 	clockDelayedTokensOrWorkflows map[string]bool
 }
 
@@ -40,8 +41,8 @@ type workflowRun struct {
 	id job.ID
 }
 
-// retryUntilDone calls the do function until it succeeds or returns a conflict, which means that
-// the operation is no longer possible. A timeout is a violation.
+// retryUntilDone retries an operation until it succeeds or returns a conflict. A conflict means
+// that the operation is no longer possible. A timeout is recorded as a violation.
 func (w *workflowWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, description string, do func(ctx context.Context, c *client.Client) error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()

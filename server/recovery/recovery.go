@@ -74,9 +74,9 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 	}
 	r.Cluster, r.LastCommandTime = cmp.Or(r.machine.ClusterID(), r.dataDir.ClusterID()), r.machine.LastEntryTime()
 	if r.logFromOtherCluster = r.dataDir.ClusterID() != "" && r.dataDir.ClusterID() != r.Cluster; r.logFromOtherCluster {
-		// The database and the log come from different clusters, so treat the log as unusable. The
-		// terms and indexes of two clusters can match by chance, so the log may look as if it
-		// continues the database. Even then, the log must never be replayed.
+		// The log belongs to a different cluster than the database, so it must never be replayed.
+		// Mark it as unusable even if it appears to continue the database: the terms and indexes of
+		// two clusters can match by chance.
 		r.RecoveryInspection = cluster.RecoveryInspection{UnusableLogReason: r.dataDir.ClusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
 		r.LastUsableIndex, r.LastUsableTerm = r.machine.AppliedPosition()
 	}
@@ -93,9 +93,9 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 // chooseDatabase selects the database to recover, and opens and inspects it. It normally selects
 // the live database.
 //
-// The live database is empty if the node was waiting for a copy from the leader. In that case,
-// chooseDatabase selects the latest quarantined database. However, it keeps the empty database if
-// replaying the log alone would recover at least as many entries.
+// If the node was waiting for a copy from the leader, the live database is empty. chooseDatabase
+// then compares two options: the latest quarantined database, and the empty database with the log
+// replayed into it. It selects the quarantined database only if that recovers more entries.
 func (r *Recovery) chooseDatabase(ctx context.Context) error {
 	live := r.dataDir.EntryPath(datadir.DatabaseDir)
 	err := r.openDatabaseAndChooseLog(ctx, live)
@@ -115,8 +115,9 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 	return r.openDatabaseAndChooseLog(ctx, live)
 }
 
-// openDatabaseAndChooseLog opens the database in dbDir. It then selects either the live log or the
-// quarantined log, whichever would bring that database further up to date if it were replayed.
+// openDatabaseAndChooseLog opens the database in dbDir and selects the log to replay into it. The
+// candidates are the live log and the quarantined log. It selects the one that recovers more recent
+// entries.
 func (r *Recovery) openDatabaseAndChooseLog(ctx context.Context, dbDir string) (err error) {
 	if err := r.closeMachine(); err != nil {
 		return err
@@ -194,9 +195,8 @@ func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
 // moveFilesIntoPlace puts the selected database and log in their normal locations in the data
 // directory, and reopens the database for writing. It returns the paths that it moved aside.
 func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err error) {
-	// The replace function moves the named entry of the data directory aside. If the "from"
-	// argument is not empty, it must be the path of a subdirectory of that entry. The subdirectory
-	// then takes the entry's place.
+	// replace moves an entry of the data directory aside. If from is not empty, it is the path of a
+	// subdirectory of that entry, which is then renamed to take the entry's place.
 	replace := func(name, from string) {
 		if err != nil {
 			return

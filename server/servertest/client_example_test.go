@@ -36,7 +36,7 @@ func Example_submit() {
 		s.Timeout = time.Minute
 	})
 	if err != nil {
-		fmt.Println(err) // the job was not submitted, unless the error's kind is job.Unknown
+		fmt.Println(err) // if the error's kind is job.Unknown, the job may exist; otherwise it was not submitted
 		return
 	}
 	receipt, err := client.Wait[Receipt](ctx, c, j.ID)
@@ -155,8 +155,8 @@ func Example_events() {
 		fmt.Println(err)
 		return
 	}
-	// If After points to the zero EventID, the feed starts at the first event. If After is nil,
-	// only new events are returned.
+	// Set After to a pointer to the zero EventID to read the feed from its first event. Leave After
+	// nil to receive only new events.
 	opts := client.EventOptions{After: new(job.EventID), Jobs: []job.ID{j.ID}}
 	for e, err := range c.Events(ctx, opts) {
 		if err != nil {
@@ -224,7 +224,7 @@ func Example_putSchedule() {
 		fmt.Println(p.Local, p.Zone)
 	}
 
-	// With Absent, the request fails if a schedule with this name already exists.
+	// The Absent precondition makes the request fail if a schedule with this name already exists.
 	_, err = c.PutSchedule(ctx, "nightly", nightly, client.Precondition{Absent: true})
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		fmt.Println(e.Code)

@@ -307,8 +307,8 @@ func (s *rawSession) startAttempt(ctx context.Context, d *wire.Dispatch) {
 	result := jsonObject{"outcome": "completed"}
 	maps.Copy(result, script.RawResult)
 	time.AfterFunc(time.Duration(script.RunMillis)*time.Millisecond, func() { s.runOnLoop(ctx, func() { s.finishAttempt(at, result) }) })
-	// The server ignores an invalid result. Make the agent drop the result after a while, so that
-	// the server treats the attempt as lost.
+	// The scripted result may be invalid, in which case the server ignores it. Drop the result
+	// after a minute, so that the server treats the attempt as lost instead of waiting forever.
 	time.AfterFunc(time.Minute, func() { s.runOnLoop(ctx, func() { delete(s.unackedResults, at) }) })
 }
 

@@ -59,7 +59,7 @@ func (e *episode) restoreBackup(n int, query string) {
 func (e *episode) checkState() {
 	e.asyncRequestWG.Wait()
 	e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/verify", MustSucceed: true})
-	synctest.Wait() // nothing is committed until this goroutine lets time pass
+	synctest.Wait() // virtual time stands still from here on, so no commits happen during the checks below
 	for _, ns := range e.fetchNamespaces() {
 		jobs := listAll[jobSummary](e, ns.Name, "/v1/jobs?limit=500", "jobs")
 		runs := listAll[runSummary](e, ns.Name, "/v1/runs?limit=500", "runs")
@@ -160,7 +160,7 @@ func (e *episode) checkRuns(namespace string, w workflowSummary, runs []runSumma
 	want, ambiguous := stateCounts{}, false
 	for _, r := range runs {
 		switch {
-		case r.Workflow != w.Name, r.LoopStep != "": // a nested run that executes one item of a loop
+		case r.Workflow != w.Name, r.LoopStep != "": // skip the runs of other workflows, and nested runs that execute one item of a loop
 		case r.CreatedAt < w.CreatedAt: // the run belongs to a deleted workflow of the same name
 		case r.CreatedAt == w.CreatedAt:
 			ambiguous = true
@@ -192,8 +192,8 @@ func (e *episode) checkDefinition(namespace string, r runSummary) bool {
 		}
 		var stored struct{ Source string }
 		e.get(namespace, fmt.Sprintf("/v1/workflows/%s?version=%d", r.Workflow, r.Version), &stored)
-		// Compare with the marker in the stored source, because injectEdgeValue may have replaced
-		// the original marker.
+		// Take the expected marker from the stored source. The marker that was generated may not be
+		// the one that was stored, because injectEdgeValue can change the request.
 		if got, want := definitionMarkerPattern.FindString(string(s.Output)), definitionMarkerPattern.FindString(stored.Source); got != want {
 			e.failf("run %d executed %s, but version %d of workflow %s is %s", r.ID, got, r.Version, r.Workflow, want)
 		}

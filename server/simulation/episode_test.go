@@ -48,7 +48,7 @@ const (
 	doSleep      = "sleep"      // let time pass
 	doFailover   = "failover"   // change the leader; the election takes Duration
 	doRestart    = "restart"    // restart the server while the agents keep running
-	doOutage     = "outage"     // stop the server and the agents for Duration; this skips virtual time cheaply, because nothing runs
+	doOutage     = "outage"     // stop the server and the agents for Duration, which is a cheap way to skip virtual time
 	doAudit      = "audit"      // check the invariants and take a backup
 	doRestore    = "restore"    // restore the backup that BackupsAgo selects; Path is the query string
 	doStartAgent = "start"      // start Agent unless it is running
@@ -82,7 +82,7 @@ func newEpisode(t *testing.T, dir string, seed uint64) *episode {
 	e := &episode{t: t, dir: dir, agents: map[string]*simulatedAgent{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[seenIDsKey][]job.ID{}}
 	e.raftLog = &fakeRaftLog{dir: dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, rand: rand.New(rand.NewPCG(seed, 1))}
 	if seed%2 == 1 {
-		e.schedulerMaxGroupBytes = 8 << 10 // so small that most groups are spilled to the database
+		e.schedulerMaxGroupBytes = 8 << 10 // a tiny budget, so that the scheduler spills most groups to the database
 	}
 	return e
 }

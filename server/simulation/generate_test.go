@@ -65,7 +65,8 @@ func generateOperations(seed uint64, n int) []operation {
 		if len(b.ops) >= restore {
 			restore += opsPerAudit/2 + b.IntN(2*opsPerAudit)
 			b.add(operation{MethodOrAction: doRestore, BackupsAgo: pick(b, 0, 0, 1), Path: pick(b, "", "", "&pause_schedules=true")})
-			// Use the resources again, to expose stale in-memory state that survived the restore.
+			// Use schedules and workflows right after the restore, to expose any stale in-memory
+			// state that survived it.
 			for _, family := range longLivedResourceFamilies {
 				b.emitBurstOnResource(family)
 			}
@@ -91,9 +92,9 @@ func expandWeights(family []weightedGenerator) (generators []func(*opBuilder)) {
 	return generators
 }
 
-// emitBurstOnResource emits a series of operations on one resource, and leaves time for each to
-// take effect. Each edit then finds the resource in the state that the previous edit left it in,
-// which rarely happens with independent random operations.
+// emitBurstOnResource emits a series of operations on a single resource, with occasional sleeps to
+// let them take effect. This tests sequences of edits that build on each other, which independent
+// random operations rarely produce.
 func (b *opBuilder) emitBurstOnResource(family []weightedGenerator) {
 	b.namespace, b.burstNameIndex = "", 1+b.IntN(60)
 	generators := expandWeights(family)

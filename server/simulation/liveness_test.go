@@ -43,8 +43,9 @@ func (e *episode) checkLiveness() {
 	e.waitUntilSettled("does not end after it was cancelled", (*unfinishedWorkView).cancelAll)
 }
 
-// waitUntilSettled advances time until the callback named "outstanding" returns an empty list for
-// every namespace. It returns the last view of each namespace, or nil if the test has failed.
+// waitUntilSettled advances time until no namespace has outstanding work. The callback lists a
+// namespace's outstanding work as API paths. waitUntilSettled returns the last view of each
+// namespace, or nil if the test has failed.
 func (e *episode) waitUntilSettled(problem string, outstanding func(*unfinishedWorkView) []string) []*unfinishedWorkView {
 	deadline := time.Now().Add(settleTimeout)
 	for pause := 15 * time.Second; e.failureCount.Load() == 0; pause += pause / 2 {
@@ -192,8 +193,8 @@ func (v *unfinishedWorkView) checkExplanations() {
 }
 
 // waitCausesByPath yields the API path of each piece of unfinished work, along with the valid
-// reasons for it to wait. Each reason is represented by a word or value that must appear in the
-// API's explanation of that reason.
+// reasons for it to wait. Each reason is a string to look for in the API's explanation, such as the
+// ID of an unfinished dependency.
 func (v *unfinishedWorkView) waitCausesByPath(yield func(path string, causes []string) bool) {
 	for _, r := range v.unfinishedRuns {
 		if !yield(fmt.Sprintf("/v1/runs/%d", r.ID), v.runWaitCauses(r)) {
@@ -237,9 +238,9 @@ func (v *unfinishedWorkView) jobWaitCauses(j *model.Job) (causes []string) {
 		if err != nil {
 			continue
 		}
-		// A job waits for a failed dependency to be retried in two cases: the job's policy is
-		// "wait", or the job itself was retried. The API does not expose the second case, so read
-		// that information from the dependency's stored row.
+		// A failed dependency is still a reason to wait if j is waiting for that dependency to be
+		// retried. This happens if j's policy is "wait", or if j itself was retried. The API does
+		// not expose the second case, so consult the dependency's stored row.
 		awaitingRetry := slices.Contains(model.CopyRelations(dependency).DependentsAwaitingRetry, j.ID)
 		if !dependency.State.Terminal() || awaitingRetry && dependency.State != job.Completed {
 			causes = append(causes, id.String())
@@ -340,8 +341,9 @@ func (v *unfinishedWorkView) batchWaitCauses(b *model.Batch) (causes []string) {
 	if b.State != job.BatchCancelling && slices.ContainsFunc(v.unfinishedJobs, func(j *model.Job) bool { return j.Batch == b.ID }) {
 		causes = append(causes, "jobs")
 	}
-	// Cancelling a batch does not cancel the callback jobs of its nested batches. Those jobs count
-	// as a reason to wait only if the batch has no other unfinished job.
+	// Cancelling a batch does not cancel the callback jobs of its nested batches, so the batch may
+	// have to wait for them. Accept them as a reason only when they are the batch's last unfinished
+	// jobs.
 	if b.State == job.BatchCancelling && !slices.ContainsFunc(v.unfinishedJobs, func(j *model.Job) bool { return j.Batch == b.ID && j.CallbackOf == 0 }) {
 		for _, j := range v.unfinishedJobs {
 			if j.Batch == b.ID {

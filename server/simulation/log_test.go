@@ -99,8 +99,8 @@ type fakeRaftLog struct {
 	rand                   *rand.Rand
 	lastIndex, currentTerm uint64
 	records                []*logRecord
-	// highestIssuedID and highestRevisionByJob include the values issued by log entries that a
-	// restore has since discarded.
+	// highestIssuedID and highestRevisionByJob are the highest values ever issued. A restore does
+	// not reset them, so that the test can detect a value that is issued again.
 	highestIssuedID      job.ID
 	highestRevisionByJob map[job.ID]uint64
 }
@@ -144,8 +144,9 @@ func (l *fakeRaftLog) checkNoIDOrRevisionReuse(m *fsm.Machine, index uint64) {
 		}
 	}
 	for id, rev := range seen {
-		// Check the revision only if this entry changed the job's row. An event that leaves the row
-		// unchanged may still show the lower revision from the backup.
+		// Check the revision only if this entry changed the job's row. After a restore, an
+		// unchanged row still has its revision from the backup, which may be lower than the highest
+		// revision seen.
 		if j, err := m.Job(context.Background(), id); err == nil && slices.Contains(j.EventIndexes, index) && rev < l.highestRevisionByJob[id] {
 			l.failTest("entry %d gives job %d revision %d after %d", index, id, rev, l.highestRevisionByJob[id])
 		}
@@ -208,8 +209,8 @@ type fakeConsensus struct {
 	proposer       *proposer.Proposer
 	onLeaderChange func(id string)
 	startupChecked chan struct{}
-	// betweenTermsFuncCh carries functions for Run to call while the leader's services are stopped.
-	// A function can call its "next" argument to advance to a new term.
+	// betweenTermsFuncCh sends a function to Run, which stops the leader's services and then calls
+	// that function. The function receives a callback, next, that advances to a new term.
 	betweenTermsFuncCh chan func(next func())
 	leadingTerm        atomic.Uint64 // zero while there is no leader
 	// inflightEntryLost is set when an entry is lost before it is committed. The later entries of
@@ -252,7 +253,7 @@ func (f *commitFuture) Error() (err error) {
 	}
 	f.results, err = c.log.commit(c.nodeConfig.Machine, f.data)
 	if deposed {
-		return raft.ErrLeadershipLost // simulates an entry that the next leader commits
+		return raft.ErrLeadershipLost // the entry was committed, as if by the next leader, but the proposer does not learn that
 	}
 	return err
 }

@@ -188,7 +188,7 @@ func (r *replica) describeRowDifferences() string {
 	for _, rec := range r.log[:r.nextRecordIndex+1] {
 		before := reference.machine.LastID()
 		reference.apply(rec)
-		for id := before + 1; rec.SnapshotPath == "" && id <= reference.machine.LastID(); id++ { // a restore skips IDs
+		for id := before + 1; rec.SnapshotPath == "" && id <= reference.machine.LastID(); id++ { // ignore restores, which advance LastID without creating rows for the skipped IDs
 			ids = append(ids, id)
 		}
 	}

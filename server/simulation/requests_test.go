@@ -14,12 +14,13 @@ var generatorFamilies = [][]weightedGenerator{
 	workflowRequests, agentRequests, clusterRequests, readRequests, faultOperations, randomScenarios(),
 }
 
-// longLivedResourceFamilies are the families whose resources are defined once and then used in the background.
+// longLivedResourceFamilies holds the generators for schedules and workflows. These resources are
+// defined once, and the server then keeps using them in the background.
 var longLivedResourceFamilies = [][]weightedGenerator{scheduleRequests, workflowRequests}
 
-// randomJobType returns a random job type. One possible result is "orphan", which no agent handles.
-// Similarly, no agent serves the "idle" queue that randomQueue can return. The type "alarm" is not
-// among the results, because only clients submit jobs of that type.
+// randomJobType returns a random job type. It sometimes returns "orphan", a type that no agent
+// handles (like the "idle" queue in randomQueue). It never returns "alarm", because only clients
+// submit jobs of that type.
 func (b *opBuilder) randomJobType() string {
 	return pick(b, "work", "work", "work", "work", "work", "mail", "mail", "raw", "raw", "raw", "orphan")
 }
@@ -261,7 +262,8 @@ func (b *opBuilder) randomScheduleTiming() jsonObject {
 
 var scheduleRequests = []weightedGenerator{
 	{24, func(g *opBuilder) {
-		// A job that outlasts the interval makes ticks overlap.
+		// One of the two templates runs for 4 seconds. If the schedule's interval is shorter, the
+		// jobs of consecutive ticks overlap.
 		target := jsonObject{"template": pick(g, g.randomTemplate(), jsonObject{"type": "work", "payload": jsonObject{"ms": 4000}})}
 		if g.chance(45) {
 			target = withFields(jsonObject{"workflow": g.randomWorkflowName()}, g.randomFields(50, "input", g.randomRunInput()))

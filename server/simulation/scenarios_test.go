@@ -108,7 +108,7 @@ var scenarios = []weightedGenerator{
 		g.put("/v1/namespaces/spare", nil)
 		g.delete("/v1/namespaces/spare")
 	}},
-	{0, func(g *opBuilder) { // more dependents than one log entry can release
+	{0, func(g *opBuilder) { // a job with so many dependents that releasing them takes more than one log entry
 		g.post("/v1/jobs", jsonObject{"type": "orphan"})
 		g.post("/v1/jobs/batch", slices.Repeat([]jsonObject{{"type": "orphan", "retention": "1s", "depends_on": []string{"@job:0"}}}, 501))
 		g.post("/v1/jobs/@job:501/cancel", nil)
@@ -121,7 +121,7 @@ var scenarios = []weightedGenerator{
 		}
 		g.sleep(10 * time.Second)
 	}},
-	{0, func(g *opBuilder) { // state that expires: a longer lease, a rate, a sticky key and finished operations
+	{0, func(g *opBuilder) { // state that is removed when it expires: an old lease, a rate limit, a sticky key and finished operations
 		g.post("/v1/jobs", jsonObject{"type": "work", "placement": "sticky spare", "rate": []jsonObject{{"key": "spare", "n": 1, "per": "1s"}}})
 		g.patch("/v1/settings", jsonObject{"lease": "10s"})
 		g.sleep(time.Minute)

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 // TestSimulation runs random episodes.
 func TestSimulation(t *testing.T) {
 	total, start := *flagTotalOps, time.Now()
-	if testing.Short() { // -short is used together with the race detector
+	if testing.Short() { // -short runs usually have the race detector enabled, which is slow
 		total = min(total, 1000)
 	}
 	t.Cleanup(func() {

@@ -6,8 +6,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// workflowNames lists the names of the generated workflows. A workflow starts only workflows that
-// come after it in this list, so chains of runs that start other runs stay short.
+// workflowNames lists the names of the generated workflows. A workflow may start only the workflows
+// that follow it in this list: w2 can start w3, but not w1. This prevents endless chains of runs.
 var workflowNames = []string{"w1", "w2", "w3"}
 
 func (b *opBuilder) randomWorkflowName() string { return b.pickName(workflowNames...) }
@@ -15,7 +15,8 @@ func (b *opBuilder) randomWorkflowName() string { return b.pickName(workflowName
 // customEventTypeFor returns the type of the custom events that can trigger the named workflow.
 func customEventTypeFor(workflow string) string { return "order." + workflow }
 
-// randomCustomEvent returns a custom event that can trigger none of the workflows except those listed.
+// randomCustomEvent returns a custom event that triggers either one of the given workflows or no
+// workflow.
 func (b *opBuilder) randomCustomEvent(workflows []string) jsonObject {
 	typ := "order.paid"
 	if len(workflows) > 0 && b.chance(60) {

@@ -90,7 +90,7 @@ func (p *agentPool) connectAll(ctx, agentCtx context.Context, cfg agentPoolConfi
 			}
 		})
 	}
-	for range cfg.connectConcurrency { // acquire every slot, to wait for the agents that are still connecting
+	for range cfg.connectConcurrency { // wait for the agents that are still connecting, by acquiring every slot of the semaphore
 		if err := wait(semaphore); err != nil {
 			return err
 		}
@@ -197,11 +197,12 @@ var errJobsStalled = errors.New("the benchmark's jobs are not being executed")
 // jobStallTimeout is how long the benchmark waits for the next result before it gives up.
 const jobStallTimeout = 30 * time.Second
 
-// waitForResults waits until every acknowledged job has a recorded result.
+// waitForResults waits until the cluster has responded to a result for every submitted job that it
+// acknowledged.
 //
-// A result that the cluster told an agent to discard also counts as recorded. However, the job of a
-// discarded result may still be unfinished. So if any result was discarded, waitForResults also
-// waits until the cluster reports no unfinished jobs.
+// The cluster either records a result or tells the agent to discard it. A discarded result may
+// leave its job unfinished. If any result was discarded, waitForResults therefore also waits until
+// the queue has no unfinished jobs.
 func (b *benchmark) waitForResults(ctx context.Context) error {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()

@@ -65,8 +65,8 @@ type progressStage struct {
 // the results are invalid.
 var ErrCountMismatch = errors.New("the cluster's job counts do not match the benchmark's")
 
-// cleanupTimeout limits the total time for verification and cleanup. These two steps run even after
-// Ctrl-C. If the cleanup stops making progress, it fails sooner, after jobStallTimeout.
+// cleanupTimeout limits the total time for verification and cleanup, which run even after Ctrl-C. A
+// cleanup that makes no progress for jobStallTimeout fails without waiting this long.
 const cleanupTimeout = 10 * time.Minute
 
 // Run runs a benchmark and returns its report. The report is nil if nothing was measured.

@@ -57,10 +57,11 @@ func (s *loadWorker) nextAgentNumber() uint64 {
 // agentIDDigits is the number of digits in the numeric suffix of an agent's ID.
 const agentIDDigits = 5
 
-// newCallTemplate renders an HTTP request that calls one agent. It also returns the offset in the
-// request at which the digits of the agent's ID start.
+// newCallTemplate builds a reusable HTTP request that calls one agent. It also returns the byte
+// offset of the digits in the agent's ID, so that fillCallTemplate can overwrite them for each
+// call.
 //
-// If the all argument is true, the request calls every agent instead, and the offset is 0.
+// If the "all" argument is true, the request calls every agent instead, and the offset is 0.
 func newCallTemplate(c templateConfig, all bool) (t *requestTemplate, agent int) {
 	payload := make([]byte, c.payloadBytes-2-timestampDigits)
 	for i := range payload {

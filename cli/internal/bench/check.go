@@ -57,15 +57,15 @@ func (c *CountCheck) describeMismatch(complete bool) string {
 	return ""
 }
 
-// fetchServerJobCounts returns the queue's job counts by state. It also returns the number of jobs
-// that retention has deleted since the benchmark started.
+// fetchServerJobCounts returns the queue's job counts by state, and the number of jobs that
+// retention has deleted since the benchmark started.
 //
-// The number of deleted jobs comes from a metric that covers all queues, not just the benchmark's
-// queue. So if none of the benchmark's jobs can have expired yet, the function ignores the metric
-// and reports zero deleted jobs.
+// The number of deleted jobs comes from a metric that covers all queues. While the benchmark's jobs
+// are too new to have expired, any deletions belong to other queues, so the function reports zero.
 //
-// Otherwise, the job counts and the metric must describe the same moment. The function reads the
-// metric before and after fetching the counts, and retries until the two readings are equal.
+// Once the jobs can expire, a deletion during the fetch would make the two results inconsistent.
+// The function therefore reads the metric before and after fetching the counts, and retries until
+// the two readings are equal.
 func (b *benchmark) fetchServerJobCounts(ctx context.Context) (byState map[job.State]int64, deleted int64, err error) {
 	for start := time.Now(); time.Since(start) < retentionSweepTimeout; {
 		before := b.countDeletedJobs(ctx)
@@ -87,8 +87,8 @@ func (b *benchmark) fetchServerJobCounts(ctx context.Context) (byState map[job.S
 	return nil, 0, fmt.Errorf("the cluster has been deleting expired jobs continuously for %s, so the counts are not stable", retentionSweepTimeout)
 }
 
-// retentionSweepTimeout is the longest that the benchmark waits for a moment when the cluster is
-// not deleting expired jobs.
+// retentionSweepTimeout limits how long fetchServerJobCounts waits for the cluster to stop deleting
+// expired jobs.
 const retentionSweepTimeout = 3 * time.Minute
 
 // countDeletedJobs returns the number of jobs that retention has deleted, summed over all nodes.
@@ -222,9 +222,10 @@ func (s clusterCountsSnapshot) interferenceNotes(after clusterCountsSnapshot, ow
 	return notes
 }
 
-// sumStateCountIncreases returns a lower bound for the number of jobs that were submitted or
-// changed state between two sets of counts. It adds up only the counts that increased. A decrease
-// does not prove activity, because retention also lowers the counts by deleting finished jobs.
+// sumStateCountIncreases compares an earlier and a later set of job counts by state, and adds up
+// the increases. The result is a lower bound for the number of jobs that were submitted or changed
+// state in between. Decreases are ignored, because they may only mean that retention deleted
+// finished jobs.
 func sumStateCountIncreases(before, is map[job.State]int64) (n int64) {
 	for state, count := range is {
 		n += max(count-before[state], 0)

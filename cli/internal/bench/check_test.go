@@ -51,8 +51,8 @@ func TestCountCheckMismatch(t *testing.T) {
 type fakeCountsNode struct {
 	jobCountsByState map[job.State]int64
 	acceptedJobs     atomic.Int64
-	// deletedJobsPerScrape holds the value of the deleted-jobs metric for successive scrapes. The
-	// last value repeats.
+	// deletedJobsPerScrape lists the values that the node reports for its deleted-jobs metric, one
+	// value per scrape. After the last value, further scrapes repeat it.
 	deletedJobsPerScrape []int
 	mu                   sync.Mutex
 	requestsWithoutToken atomic.Int64

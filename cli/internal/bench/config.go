@@ -94,7 +94,7 @@ type Config struct {
 
 // Limits for the fields of Config.
 const (
-	minPayloadBytes  = timestampDigits + 2 // including the quotes
+	minPayloadBytes  = timestampDigits + 2 // a payload is a JSON string that contains a timestamp; the 2 bytes are its quotes
 	maxConnections   = 10_000
 	maxAgents        = 1_000_000
 	maxJobsPerSecond = 10_000_000

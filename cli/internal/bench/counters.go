@@ -15,11 +15,11 @@ type counters struct {
 	measuredRequests, measuredAckedJobs, measuredRecordedResults atomic.Int64
 	// repeatedAttempts counts the attempts that agents started, excluding each job's first attempt.
 	repeatedAttempts atomic.Int64
-	// recordedResults counts the results that the cluster accepted. rejectedResults counts the
-	// results that the cluster rejected.
+	// recordedResults and rejectedResults count the job results that the cluster accepted and
+	// rejected.
 	//
-	// droppedResults counts the results that the cluster told an agent to discard. In that case,
-	// either the cluster had already recorded the result, or the job will run again.
+	// droppedResults counts the results that the cluster told an agent to discard. A result is
+	// discarded if it was already recorded, or if its job will run again.
 	recordedResults, rejectedResults, droppedResults atomic.Int64
 	lateRequests, unsentRequests, throttledRequests  atomic.Int64
 	// lastResultOffsetNanos is the time of the latest result on the benchmark's clock.

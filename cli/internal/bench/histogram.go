@@ -62,8 +62,10 @@ func (l *latencyHistogram) mergeShards() *hdrhistogram.Histogram {
 
 // LatencySummary summarizes the distribution of one kind of latency, in milliseconds.
 type LatencySummary struct {
-	// Name identifies where the latency ends: "request" when the submission is acknowledged,
-	// "start" when the handler starts, or "recorded" when the result is recorded.
+	// Name identifies the latency by the event that ends it:
+	//   - "request": the submission is acknowledged.
+	//   - "start": the handler starts.
+	//   - "recorded": the result is recorded.
 	Name       string  `json:"name"`
 	Count      int64   `json:"count"`
 	MeanMillis float64 `json:"mean_ms"`

@@ -26,9 +26,9 @@ func (b *benchmark) generateLoad(ctx context.Context) error {
 		end = start + unboundedDuration
 		b.measuredInterval.set(start, end)
 	}
-	// Close the in-flight limiter when the measured interval ends. Workers wait on the limiter
-	// until earlier jobs have a recorded result. If the cluster stopped recording results, those
-	// workers would otherwise wait forever.
+	// Workers block on the in-flight limiter until the results of earlier jobs are recorded. If the
+	// cluster stopped recording results, they would block forever. To prevent that, close the
+	// limiter when the measured interval ends.
 	limited, cancel := context.WithTimeout(inner, end-start)
 	defer cancel()
 	defer b.inflightLimiter.closeWhenDone(limited)()
@@ -95,9 +95,9 @@ func (b *benchmark) endMeasurement(ctx context.Context, t time.Duration) {
 // known yet.
 const unboundedDuration = 10000 * time.Hour
 
-// newClosedLoopTicketFunc returns a function that issues one requestTicket per call. The returned
-// function blocks until the limit on jobs in flight allows another request. It returns false when
-// the load should stop.
+// newClosedLoopTicketFunc returns a function that a worker calls before each request, to get a
+// requestTicket. That function blocks while too many jobs are in flight. It returns false when the
+// worker should stop.
 func (b *benchmark) newClosedLoopTicketFunc(ctx context.Context, end time.Duration) func() (requestTicket, bool) {
 	var remaining atomic.Int64
 	remaining.Store(unboundedDuration.Nanoseconds())
@@ -115,11 +115,12 @@ func (b *benchmark) newClosedLoopTicketFunc(ctx context.Context, end time.Durati
 	}
 }
 
-// newOpenLoopTicketFunc returns a function that issues the pacer's tickets.
+// newOpenLoopTicketFunc returns a function that a worker calls before each request, to get the
+// pacer's next requestTicket.
 //
-// Once the measured interval has ended, a request that is more than lateRequestThreshold overdue is
-// not sent. The time that the request has waited so far is still recorded as its latency. Leaving
-// such requests out of the latency figures would make an overloaded cluster look faster than it is.
+// After the measured interval has ended, the function skips requests that are overdue by more than
+// lateRequestThreshold. It still records how long each skipped request has waited, as that
+// request's latency. Otherwise an overloaded cluster would look faster than it is.
 func (b *benchmark) newOpenLoopTicketFunc(p *openLoopPacer, end time.Duration) func() (requestTicket, bool) {
 	var sent atomic.Int64
 	c := b.counters

@@ -107,10 +107,10 @@ func TestOpenLoop(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The first 199 requests take 1 ms each. The 200th is due at 995 ms and stalls until 1995
-		// ms, which delays every request that is due from 1000 ms onward. Only 5 ms of the measured
-		// interval then remain, so only a few of the delayed requests are sent in time. After the
-		// interval ends, a request is still sent only if it is at most 10 ms overdue.
+		// The first 199 requests take 1 ms each. The 200th request is due at 995 ms and stalls
+		// until 1995 ms, which delays the 200 requests after it. The measured interval ends 5 ms
+		// later, so most of the delayed requests are never sent. The latencies must still cover all
+		// 400 requests.
 		l := b.ackLatency.summary()
 		if l.Count != 400 || l.P50Millis != millisOf(time.Millisecond) && l.P50Millis < 1 || !approxEqual(l.MaxMillis, 1000) {
 			t.Errorf("latencies %+v", l)

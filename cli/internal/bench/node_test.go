@@ -78,8 +78,8 @@ func TestModes(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.cfg.Addrs = c.Addrs()
 			rep, err := Run(t.Context(), tt.cfg)
-			// On a slow machine, the interval may be too short for any job to finish, so retry with
-			// a longer one.
+			// On a slow machine, the benchmark may end before any job finishes. In that case, run
+			// it again with a longer duration.
 			for tt.jobs == 0 && err == nil && rep.MeasuredJobs == 0 && tt.cfg.Duration < time.Minute {
 				tt.cfg.Duration *= 4
 				rep, err = Run(t.Context(), tt.cfg)

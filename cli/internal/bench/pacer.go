@@ -14,13 +14,14 @@ type requestTicket struct {
 	jobCount int
 }
 
-// openLoopPacer issues tickets on a fixed schedule, and never skips a ticket. If a worker takes a
-// ticket late, the ticket keeps its original due time.
+// openLoopPacer issues tickets at a fixed rate, regardless of how fast the cluster responds. It
+// never skips a ticket. If a worker receives a ticket late, the ticket keeps its original due time.
 type openLoopPacer struct {
 	// requestInterval is the time between two requests.
 	requestInterval time.Duration
 	jobsPerRequest  int
-	// The now function reads the benchmark's clock. The sleep function may return early.
+	// now returns the current time on the benchmark's clock. sleep may return early, so its caller
+	// must check the clock again.
 	now     func() time.Duration
 	sleep   func(time.Duration)
 	tickets chan requestTicket
@@ -40,7 +41,8 @@ func newPacer(rate float64, batch int, now func() time.Duration, sleep func(time
 	}
 }
 
-// run issues all tickets that are due in [start, end), or stops early if ctx is done. It closes the
+// run sends each ticket on p.tickets when the ticket is due. The first ticket is due at the start
+// time, and the last is due before the end time. run stops early if ctx is done, and closes the
 // channel before returning.
 func (p *openLoopPacer) run(ctx context.Context, start, end time.Duration) {
 	defer close(p.tickets)
@@ -63,8 +65,8 @@ func (p *openLoopPacer) run(ctx context.Context, start, end time.Duration) {
 	}
 }
 
-// inflightLimiter is a semaphore that limits the number of submitted jobs without a recorded
-// result.
+// inflightLimiter is a semaphore that limits the number of jobs in flight. A job is in flight from
+// its submission until its result is recorded.
 type inflightLimiter struct {
 	mu            sync.Mutex
 	capacityFreed sync.Cond

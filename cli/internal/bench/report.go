@@ -39,8 +39,8 @@ type Report struct {
 
 	Latency []LatencySummary `json:"latency,omitempty"`
 	// LateRequests counts the requests that were more than 10 ms overdue. UnsentRequests counts the
-	// overdue requests that had not been sent when the measured interval ended. These two fields
-	// apply only to an open loop.
+	// overdue requests that had not been sent when the measured interval ended. Both fields apply
+	// only if requests are sent at a fixed rate (see OpenLoop).
 	LateRequests   int64 `json:"late,omitempty"`
 	UnsentRequests int64 `json:"unsent,omitempty"`
 
@@ -196,8 +196,8 @@ func (b *benchmark) buildReport() *Report {
 	return rep
 }
 
-// usage returns the node's resource usage. The sample times in the result are relative to the start
-// argument.
+// usage returns the node's resource usage. Each sample's OffsetSeconds is measured from the given
+// start time.
 func (n *nodeSamples) usage(start time.Duration) NodeUsage {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -20,8 +20,10 @@ const timestampDigits = 16
 // payload timestamps are overwritten before each use.
 type requestTemplate struct {
 	raw []byte
-	// These fields are offsets into the raw slice. They mark the start of the body, of the request
-	// ID's digits, and of each job's timestamp.
+	// These fields are byte offsets into the rendered request:
+	//   - bodyOffset is the start of the body.
+	//   - requestIDOffset is the start of the request ID's digits.
+	//   - timestampOffsets has the start of each job's timestamp.
 	bodyOffset       int
 	requestIDOffset  int
 	timestampOffsets []int

@@ -35,8 +35,8 @@ type NodeSample struct {
 	AgentSessions  int64 `json:"sessions"`
 	ActiveAttempts int64 `json:"active"`
 
-	// JobsDeletedByRetention is the number of jobs that the node has deleted, since it started,
-	// because their retention expired.
+	// JobsDeletedByRetention counts the jobs that the node has deleted because their retention
+	// expired. The count starts at zero when the node starts.
 	JobsDeletedByRetention int64 `json:"deleted_jobs"`
 
 	isLeader bool
@@ -161,8 +161,8 @@ func (ms *metricsSampler) scrape(ctx context.Context, t targetNode) (NodeSample,
 	if err != nil {
 		return NodeSample{}, fmt.Errorf("%s: %w", url, err)
 	}
-	// The sum function adds up the values of all series of the named metric. If a label name and
-	// value are also passed, only the series with that label are included.
+	// sum adds up the values of all series of the named metric. To include only the series that
+	// have a certain label, pass the label's name and value after the metric name.
 	sum := func(name string, labels ...string) (total float64) {
 		for _, m := range families[name].GetMetric() {
 			if len(labels) == 2 {

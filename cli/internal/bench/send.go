@@ -52,8 +52,8 @@ func (s *loadWorker) sendWithRetries(ctx context.Context, t requestTicket) error
 	c := s.bench.counters
 	s.requestsSent++
 	start := time.Now()
-	// outcomeUnknown is set once a request fails in a way that leaves it unclear whether the
-	// cluster recorded the jobs.
+	// outcomeUnknown is set if the cluster may have recorded the jobs even though a request failed.
+	// For example, the connection may have closed after the request was sent.
 	outcomeUnknown := false
 	for {
 		s.prepareRequest(t)
@@ -157,9 +157,9 @@ func (s *loadWorker) recordAck(t requestTicket, rep rawHTTPResponse, now time.Du
 	return nil
 }
 
-// recordUnackedJobs counts the jobs of a request that the worker gave up on. If outcomeUnknown is
-// true, the jobs count as having an unknown outcome. Otherwise, they count as rejected. In either
-// case, the jobs stop counting toward the in-flight limit.
+// recordUnackedJobs updates the counters after the worker has given up on a request. It records the
+// request's jobs as having an unknown outcome if outcomeUnknown is true, and as rejected otherwise.
+// It also frees their capacity in the in-flight limiter.
 func (s *loadWorker) recordUnackedJobs(t requestTicket, outcomeUnknown bool) {
 	n := int64(t.jobCount)
 	if outcomeUnknown {

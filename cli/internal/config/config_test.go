@@ -34,8 +34,8 @@ func newTestFlags() (*pflag.FlagSet, *flagValues) {
 	return f, v
 }
 
-// parseAndFillFlags parses args and then fills the remaining flags from env and from a file with
-// the given content.
+// parseAndFillFlags parses args as a command line and then calls FillUnsetFlags. The env map
+// supplies the environment variables, and the file string is the content of the configuration file.
 func parseAndFillFlags(t *testing.T, args []string, env map[string]string, file string) (*flagValues, *pflag.FlagSet, error) {
 	t.Helper()
 	f, v := newTestFlags()
@@ -73,7 +73,8 @@ func TestFill_precedence(t *testing.T) {
 	if err != nil || !slices.Equal(v.join, []string{"a:1", "b:2"}) {
 		t.Errorf("got %+v, %v; want join from the environment", v, err)
 	}
-	// A list from the command line is not merged with the other sources.
+	// A list on the command line replaces the lists in the environment and the file. The lists are
+	// not merged.
 	v, _, err = parseAndFillFlags(t, []string{"--join", "x:1"}, map[string]string{"ORRERY_JOIN": "a:1"}, "join: [c:3]\n")
 	if err != nil || !slices.Equal(v.join, []string{"x:1"}) {
 		t.Errorf("got %+v, %v; want join from the command line only", v, err)

@@ -41,15 +41,15 @@ type caseRun struct {
 	// pattern, the case fails.
 	unmatchedMessages []*agentMessage
 	forbiddenPatterns []scriptMessage
-	// welcomeLeaseFields holds the lease parameters from the latest welcome message. If the script
-	// omits these parameters from the next welcome message, the stored values are used.
+	// welcomeLeaseFields holds the lease_ms, margin_ms and heartbeat_ms values of the latest
+	// welcome message. They are the defaults for the next welcome message in the script.
 	welcomeLeaseFields map[string]any
 	// nextHeartbeatAckFields holds extra fields to include in the next heartbeat_ack.
 	nextHeartbeatAckFields map[string]any
 	// While leaderless is set, the nodes do not respond to heartbeat or hello messages.
 	//
-	// While autoWelcome is set, the nodes respond to each hello with a welcome message. The script
-	// does not need a step for that.
+	// While autoWelcome is set, the nodes automatically respond to each hello with a welcome
+	// message. Otherwise, the script has to send the welcome message.
 	leaderless, autoWelcome bool
 	// exitAllowed is true if the agent may exit without failing the case.
 	exitAllowed bool
@@ -137,9 +137,9 @@ func (s *caseRun) runStep(ctx context.Context, step scriptStep) error {
 	return nil
 }
 
-// processEvents handles connection events until the done function returns true, or until the given
-// length of time has passed. It reports whether done returned true. If done is nil, processEvents
-// handles events for the full length of time.
+// processEvents handles connection events until a condition is met or a timeout expires, and
+// reports whether the condition was met. The done callback tests the condition, and length is the
+// timeout. If the callback is nil, processEvents runs until the timeout.
 func (s *caseRun) processEvents(ctx context.Context, length time.Duration, done func() (bool, error)) (bool, error) {
 	timer := time.NewTimer(length)
 	defer timer.Stop()
@@ -174,8 +174,9 @@ func (s *caseRun) processEvents(ctx context.Context, length time.Duration, done 
 	}
 }
 
-// awaitOrViolation handles connection events until the done function returns true. On timeout, it
-// returns a Violation with the given expectation.
+// awaitOrViolation handles connection events until the done callback returns true. If the timeout
+// expires first, it returns a Violation. The expected string tells the user what the agent should
+// have done.
 func (s *caseRun) awaitOrViolation(ctx context.Context, timeout time.Duration, expected string, done func() (bool, error)) error {
 	ok, err := s.processEvents(ctx, timeout, done)
 	if err != nil || ok {
@@ -328,8 +329,8 @@ func (s *caseRun) checkHello(m *agentMessage) *Violation {
 }
 
 // forbidMessage makes the case fail if the agent sends a message that matches the given pattern
-// from now on. The case also fails if such a message has already arrived and no step has matched
-// it. Heartbeats that have already arrived are exempt.
+// from now on. It also checks the earlier messages that no script step has consumed, except
+// heartbeats, and returns a Violation if any of them matches the pattern.
 func (s *caseRun) forbidMessage(no scriptMessage) error {
 	for _, m := range s.unmatchedMessages {
 		if m.kind == no.kind && m.kind != "heartbeat" && matchObject(no.body, m.jsonFields) {
@@ -345,9 +346,10 @@ func (s *caseRun) forbidMessage(no scriptMessage) error {
 // violation.
 var skippableMessageKinds = []string{"ack", "heartbeat", "log", "progress", "start", "checkpoint", "drain", "credit"}
 
-// expectMessage waits for a message that matches want. If a different message about the same
-// attempt or call arrives first, expectMessage returns a violation. Messages whose kind is in
-// skippableMessageKinds do not cause a violation.
+// expectMessage waits for a message that matches the given pattern. It considers only messages
+// about the same attempt or call as the pattern. If such a message does not match, expectMessage
+// returns a Violation. The exception is a message whose kind is in skippableMessageKinds, which is
+// discarded.
 func (s *caseRun) expectMessage(ctx context.Context, want scriptMessage, timeout time.Duration) error {
 	subject := attemptOrCallKey(want.body)
 	return s.awaitOrViolation(ctx, timeout, want.String(), func() (bool, error) {

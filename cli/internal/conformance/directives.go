@@ -33,9 +33,8 @@ var directives = []struct {
 	// leader takes over.
 	{anchoredRegexp(`dispatch_seq continues from (\d+)`), setNextMessageNumber},
 	{anchoredRegexp(`(\S+) pass(?:es)?`), processEventsForDuration},
-	// This directive lets a conformance.sleep job finish. It applies to a job that the script
-	// dispatched without a payload. Such a job keeps running until the script reaches this
-	// directive.
+	// This directive lets a conformance.sleep job finish. If the script dispatches such a job
+	// without a payload, the job keeps running until the script reaches this directive.
 	{anchoredRegexp(`job (\d+) may finish`), releaseSleepingJob},
 
 	// While the leader is lost, the nodes do not respond to heartbeats or hellos. Once the leader

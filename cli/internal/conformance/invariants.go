@@ -29,9 +29,11 @@ type invariantChecker struct {
 	agentSlots int
 	attempts   map[wire.HeldAttempt]*trackedAttempt
 	calls      map[uint64]*trackedCall
-	// lastSentMessageNumber is the highest dispatch_seq that the nodes have sent.
-	// sentMessageNumbers holds every dispatch_seq that the nodes have sent. lastNumberSeenByAgent
-	// is the highest last_dispatch_seq that the agent has reported.
+	// These fields track dispatch_seq numbers:
+	//   - lastSentMessageNumber is the highest number that the nodes have sent.
+	//   - sentMessageNumbers is the set of all numbers that the nodes have sent.
+	//   - lastNumberSeenByAgent is the highest number that the agent has reported in
+	//     last_dispatch_seq.
 	lastSentMessageNumber uint64
 	sentMessageNumbers    map[uint64]bool
 	lastNumberSeenByAgent uint64
@@ -63,11 +65,13 @@ type trackedAttempt struct {
 	//   - The connection closed before the agent acknowledged the dispatch, so the dispatch may
 	//     never have arrived.
 	possiblyLost bool
-	// ackOrRevokeMessageNumber is used to tell when the agent has learned that the attempt is over.
-	// It is 0 until the node revokes the attempt or acknowledges the attempt's result. It is then
-	// set to the first dispatch_seq that is sent together with or after the revocation or
-	// acknowledgment. Messages arrive in order, so an agent that reports this dispatch_seq must
-	// have received the revocation or acknowledgment too.
+	// ackOrRevokeMessageNumber shows when the agent must know that the attempt is over. It is 0
+	// until the node revokes the attempt or acknowledges its result.
+	//
+	// For example, if the node sends dispatch_seq 7 and then revokes the attempt, the field is set
+	// to 8. Messages arrive in order, so an agent that reports 8 must have received the revocation
+	// too. If a newer dispatch of the job revokes the attempt, the field is set to that dispatch's
+	// own number.
 	//
 	// revokedAt is the time when the attempt was revoked, or zero if it was not revoked.
 	ackOrRevokeMessageNumber uint64
@@ -145,7 +149,7 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 			at.ackOrRevokeMessageNumber, at.revokedAt = d.DispatchSeq, now
 		}
 	}
-	if newest { // ignore a dispatch if the job already has an attempt with a newer fence, as the agent must
+	if newest { // the agent must ignore a dispatch with an outdated fence, so do not track such a dispatch
 		i.attempts[id] = &trackedAttempt{
 			dispatchMessageNumber: d.DispatchSeq, dispatchedAt: now, logTextBySeq: map[int64]string{},
 			leaseDuration: time.Duration(d.LeaseMillis) * time.Millisecond, timeout: time.Duration(d.TimeoutMillis) * time.Millisecond,
@@ -304,7 +308,7 @@ func (i *invariantChecker) checkNoMissingOrStaleAttempts(m *agentMessage, listed
 	for id, at := range i.attempts {
 		switch {
 		case listed[id]:
-			at.acked = at.acked || m.decoded.Hello != nil // if a hello lists the attempt, treat the attempt as acknowledged, because its ack may have been lost
+			at.acked = at.acked || m.decoded.Hello != nil // the ack may have been lost with the old connection, so being listed in a hello also counts as an ack
 			if at.ackOrRevokeMessageNumber != 0 && at.ackOrRevokeMessageNumber <= seen && now.After(maxTime(at.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
 				return newViolation(describeAttempt(id)+" to be removed from held and outbox, because it was revoked or its result was acknowledged", "%s", m)
 			}

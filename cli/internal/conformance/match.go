@@ -120,9 +120,9 @@ const nonEmptyWildcard = "*"
 // unorderedFields lists the array fields whose order does not matter.
 var unorderedFields = []string{"held", "outbox", "capabilities"}
 
-// matchObject reports whether got matches every field of pattern. If a field of pattern has an
-// empty value, got may omit that field. The protocol treats an empty field and a missing field as
-// equivalent.
+// matchObject reports whether a received object matches every field of a pattern. If a field is
+// empty in the pattern, the object may omit that field, because the protocol treats empty and
+// missing fields as equivalent.
 func matchObject(pattern, got map[string]any) bool {
 	for field := range pattern {
 		if !matchValue(field, pattern[field], got[field]) {

@@ -27,11 +27,10 @@ type mutant struct {
 	// If retriesAfterFatal is set, the mutant restarts the agent after a fatal error.
 	retriesAfterFatal bool
 	// mutateFromAgent changes the messages that the agent sends, and mutateToAgent changes the
-	// messages that it receives. Each function returns two lists: the messages for the proxy to
-	// forward, and the messages for it to send back to the sender.
+	// messages that the agent receives. Each function returns two lists of messages. The proxy
+	// forwards the first list to the recipient, and sends the second list back to the sender.
 	mutateFromAgent, mutateToAgent func(p *proxyState, m wire.Message) (on, back []wire.Message)
-	// extraSlots is the number of slots that the agent has in addition to those that it reports to
-	// the node.
+	// extraSlots makes the agent run with this many more slots than it reports to the node.
 	extraSlots int
 }
 
@@ -330,8 +329,8 @@ func TestMutants(t *testing.T) {
 				t.Errorf("case %s did not detect the mutant (case ran: %t)", m.detectingCase, ran)
 			}
 			t.Log(r.Violation)
-			// The case must pass without the mutation, to show that the proxy did not cause the
-			// failure.
+			// Check that the same case passes when the proxy changes nothing. This shows that the
+			// mutation caused the failure, and not the proxy itself.
 			if m.detectingCase != "" {
 				requirePass(t, found["none: "+m.detectingCase])
 			}

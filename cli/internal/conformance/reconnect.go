@@ -6,13 +6,12 @@ import (
 	"time"
 )
 
-// These constants set how many failed connection attempts are observed in order to check the
-// agent's reconnect backoff.
+// The reconnect backoff is checked by observing the agent's failed connection attempts.
 //
 // The first check happens after minReconnectSamples attempts. That is enough to reveal a lack of
 // jitter, and the delays are still short at that point. However, random delays can look regular by
-// chance. The case therefore fails only if the check still fails after maxReconnectSamples
-// attempts.
+// chance, so a failed check is repeated as more attempts arrive. The case fails only if the delays
+// still fail the check after maxReconnectSamples attempts.
 const minReconnectSamples, maxReconnectSamples = 5, 8
 
 // expectReconnectBackoff checks that while both nodes are down, the agent tries each of them and
@@ -45,9 +44,9 @@ func checkReconnects(rejections []connEvent) error {
 	return checkBackoff(pauses)
 }
 
-// checkBackoff returns a Violation unless the agent waits between connection attempts and the
-// delays have random jitter. Up to two delays may be near zero, because the agent may try each of
-// the two nodes once without waiting.
+// checkBackoff checks that the agent waits between connection attempts, and that the delays have
+// random jitter. It returns a Violation otherwise. Up to two delays may be near zero, because the
+// agent may try each of the two nodes once without waiting.
 func checkBackoff(pauses []time.Duration) error {
 	const short = 20 * time.Millisecond
 	var real []float64

@@ -19,10 +19,10 @@ type Definition struct {
 
 // SchedulePreviewBody returns the request body for previewing the schedule.
 //
-// A preview request accepts the fields "n" and "from", which are invalid in a schedule definition.
-// The preview must still reject a definition that contains either field, so this method sets both
-// fields itself. If the definition also contains one of them, that field appears twice in the body,
-// and the node rejects the request.
+// The preview is used to validate the definition, so it must reject the fields "n" and "from".
+// These fields are invalid in a definition, but valid in a preview request. This method therefore
+// adds both fields itself. If the definition already has one of them, the body contains a duplicate
+// field, and the node rejects it.
 func (d *Definition) SchedulePreviewBody() json.RawMessage {
 	name, _ := json.Marshal(d.Name) // encoding a string cannot fail
 	body := append([]byte(`{"n":1,"from":"2000-01-01T00:00:00Z","name":`), name...)

@@ -47,8 +47,8 @@ type demo struct {
 	currentAgent  *agentProcess
 	agentsStarted int
 	inputFiles    []inputFile
-	// lastProgressQuarter is how many quarters of the jobs (0 to 4) had finished when the demo last
-	// printed a progress line. The field is not used if the output is a terminal.
+	// lastProgressQuarter is the progress that the demo last printed, in steps of 25%: 0 means 0%,
+	// and 4 means 100%. It is not used if the output is a terminal.
 	lastProgressQuarter int
 }
 
@@ -196,8 +196,8 @@ func (d *demo) runAgentKillScenario(ctx context.Context, rep *report) error {
 	return nil
 }
 
-// printLogTails prints the last lines of the node and agent logs, to help diagnose err. If err
-// means that the user interrupted the demo, nothing is printed. It returns err unchanged.
+// printLogTails prints the last lines of the node and agent logs to help diagnose a failure, and
+// returns err unchanged. It prints nothing if the user interrupted the demo.
 func (d *demo) printLogTails(err error) error {
 	if errors.Is(err, exit.ErrInterrupted) || errors.Is(err, context.Canceled) {
 		return err

@@ -19,8 +19,8 @@ const (
 	noDelay         = job.Duration(0)
 	slowJobDelay    = job.Minute
 	submitBatchSize = 500
-	// The final table shows two groups of jobs: up to rescuedJobsShown jobs that were retried after
-	// the agent was killed, and the recentJobsShown most recent jobs.
+	// The final table lists some of the jobs that were retried after the agent was killed, and the
+	// most recent jobs. These constants limit the number of rows in each group.
 	rescuedJobsShown, recentJobsShown = 4, 8
 )
 

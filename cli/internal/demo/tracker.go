@@ -30,8 +30,8 @@ type jobTracker struct {
 	unprintedNotices []recoveryNotice
 }
 
-// recoveryNotice reports one of three events: an attempt was lost, an attempt was revoked, or a job
-// was dispatched again after such a failure.
+// recoveryNotice describes one step in a job's recovery from the agent's crash: an attempt was
+// lost, an attempt was revoked, or the job was dispatched again.
 type recoveryNotice struct {
 	kind    string // "lost", "revoked" or "rescue"
 	jobID   job.ID
@@ -148,8 +148,9 @@ func (t *jobTracker) rescuedJobs() []rescuedJob {
 	return all
 }
 
-// waitUntil processes events and prints progress until cond returns true. The description argument
-// is used in the timeout error.
+// waitUntil processes events and prints progress until cond returns true. It fails if the agent
+// exits or if no event arrives for eventStallTimeout. The description names the awaited condition
+// in the timeout error.
 func (d *demo) waitUntil(ctx context.Context, description string, cond func() bool) error {
 	stalled := time.NewTimer(eventStallTimeout)
 	defer stalled.Stop()
@@ -168,7 +169,7 @@ func (d *demo) waitUntil(ctx context.Context, description string, cond func() bo
 			stalled.Reset(eventStallTimeout)
 			d.tracker.recordEvent(e)
 			if len(d.tracker.events) == 0 {
-				d.printProgress() // print only once the buffer is empty, so that similar notices can share a line
+				d.printProgress() // wait until all buffered events are recorded, so that similar notices are printed on one line
 			}
 		}
 	}

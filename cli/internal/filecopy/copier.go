@@ -46,9 +46,9 @@ func splitRemotePath(name string) (agent, path string, ok bool) {
 	return agent, path, ok && agent != "" && !strings.ContainsAny(agent, `/\`)
 }
 
-// Copy copies sources to the destination and prints a summary. Exactly one side of the copy, either
-// the sources or the destination, must have the form AGENT:PATH. Copy validates the arguments
-// before it calls newClient.
+// Copy copies files to or from an agent and prints a summary. For an upload, the destination has
+// the form AGENT:PATH and the sources are local. For a download, the sources have that form and the
+// destination is local. Copy validates the arguments before it calls newClient.
 func Copy(ctx context.Context, newClient func() (*client.Client, error), out *output.Printer, opts Options, sources []string, to string) error {
 	c := &copier{out: out, opts: opts}
 	if c.opts.DeleteExtraneous && (!c.opts.Recursive || len(sources) > 1) {

@@ -164,7 +164,7 @@ func (c *copier) resumeDownload(ctx context.Context, info *builtin.FileInfo, f *
 				break
 			}
 			if part.Reply != nil {
-				return nil // the transfer has ended; if the remote file has shrunk, the caller's checksum comparison fails
+				return nil // end of the transfer; if the file is incomplete, the caller's checksum comparison detects it
 			}
 			if len(part.DataBytes) == 0 {
 				continue

@@ -121,8 +121,8 @@ func fileSHA256(f *os.File) (string, error) {
 // uploadFile uploads a file in chunks. The agent reports how much of the file it already has, and
 // the upload resumes at that offset.
 //
-// If the agent has an existing copy of the file, the old argument describes that copy. If the copy
-// has the same checksum and mode as the local file, the upload is skipped.
+// The old argument describes the agent's existing copy of the file, or is nil. If that copy has the
+// same checksum and mode as the local file, the upload is skipped.
 func (c *copier) uploadFile(ctx context.Context, source, target string, old *builtin.FileInfo) error {
 	f, err := os.Open(source)
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// RestrictRange makes the named flag reject values outside [minimum, maximum]. The flag must store
-// its value in *to. The text function is used to format minimum and maximum in the error message.
-// The flag's default value is not checked.
+// RestrictRange makes the named flag reject values outside [minimum, maximum]. The flag's default
+// value is not checked. The pointer must refer to the variable in which the flag stores its value.
+// The text callback formats the two bounds for the error message.
 func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, minimum, maximum T, text func(T) string) {
 	f := cmd.Flags().Lookup(name)
 	f.Value = validatedFlag{f.Value, func(s string) error {

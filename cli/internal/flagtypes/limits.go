@@ -13,12 +13,11 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// cutTrailingOptions parses options such as ",units=2,when_full=drop" from the end of s, and
-// returns the text before the options. The parts argument maps each option name to a pointer that
-// receives the option's value.
+// cutTrailingOptions parses the options at the end of s and returns the text before them. For
+// "db=5,units=2", it parses "units=2" and returns "db=5". The parts map has a pointer for each
+// option name, through which the option's value is stored.
 //
-// The text before the options starts with a limit key, which may itself contain commas. That is why
-// parsing works backward from the end of s.
+// Parsing works backward because s starts with a limit key, which may itself contain commas.
 func cutTrailingOptions(s string, parts map[string]any) (rest string, err error) {
 	seen := map[string]string{}
 	for {
@@ -58,10 +57,9 @@ func cutLimitKey(s string) (key, rest string, err error) {
 	return key, rest, nil
 }
 
-// bareLimitPattern matches a number or a rate, such as 5, 1/1m or 10/min. It is used to reject a
-// flag value that gives a limit but omits the key. Such a value is also a valid limit key. If it
-// were accepted as a key, the job would not be limited at all, unless a limit had been declared for
-// that key.
+// bareLimitPattern matches a number or a rate, such as 5, 1/1m or 10/min. It detects that the user
+// wrote only the limit and forgot the key, as in "5" instead of "db=5". Without this check, "5"
+// would be accepted as the name of a key, and the intended limit would not apply to the job.
 var bareLimitPattern = regexp.MustCompile(`^-?\d+(\.\d+)?(/([\d.]*(ms|s|m|h|d|sec|second|min|minute|hour|day)s?|\d+)+)?$`)
 
 // Concurrency returns a flag value that appends one concurrency limit to *list each time the flag
@@ -143,8 +141,8 @@ func (f rateFlag) Set(s string) error {
 	return nil
 }
 
-// noLimitKeyword is the flag value that clears a field of a declared limit. Once the field is
-// cleared, the value that the jobs themselves specify takes effect.
+// noLimitKeyword is the flag value that clears a field of a declared limit. For example, after the
+// declared rate is cleared, the rate that the jobs themselves specify takes effect.
 const noLimitKeyword = "none"
 
 // RateLimit returns a flag value for the rate of a declared limit. It accepts N/DURATION[,burst=N]

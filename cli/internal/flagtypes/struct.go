@@ -21,8 +21,8 @@ import (
 type StructFlag struct {
 	// target is a pointer to a struct pointer. The struct is allocated when the flag is first set.
 	target reflect.Value
-	// valuesByField holds the value of each non-slice field that has been set. It is used to reject
-	// a second, different value for the same field.
+	// valuesByField records the value given for each field, so that the user cannot set a field
+	// twice with different values. Slice fields may be repeated and are not recorded.
 	valuesByField map[string]string
 }
 

@@ -41,8 +41,9 @@ func Start(ctx context.Context, b *memory.Budget) {
 	}
 }
 
-// gcPercentForLiveHeap returns the GOGC value that keeps the heap near targetBytes. The live
-// argument is the size of the live heap after the last collection, in bytes.
+// gcPercentForLiveHeap returns the GOGC value that lets the heap grow to about targetBytes before
+// the next collection. Its first argument is the number of bytes that were live after the last
+// collection. The result is clamped between minGCPercent and MaxGCPercent.
 func gcPercentForLiveHeap(live uint64, targetBytes float64) int {
 	if live == 0 {
 		return MaxGCPercent
@@ -68,9 +69,8 @@ const (
 	intervalsBeforeDelayedRelease = 6
 )
 
-// shouldReleaseMemory reports whether to return memory to the operating system. The allocated
-// argument is the number of bytes allocated since the last release. idleIntervals is the number of
-// consecutive idle intervals.
+// shouldReleaseMemory reports whether to return memory to the operating system. It decides from the
+// number of bytes allocated since the last release, and the number of consecutive idle intervals.
 func shouldReleaseMemory(allocated uint64, idleIntervals int) bool {
 	return idleIntervals > 0 && allocated > allocBytesForQuickRelease || idleIntervals >= intervalsBeforeDelayedRelease && allocated > allocBytesForDelayedRelease
 }
@@ -79,7 +79,7 @@ func shouldReleaseMemory(allocated uint64, idleIntervals int) bool {
 // process is idle. It runs until ctx is done.
 func tuneGC(ctx context.Context, targetBytes float64) {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
-	var freed, before uint64 // cumulative bytes allocated, as of the last memory release (freed) and the previous tick (before)
+	var freed, before uint64 // values of the allocated-bytes counter at the last memory release and at the previous tick
 	tick := time.NewTicker(gcTuneInterval)
 	defer tick.Stop()
 	last, idleIntervals := 0, 0

@@ -10,9 +10,9 @@ type ListFormat[T any] struct {
 	// EmptyMessage is printed to stderr instead of a table when there are no items. If EmptyMessage
 	// is "", an empty list is printed as a table with only a header.
 	EmptyMessage string
-	// MaxItems is the maximum number of items to print, or 0 for no limit. If there are more items,
-	// Print adds a note that the list was truncated. To let Print detect that case, fetch one extra
-	// item by requesting LimitPlusOne(MaxItems) items.
+	// MaxItems is the maximum number of items to print, or 0 for no limit. If Print receives more
+	// items, it adds a note that the list was truncated. Callers should therefore fetch one extra
+	// item; see LimitPlusOne.
 	MaxItems int
 }
 

@@ -11,8 +11,8 @@ import (
 // Printer writes a command's results to stdout and everything else to stderr.
 //
 // Printf and the methods built on it do not return write errors. Instead, the Printer records the
-// first error, and the command fails with that error when it finishes. A command that streams
-// indefinitely never reaches that point, so it must check Err itself.
+// first error, which is reported when the command finishes. A command that streams output
+// indefinitely must call Err itself to notice a failed write.
 type Printer struct {
 	Stdout, Stderr io.Writer
 	// JSONMode is set by --json.

@@ -95,9 +95,9 @@ func (t *Table) columnWidths() []int {
 	return columns
 }
 
-// overflowWidth returns the number of terminal character cells by which a row exceeds the given
-// width. The columns argument holds the row's column widths. A width of 0 means no limit, and the
-// result is then 0.
+// overflowWidth returns how much wider than the given limit a row with these column widths is, in
+// terminal character cells. The result is zero or negative if the row fits. A limit of 0 means no
+// limit, and the result is then 0.
 func overflowWidth(columns []int, width int) int {
 	if width == 0 {
 		return 0

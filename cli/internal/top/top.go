@@ -19,8 +19,8 @@ const streamIdleTimeout = 12 * time.Second
 // Run shows the overview until the user quits or ctx is cancelled. In JSON mode, or if stdout is
 // not a terminal, Run prints the overview once and returns.
 //
-// The overview may suggest commands to the user. Run passes each suggestion through rewriteHint,
-// which can add flags such as --namespace.
+// The overview may suggest CLI commands. Run calls rewriteHint on that text, so that the caller can
+// add flags such as --namespace to the commands.
 func Run(ctx context.Context, c *client.Client, out *output.Printer, rewriteHint func(string) string) error {
 	data, err := fetchSnapshot(ctx, c)
 	if err != nil {

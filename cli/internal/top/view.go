@@ -32,8 +32,9 @@ type view struct {
 	// rewriteHint takes text that may suggest CLI commands, and adds the --namespace flag to those
 	// commands.
 	rewriteHint func(string) string
-	// sortOrderIndex is an index into typeSortOrders. The screen shows visibleTypeRowCount job types, starting
-	// at scrollOffset.
+	// sortOrderIndex is the current sort order, as an index into typeSortOrders. scrollOffset is
+	// the index of the first job type on the screen, and visibleTypeRowCount is the number of job
+	// types that are shown.
 	sortOrderIndex, scrollOffset, visibleTypeRowCount int
 }
 
@@ -109,7 +110,7 @@ func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 		minutes = minutes[max(len(minutes)-max(width-labelWidth, 0), 0):]
 	}
 	var done, failed, waits []int64
-	var wait job.Duration // longest time that a job waited to start, in the most recent minute in which any job started
+	var wait job.Duration // the MaxWait of the latest minute in which a job started
 	for _, m := range minutes {
 		done, failed, waits = append(done, m.Completed), append(failed, m.Failed), append(waits, int64(m.MaxWait))
 		if m.Started > 0 {

@@ -321,7 +321,7 @@ func (m *Machine) InstallSnapshot(_ context.Context, path string, at fsm.Snapsho
 		return fsm.SnapshotMarker{}, err
 	}
 	m.Mu.Lock()
-	if s.SnapshotMarker == nil { // the file is a backup
+	if s.SnapshotMarker == nil { // a file without a snapshot marker is a backup that is being restored
 		s.SnapshotMarker, s.AppliedIndex, s.AppliedTerm, s.LastEntryTime = &at, at.Index, at.Term, max(s.LastEntryTime, m.State.LastEntryTime)
 		s.ClusterID = m.State.ClusterID
 	}
@@ -403,5 +403,6 @@ func (m *Machine) FailApplyOnCommands(f func(command.Command) bool) {
 	m.isUnknownCommand = f
 }
 
-// SetDivergenceAlarm does nothing, because this machine's backups have no trailer to mark.
+// SetDivergenceAlarm implements cluster.Machine. It does nothing, because the alarm is used to mark
+// backups, which the fake does not support.
 func (m *Machine) SetDivergenceAlarm(bool) {}

@@ -45,8 +45,8 @@ const (
 	maxTrackedMessages = 256 // the filter is reset once it tracks this many messages
 )
 
-// allow reports whether msg should be logged now and, if so, how many repeats were suppressed since
-// it was last logged.
+// allow reports whether msg should be logged now. If so, it also returns the number of times that
+// msg was suppressed since it was last logged.
 func (f *repeatFilter) allow(msg string) (suppressed int, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -115,7 +115,8 @@ func (lo *Logger) Log(l hclog.Level, msg string, args ...any) {
 	lo.log.Log(ctx, at, "raft: "+msg, args...) //nolint:sloglint // the message comes from Raft
 }
 
-// peerFromArgs returns a space followed by the peer named in args, or "" if there is none.
+// peerFromArgs returns the peer that a log message's arguments refer to, with a leading space, as
+// in " n2". It returns "" if they refer to no peer.
 func peerFromArgs(args []any) string {
 	for i := 0; i+1 < len(args); i += 2 {
 		if slices.Contains(peerArgKeys, args[i]) {

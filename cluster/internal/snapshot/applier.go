@@ -66,8 +66,8 @@ var (
 )
 
 // ApplyBatch implements raft.BatchingFSM. If the state machine returns an error, ApplyBatch stops
-// the node. If it reported the error to the client and continued, the node would skip a committed
-// entry, which must never happen.
+// the node. The node must not continue after such an error, because it would then skip a committed
+// entry.
 func (a *Applier) ApplyBatch(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
 	for i := 0; i < len(logs); {
@@ -183,9 +183,9 @@ func (a *Applier) installReceivedFile(r *receivedFile) error {
 	}
 	ctx := a.store.cfg.RunContext()
 	if a.restoringBackup.Load() {
-		// Ignore cancellation, so that shutdown waits for the installation. Cancelling would make
-		// the restore fail, and Raft panics if restoring a backup fails. The backup itself has
-		// already been validated.
+		// When restoring a backup, finish the installation even if the node is shutting down. A
+		// cancelled installation would return an error, and Raft panics if restoring a backup
+		// fails. The backup itself has already been validated.
 		ctx = context.WithoutCancel(ctx)
 	}
 	marker, err := a.machine.InstallSnapshot(ctx, r.path, fsm.SnapshotMarker{
@@ -193,8 +193,9 @@ func (a *Applier) installReceivedFile(r *receivedFile) error {
 		ConfigurationIndex: r.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(r.meta.Configuration),
 	})
 	if err != nil {
-		// Roll back the installation. The current database is still usable, because the state
-		// machine rejects a bad file before it discards the current database.
+		// Roll back the log store's record of the installation. The current database is still
+		// usable, because the state machine validates the received file before it replaces the
+		// database.
 		return errors.Join(fmt.Errorf("install received database: %w", err), rollback())
 	}
 	if err := a.failpoint("swapped"); err != nil {

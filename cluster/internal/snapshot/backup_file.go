@@ -10,8 +10,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 )
 
-// RestoreSource is a backup file to pass to raft.Restore. Raft blocks while it copies the source to
-// a snapshot sink. To keep that pause short, WriteTo renames the file instead of copying the data.
+// RestoreSource is a backup file to pass to raft.Restore. Raft blocks while it copies this file to
+// a snapshot sink. To keep that pause short, WriteTo moves the file into the sink with a rename
+// instead of copying the data.
 type RestoreSource struct {
 	*os.File
 	path        string

@@ -29,7 +29,9 @@ func (s *Store) DiskShortageMessage() string {
 	return ""
 }
 
-// recordCopyResult records the result of copying the database for a follower.
+// recordCopyResult updates the disk shortage report after an attempt to copy the database for a
+// follower. A lack of disk space sets the report, and a successful copy clears it. Other errors
+// leave the report unchanged.
 func (s *Store) recordCopyResult(err error) {
 	if e, ok := errors.AsType[*disk.SpaceError](err); ok {
 		s.recordShortage(fmt.Sprintf("a follower cannot catch up, because this node has no disk space for the snapshot (%d MiB free, %d MiB needed)",
@@ -39,8 +41,9 @@ func (s *Store) recordCopyResult(err error) {
 	}
 }
 
-// recordReceiveError records an error that occurred while receiving a snapshot. The written
-// parameter is the number of bytes that had been stored when the error occurred.
+// recordReceiveError records a disk shortage if err means that an incoming snapshot did not fit on
+// the disk. It ignores other errors. The "written" parameter is the number of snapshot bytes that
+// were stored before the error.
 func (s *Store) recordReceiveError(err error, written int64) {
 	if e, ok := errors.AsType[*disk.SpaceError](err); ok {
 		s.recordShortage(fmt.Sprintf("this node cannot catch up, because it has no disk space for the leader's snapshot (only %d MiB of it fit)",

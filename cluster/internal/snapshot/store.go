@@ -44,9 +44,10 @@ type Config struct {
 	Machine  Machine
 	Log      *slog.Logger
 	LogStore *logstore.Store
-	// CopyRetention is the duration of two periods. After a database copy is created, it can be
-	// reused for this long. After the copy is sent, the log entries that follow it are retained for
-	// this long, because the follower needs them to catch up.
+	// CopyRetention controls how long the Store keeps two things:
+	//   - A database copy can be reused for this long after it is created.
+	//   - After a copy is sent, the log entries that follow it are kept for this long. The
+	//     follower needs those entries to catch up.
 	CopyRetention time.Duration
 	// RunContext returns the context of the node's Run method. Raft passes no context when it calls
 	// this package, so those calls use RunContext.
@@ -152,9 +153,9 @@ func (s *Store) MarkerPosition() logstore.Position {
 	return logstore.Position{}
 }
 
-// MarkerOrPinTermAt returns the term of the log entry at index. It knows the terms of two kinds of
-// entry: the entry at the current snapshot marker, and an entry that is pinned for a database copy
-// (see logPin). For any other index, ok is false.
+// MarkerOrPinTermAt returns the term of the log entry at index. It works only for the index of the
+// current snapshot marker, and for the marker index of a database copy that still pins the log (see
+// logPin). For any other index, ok is false.
 func (s *Store) MarkerOrPinTermAt(index uint64) (term uint64, ok bool) {
 	if position := s.MarkerPosition(); position.Index == index {
 		return position.Term, true
@@ -182,8 +183,9 @@ func (s *Store) recordMarkerInLogStore(m fsm.SnapshotMarker) error {
 		}
 		s.lastStoredRaftConfig = m.Configuration
 	}
-	// Write the term before the index. A crash between the two writes then leaves a term that is
-	// too high, which is harmless.
+	// Write the term before the index. If the node crashes between the two writes, the log store
+	// holds the new term with the old index. That term is too high for the index, which is
+	// harmless.
 	if old := s.MarkerPosition(); old.Term != m.Term {
 		if err := s.logStore.SetUint64(logstore.KeyMarkerTerm, m.Term); err != nil {
 			return err
@@ -231,12 +233,15 @@ func (s *Store) newLocalSnapshot() *localSnapshot {
 	return &localSnapshot{store: s, installEpoch: s.installEpoch}
 }
 
-// advanceEpochAndLockMarker prepares for an installation. It starts a new installation epoch. Next,
-// it waits for Raft to release the local snapshots that have already set their marker. It then
-// locks the marker until the caller calls the returned function.
+// advanceEpochAndLockMarker prepares for installing a received database. The snapshot marker stays
+// locked until the caller calls the returned function.
 //
-// It also stops the reuse of the latest database copy. A follower could not catch up from that
-// copy, because this node's log lacks the entries between the copy and the new database.
+// First, the method advances the epoch, so that local snapshots created earlier can no longer set
+// the marker. Some of those snapshots may have set the marker already, so the method waits for Raft
+// to release them.
+//
+// The method also prevents reuse of the latest database copy. After the installation, this node's
+// log lacks the entries that follow that copy, so a follower could not catch up from it.
 func (s *Store) advanceEpochAndLockMarker() (release func()) {
 	s.mu.Lock()
 	s.installEpoch++
@@ -276,9 +281,8 @@ func (l *localSnapshot) Release() {
 	l.store.snapshotReleased.Broadcast()
 }
 
-// reserveIfEpochCurrent checks that no installation has started since the local snapshot was
-// created, and returns an error if one has. If the check passes, later installations wait until
-// Raft releases the snapshot.
+// reserveIfEpochCurrent makes later installations wait until Raft releases this snapshot. It
+// returns an error instead if an installation has started since the snapshot was created.
 func (l *localSnapshot) reserveIfEpochCurrent() error {
 	l.store.mu.Lock()
 	defer l.store.mu.Unlock()
@@ -401,10 +405,13 @@ func snapshotMeta(m fsm.SnapshotMarker) *raft.SnapshotMeta {
 	}
 }
 
-// Open implements raft.SnapshotStore. If id identifies a received database, Open returns that
-// database so that Raft can pass it to Restore. Otherwise, Open returns a copy of the local
-// database to send to another node. The marker may have changed since List returned id. The
-// returned metadata therefore describes the copy, and may not match id.
+// Open implements raft.SnapshotStore. Raft calls it for two purposes:
+//   - If id identifies a received database, Open returns that database, and Raft passes it to
+//     Restore.
+//   - Otherwise, Open returns a copy of the local database, and Raft sends it to another node.
+//
+// In the second case, the returned metadata describes the copy and may not match id, because the
+// marker can change after Raft gets the ID from List.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	got, ok := s.receivedSinksByID[id]

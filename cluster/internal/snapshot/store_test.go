@@ -328,9 +328,12 @@ func TestSnapshots(t *testing.T) {
 	})
 }
 
-// TestTermOfSentMarkerIsRetained tests a leader that installed a snapshot and then sends a database
-// copy to another node. The leader's log never held the entry at the copy's snapshot marker.
-// Replication still needs that entry's term, even after the leader has set a newer marker.
+// TestTermOfSentMarkerIsRetained checks that a leader can still look up the term of a snapshot that
+// it is sending, after it has taken a newer snapshot.
+//
+// The leader installs a snapshot at index 50, so its log never holds entry 50. It then opens a
+// database copy for a follower and takes a new snapshot at index 65. Raft still needs the term of
+// entry 50 to resume replication to the follower.
 func TestTermOfSentMarkerIsRetained(t *testing.T) {
 	s, a, m := newTestStore(t)
 	if err := a.Restore(receiveSnapshot(t, s, 50, newerSnapshotData(t))); err != nil {

@@ -9,9 +9,11 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// requestTime is the time of a log entry on two clocks. The first is the entry's own timestamp. The
-// second is the expiry clock, which determines when results expire. The expiry clock advances
-// together with the timestamps, but by at most MaxClockStep at a time.
+// requestTime is the time of a log entry on two clocks: the entry's own timestamp, and the expiry
+// clock, which determines when results expire.
+//
+// The expiry clock follows the timestamps, but advances by at most MaxClockStep at a time. For
+// example, if the timestamps jump ahead by an hour, the expiry clock advances by one minute.
 type requestTime struct {
 	entryTime   job.Time
 	expiryClock job.Duration
@@ -28,9 +30,9 @@ func keyOfRequest(id string) (k requestKey) {
 
 func (k *requestKey) hash() uint32 { return binary.BigEndian.Uint32(k[:]) }
 
-// storedResult is the stored result of one part of a request. Each command in a request is one
-// part. A storedResult can also cover several consecutive parts that created jobs with consecutive
-// IDs.
+// storedResult is the stored result of a command. A request can contain several commands, which are
+// called its parts. If consecutive parts created jobs with consecutive IDs, they share one
+// storedResult.
 type storedResult struct {
 	key             requestKey
 	requestDigest   [16]byte
@@ -60,8 +62,9 @@ func (s *storedResult) resultFor(part uint32) command.Result {
 	return r
 }
 
-// appendOrMergeResult adds r to list. If r's part number and job ID both directly follow those of
-// the last element, that element is extended to include r. Otherwise, r is appended.
+// appendOrMergeResult appends r to list, or merges r into the last element if r continues that
+// element's sequence. For example, if the last element records that parts 0 to 2 created jobs 10 to
+// 12, a result in which part 3 created job 13 is merged.
 func appendOrMergeResult(list []storedResult, r *storedResult) []storedResult {
 	if n := len(list); n > 0 {
 		last := &list[n-1]

@@ -10,16 +10,18 @@ import (
 // generation starts.
 const generationSpan = 2 * job.Minute
 
-// requestIndex maps a request key to the SQLite rows that may contain the request's results. The
-// index uses about 10 bytes of memory per request. It is divided into generations, each of which
-// covers a period of time. When all requests in a generation have expired, the whole generation is
-// dropped.
+// requestIndex finds the SQLite rows that may contain a request's results, given the request's key.
+// It uses about 10 bytes of memory per request.
+//
+// The index is a series of hash tables, called generations. Each holds the requests from one period
+// of time, and is dropped as a whole once all of those requests have expired.
 type requestIndex struct{ generations []*requestGeneration }
 
-// requestGeneration is a hash table with open addressing that holds one generation of the index.
-// The upper 32 bits of a slot are taken from a request's key. The lower 32 bits identify the row:
-// they hold the offset of the row's log index from firstLogIndex, plus 1. Adding 1 reserves the
-// value 0 for empty slots.
+// requestGeneration is one generation of the index: a hash table with open addressing.
+//
+// The upper 32 bits of a slot hold the hash of a request's key. The lower 32 bits identify the
+// request's row, as the row's log index - firstLogIndex + 1. The 1 is added so that 0 can mark an
+// empty slot.
 type requestGeneration struct {
 	startedAt     job.Duration // on the expiry clock
 	firstLogIndex int64
@@ -70,8 +72,9 @@ func (g *requestGeneration) grow() {
 	}
 }
 
-// candidateRows appends the log indexes of the rows that may contain key. It skips consecutive
-// duplicates and expired rows. The parameter "dropped" is the log index of the last expired row.
+// candidateRows finds the rows that may contain results for key, and appends their log indexes to
+// the given slice. It does not append the same row twice in succession. The last argument is the
+// log index up to which rows have expired. Those rows are skipped.
 func (r *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) []int64 {
 	for _, g := range r.generations {
 		hash := key.hash()

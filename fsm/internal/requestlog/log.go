@@ -46,10 +46,10 @@ type Log struct {
 	resultCount         int64               // total results in rowSummaries
 	storedBytes         int64
 	expiredThroughIndex int64 // rows up to this log index have expired
-	deletedThroughIndex int64 // expiredThroughIndex as of the last TakeDirty
+	deletedThroughIndex int64 // rows up to this log index have been handed to a flush for deletion
 
 	currentEntryResults    []storedResult // results of the entry being applied
-	entryHadFullRejection  bool           // a request in the current entry was rejected because the request log was full
+	entryHadFullRejection  bool           // the current entry had a request rejected for lack of space
 	lastLookup             requestLookup  // cache of the most recent lookup
 	flushingRows           []requestRow   // being written by the flusher
 	flushingExpiredThrough int64          // the current flush deletes rows up to this index; 0 for none
@@ -243,8 +243,8 @@ func (l *Log) dropExpiredRows() {
 // Stats describes the contents of a Log.
 type Stats struct {
 	// ResultCount is the number of stored results, and Bytes is their total size. A request
-	// normally has one result. A request that submits many jobs has several results if some of the
-	// jobs were rejected, or if the request spans several log entries.
+	// normally has one result, even if it submits many jobs. It has more if some of its jobs were
+	// rejected, or if it spans several log entries.
 	ResultCount, Bytes int64
 	// OldestResultAge is the age of the oldest stored result, as measured by the timestamps of log
 	// entries.

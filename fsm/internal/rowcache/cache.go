@@ -9,9 +9,9 @@ import (
 // cache implements Table for all row types. It stores each row as an interface value that holds a
 // pointer. For a deleted row, the pointer is nil.
 //
-// Each flush has a generation number, starting at 1. Each entry records the generation of the flush
-// that writes the entry's latest version. An entry may be evicted when both of these conditions
-// hold:
+// Flushes are numbered from 1, and a flush's number is called its generation. When a row changes,
+// its entry records the generation of the flush that will write the change. The entry may be
+// evicted when both of these conditions hold:
 //   - That flush has committed.
 //   - Every reader that called Table.PinFlushedRows before the commit has finished.
 type cache[K comparable] struct {
@@ -192,7 +192,8 @@ func (c *cache[K]) maxEvictableGen() uint64 {
 
 func (c *cache[K]) overBudget() bool { return c.maxBytes > 0 && c.Bytes() > c.maxBytes }
 
-// evictKey evicts a row, unless the row was changed after the given flush generation.
+// evictKey evicts the row with the given key if the row's flush generation is no later than the
+// evictable generation. A row that has changed again since then stays in memory.
 func (c *cache[K]) evictKey(key K, evictable uint64) {
 	s := c.lockShard(key)
 	if e := s.entries[key]; e != nil && e.flushGen <= evictable {
@@ -206,7 +207,7 @@ func (c *cache[K]) evictToLimits() {
 	if c.maxRowsPerShard == 0 {
 		return
 	}
-	first := c.committedGen.Load() // start at a different shard each time, to spread the evictions caused by maxBytes
+	first := c.committedGen.Load() // rotate the starting shard, so that the same shards do not always lose rows to meet maxBytes
 	for i := range uint64(shardCount) {
 		s := &c.shards[(first+i)%shardCount]
 		s.mu.Lock()
@@ -245,8 +246,9 @@ func (c *cache[K]) removeEntry(s *shard[K], e *entry[K]) {
 
 func (c *cache[K]) pinCommittedGen() (unpin func()) { return c.readerPins.add(c.committedGen.Load()) }
 
-// pinSet holds the number of active SQLite readers for each flush generation. A reader belongs to
-// the latest generation that had been committed when the reader started.
+// pinSet tracks the readers that have called Table.PinFlushedRows and not yet finished. Each reader
+// pins the flush generation that was the last to commit before the reader started. Rows written by
+// later flushes cannot be evicted until the reader finishes.
 type pinSet struct {
 	mu               sync.Mutex
 	readerCountByGen map[uint64]int

@@ -92,7 +92,7 @@ func TestLatestVersionSurvivesFlush(t *testing.T) {
 	f.Put(1, &testRow{3})
 	f.wantValue(1, 3)
 	f.commitChanges(changes)
-	for i := 2; i < 100; i++ { // would evict row 1 if it were clean
+	for i := 2; i < 100; i++ { // fill the cache; row 1 must survive because it is still dirty
 		f.CacheIfAbsent(i, &testRow{i})
 	}
 	f.wantValue(1, 3)
@@ -139,7 +139,7 @@ func TestColdRowIsEvictedByItsFlush(t *testing.T) {
 		f.Put(i, &testRow{i - 2})
 	}
 	changes := f.TakeDirty(nil)
-	f.Put(1, &testRow{-5}) // the row is cold, but this change is not flushed, so it must stay in memory
+	f.Put(1, &testRow{-5}) // change cold row 1 during the flush; the unflushed change must keep it in memory
 	f.commitChanges(changes)
 	for i := range 5 {
 		if _, inMemory := f.Peek(i); inMemory != (i != 0) {
@@ -153,14 +153,14 @@ func TestSlowReaderDoesNotRestoreOldVersion(t *testing.T) {
 	for _, latest := range []*testRow{{2}, nil} {
 		f := newTableFixture(t, 1)
 		f.fakeDBRows[1] = &testRow{1}
-		f.duringLoad = func() { // runs after the reader has loaded version 1 of the row
+		f.duringLoad = func() { // while the reader holds version 1, change the row, flush and fill the cache
 			f.duringLoad = nil
 			f.Put(1, latest)
 			f.flush()
 			for i := 2; i < 50; i++ {
 				f.Put(i, &testRow{i})
 			}
-			f.flush() // would evict row 1 without the reader's pin
+			f.flush() // only the reader's pin keeps this flush from evicting row 1
 		}
 		for range 2 {
 			if got := f.get(1); got != latest {

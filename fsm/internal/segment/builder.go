@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// idRangeBits is log2 of the number of IDs in an ID range. List queries decompress the jobs of
-	// one range at a time, which needs at most 4 MiB of memory.
+	// idRangeBits sets the size of an ID range to 1,024 IDs. Job IDs are divided into such ranges,
+	// and a segment holds jobs from only one of them. List queries decompress one range at a time,
+	// which needs at most 4 MiB of memory.
 	idRangeBits = 10
 	// MinJobsPerSegment is the number of jobs in the smallest segment that a flush writes. If an ID
 	// range has fewer newly completed jobs than this, the flush writes them as ordinary rows.
@@ -56,7 +57,7 @@ type segmentBuilder struct {
 	jobCount         int
 	encodedJobIndex  []byte // per job: ID delta and document length, as varints
 	uncompressedDocs []byte
-	blockEndOffsets  []int // end offsets of the full blocks in uncompressedDocs
+	blockEndOffsets  []int // offsets in uncompressedDocs at which the full blocks end
 	searchTermHashes searchTerms
 	headerBuf        []byte // scratch buffers for encode
 	encodedBuf       []byte
@@ -68,7 +69,7 @@ type segmentSummary struct {
 	firstID, lastID          job.ID
 	createdFrom, createdTo   job.Time
 	finishedFrom, finishedTo job.Time
-	earliestExpiry           job.Time // 0 for none
+	earliestExpiry           job.Time // earliest expiry among jobs that set their own retention; 0 if there are none
 	queues, types            nameSet
 }
 

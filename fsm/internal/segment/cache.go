@@ -28,8 +28,8 @@ func (c *blockCache) clear() {
 }
 
 // findJob returns a job from a cached block, or nil if the job is not cached. It also returns the
-// cache's epoch, which is the number of times that the cache has been cleared. After a cache miss,
-// the caller reads the block and passes the epoch to the put method.
+// cache's epoch: the number of times that the cache has been cleared. After a miss, read the block
+// from SQLite and pass this epoch to blockCache.put.
 func (c *blockCache) findJob(id job.ID) (p *PackedJob, epoch uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -63,8 +63,9 @@ func (b *compressedBlock) decompress() (err error) {
 	return err
 }
 
-// maxDecompressedBytes is the maximum decompressed size of a segment's index. It is also the
-// maximum value of each number stored in the index.
+// maxDecompressedBytes guards against damaged segments. It limits the decompressed size of a
+// segment's index, and also each number in that index: the job count, the ID deltas and the
+// document lengths.
 const maxDecompressedBytes = 4 << 20
 
 func decompressBlock(compressed []byte, maxBytes int) ([]byte, error) {
@@ -95,8 +96,8 @@ func (r *blockReader) next() ([]byte, error) {
 }
 
 // decodeSegment returns the jobs of a segment in ID order. A valid segment has at least one job.
-// The caller must not modify the input bytes afterward, because the jobs refer to those bytes until
-// their blocks are decompressed.
+// The returned jobs are decompressed on demand from the input bytes, so the caller must not modify
+// those bytes.
 func decodeSegment(id job.ID, sealed []byte) ([]PackedJob, error) {
 	doc, err := record.VerifyChecksum(sealed)
 	if err != nil {

@@ -35,19 +35,21 @@ type Scan struct {
 	SkipSegments     bool                           // visit rows only
 	NoSegmentIndex   bool                           // do not use the segments_brief index, which older schemas lack
 	Visit            func(*PackedJob) (bool, error) // called for each packed job until it returns false
-	// SkipRange, if not nil, reports whether to skip a segment. Its arguments are the first ID in
-	// the segment's ID range and the time at which the last job in the segment finished.
+	// SkipRange, if not nil, is called for each segment and reports whether to skip it. It receives
+	// the start of the ID range that contains the segment, and the latest finish time of the
+	// segment's jobs.
 	SkipRange func(job.ID, job.Time) bool
 
 	UnvisitedJobs []PackedJob // remaining jobs of the current ID range, in scan order
 	stopped       bool
 }
 
-// MergeWithRows runs a query on the jobs table. It visits the query's rows and the packed jobs
-// together, in ID order. The query must be sorted in the direction of the scan.
+// MergeWithRows runs a query on the jobs table and interleaves its rows with the jobs in segments,
+// so that all are visited in ID order. The query must be sorted in the direction of the scan.
 //
-// For each row, f returns the row's job ID and a visit function. MergeWithRows calls the visit
-// function when it reaches that ID, and stops if the function returns false.
+// The callback f scans a row and returns the row's job ID and a function that visits the row.
+// MergeWithRows first visits the packed jobs that precede that ID, and then calls the returned
+// function. It stops if that function returns false.
 func (s *Scan) MergeWithRows(ctx context.Context, query string, args []any, f func(database.Row) (job.ID, func() (bool, error), error)) error {
 	err := database.QueryRows(ctx, s.DB, query, args, func(r database.Row) (bool, error) {
 		id, visit, err := f(r)

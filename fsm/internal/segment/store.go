@@ -37,10 +37,12 @@ const (
 	segmentsToTriggerCompaction = 16
 )
 
-// AddCompactionDebt moves an ID range closer to its compaction threshold after a flush. The
-// parameter "block" is the first ID of the range, and "jobs" is the number of packable jobs that
-// the flush wrote to the range. If there were enough jobs to form a segment, they count as one
-// segment instead of as rows.
+// AddCompactionDebt records that a flush wrote the given number of packable jobs to an ID range.
+// The range is identified by its first ID.
+//
+// A range is compacted once its debt reaches rowsToTriggerCompaction. Each job normally adds 1 to
+// the debt. If there were enough jobs to form a segment, they instead add the fixed cost of one
+// segment, which is 32.
 func (s *Store) AddCompactionDebt(block job.ID, jobs int) {
 	if jobs >= MinJobsPerSegment {
 		jobs = rowsToTriggerCompaction / segmentsToTriggerCompaction
@@ -132,9 +134,9 @@ func readSegments(tx *database.Tx, first, last job.ID) (list [][]PackedJob, err 
 	return list, err
 }
 
-// rewriteSegments deletes some segments and writes new segments in their place. The parameter "old"
-// holds the first job of each segment to delete, and "jobs" holds the contents of the new segments,
-// in ID order.
+// rewriteSegments deletes some segments and packs the given jobs into new ones. The jobs must be in
+// ID order. Each segment to delete is identified by its first job, which is listed in the "old"
+// slice.
 func (s *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
 	s.cacheIsStale = true
 	for _, p := range old {
@@ -228,9 +230,9 @@ func (s *Store) AfterCommit() {
 	}
 }
 
-// CachedJob returns a job from the cache of recently read blocks. After a cache miss, it returns
-// nil and the cache's epoch. Pass the epoch to Read. Read uses the epoch to avoid caching a block
-// that was rewritten in the meantime.
+// CachedJob returns a job from the cache of recently read blocks, or nil if the job is not cached.
+// After a miss, call Read with the returned epoch. The epoch changes when segments are rewritten,
+// which lets Read avoid caching an outdated block.
 func (s *Store) CachedJob(id job.ID) (p *PackedJob, epoch uint64) { return s.cache.findJob(id) }
 
 // Read returns a job from its segment, or nil if no segment contains it. epoch must be the value

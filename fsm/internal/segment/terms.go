@@ -55,9 +55,9 @@ func (s searchTerms) columnValue() any {
 	return append([]byte{}, s...)
 }
 
-// termConditions returns SQL conditions that exclude each segment that is known to lack one of the
-// filter's search terms. A segment that satisfies the conditions may still lack a term, so the
-// caller must check the segment's jobs.
+// termConditions returns SQL conditions that select the segments that may contain all of the
+// filter's search terms. False positives are possible, so the caller must still check each job
+// against the filter.
 func termConditions(f *model.Filter) (where string, args []any) {
 	var w searchTerms
 	w.add(&model.Job{Spec: &model.Spec{CorrelationID: f.CorrelationID, Tags: f.Tags, Metadata: f.Metadata}})

@@ -27,8 +27,9 @@ type BatchTable struct {
 	PendingCallbackBytes atomic.Int64
 }
 
-// callbackOverheadBytes is added to the estimated size of each callback job. The job also gets the
-// defaults of its job type, and the callback's template does not include those defaults.
+// callbackOverheadBytes is added to the size of a callback's template to estimate the size of the
+// callback job. It allows for the job type's defaults, which the job receives but the template does
+// not include.
 const callbackOverheadBytes = 4 << 10
 
 // pendingCallbackBytes estimates the size of the callback jobs that b may still create. The success

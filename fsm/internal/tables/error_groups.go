@@ -42,9 +42,10 @@ func (t *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
 
 // AssignGroupToJob sets the ErrorGroup of a dead letter. Call it before storing the job.
 //
-// The job is normally grouped by job type, error kind and the given error message pattern. If that
-// needs a new group and MaxPatternErrorGroups has been reached, the pattern is ignored. If the job
-// still needs a new group and MaxErrorGroups has been reached, the job gets no group.
+// A group is normally identified by job type, error kind and the given error message pattern. If
+// the job's group does not exist yet, two limits apply. With MaxPatternErrorGroups or more groups,
+// the job is grouped by type and error kind only. With MaxErrorGroups groups, no group is created,
+// so the job may get none.
 func (t *ErrorGroupTable) AssignGroupToJob(j *model.Job, pattern string) {
 	kind := ""
 	if j.Error != nil {

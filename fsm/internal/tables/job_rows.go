@@ -25,13 +25,12 @@ type jobWriter struct {
 	scratchRow                                []driver.NamedValue // scratch space for record.BindJobColumns
 }
 
-// jobInsertBuffer collects rows that use the same set of columns, so that they can be inserted
-// together. There are two sets: all columns, and the common columns that most jobs need. Inserting
-// only the common columns is faster, because binding NULL to an unused column costs as much as
-// binding a number.
+// jobInsertBuffer collects job rows for a multi-row INSERT. A jobWriter has two buffers: one
+// inserts all columns, and the other inserts only the columns that most jobs use. The second is
+// faster, because binding NULL to an unused column costs as much as binding a number.
 type jobInsertBuffer struct {
 	insertOneStmt, insertManyStmt *database.Statement
-	columnIndexes                 []int // positions of this buffer's columns in the row that record.BindJobColumns fills; nil means all columns
+	columnIndexes                 []int // the columns to insert, as indexes into the output of record.BindJobColumns; nil means all columns
 	bufferedRowCount              int
 	docBuffers                    [jobsPerInsert][]byte // reused between statements
 }

@@ -25,7 +25,8 @@ func TestMinuteStats(t *testing.T) {
 	if at := *m.currentMinuteStats("", start+60_000); at != (record.MinuteStats{Start: start + 60_000, Completed: 1}) {
 		t.Errorf("unexpected statistics for the second minute: %+v", at)
 	}
-	// Two hours later, the ring slots are reused and the idle namespace is evicted.
+	// Two hours later, activity in another namespace evicts the history of the default namespace,
+	// which has been idle.
 	later := start + 2*job.Time(minutesKept*60*job.Second)
 	m.recordJobChange(nil, &model.Job{Namespace: "team-a", State: job.Pending}, later)
 	if len(m.byNamespace) != 1 {

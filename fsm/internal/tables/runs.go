@@ -49,7 +49,7 @@ func newWorkflowVersionTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 type RunItemTable struct {
 	*rowcache.Table[job.StepRef, model.RunItem]
 	stateTable
-	deletedRuns, flushingDeletedRuns []job.ID // IDs of deleted workflow runs; the next flush handles deletedRuns, and the current flush handles flushingDeletedRuns
+	deletedRuns, flushingDeletedRuns []job.ID // runs whose items the next flush and the current flush delete, respectively
 }
 
 func newRunItemTable(s *Set, spec *Spec, e *tableEnv) stateTable {

@@ -11,9 +11,9 @@ import (
 // Spec describes a SQLite table and provides the constructor for the corresponding in-memory table.
 type Spec struct {
 	Name string // name of the SQLite table
-	// KeyColumns and valueColumns are comma-separated lists of the table's columns. If valueColumns is
-	// empty, the only value column is "doc". The jobs table does not list the columns that are derived
-	// from its document, because jobWriter builds its own INSERT statements.
+	// KeyColumns and valueColumns are comma-separated lists of the table's columns. An empty
+	// valueColumns means "doc". For the jobs table, valueColumns omits the columns that are derived
+	// from the document; jobWriter adds them in its own INSERT statements.
 	KeyColumns, valueColumns string
 	SinceSchemaVersion       int // schema version that added the table
 	// newTable creates the empty in-memory table and stores it in the Set.

@@ -18,7 +18,7 @@ type stateTable interface {
 	// demand.
 	load(ctx context.Context, st *database.DB) error
 	// dirtyBytes estimates the size of the dirty rows. residentBytes estimates the size of the rows
-	// that stay in memory until they are deleted.
+	// that are permanently kept in memory, as opposed to cached.
 	dirtyBytes() int
 	residentBytes() int64
 
@@ -87,8 +87,8 @@ func newCachedTable[K comparable, V any](s *Spec, t *rowcache.Table[K, V], w row
 }
 
 // newResidentTable creates a table that is kept entirely in memory. Each row consists of a string
-// key and a document. The function stores the new row cache in *table, and returns the stateTable
-// that loads and flushes that cache.
+// key and a document. It stores the new row cache in *table, which is a field of Set, and returns
+// the stateTable that loads and flushes that cache.
 func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[model.Key, V], s *Spec, e *tableEnv, size func(*V) int) stateTable {
 	t := rowcache.New(rowcache.Config[model.Key, V]{Hash: e.hashKey, RowBytes: size})
 	*table = t

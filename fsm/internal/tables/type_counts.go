@@ -47,8 +47,8 @@ const (
 	typeCountRowSize = 600
 	// MaxCountedTypes is the maximum number of (queue, type) pairs that have job counts. Without a
 	// limit, a client that uses a new type for every job could exhaust memory. Once the limit is
-	// reached, no more pairs are added. A job that would need a new pair is not counted and is
-	// marked ExcludedFromTypeCounts.
+	// reached, a job with a new combination of queue and type is marked ExcludedFromTypeCounts
+	// instead of being counted.
 	MaxCountedTypes = 20_000
 )
 
@@ -147,9 +147,8 @@ func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
 	}
 }
 
-// isCounted reports whether a job is included in the counts. A job with neither a queue nor a type
-// is never counted. Such a job would have the empty key, which is reserved for the row that stores
-// countedAfterID.
+// isCounted reports whether a job is included in the counts. A job whose queue and type are both
+// empty is not counted, because the row with the empty key is reserved for storing countedAfterID.
 func (t *TypeCountTable) isCounted(j *model.Job) bool {
 	return j.ID > t.countedAfterID && !j.ExcludedFromTypeCounts && (j.Type != "" || j.QueueKey() != "")
 }
@@ -205,7 +204,7 @@ func (t *TypeCountTable) takeDirty() {
 			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Row: &c, MayExistOnDisk: true})
 		case nil:
 			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, MayExistOnDisk: true})
-		default: // the row was recreated, and the new row is also in dirtyRows
+		default: // the row was deleted and recreated; the new row is also in dirtyRows and is written instead
 		}
 	}
 	clear(t.dirtyRows)

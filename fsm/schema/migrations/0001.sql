@@ -4,9 +4,9 @@
 -- (fsm/record/checksum.go). The other columns of such a table are either keys or values derived
 -- from doc for use in queries. Times are integer milliseconds.
 
--- The single row of meta holds the database's position in the Raft log, the ID counters, the latest
--- Raft membership (conf) and the snapshot marker. The stamp identifies the file and counts its
--- transactions (fsm/database/stamp.go).
+-- The meta table has a single row. It holds the database's position in the Raft log, the ID
+-- counters, the latest Raft membership (conf) and the snapshot marker. See fsm/database/stamp.go
+-- for the stamp column.
 CREATE TABLE meta (
 	id INTEGER PRIMARY KEY CHECK (id = 1),
 	-- The file's identity and transaction count, or NULL in a backup. It must be the first
@@ -24,7 +24,9 @@ CREATE TABLE meta (
 	-- The most recently applied Raft configuration.
 	conf_index INTEGER NOT NULL DEFAULT 0,
 	conf BLOB,
-	-- The Raft snapshot that this database represents. The index is 0 if there is none.
+	-- The snapshot marker. The database doubles as the Raft snapshot, and these columns hold that
+	-- snapshot's log position and Raft configuration. marker_index is 0 if there is no snapshot
+	-- yet.
 	marker_index INTEGER NOT NULL DEFAULT 0,
 	marker_term INTEGER NOT NULL DEFAULT 0,
 	marker_conf_index INTEGER NOT NULL DEFAULT 0,

@@ -60,8 +60,8 @@ ALTER TABLE jobs ADD COLUMN error_group TEXT;
 -- job (state 2) is in jobs_ready and jobs_place. A dispatched or running job (state 3 or 4) is in
 -- jobs_open.
 --
--- The queue key and the type share one column, named "place", which also makes writes faster. A
--- space separates the two values.
+-- The new "place" column holds the job's queue key and type, separated by a space. Writing one
+-- column is faster than writing two.
 DROP INDEX jobs_ready;
 DROP INDEX jobs_open;
 ALTER TABLE jobs RENAME COLUMN queue TO place;

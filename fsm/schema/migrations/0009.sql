@@ -11,10 +11,12 @@ CREATE TABLE workflow_versions (
 	doc BLOB NOT NULL
 ) WITHOUT ROWID;
 
--- Workflow runs. The "key" column is set while a workflow run with a concurrency key is active. The
--- "acts" column is set while the leader itself executes one of the steps. The "wake" column is the
--- time when the leader must advance the workflow run. It is 1 for immediately, and NULL if no time
--- is set.
+-- Workflow runs. Three columns need explanation:
+--   - "key" identifies the run's concurrency key, if it has one. It is set only while the run is
+--     active.
+--   - "acts" is set while the leader itself executes one of the run's steps.
+--   - "wake" is the time when the leader must advance the run: 1 for immediately, or NULL if no
+--     time is set.
 CREATE TABLE runs (
 	id INTEGER PRIMARY KEY,
 	namespace TEXT NOT NULL,

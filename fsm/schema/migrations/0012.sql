@@ -1,4 +1,4 @@
--- Version 12: local schedules. The tables do not change, because local schedules are stored in the
--- schedules table. They still need a new version, because their documents have new fields that
--- older nodes would ignore.
+-- Version 12: local schedules. They are stored in the existing schedules table, so no table
+-- changes. A new version is still needed, because schedule documents gain fields that older nodes
+-- would ignore.
 SELECT 1;

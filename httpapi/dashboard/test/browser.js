@@ -46,8 +46,8 @@ export async function openTab(browser, url, namespace) {
   /** @type {string[]} */
   const errors = [];
   page.on("pageerror", (e) => errors.push(String(e.stack)));
-  // Ignore failed API requests, because the page displays those itself. Other console errors,
-  // including Content Security Policy violations, fail the test.
+  // Collect console errors, including Content Security Policy violations, so that they fail the
+  // test. Skip failed API requests, because the page displays those itself.
   page.on(
     "console",
     (m) => m.type() === "error" && !m.text().startsWith("Failed to load resource") && errors.push(m.text()),
@@ -81,8 +81,8 @@ export async function openTab(browser, url, namespace) {
   };
 
   /**
-   * Presses the `opener` button, which opens a dialog. Returns the CLI and curl commands that the
-   * dialog shows for the action with the given label.
+   * Opens an action's "CLI commands" dialog by pressing the `opener` button, and closes it again.
+   * Returns the CLI and curl commands that the dialog shows under the given label.
    * @param {Locator} opener
    */
   const commands = async (opener, label = "") => {
@@ -108,8 +108,8 @@ export async function openTab(browser, url, namespace) {
   };
 
   /**
-   * Performs an action with the keyboard. First it checks that the action shows both a curl command
-   * and an existing orrery subcommand.
+   * Performs the action with the given label, using the keyboard. Before that, it checks the
+   * action's "CLI commands" dialog, which must show a curl command and a valid orrery subcommand.
    * @param {string} label
    * @param {Record<string, string>} [fields]  The values to enter in the action's dialog. Omit it if the action has no
    *   dialog.

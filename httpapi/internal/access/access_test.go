@@ -15,7 +15,8 @@ func TestPrincipalPermissions(t *testing.T) {
 			t.Errorf("permission %s was denied to an authenticated principal", required)
 		}
 	}
-	// The zero permission and unknown principal kinds are denied by default.
+	// No principal has the zero Permission, and a principal of an unknown kind does not even have
+	// View.
 	for _, principal := range []Principal{{}, local, ci, {Kind: TokenHolder + 1, TokenName: "new"}} {
 		if principal.HasPermission(0) || principal.Kind > TokenHolder && principal.HasPermission(View) {
 			t.Errorf("principal %+v was granted a permission that should be denied by default", principal)

@@ -16,8 +16,8 @@ const (
 // Principal identifies the client that sent a request. The zero Principal is anonymous.
 type Principal struct {
 	Kind PrincipalKind
-	// TokenName is the name of the client's token, or "". It is recorded as the actor of the
-	// client's commands.
+	// TokenName is the name of the client's token, or "" if the client has none. Each command that
+	// the client proposes records this name as its actor.
 	TokenName string
 }
 

@@ -32,8 +32,9 @@ func (agentPatchSchema) Schema(huma.Registry) *huma.Schema {
 	}
 }
 
-// agentActionDecoder decodes the body of an agent action. It returns a function that builds the
-// command for the agents with the given keys.
+// An agentActionDecoder decodes the request body of an agent action, such as cordon or drain. It
+// returns a function that takes a list of agent keys and builds the command that applies the action
+// to those agents.
 type agentActionDecoder func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error)
 
 // agentActionRoutes returns two routes for each action, one for a single agent and one for all
@@ -209,7 +210,8 @@ const maxAgentsPerCommand = 1000
 const maxAgentCommandBytes = 1 << 20
 
 // bulkAgentActionHandler returns a handler that applies an action to all agents that match the
-// selector, with at most perCommand agents in each command.
+// selector. The handler splits the agents into groups of at most perCommand and proposes one
+// command for each group.
 func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int) rest.HandlerFunc {
 	return func(response *rest.Response, r *http.Request, q *rest.Query) error {
 		s, dryRun := ParseSelector(q), q.Boolean("dry_run", false)

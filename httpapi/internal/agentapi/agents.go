@@ -104,8 +104,8 @@ func (h *Handler) agentView(agent *model.Agent) api.Agent {
 	return h.agentViewWithOutdatedTypes(agent, newestHandlerVersions(h.Backend.AgentsInNamespace(agent.Namespace)))
 }
 
-// newestHandlerVersions maps each job type to the newest version of its handler among the connected
-// agents.
+// newestHandlerVersions returns, for each job type, the newest handler version that any connected
+// agent has.
 func newestHandlerVersions(agents []*model.Agent) map[string]string {
 	newest := make(map[string]string)
 	for _, a := range agents {
@@ -180,10 +180,9 @@ func (h *Handler) listAgents(response *rest.Response, r *http.Request, q *rest.Q
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
-// streamAgentList writes an AgentList one agent at a time, so that the whole response is never in
-// memory. The response can be very large, because the list is not paginated by default. The cluster
-// limits the memory that agent records use, but their JSON encoding can be several times larger
-// than that limit.
+// streamAgentList encodes and writes an AgentList one agent at a time, so that it never holds the
+// whole response in memory. The response can be very large: the list is not paginated by default,
+// and an agent's JSON can be several times the size of its stored record.
 func (h *Handler) streamAgentList(r *rest.Response, agents []*model.Agent, newest map[string]string, nextCursor string) {
 	r.ShrinkResponseMemory(rest.MaxPageBytes)
 	r.Header().Set("Content-Type", rest.MediaJSON)

@@ -94,7 +94,7 @@ func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *select
 func (h *Handler) ReadyAgentIDs(namespace, text string) []string {
 	s, err := selector.Parse(text)
 	if err != nil {
-		return nil // the selector was validated when the workflow was saved
+		return nil // not expected, because the selector was validated when the workflow was saved
 	}
 	// SelectAgents returns an error if the selector is too expensive to evaluate. Ignoring the
 	// error is safe: no agents are selected in that case, and a workflow step fails when it selects

@@ -73,10 +73,10 @@ func (a *Authenticator) IsAuthenticated(r *http.Request) bool {
 
 // checkOrigin rejects cross-origin browser requests.
 //
-// The standard library's check lets every GET request through, so checkOrigin checks GET and HEAD
-// requests to the API as if they were POST requests. This is necessary because a WebSocket upgrade
-// changes state, and because lists, long polls and streams are expensive. Browser navigation, such
-// as following a link, is still allowed.
+// The standard library's check allows all GET and HEAD requests, but the API must protect those
+// too: a WebSocket upgrade changes state, and lists, long polls and streams are expensive.
+// checkOrigin therefore checks them as if they were POST requests. Browser navigation, such as
+// following a link, is still allowed.
 func (a *Authenticator) checkOrigin(r *http.Request) error {
 	needsCheck := r.URL.Path == wire.ConnectPath || strings.HasPrefix(r.URL.Path, "/v1/") && r.Header.Get("Sec-Fetch-Mode") != "navigate"
 	if needsCheck && (r.Method == http.MethodGet || r.Method == http.MethodHead) {

@@ -75,7 +75,7 @@ func (h *SessionHandler) SignIn(response *rest.Response, r *http.Request) error 
 		return err
 	}
 	if h.Auth.tokens == nil {
-		return h.WriteSession(response) // without tokens, every local client has all permissions
+		return h.WriteSession(response) // the node has no tokens, so a local client already has every permission
 	}
 	grant, err := h.Auth.lookupToken(secret)
 	if err != nil {

@@ -40,10 +40,10 @@ func WrapJobNotFound(id job.ID, err error) error {
 	return rest.ReplaceNotFoundMessage(err, job.ErrJobNotFound, "job %d not found", id)
 }
 
-// WrapReplayedJobDeleted clarifies a confusing "job not found" error. A repeated request gets the
-// result of the original request, but the job in that result may have been deleted since. In that
-// case, WrapReplayedJobDeleted returns job.ErrJobNotFound with a message that explains the
-// deletion. It returns other errors unchanged.
+// WrapReplayedJobDeleted improves the "job not found" error for a retried request. A retry gets the
+// recorded result of the original request, but the job in that result may since have been deleted.
+// In that case, the returned job.ErrJobNotFound has a message that explains this. Other errors are
+// returned unchanged.
 func WrapReplayedJobDeleted(res *command.Result, err error) error {
 	if res.Replayed && errors.Is(err, job.ErrJobNotFound) {
 		e := *job.ErrJobNotFound

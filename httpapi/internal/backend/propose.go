@@ -90,8 +90,8 @@ func (b *Backend) CheckCommandSupported(ctx context.Context, c command.Command) 
 	if supported() {
 		return nil
 	}
-	// Flush and then check again, because a new schema version takes effect only at the next flush.
-	// If the node has just become ready, that flush may not have happened yet.
+	// This node may have just become ready and not flushed yet. A new schema version takes effect
+	// only at a flush, so flush now and check again.
 	if err := b.machine.Flush(ctx); err != nil || supported() {
 		return err
 	}
@@ -110,10 +110,11 @@ func (b *Backend) CheckRelatedJobsSize(items ...command.Item) error {
 			"(completed dependencies do not count toward the limit)")
 }
 
-// startedRunAndJobBytes estimates the total size of the workflow runs and jobs that the items would
-// create by starting a workflow or running a schedule. The caller charges this size to the memory
-// budget for request bodies. Charging only the size of the body would not be enough, because even a
-// request with an empty body can create megabytes of data.
+// startedRunAndJobBytes estimates the total size of the runs and jobs that the items would create.
+// Only items that start a workflow or run a schedule are counted.
+//
+// Such a request can create megabytes of data even if its body is empty. The caller therefore
+// charges this estimate to the memory budget for request bodies.
 func (b *Backend) startedRunAndJobBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {

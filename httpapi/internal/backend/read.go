@@ -54,10 +54,12 @@ func (b *Backend) PrepareJSONReadWithFlush(response *rest.Response, r *http.Requ
 
 // applyConsistency implements EnsureReadConsistency.
 //
-// Set flush for a list that is read from the database, which can lag behind the state in memory. If
-// such a request is linearizable or has a min_index, applyConsistency flushes recent changes to the
-// database. Otherwise it skips the flush and sets Orrery-Index to the log index that the database
-// has reached.
+// Pass flush=true if the response will be read from the database, which can lag behind the state in
+// memory. There are then two cases:
+//   - If the request is linearizable or has a min_index, recent changes are flushed to the
+//     database.
+//   - Otherwise nothing is flushed, and Orrery-Index reports the log index that the database has
+//     reached.
 func (b *Backend) applyConsistency(ctx context.Context, r *rest.Response, q *rest.Query, flush bool) error {
 	consistency, _ := q.String("consistency")
 	minIndex := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative

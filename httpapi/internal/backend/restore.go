@@ -21,10 +21,9 @@ func (b *Backend) RestoreIndexSuffix() string {
 	return ""
 }
 
-// CutRestoreIndexSuffix returns id without the suffix that RestoreIndexSuffix provides. The id
-// comes from the Last-Event-ID header of a request that resumes a job's log stream or output
-// stream. If the ID was issued before the last restore or recovery, CutRestoreIndexSuffix returns
-// an error.
+// CutRestoreIndexSuffix removes the current RestoreIndexSuffix from id, which is the Last-Event-ID
+// of a client that is resuming a job's log or output stream. It returns an error if id lacks that
+// suffix, which means that id was issued before the last restore or recovery.
 func (b *Backend) CutRestoreIndexSuffix(id string) (string, error) {
 	suffix := b.RestoreIndexSuffix()
 	position, ok := strings.CutSuffix(id, suffix)
@@ -35,8 +34,8 @@ func (b *Backend) CutRestoreIndexSuffix(id string) (string, error) {
 	return position, nil
 }
 
-// AbortStreamOnRestore arranges for all further writes to s to fail if the cluster is restored
-// while s is open.
+// AbortStreamOnRestore makes writes to s fail once the cluster is restored. It also sets
+// s.EventIDSuffix to the current RestoreIndexSuffix.
 func (b *Backend) AbortStreamOnRestore(s *rest.Stream) {
 	s.EventIDSuffix = b.RestoreIndexSuffix()
 	base := b.machine.Settings().RestoreIndex

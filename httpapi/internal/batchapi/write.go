@@ -194,7 +194,7 @@ func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte,
 	states := map[job.ID]job.State{}
 	for _, s := range submits {
 		if h.SubmitHandler.ResolveDependencies(ctx, r, rest.FieldPath{}, s, states) != nil {
-			break // the state machine checks the remaining dependencies and reports any that is missing
+			break // ignore the error; the state machine checks the dependencies again and reports a missing one
 		}
 	}
 	return c, nil

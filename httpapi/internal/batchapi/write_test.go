@@ -17,8 +17,8 @@ func TestBatchAdmissionStopsWhenTheClientDisconnects(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	// The handler has no admitter, so this test panics if decodeBatch tries to admit a job despite
-	// the cancelled context.
+	// decodeBatch must notice the cancelled context before it tries to admit a job. The handler has
+	// no admitter, so an attempt to admit one would panic.
 	if _, err := (&Handler{SubmitHandler: new(submitapi.Handler)}).decodeBatch(ctx, &rest.Response{}, []byte(`{"jobs":[{"type":"x"}]}`), 0); !errors.Is(err, context.Canceled) {
 		t.Errorf("got error %v, want context.Canceled", err)
 	}

@@ -41,10 +41,9 @@ type Caller interface {
 type Hub interface {
 	// SendUserMessage sends a message to an agent. An error means that the agent did not receive it.
 	SendUserMessage(ctx context.Context, to *model.Agent, p *wire.AgentMessage) error
-	// ListenForUserMessages receives the messages sent by an agent that is connected to the given
-	// node. It passes the messages to onMessages in batches. The argument named dropped is the
-	// number of messages that were lost just before the batch. ListenForUserMessages returns when
-	// ctx is done or the node is unreachable.
+	// ListenForUserMessages receives messages from an agent that is connected to the given node. It
+	// calls onMessages with each batch of messages and with the number of messages that were lost
+	// just before that batch. It returns when ctx is done or the node is unreachable.
 	ListenForUserMessages(ctx context.Context, node string, agent model.Key, onMessages func(messages []*wire.AgentMessage, dropped int) error) error
 }
 
@@ -61,8 +60,9 @@ type Handler struct {
 
 // Time and memory limits of a call.
 const (
-	// defaultCallTimeout is how long agents have to reply if the request sets no timeout. When a
-	// call's timeout expires, the node waits for an additional callTimeoutGracePeriod, so that the
+	// defaultCallTimeout is how long agents have to reply if the request sets no timeout.
+	//
+	// callTimeoutGracePeriod is how much longer the node waits after a call's timeout, so that the
 	// agent's own timeout error has time to arrive.
 	defaultCallTimeout     = 30 * time.Second
 	callTimeoutGracePeriod = 500 * time.Millisecond

@@ -28,8 +28,8 @@ const (
 	// inputBufferBytes is the amount of memory that a call reserves for buffering its input.
 	inputBufferBytes = 448 << 10
 	// maxBufferedInputValues is the number of long input values that a call can hold in memory at
-	// the same time. The first value is queued for the agent, the second waits in the buffer, and
-	// the third is being read from the request.
+	// the same time. A value is long if it exceeds inputChunkBytes. One value is queued for the
+	// agent, one waits in the buffer, and one is being read from the request.
 	maxBufferedInputValues = 3
 )
 
@@ -81,7 +81,7 @@ func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Res
 	_ = rc.EnableFullDuplex()           // ignore the error, because HTTP/2 is full duplex without this call
 	_ = rc.SetReadDeadline(time.Time{}) // the body is a stream that may outlast BodyTimeout
 	if r.ProtoMajor == 1 {
-		response.Header().Set("Connection", "close") // unread input must not be parsed as another request
+		response.Header().Set("Connection", "close") // otherwise unread input could be parsed as the next request on this connection
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
@@ -142,8 +142,8 @@ type longInputReservation struct {
 	reservedBytes int64
 }
 
-// reserve grows the reservation so that the call can buffer input values that are each size bytes
-// long. It reports whether enough memory was available.
+// reserve grows the reservation to cover maxBufferedInputValues values of the given size in bytes.
+// It reports whether enough memory was available.
 func (r *longInputReservation) reserve(size int) bool {
 	more := max(maxBufferedInputValues*int64(size-inputChunkBytes)-r.reservedBytes, 0)
 	if !r.pool.AcquireOrReject(more) {

@@ -108,8 +108,8 @@ func (h *Handler) serveMultiplexedCalls(response *rest.Response, r *http.Request
 	return nil
 }
 
-// abortAllCalls cancels all running calls. If err is safe to show to clients, abortAllCalls also
-// sends err in a reply that has the call ID 0.
+// abortAllCalls cancels all running calls. It also reports err to the client in a reply with call
+// ID 0, but only if err is safe to show to clients.
 func (cs *multiplexSession) abortAllCalls(ctx context.Context, err error) {
 	cs.mu.Lock()
 	for _, cancelCall := range cs.cancelByCallID {
@@ -290,7 +290,7 @@ func (cs *multiplexSession) runCall(ctx context.Context, cancelCall context.Canc
 	case err == nil:
 		cs.queueErrorReply(c, "call_timed_out", "timed out waiting for the agent to reply")
 	default:
-		<-cs.callSemaphore // no reply is sent for a cancelled call, so release its slot here
+		<-cs.callSemaphore // a cancelled call has no reply, so writeReplies will not release its slot
 	}
 }
 

@@ -126,9 +126,9 @@ func (h *Handler) callAndCollectReplies(response *rest.Response, r *http.Request
 // callAndStreamReplies streams each chunk and reply to the client as it arrives, followed by an end
 // event.
 func (h *Handler) callAndStreamReplies(response *rest.Response, r *http.Request, c *activeCall, format string) error {
-	// Add the payload's size to the call's memory reservation. Until now, the payload has been
-	// counted in the reservation for the request body. Starting the stream releases the body's
-	// reservation, but the payload stays in memory until the call ends.
+	// Reserve memory for the payload as part of the call. The request body's reservation has
+	// covered the payload so far, but it is released when the stream starts. The payload stays in
+	// memory until the call ends.
 	ctx, end, stop, err := response.RegisterCall(r, c.initialMemoryBytes()+int64(len(c.callMessage.Payload)+len(c.callMessage.PayloadBytes)))
 	if err != nil {
 		return err

@@ -68,7 +68,7 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	end, err := h.executeCall(ctx, stop, c, func(p *api.CallPart) error {
 		if p.Reply != nil {
 			last = p.Reply
-		} else if len(p.Data) > 0 && size <= workflow.MaxCallOutputBytes { // an output above this limit is discarded, so stop collecting
+		} else if len(p.Data) > 0 && size <= workflow.MaxCallOutputBytes { // stop collecting chunks once the output is too large, because it will be discarded
 			parts, size = append(parts, string(p.Data)), size+len(p.Data)+1
 		}
 		return nil
@@ -84,9 +84,11 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	return job.JSON("[" + strings.Join(parts, ",") + "]"), nil // the agent sent no result, so return its chunks as a JSON array
 }
 
-// runErrorFromReply returns the error of a step whose call did not complete. reply is nil if the
-// agent did not reply in time. The error has the same kind as it would for a job, so that the same
-// retry filters and catch handlers match it.
+// runErrorFromReply converts a failed call to the error of its workflow step. Pass a nil reply if
+// the agent did not reply in time.
+//
+// The error gets the kind that a job would get for the same failure. A workflow's retry filters and
+// catch handlers therefore match calls and jobs alike.
 func runErrorFromReply(reply *api.CallReply, end api.CallEnd) *job.RunError {
 	e := toRunError(errorFromCallReply(reply, end))
 	switch {

@@ -112,7 +112,7 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 	if err != nil {
 		return wrapBackupErrorIfDiskFull(ctx, err)
 	}
-	defer os.Remove(file.Name()) // runs last, because the disk budget counts the file only while it exists
+	defer os.Remove(file.Name()) // remove the file after closing it; the disk budget would not count a deleted file that is still open
 	defer file.Close()
 	sum := sha256.New()
 	size, err := io.Copy(sum, ctxutil.NewReader(ctx, file))
@@ -138,9 +138,9 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 	header.Set("Connection", "close")
 	response.WriteHeader(http.StatusOK)
 	rc := http.NewResponseController(response.ResponseWriter)
-	// If ctx is cancelled, interrupt any blocked write. When disk space runs low, ctx is cancelled,
-	// and the database copy must then be deleted promptly. Without the interruption, a slow client
-	// could keep this handler blocked and delay the deletion.
+	// Interrupt any blocked write when ctx is cancelled. Low disk space cancels ctx, and the
+	// database copy must then be deleted promptly. A slow client could otherwise delay the deletion
+	// by keeping this handler blocked.
 	interrupted := make(chan struct{})
 	disarm := context.AfterFunc(ctx, func() {
 		defer close(interrupted)
@@ -331,9 +331,9 @@ const (
 
 func (h *Handler) tempDirOrDefault() string { return cmp.Or(h.TempDir, os.TempDir()) }
 
-// checkDiskSpace checks that the temporary directory can hold the given number of additional bytes
-// and still keep the disk reserve free. If there is not enough space, it returns an error with the
-// given hint.
+// checkDiskSpace checks that a file of the given size in bytes fits in the temporary directory
+// without using the disk space that must remain free. If the file does not fit, it returns an error
+// with the given hint.
 func (h *Handler) checkDiskSpace(more int64, hint string) error {
 	free, err := disk.FreeBytes(h.tempDirOrDefault())
 	if err != nil {

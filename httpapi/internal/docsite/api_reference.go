@@ -121,7 +121,7 @@ type apiPage struct {
 func (p *apiPage) printf(format string, args ...any) { fmt.Fprintf(&p.Buffer, format, args...) }
 
 func (p *apiPage) writeOperations(tag string) {
-	// The routes whose path starts with /v1/<tag> are listed before all other routes.
+	// List the area's main routes first. These are the routes whose path starts with /v1/<tag>.
 	own := func(route string) bool { return strings.HasPrefix(route, "/v1/"+tag) }
 	all := slices.Sorted(maps.Keys(p.doc.Paths))
 	first := slices.DeleteFunc(slices.Clone(all), func(route string) bool { return !own(route) })
@@ -223,8 +223,7 @@ func (p *apiPage) typeName(s *apiSchema) string {
 	return cmp.Or(strings.Join(names, " or "), "any")
 }
 
-// describe returns description, followed by the schema's allowed values, its default and its
-// limits.
+// describe appends the schema's allowed values, default and limits to a description.
 func describe(description string, s *apiSchema) string {
 	if s == nil {
 		return apiText(description)

@@ -37,7 +37,8 @@ type page struct {
 	name     string
 	keywords []string
 	sections []*section
-	// linkGroups holds the first link of each list item, grouped by second-level heading.
+	// linkGroups holds the links from which the sidebar is built. It has one group for each
+	// second-level heading, containing the page links that start list items under that heading.
 	linkGroups []navGroup
 }
 
@@ -45,8 +46,8 @@ type page struct {
 type section struct {
 	heading, anchor string
 	level           int
-	// The field named text holds the section's prose, and the field named code holds its code
-	// blocks. They are kept separate so that search snippets can prefer prose.
+	// The section's prose (text) is stored separately from its code blocks (code), so that search
+	// snippets can prefer prose.
 	text, code []byte
 }
 
@@ -160,8 +161,8 @@ func (b *pageBuilder) addHeading(n *ast.Heading) {
 	}
 }
 
-// addToLinkGroup records the link n if n points to another page and is the first thing in a list
-// item.
+// addToLinkGroup adds n to the link group of the current heading. It does so only if n is at the
+// start of a list item and links to another page.
 func (b *pageBuilder) addToLinkGroup(n *ast.Link) {
 	file, _, ok := b.resolve(n.Destination)
 	if !ok || !b.hasFile(file) || path.Ext(file) != ".md" || n.PreviousSibling() != nil || n.Parent().Parent().Kind() != ast.KindListItem {

@@ -20,8 +20,8 @@ const (
 	snippetRunes  = 220
 )
 
-// Ranking weights. A page can declare keywords in an HTML comment. If one of those keywords equals
-// the whole query, the page outranks all other matches.
+// Ranking weights. A page can declare search keywords in an HTML comment. If the whole query equals
+// one of them, the page gets exactKeywordScore and outranks pages without such a keyword.
 const (
 	exactKeywordScore = 1000
 	titleWeight       = 8
@@ -87,7 +87,7 @@ func (x *searchIndex) add(p *page, s *section) {
 		weights[term]++
 	}
 	for term, count := range weights {
-		weights[term] = 3 * count / (count + 2) // repetition has diminishing returns
+		weights[term] = 3 * count / (count + 2) // each further occurrence of a term adds less weight than the one before
 	}
 	boost := func(text string, weight float64) {
 		for _, term := range slices.Compact(slices.Sorted(slices.Values(stems(text)))) {
@@ -129,8 +129,8 @@ func (x *searchIndex) search(query string) []result {
 		} else if dir, _, _ := strings.Cut(e.page.name, "/"); dir == "api" || dir == "decisions" || dir == "internals" {
 			r.score *= secondaryPageFactor
 		}
-		// Keep only the best result for each page. Comparing with the last result is enough,
-		// because the entries of one page are adjacent.
+		// Keep only the best section of each page. A page's sections are adjacent in the index, so
+		// any earlier result for this page is the last element of results.
 		if last := len(results) - 1; last < 0 || results[last].page != e.page {
 			results = append(results, r)
 		} else if r.score > results[last].score {

@@ -120,7 +120,8 @@ func (s *Site) loadPage(file string, body io.Writer) (*page, error) {
 	return p, nil
 }
 
-// response returns the HTML page for a Markdown file, or the contents of any other file.
+// response returns the response body for a file. A Markdown file is rendered as an HTML page, and
+// any other file is returned unchanged.
 func (s *Site) response(file string) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,7 +186,8 @@ func pageName(file string) string {
 // pageURL returns the URL of a page or file, relative to the node's root.
 func pageURL(name string) string { return path.Join("docs", name) }
 
-// rootFrom returns the relative URL that leads from the named page to the node's root.
+// rootFrom returns the relative URL of the node's root, as seen from the named page. For example,
+// it returns "../../" for the page "api/jobs".
 func rootFrom(name string) string {
 	return strings.Repeat("../", strings.Count(pageURL(name), "/"))
 }

@@ -28,9 +28,9 @@ import (
 const (
 	// maxChangedPerKind limits how many resources of each kind one message lists.
 	maxChangedPerKind = 200
-	// changesPollInterval is how often the stream reads the event feed while it waits to send the
-	// next summary. The feed keeps only recent events in memory, so the interval is kept short to
-	// let the stream read each event before the event is evicted.
+	// changesPollInterval is how often the stream reads the event feed between summaries. The
+	// interval is short because the feed keeps only recent events in memory, and the stream should
+	// read them before they are evicted.
 	changesPollInterval = 50 * time.Millisecond
 	// backlogThresholdEvents is the threshold for detecting a backlog. If one read from the event
 	// feed returns at least this many events, more events are probably waiting.
@@ -87,10 +87,9 @@ func (h *Handler) followChanges(response *rest.Response, r *http.Request, q *res
 		return err
 	}
 	defer stop()
-	// Before opening the stream, wait until earlier changes are flushed to the database, where list
-	// requests can see them. This is needed because the stream does not report changes from before
-	// the subscription. Instead, a client picks up those changes by reloading its lists when the
-	// stream opens.
+	// The stream does not report changes from before the subscription. A client picks those up by
+	// reloading its lists when the stream opens. Lists are read from the database, so wait until
+	// those changes have been flushed before opening the stream.
 	if err := h.Machine.WaitFlushed(ctx); err != nil {
 		return err
 	}
@@ -172,8 +171,8 @@ type changedResourceSet struct {
 
 func (c *changeAggregator) hasChanges() bool { return len(c.changedByKind) > 0 }
 
-// readEvents reads the next events from the feed and aggregates them. If no events arrive, it
-// returns when the time given by until is reached.
+// readEvents reads the next events from the feed and aggregates them. The until argument is the
+// deadline for waiting. Reaching it without any events is not an error.
 func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) error {
 	if c.hasChanges() && !c.hasBacklog {
 		pause := time.NewTimer(min(changesPollInterval, time.Until(until)))
@@ -215,7 +214,7 @@ func (c *changeAggregator) addEvent(e *model.Event) {
 	if set.truncated {
 		return
 	}
-	key := e.Subject.Name // prefer the ID, if there is one, because all runs of a workflow have the same Name
+	key := e.Subject.Name // an ID, if present, replaces the name below, because all runs of a workflow share one name
 	if e.Subject.ID != 0 {
 		key = strconv.FormatInt(int64(e.Subject.ID), 10)
 	}

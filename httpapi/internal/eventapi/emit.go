@@ -12,8 +12,10 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// maxEmitBodyBytes leaves room for the other fields, and lets moderately oversized data get an
-// error that names the field.
+// maxEmitBodyBytes is the maximum body size of a request that emits an event. It is twice the limit
+// on the event's data, which leaves room for the other fields. It also means that data slightly
+// over the limit gets a specific error about the data field, instead of a general error about the
+// body.
 const maxEmitBodyBytes = 2 * job.MaxEventDataBytes
 
 func (h *Handler) emitRoute() rest.Route {
@@ -31,7 +33,7 @@ func (h *Handler) emitRoute() rest.Route {
 }
 
 func (h *Handler) emitEvent(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	if r.Header.Get("Idempotency-Key") != "" { // ignoring the header would silently emit duplicates
+	if r.Header.Get("Idempotency-Key") != "" { // reject the header; if it were ignored, a client that relied on it would emit duplicates
 		return rest.InvalidHeader("Idempotency-Key", "is not supported for events; send the key in the "+rest.RequestIDHeader+" header instead")
 	}
 	if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {

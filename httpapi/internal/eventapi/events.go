@@ -122,7 +122,8 @@ func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool)
 	return id, nil
 }
 
-// maxDataBytesPerPage ends a page early if its custom events have this much data in total.
+// maxDataBytesPerPage limits the size of a page of events. The page ends as soon as the data fields
+// of its custom events add up to this many bytes.
 const maxDataBytesPerPage = 1 << 20
 
 func (h *Handler) listOrFollowEvents(response *rest.Response, r *http.Request, q *rest.Query) error {
@@ -263,10 +264,10 @@ func (h *Handler) followEvents(response *rest.Response, r *http.Request, format 
 	return nil
 }
 
-// storedEventWaitTimeout limits how long forEachStoredEvent waits for the next event. That function
-// keeps reading until its position equals the end position of the feed. However, its position can
-// be lower than the end position even though no events are left to read. Without a timeout, the
-// request would then block until a new event occurred.
+// storedEventWaitTimeout limits how long forEachStoredEvent waits for the next event.
+//
+// forEachStoredEvent reads until it reaches the feed's end position, but it can run out of events
+// before that position. Without a timeout, the request would then block until a new event occurred.
 const storedEventWaitTimeout = 250 * time.Millisecond
 
 // forEachStoredEvent calls the callback for each existing event that matches the filter, until the

@@ -35,7 +35,8 @@ func TestChangesAreTruncated(t *testing.T) {
 	}
 }
 
-// An idle stream sends keep-alive comments that carry the ID of the last event examined.
+// An idle stream sends keep-alive comments. Once the stream has read an event, each keep-alive also
+// carries the ID of the latest event that was read.
 func TestSubscriptionStreamSendsKeepAlives(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

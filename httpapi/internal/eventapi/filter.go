@@ -67,8 +67,8 @@ func typeMatches(pattern, name string) bool {
 	return name == pattern || isPrefix && strings.HasPrefix(name, prefix)
 }
 
-// parseTypePatterns returns the values of the "types" parameter. It reports each value that can
-// match neither a built-in type nor a custom type.
+// parseTypePatterns returns the values of the "types" parameter. If a value cannot match any event
+// type, whether built-in or custom, it adds a validation error to q.
 func parseTypePatterns(q *rest.Query) []string {
 	patterns, builtin := q.List("types"), job.EventTypes()
 	for _, pattern := range patterns {

@@ -74,10 +74,9 @@ func (h *Handler) proposeJobAction(response *rest.Response, r *http.Request, rej
 	return h.Backend.WriteJob(r.Context(), response, http.StatusOK, j)
 }
 
-// jobRevisionConflictError returns the 412 error for an action that expected the job to have
-// revision rev. The index argument is the log index at which the action was rejected. The function
-// first waits until this node has applied that index, so that the error reports the job's current
-// revision.
+// jobRevisionConflictError returns the 412 error for an action that was rejected because the job's
+// revision was not rev. To report the job's current revision, it first waits until this node has
+// applied the rejected command, whose log index is index.
 func (h *Handler) jobRevisionConflictError(r *http.Request, id job.ID, rev, index uint64) error {
 	if err := h.Machine.WaitApplied(r.Context(), index); err != nil {
 		return err

@@ -76,8 +76,8 @@ func (e *Explainer) explainStepWait(j *model.Job, now job.Time) {
 	e.suggestJobAction(j, "promote", "runs the job now, without waiting")
 }
 
-// explainRetryFilters adds a reason if j failed with attempts left because its retry filters exclude
-// the error of its last attempt.
+// explainRetryFilters explains why j failed even though it had attempts left. It adds a reason only
+// if the job's retry filters excluded the last attempt's error.
 func (e *Explainer) explainRetryFilters(j *model.Job) {
 	if len(j.Attempts) == 0 || j.Failures >= j.MaxAttempts {
 		return

@@ -20,7 +20,7 @@ func (h *Handler) explainDependencies(ctx context.Context, e *Explainer, j *mode
 	for i, id := range j.WaitingFor {
 		if i == maxExplainedDependencies {
 			e.AddReason("the job is also waiting for other dependencies (%d more)", len(j.WaitingFor)-i)
-			e.Stuck = false // the remaining dependencies were not checked
+			e.Stuck = false // the job may not be stuck, because its remaining dependencies were not checked
 			break
 		}
 		on, err := h.Machine.Job(ctx, id)

@@ -25,9 +25,9 @@ func (h *Handler) getJob(response *rest.Response, r *http.Request, q *rest.Query
 		return err
 	}
 	if wait > 0 && minIndex > 0 {
-		// Remove min_index so that EnsureReadConsistency does not wait for this node to apply that
-		// index. In a long-polling request, min_index has a different meaning: "wait until the job
-		// has a change whose log index is at least min_index".
+		// In a long poll, min_index means "wait until the job has a change at this log index or
+		// later". Remove the parameter, because EnsureReadConsistency would take it to mean "wait
+		// until this node has applied this log index".
 		delete(q.Values, "min_index")
 	}
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {

@@ -228,8 +228,8 @@ func (h *Handler) writeLimit(ctx context.Context, r *rest.Response, status int, 
 	return r.WriteJSON(status, view)
 }
 
-// limitView returns the declared limit and the current usage of a key. It is not an error if the
-// key has no declared limit and is not in use; limitView returns a view in that case too.
+// limitView returns the declared limit and the current usage of a key. For an unknown key, it
+// returns a view with neither, rather than an error.
 func (h *Handler) limitView(ctx context.Context, r *rest.Response, key string) (*api.Limit, error) {
 	view := &api.Limit{Limit: job.Limit{Namespace: r.Namespace, Key: key}}
 	if l, ok := h.Machine.Limit(model.KeyOf(r.Namespace, key)); ok {

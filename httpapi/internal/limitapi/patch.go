@@ -25,8 +25,8 @@ func (limitPatchSchema) Schema(huma.Registry) *huma.Schema {
 	}
 }
 
-// maxPatchAttempts is the maximum number of attempts to apply a patch that conflicts with
-// concurrent updates.
+// maxPatchAttempts limits how many times a patch is tried when concurrent updates keep changing the
+// limit.
 const maxPatchAttempts = 5
 
 func (h *Handler) patchLimit(response *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -72,7 +72,7 @@ func (h *Handler) patchLimit(response *rest.Response, r *http.Request, _ *rest.Q
 // meantime.
 func (h *Handler) commandFromLimitPatch(id model.Key, key string, patch []byte) (*command.SetLimit, error) {
 	var d rest.Decoder
-	d.ForEachFieldIndex(rest.FieldPath{}, patch, limitFields(new(model.Limit)).Names(), func(int, []byte) {}) // reject unknown fields now, because the merge drops fields that are null
+	d.ForEachFieldIndex(rest.FieldPath{}, patch, limitFields(new(model.Limit)).Names(), func(int, []byte) {}) // check for unknown fields before merging, because the merge would hide one that is set to null
 	if err := d.Err(); err != nil {
 		return nil, err
 	}

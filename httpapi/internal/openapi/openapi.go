@@ -64,9 +64,9 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 	return append(b.Bytes(), '\n'), nil
 }
 
-// object is a JSON object that writeIndented encodes one member at a time, to save memory. Encoding
-// the whole document in one call would keep one copy of the document in memory for each level of
-// nesting.
+// An object is a JSON object that writeIndented encodes one member at a time, to save memory. If
+// the whole document were encoded in one call, each level of nesting would keep its own copy in
+// memory.
 type object map[string]any
 
 func objectOf[T any](m map[string]T) object {
@@ -100,8 +100,8 @@ func writeIndented(b *bytes.Buffer, prefix string, v any) error {
 	return nil
 }
 
-// buildOperation returns the OpenAPI operation for a route. If the route's request body adds
-// schemas to the registry, buildOperation records their names in the "requests" map.
+// buildOperation returns the OpenAPI operation for a route. Describing the request body may add new
+// schemas to reg. The names of those schemas are added to the requests set.
 func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool) *huma.Operation {
 	op := &huma.Operation{
 		Method: rt.Method, Path: rt.Path, OperationID: rt.OperationID,

@@ -37,7 +37,7 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 		reflect.TypeFor[api.JSONObject]():      reflect.TypeFor[rest.ObjectSchema](),
 		reflect.TypeFor[api.RetentionPolicy](): reflect.TypeFor[rest.RetentionSchema](),
 
-		reflect.TypeFor[[]job.State](): reflect.TypeFor[[]enumSchema[job.State, *job.State]](), // huma would otherwise treat it as []byte
+		reflect.TypeFor[[]job.State](): reflect.TypeFor[[]enumSchema[job.State, *job.State]](), // without this alias, huma would document []job.State as []byte
 	} {
 		reg.RegisterTypeAlias(from, to)
 	}

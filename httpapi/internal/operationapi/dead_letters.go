@@ -57,9 +57,8 @@ func (h *Handler) deadLetterRoutes() []rest.Route {
 	}
 }
 
-// restrictToDeadLetters makes sure that f selects only dead letters. If f.States is empty, it is
-// set to the dead-letter states. If f.States contains a state that is not a dead-letter state,
-// restrictToDeadLetters returns false.
+// restrictToDeadLetters reports whether f selects only dead-letter states. If f has no states, it
+// first sets f.States to the dead-letter states.
 func restrictToDeadLetters(f *model.Filter) bool {
 	if len(f.States) == 0 {
 		f.States = []job.State{job.Failed, job.TimedOut}

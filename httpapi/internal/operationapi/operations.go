@@ -282,9 +282,9 @@ func (h *Handler) readOperationRequest(response *rest.Response, r *http.Request,
 		return nil, false, err
 	}
 	now := job.TimeOf(time.Now())
-	// Accept a small body even when the node is out of memory, because the request may be one that
-	// cancels or deletes jobs and so frees memory. If the request turns out to have any other
-	// action, it is rejected below, once the body has been decoded.
+	// Accept a small body even when the node is out of memory, because the request may free memory
+	// by cancelling or deleting jobs. Any other action is rejected below, after the body has been
+	// decoded.
 	limit, full := int64(rest.MaxSubmissionBodyBytes), response.MemoryExhausted()
 	if full && r.ContentLength <= rest.MaxSmallBodyBytes {
 		limit = rest.MaxSmallBodyBytes

@@ -35,9 +35,9 @@ type deadLetterRequest struct {
 	editAdmitter *admission.EditAdmitter
 }
 
-// admitEdit returns an error if the request may not be applied to j.
+// admitEdit checks that the request's new payload or queue is acceptable for j.
 func (s *deadLetterRequest) admitEdit(j *model.Job) error {
-	if s.editAdmitter == nil || j.RunStep != nil || j.UnvalidatedInput { // no check is needed, because a redrive skips such jobs
+	if s.editAdmitter == nil || j.RunStep != nil || j.UnvalidatedInput { // either there is no edit to check, or the redrive will skip this job
 		return nil
 	}
 	return submission.AdmitEdit(s.editAdmitter, j)
@@ -134,7 +134,7 @@ type deadLetterUpdate struct {
 	request         *deadLetterRequest
 	newCommand      func([]job.ID) command.Command
 	dedupKey        *command.Request
-	nextRequestPart uint32 // the part number of the next command
+	nextRequestPart uint32 // numbers the next command among the commands of this request
 	// lastProcessedJobID is the ID of the last job in the most recent chunk, or 0 before the first
 	// chunk.
 	lastProcessedJobID job.ID
@@ -258,9 +258,11 @@ func (h *Handler) processRemainingChunks(ctx context.Context, r *rest.Response, 
 	return err
 }
 
-// forEachChunkByID passes the requested job IDs to the callback in chunks, in ascending order. The
-// argument named after is an exclusive lower bound on the IDs. Duplicate IDs are skipped, and so
-// are jobs that are not dead letters in the request's namespace.
+// forEachChunkByID passes the requested job IDs to the callback in chunks, in ascending order. It
+// skips:
+//   - IDs that are less than or equal to the after argument
+//   - duplicate IDs
+//   - jobs that are not dead letters, or are in another namespace
 func (h *Handler) forEachChunkByID(ctx context.Context, r *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
 	slices.Sort(r.jobIDs)
 	ids := slices.Compact(r.jobIDs)
@@ -329,9 +331,8 @@ func (h *Handler) forEachChunkByFilter(ctx context.Context, r *deadLetterRequest
 	}
 }
 
-// MaxInlineDeadLetters is the maximum number of dead letters that a filter may match for the
-// request to be processed synchronously. If the filter matches more, the request starts a
-// background operation instead.
+// MaxInlineDeadLetters is the maximum number of dead letters that a request with a filter processes
+// synchronously. If the filter matches more, the request starts a background operation instead.
 const MaxInlineDeadLetters = 2000
 
 // startOperationIfLarge starts a background operation if the filter matches more than

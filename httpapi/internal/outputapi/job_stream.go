@@ -25,11 +25,11 @@ import (
 var errOutputGap = errors.New("part of the output is missing")
 
 const (
-	// outputRetryInterval is the delay before fetchOutput retries a failed request to an agent's
-	// node.
+	// outputRetryInterval is how long fetchOutput waits before it retries a failed request to the
+	// agent's node.
 	//
-	// While the attempt is running, retries are unlimited. After the attempt has finished, only a
-	// too_many_streams error is retried, at most maxOutputRetries times.
+	// maxOutputRetries limits these retries once the job's attempt has finished. From then on, only
+	// too_many_streams errors are retried. While the attempt is running, there is no limit.
 	outputRetryInterval = 500 * time.Millisecond
 	maxOutputRetries    = 20
 	// outputIdleTimeoutAfterEnd is how long a stream waits for another output chunk after the
@@ -131,12 +131,12 @@ type jobStream struct {
 	lastSentState          job.State
 	outputOffset           int64
 	clientHasEarlierOutput bool
-	// chunkAwaitingLogLines holds an output chunk that arrived ahead of log lines that the job
-	// wrote before the chunk. The chunk is sent after those lines, so that the client sees the
-	// original order.
+	// chunkAwaitingLogLines holds back an output chunk that arrived out of order. The job wrote
+	// some log lines before this chunk, but they have not arrived yet. The chunk is sent after
+	// those lines, so that the client sees the original order.
 	//
-	// logPollsWhileChunkWaits is the number of times that the stored log has been polled since the
-	// chunk arrived. After two polls, the chunk is sent even if the lines are still missing.
+	// logPollsWhileChunkWaits counts the polls of the stored log since the chunk arrived. After two
+	// polls, the chunk is sent even if the lines are still missing.
 	chunkAwaitingLogLines   *wire.Chunk
 	logPollsWhileChunkWaits int
 }
@@ -271,12 +271,10 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job, keepAlive <
 	return err
 }
 
-// sendOrHoldChunk handles the result of a receive from the parts channel. If all log lines that
-// precede the chunk c have been sent, it sends c. Otherwise, it holds c back until those lines are
-// sent.
+// sendOrHoldChunk sends the chunk c, or holds it back if log lines that precede it have not been
+// sent yet. The caller passes the result of "c, more := <-parts".
 //
-// It returns the channel for the caller's next receive. That is normally parts, but it is nil if
-// parts has been closed (more is false).
+// It returns the channel to receive from next: parts, or nil if parts is closed.
 func (s *jobStream) sendOrHoldChunk(parts chan *wire.Chunk, c *wire.Chunk, more bool) (chan *wire.Chunk, error) {
 	if !more {
 		return nil, nil
@@ -326,10 +324,11 @@ func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *model.Job, nu
 	}
 }
 
-// fetchOutputFromNode reads an attempt's output from one node. The node normally ends the stream
-// when the attempt finishes. As a safeguard against a node that fails to do so, an idle timer
-// starts when recordedCtx is cancelled. From then on, the stream is cancelled if no chunk arrives
-// for outputIdleTimeoutAfterEnd.
+// fetchOutputFromNode reads an attempt's output from one node.
+//
+// The node should end the stream when the attempt finishes, but it may fail to do so. An idle timer
+// therefore starts when recordedCtx is cancelled, which means that the attempt has finished. The
+// timer cancels the stream if no chunk arrives for outputIdleTimeoutAfterEnd.
 func (h *Handler) fetchOutputFromNode(ctx, recordedCtx context.Context, node string, opts *agentconn.OutputOptions, parts chan<- *wire.Chunk) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

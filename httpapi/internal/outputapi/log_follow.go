@@ -19,9 +19,8 @@ import (
 // client reads too slowly.
 const storedLogPollInterval = time.Second
 
-// maxOutOfOrderBytes is the maximum size of the buffer for live log lines that cannot be sent yet
-// because earlier lines are missing. If the buffer overflows, its oldest lines are dropped. The
-// dropped lines are read from the stored log later.
+// maxOutOfOrderBytes limits the size of logTailer.outOfOrderLines. When that buffer overflows, its
+// oldest lines are dropped and later read from the stored log.
 const maxOutOfOrderBytes = 256 << 10
 
 // logTailer follows the log of a job. It combines two sources: live lines from the hub, and the
@@ -121,9 +120,8 @@ func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 // catchUpFromStoredLog sends the stored lines that have not been sent yet, and reports whether the
 // log is complete.
 func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, finished bool, err error) {
-	// Read the job first and its log second. An attempt's log lines are always stored before its
-	// result. So if the job shows that an attempt has finished, the log that is read next contains
-	// all of that attempt's lines.
+	// Read the job before its log. An attempt's log lines are stored before its result, so if the
+	// job shows that an attempt has finished, the log read afterward is complete for that attempt.
 	if j, err = t.h.Machine.Job(ctx, t.jobID); err != nil {
 		return nil, false, err
 	}
@@ -164,7 +162,7 @@ func attemptFinished(j *model.Job, number int) bool {
 			return j.Attempts[i].FinishedAt != 0
 		}
 	}
-	return true // the attempt has been dropped from the job's history
+	return true // the attempt is too old to be in the job's history, so it has finished
 }
 
 // sendStoredLines sends the stored lines of the current attempt, one page at a time.

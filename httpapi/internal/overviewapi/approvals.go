@@ -17,8 +17,8 @@ import (
 // These constants limit the cost of finding workflow runs that are waiting for approval. Such runs
 // are not indexed, so finding them requires a scan of all runs that are in the running state.
 const (
-	// maxApprovalScanRuns is the maximum number of top-level runs to scan, and also of child runs.
-	// The scan starts with the newest run.
+	// maxApprovalScanRuns limits a scan to this many top-level runs plus this many child runs,
+	// newest first.
 	maxApprovalScanRuns = 2000
 	// approvalCacheTTLPerRun determines how long the result of a scan is cached. The cache lifetime
 	// is this duration multiplied by the number of workflow runs scanned, so expensive scans are
@@ -80,12 +80,15 @@ type workflowRun struct {
 	id       job.ID
 }
 
-// scanApprovals returns the runs that are waiting for approval, with the time at which each started
-// to wait. A run counts as waiting if one of its loop iterations is. It also returns the number of
-// runs that it read.
+// scanApprovals finds the runs that are waiting for approval, and returns the time at which each
+// one started to wait. If a loop iteration is waiting, the run that contains the loop is reported
+// instead.
+//
+// The second result is the number of runs scanned, capped at maxApprovalScanRuns.
 func (h *Handler) scanApprovals(ctx context.Context, namespace string) (sinceByRun map[workflowRun]job.Time, read int, err error) {
 	sinceByRun = map[workflowRun]job.Time{}
-	// Scan child runs separately, so that a wide loop does not hide the top-level runs.
+	// Scan top-level runs and child runs separately. Otherwise a loop with many iterations could
+	// use up the scan limit before any top-level run was read.
 	for _, children := range []bool{false, true} {
 		filter := query.RunFilter{Namespace: namespace, States: []job.RunState{job.RunRunning}, AnyParent: children}
 		running, next, err := h.Machine.Query().Runs(ctx, filter, 0, maxApprovalScanRuns)

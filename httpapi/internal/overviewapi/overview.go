@@ -153,8 +153,9 @@ func (h *Handler) blockedJobAttentionItems(namespace string, agents []*model.Age
 
 type queueAndType struct{ queue, jobType string }
 
-// dropPendingServedByAgents deletes an entry from the waiting map if a connected agent both serves
-// the entry's queue and handles its job type. The map is modified in place and returned.
+// dropPendingServedByAgents removes the pending jobs that a connected agent can run from the
+// waiting map, and returns the map. An agent can run a job if it serves the job's queue and handles
+// the job's type.
 func dropPendingServedByAgents(waiting map[queueAndType]int64, agents []*model.Agent) map[queueAndType]int64 {
 	for _, a := range agents {
 		if len(waiting) == 0 {

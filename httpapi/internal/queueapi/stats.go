@@ -18,8 +18,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// addLastMinuteActivity updates the activity totals in a. It adds the number of jobs that completed
-// or failed during the last minute, according to c.
+// addLastMinuteActivity adds the last minute's completions and failures from c to the totals in a.
 func addLastMinuteActivity(a *api.QueueActivity, c *record.TypeCounts, now job.Time) {
 	a.CompletedLastMinute += record.RecentCounts(c.RecentCompleted).LastMinute(now)
 	a.FailedLastMinute += record.RecentCounts(c.RecentFailed).LastMinute(now)
@@ -83,9 +82,9 @@ func (h *Handler) getStats(response *rest.Response, r *http.Request, q *rest.Que
 			s.Uncounted -= n
 		}
 	}
-	// Clamp Uncounted at zero. Uncounted is the total of the queue counters minus the total of the
-	// type counters. The type counters are read later than the queue counters, so they can include
-	// newer jobs, which would make the difference negative.
+	// Uncounted is the number of jobs in the per-queue counters minus the number in the per-type
+	// counters. It can be negative, because the per-type counters are read later and may include
+	// newer jobs. Report zero in that case.
 	s.Uncounted = max(0, s.Uncounted)
 	s.Types, s.OmittedTypeCount, s.QueueActivity = h.typeStats(r.Context(), types, finder, s.QueueActivity)
 	if finder.firstErr != nil {
@@ -98,8 +97,7 @@ func (h *Handler) getStats(response *rest.Response, r *http.Request, q *rest.Que
 //   - The statistics of up to maxTypesInResponse job types. The types with the most unfinished jobs
 //     come first.
 //   - The number of job types that were left out.
-//   - The total activity. It starts from the value passed as sum and adds the activity of every
-//     job type, including the types that were left out.
+//   - The sum argument plus the activity of all job types, including those that were left out.
 func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, finder *oldestPendingJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
 	now := job.TimeOf(time.Now())
 	slices.SortStableFunc(types, func(a, b record.TypeCounts) int { return cmp.Compare(a.Type, b.Type) })
@@ -148,9 +146,9 @@ func earliestNonZeroTime(a, b job.Time) job.Time {
 // request makes one lookup for each queue, and one for each job type within a queue.
 const maxOldestJobLookups = 200
 
-// oldestPendingJobFinder reports when the oldest pending job of a queue or job type became ready to
-// run. Once it has used up lookupsLeft, or after a lookup has failed, it skips further lookups and
-// returns 0.
+// oldestPendingJobFinder looks up the oldest pending job of a queue or job type, and returns the
+// time at which that job became ready to run. When lookupsLeft reaches zero or a lookup fails, all
+// later lookups are skipped and return 0.
 type oldestPendingJobFinder struct {
 	h           *Handler
 	lookupsLeft int

@@ -100,8 +100,8 @@ func (RetentionSchema) Schema(r huma.Registry) *huma.Schema {
 	return &huma.Schema{OneOf: []*huma.Schema{one, each}, Examples: []any{map[string]any{"completed": "1h", "failed": "30d"}}}
 }
 
-// readOnlyFieldHint returns a hint that explains how to change the named read-only field, or "" if
-// there is no such hint. The hint is meant to be appended to an error message.
+// readOnlyFieldHint returns extra text for the error that a client gets for setting a read-only
+// field. The text explains how that field is set instead. It is "" for most fields.
 func readOnlyFieldHint(name string) string {
 	switch name {
 	case "paused", "pause_reason", "paused_until":

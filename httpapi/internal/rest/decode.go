@@ -41,8 +41,8 @@ func (p FieldPath) String() string {
 type Decoder struct {
 	FieldErrors []job.FieldError
 	errorCode   string
-	// FieldNoun is a word, such as "setting", to use instead of "field" in the error message for an
-	// unknown field.
+	// FieldNoun, if set, replaces the word "field" in "unknown field" errors. An example is
+	// "setting".
 	FieldNoun string
 }
 
@@ -102,9 +102,9 @@ func (d *Decoder) Err() error {
 	return InvalidFields(d.errorCode, d.FieldErrors)
 }
 
-// ForEachFieldIndex calls the callback for each field of a JSON object, and passes it the field's
-// index in the names slice. It records an error for unknown and duplicate fields, and skips null
-// values.
+// ForEachFieldIndex calls the callback for each field of a JSON object. The names slice lists the
+// allowed fields, and the callback receives the field's index in that slice. Unknown and duplicate
+// fields are recorded as errors. Fields whose value is null are skipped.
 func (d *Decoder) ForEachFieldIndex(p FieldPath, raw []byte, names []string, set func(name int, value []byte)) {
 	raw = jsonscan.Trim(raw)
 	if len(raw) == 0 || raw[0] != '{' {
@@ -295,8 +295,9 @@ func (d *Decoder) Base64(p FieldPath, raw []byte) []byte {
 	return b
 }
 
-// ForEachElement calls the callback for every element of an array, which may have at most maxItems
-// elements. The argument named noun is the plural word that error messages use for the elements.
+// ForEachElement calls the callback for each element of a JSON array. The array may have at most
+// maxItems elements. Error messages describe the elements with the given plural noun, such as
+// "jobs".
 func (d *Decoder) ForEachElement(p FieldPath, raw []byte, noun string, maxItems int, each func(p FieldPath, raw []byte)) {
 	if raw[0] != '[' {
 		d.AddWrongTypeError(p, "an array of "+noun, raw)

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// After it sends an error response, the server reads and discards the rest of the request body,
-// within these limits.
+// These constants limit draining, which is reading and discarding the rest of a request body after
+// an error response.
 //
-// This is necessary because the server can reject a request before reading the body, and closing a
-// connection that has unread data causes a TCP reset. A client that writes its whole request before
-// it starts reading would then get the reset instead of the error response.
+// The server can reject a request before it has read the body. Closing a connection with unread
+// data causes a TCP reset. Without draining, a client that sends its whole request before reading
+// would get that reset instead of the error response.
 const (
 	// maxDrainBytes limits how much of a body the server discards. It is larger than the largest
 	// valid request body.

@@ -100,7 +100,7 @@ func InvalidFields(code string, fields []job.FieldError) *HTTPError {
 	detail := FormatFieldError(fields[0])
 	switch n := len(fields) - 1; {
 	case len(fields) == MaxFieldErrors:
-		detail += fmt.Sprintf(" (and at least %d more errors)", n) // the decoder drops further errors
+		detail += fmt.Sprintf(" (and at least %d more errors)", n) // there may be more, because the decoder records at most MaxFieldErrors
 	case n == 1:
 		detail += " (and 1 more error)"
 	case n > 1:
@@ -320,8 +320,8 @@ func InvalidHeader(name, detail string) error {
 	return InvalidFields("invalid_header", []job.FieldError{{Pointer: name, Detail: detail}})
 }
 
-// IsRevisionConflict reports whether a command was rejected because the row does not have the
-// expected revision.
+// IsRevisionConflict reports whether a command was rejected because the resource that it changes,
+// such as a job or a limit, does not have the expected revision.
 func IsRevisionConflict(err error) bool {
 	return errors.Is(err, &job.Error{Kind: job.Conflict, Code: "revision_conflict"})
 }
@@ -337,9 +337,8 @@ func PrefixFieldErrorPointers(p FieldPath, fields []job.FieldError) []job.FieldE
 	return fields
 }
 
-// MergeFieldErrors copies validation errors to d. If the argument named inner is a validation
-// error, MergeFieldErrors adds its field errors to d and returns nil. Any other error is returned
-// unchanged.
+// MergeFieldErrors adds the field errors in inner to d and returns nil. If inner is not a
+// validation error, MergeFieldErrors returns it unchanged.
 func MergeFieldErrors(d *Decoder, inner error) error {
 	f, ok := inner.(*HTTPError) //nolint:errorlint // made by the decoder, never wrapped
 	if !ok || f.Cause.Kind != job.Invalid {

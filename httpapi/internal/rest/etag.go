@@ -16,8 +16,8 @@ var ETagCRCTable = crc32.MakeTable(crc32.Castagnoli)
 // SetETagRevision makes WriteBody send an ETag that consists of the given revision and a checksum
 // of the body.
 //
-// If-Match compares only the revision. If-None-Match compares the checksum too, because a body can
-// change while its revision stays the same.
+// The checksum is needed because a body can change while its revision stays the same. If-None-Match
+// is compared with the whole ETag, but If-Match is compared with only the revision.
 func (re *Response) SetETagRevision(rev uint64) { re.etagRevision, re.hasETagRevision = rev, true }
 
 // Write304IfETagMatches sets the ETag header for the given body. If the ETag matches the

@@ -12,7 +12,7 @@ func EstimateJobJSONSize(j *model.Job) int {
 		n += 200 + EstimateFailureJSONSize(j.Attempts[i].Error)
 	}
 	for i := range j.Metadata {
-		n += EstimateJSONStringSize(j.Metadata[i].Value) - len(j.Metadata[i].Value) // SpecSize already counts the unescaped value
+		n += EstimateJSONStringSize(j.Metadata[i].Value) - len(j.Metadata[i].Value) // add only the cost of escaping; SpecSize already counts the value itself
 	}
 	if j.Checkpoint != nil {
 		n += len(j.Checkpoint.Data) * 4 / 3

@@ -41,8 +41,10 @@ func (re *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ contex
 }
 
 // RegisterCall reserves memoryBytes for a call to agents. The returned context is cancelled when
-// the request ends, the Server closes or the client's token is revoked. The end function cancels
-// the context with a cause. The caller must call stop.
+// the request ends, the Server closes or the client's token is revoked.
+//
+// It also returns two functions. Use end(cause) to cancel the context early. You must call stop()
+// to release the reservation.
 func (re *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
 	if !re.server.MemoryBudget.Streams.AcquireOrReject(memoryBytes) {
 		return nil, nil, nil, errTooManyStreams

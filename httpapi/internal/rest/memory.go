@@ -16,8 +16,8 @@ import (
 // MemoryBudget limits the memory of requests in flight. The zero value has no limits.
 type MemoryBudget struct {
 	// RequestBodies is the pool for the bodies of authenticated requests. Only a body larger than
-	// UnmeteredBodyBytes is charged. Memory is reserved as the data arrives. The reservation is
-	// twice the size of the buffer, to allow for the decoded form of the body too. If the pool is
+	// UnmeteredBodyBytes is charged. As the data arrives, the request reserves twice the size of
+	// its read buffer: half for the raw body, and half for the decoded body. If the pool is
 	// exhausted, the request is rejected.
 	RequestBodies *memory.Pool
 	// Responses is the pool for responses that contain a list or a large row. A response holds its
@@ -130,12 +130,12 @@ func (m *memoryReservation) WaitForResponseMemory(ctx context.Context, n int64) 
 	return nil
 }
 
-// ReserveEncodingMemory waits for enough memory to encode a response. The size argument is the
-// approximate length of the response in bytes. If the request needs more memory than it has already
-// reserved, it releases all its earlier reservations and makes a new one.
+// ReserveEncodingMemory reserves enough memory to encode a response of about size bytes, and waits
+// for the memory if necessary. If the request's current response reservation is too small, the
+// request first releases all the memory that it holds.
 //
-// A GET or HEAD request waits for at most responseMemoryTimeout. Any other request waits until its
-// context is done, because it has already committed a write and must not be rejected.
+// A GET or HEAD request waits for at most responseMemoryTimeout. Any other request has already
+// committed a write and must not be rejected, so it waits until its context is done.
 func (m *memoryReservation) ReserveEncodingMemory(r *http.Request, size int) error {
 	n := 3 * int64(size)
 	if m.budget == nil || size <= UnmeteredResponseBytes || n <= m.responseBytes {

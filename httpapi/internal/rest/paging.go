@@ -48,8 +48,9 @@ func (q *Query) ParsePage(list string) PageRequest {
 	return p
 }
 
-// CursorScope returns a string that identifies the named list together with the query's filter. A
-// cursor is valid only for the scope in which it was created.
+// CursorScope returns a string that combines the namespace, the name of the list and the query's
+// filter parameters. A page cursor is tied to this string, so a client cannot reuse the cursor with
+// another list or filter.
 func (q *Query) CursorScope(list string) string {
 	v := url.Values{}
 	for name, values := range q.Values {
@@ -78,8 +79,9 @@ func (q *Query) addInvalidCursorError() {
 	q.AddErrorf("invalid_cursor", "cursor", "is not valid for this list and these parameters; omit it to start from the first page")
 }
 
-// LinkNextPage sets the Link header to the URL of the next page and returns the cursor of that
-// page. The argument named last is the ID of the final item on the current page.
+// LinkNextPage sets the Link header to the URL of the next page, and returns the cursor for that
+// page. The next page starts after the item with the given ID, so pass the ID of the current page's
+// last item.
 func (re *Response) LinkNextPage(r *http.Request, last job.ID, scope string) string {
 	cursor := encodeIDCursor(last, scope)
 	re.setNextLink(r, cursor)

@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// PathID parses the "id" path parameter. The description argument is the phrase that the error
-// message uses for the expected value, for example "a job ID".
+// PathID parses the "id" path parameter. Pass a description such as "a job ID", which appears in
+// the error message: "abc" is not a job ID.
 func PathID(r *http.Request, description string) (job.ID, error) {
 	text := r.PathValue("id")
 	id, err := strconv.ParseInt(text, 10, 64)
@@ -22,9 +22,9 @@ func PathID(r *http.Request, description string) (job.ID, error) {
 // PathJobID parses the job ID in the path.
 func PathJobID(r *http.Request) (job.ID, error) { return PathID(r, "a job ID") }
 
-// PathName returns the value of a path parameter, or an error if the value is not a valid name. The
-// description argument is the phrase that the error message uses for the resource, for example "a
-// queue".
+// PathName returns the value of a path parameter, or an error if the value is not a valid name.
+// Pass a description such as "a queue", which appears in the error message: "a b" is not a valid
+// name for a queue.
 func PathName(r *http.Request, param, description string) (string, error) {
 	name := r.PathValue(param)
 	if detail := job.ValidateName(name); detail != "" {

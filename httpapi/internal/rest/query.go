@@ -68,8 +68,8 @@ func MatchesNameOrWildcard(known []string, name string) bool {
 	return false
 }
 
-// AddErrorf records a validation error for a parameter. In the response, the error's pointer is "?"
-// followed by the parameter's name.
+// AddErrorf records a validation error for a query parameter. The response identifies the parameter
+// with a leading "?", for example "pointer": "?limit".
 func (q *Query) AddErrorf(code, name, format string, args ...any) {
 	q.errorCollector.AddError(code, job.FieldError{Pointer: "?" + textutil.Excerpt(name), Detail: fmt.Sprintf(format, args...)})
 }
@@ -161,8 +161,8 @@ func (q *Query) ValidatedNames(name string) []string {
 	return all
 }
 
-// IDs returns the values of a parameter that is a list of IDs. The description argument is the
-// phrase that error messages use for the resource, for example "a batch".
+// IDs parses a parameter that is a list of IDs. Pass a description such as "a batch", which appears
+// in the error message: "abc" is not a valid ID for a batch.
 func (q *Query) IDs(name, description string) (ids []job.ID) {
 	for _, text := range q.List(name) {
 		id, err := strconv.ParseInt(text, 10, 64)

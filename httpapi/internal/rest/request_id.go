@@ -96,8 +96,9 @@ func (re *Response) NewCommandItem(r *http.Request, c command.Command) (command.
 	return command.Item{Request: q, Command: c}, err
 }
 
-// IsRequestIDError reports whether err is an error about the request ID. Such an error applies to
-// the whole request.
+// IsRequestIDError reports whether err means that the request ID was reused for a different
+// request, or that the cluster cannot store more request IDs. Such an error rejects a whole bulk
+// request, not just one item.
 func IsRequestIDError(err error) bool {
 	p, ok := PublicProblem(err)
 	return ok && (p.Code == "request_id_reused" || p.Code == "request_ids_full")

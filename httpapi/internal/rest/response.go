@@ -37,7 +37,8 @@ type Response struct {
 	Principal access.Principal
 	// Namespace is the request's namespace. It is "" for the default one.
 	Namespace string
-	// TokenGrant is the grant for the client's token, or nil if the client has no valid token.
+	// TokenGrant represents the client's validated token and signals its revocation. It is nil if
+	// the client has no valid token.
 	TokenGrant *token.Grant
 	// etagRevision is the revision to put in the ETag header. The header is sent only if
 	// hasETagRevision is set.
@@ -146,7 +147,8 @@ func (re *Response) WriteJSON(status int, v any) error {
 	return nil
 }
 
-// WriteBody responds with the contents of b, or with 304 if the ETag matches If-None-Match.
+// WriteBody responds with the contents of b. If the response's ETag matches the request's
+// If-None-Match header, WriteBody responds with 304 Not Modified instead.
 func (re *Response) WriteBody(status int, media string, b *bytes.Buffer) {
 	re.ReleaseBodyMemory()
 	re.ShrinkResponseMemory(int64(b.Cap()))
@@ -167,8 +169,8 @@ func (re *Response) WriteBody(status int, media string, b *bytes.Buffer) {
 	_ = rc.SetWriteDeadline(time.Time{})
 }
 
-// Writing a response that is larger than SocketBufferBytes can block if the client is not reading.
-// The client is therefore required to read such a response within ResponseTimeout.
+// A write that is larger than the socket buffer blocks while the client is not reading. These
+// constants limit how long such a write may block.
 const (
 	// SocketBufferBytes is the number of bytes that the kernel is assumed to buffer while the
 	// client is not reading.

@@ -20,8 +20,9 @@ type Route struct {
 	Permission access.Permission
 	// ServedWithoutCluster marks routes that work before the node has joined a cluster.
 	ServedWithoutCluster bool
-	// Namespaced is true if the route operates within a namespace. The router sets it unless the
-	// route's Resource is Clusterwide. A route of such a Resource can set the field itself.
+	// Namespaced is true if the route operates within a namespace. The router sets this field on
+	// every route of a Resource that is not Clusterwide. In a Clusterwide Resource, set it yourself
+	// on the routes that need a namespace.
 	Namespaced bool
 	// Params lists the query and header parameters. Other query parameters are rejected.
 	Params []Param
@@ -95,11 +96,12 @@ func (rt *Route) QueryParamNames() []string {
 }
 
 // ReservesListMemory reports whether the router reserves ListMemoryBytes before it calls the
-// handler. Most GET routes get this reservation by default, so new routes are covered
-// automatically.
+// handler. The result is true for most GET routes, so the author of a new route does not have to
+// remember the reservation.
 //
-// A route that can wait or stream would hold the reservation for too long. The handler of such a
-// route must call ReserveEncodingMemory or TryReserveResponseMemory itself.
+// The result is false for a route that can wait or stream, because such a route would hold the
+// memory for too long. Its handler must call ReserveEncodingMemory or TryReserveResponseMemory
+// itself.
 func (rt *Route) ReservesListMemory() bool {
 	names := rt.QueryParamNames()
 	switch {
@@ -122,7 +124,9 @@ func (rt *Route) PathParamNames() []string {
 	return names
 }
 
-// FillPathParams replaces the parameters in a route's path with the corresponding segments of requestPath.
+// FillPathParams fills in a route's path parameters with the segments at the same positions in
+// requestPath. For example, the route "/v1/jobs/{id}/logs" and the request path "/v1/jobs/42/lgos"
+// produce "/v1/jobs/42/logs".
 func FillPathParams(route, requestPath string) string {
 	parts, segments := strings.Split(route, "/"), strings.Split(requestPath, "/")
 	if len(segments) == len(parts)-1 && parts[1] == "v1" {

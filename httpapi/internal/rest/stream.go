@@ -37,7 +37,8 @@ type Stream struct {
 	MediaType string
 	Buf       bytes.Buffer
 	enc       *json.Encoder
-	// EventIDSuffix is appended to the event IDs of log lines and output. See
+	// EventIDSuffix is appended to each event ID in a stream of job logs or output. It identifies
+	// the cluster's last restore, so that an ID from before that restore can be rejected. See
 	// Backend.RestoreIndexSuffix.
 	EventIDSuffix string
 	// ClusterRestored reports whether the cluster was restored since the stream began. It may be nil.
@@ -194,7 +195,8 @@ func (s *Stream) WriteReconnectDelay() {
 	}
 }
 
-// EndWithError ends the stream, and sends err if the format can represent errors.
+// EndWithError ends the stream. A stream of server-sent events reports err to the client as an
+// "error" event. The other formats have no way to report it.
 func (s *Stream) EndWithError(ctx context.Context, err error) {
 	if errors.Is(err, ErrClientWriteFailed) || ctx.Err() != nil {
 		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err))
@@ -217,8 +219,9 @@ func (s *Stream) EndWithError(ctx context.Context, err error) {
 // NewKeepAliveTicker returns a ticker for calls to SendKeepAlive.
 func NewKeepAliveTicker() *time.Ticker { return time.NewTicker(KeepAliveInterval) }
 
-// WaitWithKeepAlive sends keep-alive messages on s until a value arrives on the wake channel. It
-// returns false if the stream must end.
+// WaitWithKeepAlive waits for a value on the wake channel and then returns true. While it waits, it
+// periodically sends keep-alive messages on s. It returns false if ctx is done or a keep-alive
+// message cannot be sent.
 func WaitWithKeepAlive(ctx context.Context, s *Stream, wake <-chan struct{}, keepAlive <-chan time.Time, id string) (more bool, err error) {
 	for {
 		select {

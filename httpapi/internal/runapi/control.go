@@ -131,8 +131,8 @@ func (h *Handler) signalRun(response *rest.Response, r *http.Request, _ *rest.Qu
 }
 
 // sendRunMessage sends the message m to the workflow run whose ID is in the URL path. It validates
-// m against the run's current state and proposes m. It then waits briefly for the leader to process
-// m, and responds with the updated run.
+// the message against the run's current state and proposes it to the cluster. It then waits briefly
+// for the leader to process the message, and responds with the updated run.
 func (h *Handler) sendRunMessage(response *rest.Response, r *http.Request, m *model.RunMessage) error {
 	id, err := pathRunID(r)
 	if err != nil {

@@ -173,7 +173,8 @@ func (h *Handler) AwaitRunFinished(ctx context.Context, response *rest.Response,
 	return run, err
 }
 
-// WriteRun responds with a run. If graph is set, the response includes all steps of the definition.
+// WriteRun responds with a workflow run. If the graph argument is true, the response also includes
+// the graph of all steps in the workflow's definition.
 func (h *Handler) WriteRun(response *rest.Response, r *http.Request, status int, run *model.Run, graph bool) error {
 	shown := *run
 	shown.RunSpec.Input, shown.Steps = run.EffectiveInput(), h.withJobStepSummaries(run.Steps)
@@ -197,7 +198,8 @@ func (h *Handler) WriteRun(response *rest.Response, r *http.Request, status int,
 	if graph {
 		if d, err := h.Definitions.ForRun(r.Context(), run); err == nil {
 			x.Graph = d.Graph()
-			// A run that is deleted during the search has no waiting steps.
+			// Ignore a not-found error. The run may be deleted while WaitingSteps is reading it,
+			// and a deleted run has no waiting steps.
 			if x.Waiting, err = h.Definitions.WaitingSteps(r.Context(), d, run); err != nil && job.KindOf(err) != job.NotFound {
 				return err
 			}
@@ -206,9 +208,9 @@ func (h *Handler) WriteRun(response *rest.Response, r *http.Request, status int,
 	return response.WriteJSON(status, x)
 }
 
-// withJobStepSummaries returns a copy of a workflow run's steps. A workflow step can be executed by
-// a job, and that job can have durable steps of its own. For each running workflow step, the copy
-// includes a summary of the job's durable steps.
+// withJobStepSummaries returns a copy of a workflow run's steps, with details about the jobs that
+// are executing them. Such a job can record durable steps of its own, which are distinct from
+// workflow steps. Each running workflow step gets a summary of its job's durable steps.
 func (h *Handler) withJobStepSummaries(steps []model.RunStep) []model.RunStep {
 	all := append(make([]model.RunStep, 0, len(steps)), steps...)
 	for i := range all {
@@ -248,9 +250,10 @@ func (h *Handler) listRunItems(response *rest.Response, r *http.Request, q *rest
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
-// isLoopItem reports whether a row of the step st is an item of its current loop. The rows of a step
-// that is not a loop are internal. A loop that was restarted can have rows from its earlier
-// execution, beyond the items that it has started since.
+// isLoopItem reports whether a stored item row belongs to the current execution of the loop step
+// st. Two kinds of rows do not:
+//   - Rows of a step that is not a loop. These are internal.
+//   - Rows that are left over from before the loop was restarted.
 func isLoopItem(st *model.RunStep, it *model.RunItem) bool {
 	return st.Loop != nil && (it.Item < st.Loop.NextItem || strings.HasPrefix(st.ID, job.CompensationPrefix))
 }

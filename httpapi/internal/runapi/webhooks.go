@@ -114,7 +114,7 @@ func (h *Handler) webhookRunSpec(ctx context.Context, namespace, owner string, t
 // readDelivery reads a webhook request and checks its signature. It returns the JSON payload.
 func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *workflow.Webhook) (payload job.JSON, delivery webhook.Delivery, err error) {
 	accepted := []string{rest.MediaJSON}
-	if hook.Scheme == webhook.GitHub { // never for an unsigned webhook, because any web page can submit a form
+	if hook.Scheme == webhook.GitHub { // GitHub can send forms; unsigned webhooks must not accept them, because any web page can submit a form
 		accepted = append(accepted, mediaForm)
 	}
 	media, err := rest.CheckContentType(r, accepted...)

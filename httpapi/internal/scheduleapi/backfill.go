@@ -18,9 +18,8 @@ const (
 	// maxBackfillCreatedBytes is the maximum total size of the jobs or workflow runs that one
 	// backfill creates. The size is measured after default values have been applied.
 	maxBackfillCreatedBytes = 16 << 20
-	// maxTicksCountedForError is the maximum number of ticks to count for an error message. If a
-	// backfill range has too many ticks, the error reports how many there are, and this constant
-	// limits the cost of counting them.
+	// maxTicksCountedForError limits the work of building the error for a backfill range that has
+	// too many ticks. The error reports the number of ticks, and counting stops at this limit.
 	maxTicksCountedForError = 100_000
 	// backfillSearchTimeout is the maximum time to spend finding the ticks of one backfill.
 	backfillSearchTimeout = 2 * time.Second

@@ -48,7 +48,7 @@ func cronFieldErrors(cronErr *cron.Error, s *model.ScheduleSpec) []job.FieldErro
 			e.Pointer += "/" + strconv.Itoa(f.Index)
 			e.Position = runePosition(list[f.Index], f.Offset)
 			e.Detail = fmt.Sprintf("at position %d: %s", e.Position, f.Message)
-		} else if f.Field != cron.FieldZone { // time zone messages already read well after the field's name; other messages need a prefix
+		} else if f.Field != cron.FieldZone { // a time zone message can follow the field's name directly; other messages need "is invalid:" in between
 			e.Detail = "is invalid: " + f.Message
 		}
 		if fields = append(fields, e); len(fields) == rest.MaxFieldErrors {

@@ -16,8 +16,9 @@ import (
 
 func TestBackfillSearchIsBounded(t *testing.T) {
 	t.Parallel()
-	// The exclusions below remove some ticks of the first expression, and all ticks of the other
-	// expressions.
+	// The rule has 20 expressions. The exclusions cover minutes 0, 20 and 40 of every hour, which
+	// are the only minutes in which 19 of the expressions match. Only the first expression has any
+	// ticks left.
 	cfg := cron.Config{Expressions: []string{"* * * * * *"}, Zone: "Europe/Berlin"}
 	for i := range 19 {
 		cfg.Expressions = append(cfg.Expressions, fmt.Sprintf("%d */20 * * * *", i))

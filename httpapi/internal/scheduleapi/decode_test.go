@@ -106,8 +106,9 @@ func TestScheduleDocument(t *testing.T) {
 			FairnessKey: "f", Requires: "env=prod", Placement: "spread zone", Unique: &model.Unique{By: []string{"queue"}, OnConflict: job.ConflictReject},
 		}},
 	}
-	// Check that spec sets every field that applies to this kind of schedule. The exceptions are
-	// Payload, which cannot be combined with PayloadBytes, and Priority, which is set to 0.
+	// Check that the test schedule sets every applicable field, so that the round trip covers them
+	// all. The switch below skips the fields that do not apply to this kind of schedule. It also
+	// skips Payload, which cannot be combined with PayloadBytes, and Priority, which is set to 0.
 	for _, v := range []any{spec, spec.Template.Spec, spec.Template.Retry} {
 		r := reflect.ValueOf(v)
 		for i := range r.NumField() {

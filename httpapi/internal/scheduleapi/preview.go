@@ -26,7 +26,7 @@ func (h *Handler) previewSchedule(response *rest.Response, r *http.Request, _ *r
 	now := job.TimeOf(time.Now())
 	anchor := now - now%job.Time(job.Second)
 	if row, err := h.Machine.Schedule(response.NamespacedKey(p.scheduleName)); err == nil {
-		anchor = row.IntervalAnchor // like a PUT request, keep the start time from which the existing schedule's intervals are measured
+		anchor = row.IntervalAnchor // as in a PUT request, "@every" intervals keep counting from the existing schedule's start time
 	}
 	preview := &model.Schedule{Namespace: response.Namespace, Name: p.scheduleName, IntervalAnchor: anchor, ScheduleSpec: *p.spec}
 	rule, err := compileCronRule(preview)

@@ -117,9 +117,9 @@ func (f *scheduleFilter) matches(s *model.Schedule) bool {
 		(f.searchText == "" || in(s.Name) || in(s.Description) || in(t.Type) || in(s.Workflow))
 }
 
-// emptyScheduleSize is the size that Schedule.Msgsize reports for an empty schedule. Most of this
-// overhead does not appear in a response, because empty fields are omitted. listSchedules therefore
-// subtracts it when estimating the size of a page.
+// emptyScheduleSize is the size that Schedule.Msgsize reports for an empty schedule. listSchedules
+// subtracts it from each schedule's size when it estimates the size of a page, because a response
+// omits empty fields.
 var emptyScheduleSize = new(model.Schedule).Msgsize()
 
 func (h *Handler) listSchedules(response *rest.Response, r *http.Request, q *rest.Query) error {

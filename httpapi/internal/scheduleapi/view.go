@@ -96,9 +96,8 @@ func (h *Handler) writeSchedule(response *rest.Response, r *http.Request, status
 	return response.WriteJSON(status, h.scheduleView(row, job.TimeOf(time.Now()), true))
 }
 
-// scheduleWarnings returns warnings about a schedule that has passed validation. It warns about
-// problems with the times at which the schedule fires, and about problems with the job or workflow
-// run that a tick would create now.
+// scheduleWarnings returns warnings about a valid schedule. A warning concerns either the
+// schedule's timing, or the job or workflow run that its next tick would create.
 func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.Time) []string {
 	list := rule.Warnings(now.Time())
 	if s.Workflow != "" {

@@ -153,9 +153,9 @@ func (h *Handler) writeSetScheduleResult(response *rest.Response, r *http.Reques
 
 func scheduleURLPath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }
 
-// NewSetScheduleCommand returns the command that creates or replaces a schedule. For a new
-// schedule, the command sets the next tick to the first planned time after now. It does the same
-// for an existing schedule if spec changes the planned times.
+// NewSetScheduleCommand returns the command that creates or replaces a schedule. If the schedule is
+// new or its timing has changed, the command sets the next tick to the first planned time after
+// now.
 func NewSetScheduleCommand(name string, old *model.Schedule, spec *model.ScheduleSpec, now job.Time) (*command.SetSchedule, error) {
 	c := &command.SetSchedule{Name: name, Spec: *spec, IntervalAnchor: now - now%job.Time(job.Second)}
 	if old != nil {

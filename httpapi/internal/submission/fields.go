@@ -17,9 +17,10 @@ import (
 // submissionField describes how to decode one field of api.Submission.
 type submissionField struct {
 	api.SubmissionField
-	// For a numeric field, minValue and maxValueOrLength are the smallest and largest allowed
-	// values. For a list, maxValueOrLength is the maximum length. For a duration, a minValue of 0
-	// means that a zero duration is allowed.
+	// minValue and maxValueOrLength restrict the field according to its type:
+	//   - For a number, they are the smallest and largest allowed values.
+	//   - For a list, maxValueOrLength is the maximum length.
+	//   - For a duration, a minValue of 0 allows a zero duration.
 	minValue, maxValueOrLength int64
 	// typeDefaultBit is the bit that represents this field in a job type's defaults. It is zero if
 	// a job type cannot set a default for the field.
@@ -155,9 +156,11 @@ func TemplateSchemaType() reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-// FieldDocs returns the descriptions of the submission fields. If template is true, it returns the
-// descriptions of the template fields instead. Entries in overrides replace or add descriptions.
-// Use FieldDocs to document a response that has the same fields as a submission.
+// FieldDocs returns the OpenAPI descriptions of the submission fields, keyed by field name. Use it
+// to document a response that has the same fields as a submission.
+//
+// If the template argument is true, the descriptions are worded for a job template. The entries of
+// the overrides map replace or add descriptions.
 func FieldDocs(template bool, overrides map[string]string) map[string]string {
 	docs := map[string]string{}
 	for _, f := range api.SubmissionFields() {

@@ -21,8 +21,8 @@ type Submission struct {
 	fairnessKeyFrom string
 }
 
-// fieldsInheritedFromType returns the fields that the submission omits and for which a job type can
-// supply a default.
+// fieldsInheritedFromType returns the fields whose values should come from the job type's defaults.
+// These are the fields that support such a default and that the submission omits.
 func (s *Submission) fieldsInheritedFromType() model.FieldSet {
 	var fields, specified model.FieldSet
 	for i := range submissionFields {

@@ -37,9 +37,10 @@ func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defa
 	return out
 }
 
-// PatchRemovingInheritedFields returns a merge patch that removes the given fields from a
-// schedule's template. A field that is absent from the template continues to inherit its value from
-// the job type.
+// PatchRemovingInheritedFields returns a JSON merge patch that removes the given fields from a
+// schedule's template, such as {"template":{"queue":null}}. Apply it to an encoded schedule before
+// decoding the schedule again. Otherwise the decoder would treat these fields as explicitly set,
+// and they would stop inheriting the job type's defaults.
 func PatchRemovingInheritedFields(fields model.FieldSet) []byte {
 	if fields == 0 {
 		return []byte("{}")

@@ -23,8 +23,8 @@ import (
 // bulkSubmission holds the state of a bulk request while it is decoded and proposed.
 type bulkSubmission struct {
 	response api.BatchResult
-	// admittedSubmits holds the commands of the valid items. The result of admittedSubmits[i] goes
-	// in response.Items[responseIndexBySubmit[i]].
+	// admittedSubmits holds the commands of the items that passed validation. For each command,
+	// responseIndexBySubmit holds the index of its result in response.Items.
 	admittedSubmits       []*command.Submit
 	responseIndexBySubmit []int
 	// recordedResults holds the results of the items that are invalid now, but that an earlier try
@@ -149,8 +149,8 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 		}
 		p := rest.FieldAt("", strconv.Itoa(i))
 		if !body.atomic {
-			// In a non-atomic request, each job gets its own result. Make the JSON pointers in
-			// errors relative to the job instead of the whole array.
+			// In a non-atomic request, each job gets its own result, so errors locate fields
+			// relative to the job: "/payload" instead of "/3/payload".
 			p = rest.FieldPath{}
 		}
 		submit, err := h.decodeBulkItem(response, b, p, raw[i], now)
@@ -284,8 +284,9 @@ func errTooManyJobs() error {
 	return rest.TooLarge("", fmt.Sprintf("has more than %d jobs; split them across several requests", job.MaxBatchJobs))
 }
 
-// fieldErrorsOf converts the error for the job at p to field errors for the response to an atomic
-// request.
+// fieldErrorsOf converts the rejection of one job to field errors, which an atomic request combines
+// into a single response. If err names no field, the result points to the whole job, whose location
+// in the request body is p.
 func fieldErrorsOf(err error, p rest.FieldPath) []job.FieldError {
 	problem, ok := rest.PublicProblem(err)
 	if !ok {
@@ -407,8 +408,8 @@ type BatchTarget struct {
 	CallerAttempt *command.Attempt
 }
 
-// assignToBatch adds the submission at p to the target batch. It fails if the submission specifies
-// a different batch.
+// assignToBatch adds the submission s to the target batch. It fails if s specifies a different
+// batch. The error uses p, the location of s in the request body.
 func (t *BatchTarget) assignToBatch(p rest.FieldPath, s *submission.Submission) error {
 	if t.BatchID == 0 {
 		return nil

@@ -34,17 +34,17 @@ type ExpansionBudget struct {
 	itemCount int
 
 	// seenSelectors holds the distinct selectors seen so far in the request. selectorMatchCount is
-	// the estimated number of matching agents, summed over those selectors.
+	// a running total of the agents that those selectors are estimated to match.
 	seenSelectors      map[selectorKey]bool
 	selectorMatchCount int
-	// agentCountByIndexKey maps each selector index key to the number of agents in the namespace
-	// that have that key. The zero key maps to the total number of agents in the namespace.
+	// agentCountByIndexKey counts the namespace's agents by attribute, such as the label env=prod.
+	// The entry for the zero key counts all agents in the namespace.
 	agentCountByIndexKey map[selector.IndexKey]int
 }
 
-// MaxSelectorMatches is the maximum number of selector matches in one request. Each combination of
-// a distinct selector and an agent that satisfies it counts as one match. While the jobs are
-// pending, the scheduler uses about 100 bytes per match.
+// MaxSelectorMatches limits the number of (selector, matching agent) pairs in one request. For
+// example, 100 distinct selectors that each match 1,000 agents count as 100,000 pairs. While the
+// jobs are pending, the scheduler uses about 100 bytes per pair.
 const MaxSelectorMatches = 500_000
 
 // selectorKey identifies a group of jobs that have the same queue, type and selector. The scheduler
@@ -110,11 +110,11 @@ func (e *ExpansionBudget) ChargeRun(c *command.StartRun, rejection error) error 
 	return e.chargeItem(size, rejection)
 }
 
-// chargeItem counts one item and charges the item's size to the node's memory budget for request
-// bodies. If chargeItem returns an error, the whole request is rejected.
+// chargeItem adds one job or run of the given size to the request's totals, and reserves memory for
+// it. If a limit is exceeded, chargeItem returns an error, which rejects the whole request.
 //
-// If the item was rejected, its error message is charged too. The message can be large, because it
-// can quote a stored schema.
+// If the item was rejected, its error message counts toward the size. The message can be large,
+// because it can quote a stored schema.
 func (e *ExpansionBudget) chargeItem(size int, rejection error) error {
 	if f, ok := errors.AsType[*rest.HTTPError](rejection); ok {
 		size += len(f.Cause.Message)

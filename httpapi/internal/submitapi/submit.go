@@ -96,8 +96,9 @@ func (h *Handler) readSubmissionBody(response *rest.Response, r *http.Request) (
 	return response.ReadBody(r, rest.MaxSubmissionBodyBytes)
 }
 
-// admitSingleSubmission admits a submission that is not part of a bulk request. Like AdmitSubmission, it may
-// return a command together with an error.
+// admitSingleSubmission validates a submission that is not part of a bulk request, applies its
+// defaults and returns its command. It may return both a command and an error; see AdmitSubmission
+// for the reason.
 func (h *Handler) admitSingleSubmission(ctx context.Context, r *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, error) {
 	c, err := h.AdmitSubmission(r, s, rest.FieldPath{}, now)
 	if err == nil {
@@ -125,9 +126,11 @@ func (h *Handler) AdmitSubmission(r *rest.Response, s *submission.Submission, p 
 	return c, submission.RejectionError(p, rejection)
 }
 
-// ResolveDependencies checks that the dependencies of c exist. It adds the completed dependencies
-// to c.CompletedDeps. If the map named states is not nil, it is used as a cache of job states, so
-// that a request reads each job only once.
+// ResolveDependencies checks that the jobs that c depends on exist, and adds the completed ones to
+// c.CompletedDeps.
+//
+// The states argument is an optional cache of job states. Pass the same map for every item of a
+// bulk request, so that each dependency is read only once.
 func (h *Handler) ResolveDependencies(ctx context.Context, r *rest.Response, p rest.FieldPath, c *command.Submit, states map[job.ID]job.State) error {
 	if c.Spec.DependsOn == nil {
 		return nil

@@ -369,10 +369,9 @@ func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.
 	}
 	res, err := h.proposeWorkflowChange(response, r, name, precondition, new(set), rejection)
 	if errors.Is(err, command.ErrDiskFull) && !set.HasTriggers && !precondition.MustExist && !precondition.MustNotExist {
-		// The disk is full, but an update that removes a workflow's triggers is still allowed.
-		// However, such an update is accepted only if MustExist is set, because that guarantees
-		// that the command cannot create a new workflow. So if the existing workflow has triggers,
-		// set MustExist and propose the command again.
+		// The disk is full, but an update that removes a workflow's triggers is still allowed. To
+		// be accepted, the command must set MustExist, which guarantees that it cannot create a new
+		// workflow. Retry with MustExist if the stored workflow has triggers to remove.
 		if old := h.Machine.Workflow(response.NamespacedKey(name)); old != nil && old.HasTriggers {
 			set.Precondition.MustExist = true
 			res, err = h.proposeWorkflowChange(response, r, name, precondition, &set, rejection)

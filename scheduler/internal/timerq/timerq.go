@@ -48,7 +48,8 @@ func (q *Queue) Set(tm *Timer, at time.Duration) {
 // Stop removes tm. It does nothing if tm is not set.
 func (q *Queue) Stop(tm *Timer) { minheap.Remove(&q.heap, tm, dueBefore) }
 
-// PopDue removes and returns the earliest timer that is not later than now, or returns nil.
+// PopDue removes and returns the earliest expired timer. A timer has expired if its deadline is at
+// or before the given time. PopDue returns nil if no timer has expired.
 func (q *Queue) PopDue(now time.Duration) *Timer {
 	if len(q.heap) == 0 || q.heap[0].deadline > now {
 		return nil

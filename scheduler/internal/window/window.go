@@ -66,9 +66,10 @@ func (j Job) compare(job Job) int {
 // SizeKiBAtLeastOne returns j.SizeKiB, or 1 if that is zero.
 func (j Job) SizeKiBAtLeastOne() int { return max(1, int(j.SizeKiB)) }
 
-// sortPosition packs a job's ready time and priority into one value. When either changes, the job
-// gets a new heap entry and the old entry stays in the heap. The window stores each job's current
-// sortPosition, so that it can tell the new entry from the old one.
+// sortPosition packs a job's ready time and priority into one value. It is used to detect stale
+// heap entries. When a job's ready time or priority changes, the window adds a new heap entry
+// without removing the old entry. Only the new entry matches the sortPosition that the window
+// stores for the job.
 type sortPosition int64
 
 func (j Job) position() sortPosition {
@@ -214,11 +215,12 @@ func (w *Window) NeedsRefill() bool {
 	return !w.HoldsAllJobs && len(w.sortPositionByJob) <= w.Capacity()/2
 }
 
-// Fill inserts jobs that were read from the database. If the all argument is true, Fill marks the
-// window as holding the whole group. Otherwise it sets CoveredThrough to the reached argument.
+// Fill inserts jobs that were read from the database. If the "all" argument is true, the group has
+// no more jobs, and Fill sets HoldsAllJobs. Otherwise "reached" is the position where the read
+// stopped, and becomes the new CoveredThrough.
 //
-// If a job is already in the window, Fill ignores the job's row. The position in the window is more
-// recent than the position in the database.
+// Fill skips jobs that are already in the window, because the window's copy is more recent than the
+// database's.
 func (w *Window) Fill(rows []Job, reached Job, all bool) {
 	for _, j := range rows {
 		if _, ok := w.sortPositionByJob[j.ID]; !ok {

@@ -122,7 +122,7 @@ func TestWindow(t *testing.T) {
 		for i := range 10 {
 			w.Add(Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1)})
 		}
-		w.Add(Job{ID: 1, ReadyAt: 20}) // moves job 1 without adding to the count
+		w.Add(Job{ID: 1, ReadyAt: 20}) // job 1 is already in the window, so its position changes but the count does not
 		w.Remove(2)
 		w.Remove(2)
 		w.Pop()

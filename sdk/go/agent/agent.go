@@ -174,7 +174,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	rejected := make(chan error, 1)
 	running.Go(func() { rejected <- a.reconnectLoop(runCtx) })
 
-	var err, reason error // if err is nil, Run returns reason, which explains why the agent stopped
+	var err, reason error // Run returns err (a node's rejection) if it is set, and otherwise reason, such as ErrRestart
 	select {
 	case err = <-rejected:
 	case <-a.closeRequested:

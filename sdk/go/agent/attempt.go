@@ -59,8 +59,8 @@ type attempt struct {
 	logBuffer    logBuffer
 	checkpoints  checkpointState
 	outputStream outputStream
-	// handlerCtx is the context that is passed to the handler. It wraps ctx with a pointer to the
-	// attempt, so that durable steps can find the attempt.
+	// handlerCtx is the context that is passed to the handler. It carries a pointer to this
+	// attempt, so that the functions for durable steps can find the attempt from the context.
 	handlerCtx attemptContext
 	steps      stepState
 }
@@ -126,14 +126,14 @@ func (at *attempt) execute(h HandlerFunc) {
 	at.handlerCtx = attemptContext{ctx, at}
 	out, err = h(&at.handlerCtx, &at.rawJob)
 	if s := at.steps.pendingSuspension(); s != nil {
-		err = s // suspend the job even if the handler ignored the error
+		err = s // a durable step asked to suspend the job; do so even if the handler ignored the step's error
 	}
 	returned = true
 }
 
-// buildResult converts a handler's return values to a result. The cause argument is the reason why
-// the handler's context was cancelled, if it was. If the agent should not report a result,
-// buildResult returns nil.
+// buildResult converts a handler's return values to a result. It returns nil if the agent should
+// not report a result. The cause argument is the cancellation cause of the handler's context, or
+// nil if the context was not cancelled.
 func buildResult(out any, err, cause error) *wire.Result {
 	r := new(wire.Result)
 	if err == nil {

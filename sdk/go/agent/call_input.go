@@ -14,9 +14,9 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// inputWindowBytes is the flow control window for a call's input. It limits how many bytes the node
-// may send ahead of the handler's reads. The last chunk that the node sends before it pauses may
-// exceed the limit.
+// inputWindowBytes is the flow control window for a call's input. The node pauses when it has sent
+// this many bytes that the handler has not read yet. The node's last chunk before a pause may go
+// over the limit.
 const inputWindowBytes = 256 << 10
 
 // callInput buffers the input that a caller streams to a running handler. The node sends no input
@@ -28,7 +28,7 @@ type callInput struct {
 	// readMu serializes Read and WriteTo.
 	readMu      sync.Mutex
 	unread      []byte // remainder of the current chunk
-	atLastChunk bool   // set if the unread field holds part of the final chunk
+	atLastChunk bool   // set once the final chunk has been taken from the queue; unread holds what is left of it
 	// grantedBytes is the total number of bytes that the node has been allowed to send (its flow
 	// control credit). consumedBytes is how many of those bytes the handler has read.
 	grantedBytes, consumedBytes int64

@@ -125,9 +125,9 @@ func (c *activeCall) runHandler(h HandlerFunc, raw *RawJob) {
 			r = &wire.Result{Outcome: "cancelled", Error: toWireFailure(err)}
 		}
 		if r.Error != nil && (r.Error.Kind == "no_handler" || r.Error.Kind == "draining") {
-			// Add a prefix to the error kind, so that the node does not retry the call. Without the
-			// prefix, the node would conclude from the error kind that no handler ran, and it would
-			// try another agent. But a handler did run.
+			// The error kinds "no_handler" and "draining" tell the node that no handler ran, so the
+			// node would retry the call on another agent. Here the handler did run and returned one
+			// of these kinds itself. Add a prefix to prevent the retry.
 			r.Error.Kind = "handler_" + r.Error.Kind
 		}
 		c.sendReply(&wire.Reply{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})
@@ -207,8 +207,8 @@ func (c *activeCall) writeLogFragment(now time.Time, level, text string, more bo
 }
 
 // reportProgress implements handlerSink. If the call has no flow control credit, reportProgress
-// drops the report instead of waiting. Little is lost, because each report replaces the previous
-// report.
+// drops the report instead of waiting. This is acceptable, because the next report supersedes the
+// dropped one.
 func (c *activeCall) reportProgress(p wire.Progress) {
 	c.mu.Lock()
 	free := c.creditBytes > 0

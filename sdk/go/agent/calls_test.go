@@ -10,8 +10,9 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// TestCallAfterReconnect checks that a handler's late reply is dropped after a reconnect, because
-// the new connection reuses call IDs.
+// TestCallAfterReconnect checks that the agent drops the reply to a call that arrived on an earlier
+// connection. The new connection reuses call IDs, so the node would mistake that reply for the
+// reply to a new call.
 func TestCallAfterReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan string)
@@ -31,7 +32,7 @@ func TestCallAfterReconnect(t *testing.T) {
 		c = n.acceptAndWelcome()
 		c.send(call)
 		synctest.Wait()
-		free <- "the first" // goes to the older handler, which started waiting first
+		free <- "the first" // the handler from the first connection receives this, because it has waited longest
 		synctest.Wait()
 		expectEqual(t, "messages from the abandoned call", len(c.takeMessages()), 0)
 		free <- "the second"

@@ -19,9 +19,9 @@ type leaseClock struct {
 
 	// suspendedNanos is how long the machine has been suspended since createdAt.
 	//
-	// lastWallDriftNanos is how far the wall clock had drifted from the monotonic clock when
-	// suspendedNanos was last updated. A change in the drift is a sign that the machine may have
-	// been suspended again.
+	// lastWallDriftNanos is the wall clock's elapsed time minus the monotonic clock's, as of the
+	// last update of suspendedNanos. If this difference changes, the machine may have been
+	// suspended again.
 	lastWallDriftNanos, suspendedNanos atomic.Int64
 }
 
@@ -39,12 +39,12 @@ func (c *leaseClock) now() time.Time {
 	return t.Add(c.suspendedTime(t.Round(0).Sub(c.createdAt.Round(0)), t.Sub(c.createdAt)))
 }
 
-// suspendedTime returns how long the machine has been suspended. The arguments are the time since
-// createdAt according to the wall clock and the monotonic clock.
+// suspendedTime returns how long the machine has been suspended since createdAt. The arguments are
+// the time since createdAt, measured by the wall clock and by the monotonic clock.
 //
 // To avoid a system call, suspendedTime normally returns a cached value. It refreshes the value
-// only if the difference between the clocks has changed. The difference changes when the machine is
-// suspended or the system time is set.
+// when the difference between the two clocks has changed by more than suspendDriftThreshold.
+// Suspending the machine or setting the system time causes such a change.
 func (c *leaseClock) suspendedTime(wall, monotonic time.Duration) time.Duration {
 	drift := wall - monotonic
 	if moved := drift - time.Duration(c.lastWallDriftNanos.Load()); moved > suspendDriftThreshold || moved < -suspendDriftThreshold {

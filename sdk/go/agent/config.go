@@ -90,10 +90,9 @@ type Config struct {
 	//
 	// If Outbox is empty, results are kept only in memory, and local schedules do not run.
 	Outbox string
-	// OutboxSize limits the disk space used to store unreported ticks, which are ticks of local
-	// schedules that the agent has not yet reported to the cluster. The limit is in bytes and
-	// defaults to 64 MiB. Each tick takes at least 4 KiB. When the space is used up, local
-	// schedules stop firing until space is freed.
+	// OutboxSize limits the disk space, in bytes, for the ticks of local schedules. A tick stays on
+	// disk until the agent has reported it to the cluster, and takes at least 4 KiB. When the limit
+	// is reached, local schedules stop firing until space is freed. The default is 64 MiB.
 	OutboxSize int64
 	// DrainTimeout is how long a graceful shutdown waits for handlers to return and for their
 	// results to be acknowledged. It defaults to 30 seconds. A negative value disables the wait.
@@ -253,14 +252,14 @@ func (c *Config) buildHTTPClient() (*http.Client, error) {
 	return trust.WithoutRedirects(&http.Client{Transport: t}), nil
 }
 
-// trustsAdvertisedAddr reports whether the agent may connect to an address that it learned from a
-// node. The "via" parameter is the address of that node.
+// trustsAdvertisedAddr reports whether the agent may connect to an address that a node advertised.
+// The via parameter is the address of the advertising node.
 //
-// HTTPS is never downgraded. If via or any configured address uses HTTPS, then both via and the
-// advertised address must use HTTPS.
+// HTTPS is never downgraded to HTTP. If the advertising node or any configured address uses HTTPS,
+// the agent trusts only HTTPS addresses that were received over HTTPS.
 //
-// If neither via nor any configured address uses HTTPS, the agent accepts any HTTPS address. It
-// also accepts a plain HTTP address in these cases:
+// Otherwise, the agent trusts any HTTPS address. It also trusts a plain HTTP address in these
+// cases:
 //   - The agent has no token to protect.
 //   - Insecure is set.
 //   - The address is on this machine.

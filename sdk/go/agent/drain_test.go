@@ -41,14 +41,15 @@ func TestQueuedAttemptsAreRejected(t *testing.T) {
 	})
 }
 
-// TestStartDeadline simulates a node that delays the dispatch of a rate-limited job.
+// TestStartDeadline checks that the agent rejects a rate-limited job whose dispatch arrives after
+// the job's start deadline.
 func TestStartDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newBlockingHandler()
 		n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
 		c := n.acceptAndWelcome()
 		within := func(d *wire.Dispatch) { d.StartWithinMillis = 3000 }
-		time.Sleep(time.Second) // the deadline is measured from the last lease renewal
+		time.Sleep(time.Second) // the 3s start deadline counts from the last lease renewal, which was the handshake
 		c.send(dispatchMessage(1, 10, "hold", within))
 		expectSliceEqual(t, "jobs started before the deadline", h.takeStartedJobIDs(), 1)
 		time.Sleep(2100 * time.Millisecond)
@@ -139,8 +140,8 @@ func TestDrain(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, n, c := setup(t, Config{DrainTimeout: -1})
 			h.ignoreCancel = true
-			// Job 1 started before ignoreCancel was set, so it would not ignore a cancellation.
-			// Finish it so that job 2 can run.
+			// The test needs a running handler that ignores cancellation. Job 1 started before
+			// ignoreCancel was set, so finish job 1 and use job 2 instead.
 			h.releaseErrCh <- nil
 			c.takeOnlyResult()
 			c.send(resultAckMessage(1, 10))

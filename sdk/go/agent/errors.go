@@ -168,8 +168,8 @@ func toWireFailure(err error) *wire.Failure {
 		f.Permanent = true
 	}
 	if r, ok := errors.AsType[*retryAfterError](err); ok {
-		// Round the delay up to at least 1 ms, because a delay of zero would make the cluster use
-		// the job's retry policy instead.
+		// Round the delay up to at least 1 ms. The cluster treats zero as "not set" and would use
+		// the delay from the job's retry policy.
 		f.RetryAfterMillis = max(1, int64((r.delay+time.Millisecond-1)/time.Millisecond))
 	}
 	return f
@@ -183,10 +183,10 @@ func toWireFailure(err error) *wire.Failure {
 //   - The attempt was revoked.
 //   - The agent is stopping.
 //   - The handler itself returned ErrLeaseLost. A handler can notice an expired lease before the
-//     agent does, if the handler's clock keeps running while this process is suspended.
+//     agent does, for example after this process was suspended.
 //
-// An attempt without a result is left out of the next heartbeat, so the cluster counts it as lost.
-// A lost attempt does not count toward the job's maximum number of attempts.
+// The next heartbeat then omits the attempt, so the cluster records it as lost. A lost attempt does
+// not count toward the job's maximum number of attempts.
 func setErrorOutcome(r *wire.Result, cause, err error) bool {
 	switch {
 	case errors.Is(err, ErrLeaseLost):

@@ -216,7 +216,8 @@ func TestAttempt(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := startAgent(t, Config{Slots: 1}, tt.handle)
 				c := n.acceptAndWelcome()
-				// Run twice to check that the slot is released.
+				// Run two jobs in a row. The second job checks that the first one released its
+				// slot.
 				for id := job.ID(1); id <= 2; id++ {
 					c.send(dispatchMessage(id, 10, "t", tt.mods...))
 					time.Sleep(2500 * time.Millisecond)

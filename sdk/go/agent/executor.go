@@ -136,18 +136,18 @@ func (e *executor) claimNextAttempt() *attempt {
 	}
 	now := e.now()
 	late := func(at *attempt) bool { return !at.startDeadline.IsZero() && now.After(at.startDeadline) }
-	// Take the first attempt that has a valid lease. While disconnected, skip attempts that have
-	// missed their start deadline. The agent must reject those attempts, and it needs a connection
-	// to do so.
+	// Take the first attempt that has a valid lease. An attempt that has missed its start deadline
+	// must be rejected, which requires a connection. While the agent is disconnected, leave such
+	// attempts in the queue.
 	at := e.startQueue.takeFirstStartable(func(at *attempt) bool { return e.lease.validAt(at.leaseDuration, now) && (e.connected || !late(at)) })
 	if at == nil {
 		e.requestHeartbeat()
 		return nil
 	}
 	if late(at) {
-		// Reject the attempt, because starting it now could exceed the job's rate limit. The
-		// attempt missed its start deadline, for example because the agent or the node was paused.
-		// Other jobs may have used up the rate limit in the meantime.
+		// The attempt missed its start deadline, for example because the agent or the node was
+		// paused. Other jobs may have used up the rate limit in the meantime, so starting the
+		// attempt now could exceed the limit. Reject it instead.
 		e.sendReject(at.id(), at.fence(), "the job could not start in time to respect its rate limit")
 		e.revoke(at)
 		return e.claimNextAttempt()
@@ -298,8 +298,9 @@ func (e *executor) revoke(at *attempt) {
 	e.removeAttempt(at)
 }
 
-// removeFromQueue removes a waiting attempt, so that it will not start. The attempt is either in
-// startQueue or is the blockedSuccessor of an older attempt.
+// removeFromQueue removes a waiting attempt, so that it will not start. The attempt may be waiting
+// for a slot (in startQueue), or waiting for an older attempt of the same job to stop (as that
+// attempt's blockedSuccessor).
 func (e *executor) removeFromQueue(at *attempt) {
 	e.startQueue.remove(at)
 	for old := at.olderAttempt; old != nil; old = old.olderAttempt {
@@ -359,12 +360,12 @@ func (e *executor) forEachAttempt(f func(*attempt)) {
 // first list has the queued and running attempts. The second list has the attempts with
 // unacknowledged results, in the order that they finished.
 //
-// As soon as an attempt is missing from the lists, the cluster may give the job to another agent.
-// An attempt that was revoked or lost its lease therefore stays listed while its handler is
-// running.
+// An attempt stays listed while its handler is running, even if the attempt was revoked or lost its
+// lease. Otherwise, the cluster could dispatch the job to another agent before the handler has
+// stopped.
 //
-// A revoked attempt stays listed for at most the lease's safety margin. Without this limit, a
-// handler that ignores its context could block the job forever.
+// There is one limit: a revoked attempt is omitted once the lease's safety margin has passed since
+// the revocation. This keeps a handler that ignores its context from blocking the job forever.
 func (e *executor) listHeldAndUnacked() (held, outbox []wire.HeldAttempt) {
 	var done []*attempt
 	now := e.now()

@@ -178,8 +178,9 @@ func newWelcome() *wire.Welcome {
 	}
 }
 
-// startAgent calls the begin function to register handlers, and then runs the agent against a fake
-// node. It must be called in a synctest bubble.
+// startAgent creates an agent and runs it against a fake node. Before the agent runs, it is passed
+// to the begin callback, which can register handlers. startAgent must be called in a synctest
+// bubble.
 func startAgent(t *testing.T, cfg Config, begin func(*Agent)) *fakeNode {
 	t.Helper()
 	cfg.Addrs = append(cfg.Addrs, "http://one")

@@ -110,8 +110,8 @@ func decodePayload(j *RawJob, args any) error {
 }
 
 // describeJSONError rewrites an encoding/json error so that the job's submitter can understand it
-// without knowing Go types. The new text has no subject. The caller puts a subject such as "the
-// payload" in front of it.
+// without knowing Go types. The message starts with a verb, as in "has a JSON string where the
+// handler expects …". The caller prepends a subject such as "the payload".
 func describeJSONError(err error) error {
 	if t, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		if t.Field == "" {
@@ -167,10 +167,9 @@ func encodeResult(r *wire.Result, out any) error {
 	if len(r.Result) == 0 {
 		return nil
 	}
-	// Check the result before sending it. The node would reject a frame with an invalid result, and
-	// the agent would keep resending that frame. A result can be invalid because raw JSON from the
-	// handler has not been checked yet. It can also be nested too deeply, because the encoder has
-	// no depth limit.
+	// Validate the result before sending it. Raw JSON from the handler may be malformed, and an
+	// encoded value may be nested too deeply. The node would reject a frame with such a result, and
+	// the agent would keep resending that frame.
 	if !r.Result.Valid() {
 		r.Result = nil
 		return Permanent(&Error{Kind: "bad_result", Message: "the result is not valid JSON in UTF-8"})

@@ -15,12 +15,13 @@ const (
 	// startReportDelay is how long an attempt must run before the agent tells the cluster that it
 	// has started.
 	startReportDelay = time.Second
-	// maxSlotWait is how long a queued attempt waits for a slot before the agent rejects it. If no
-	// handler has started within the last maxSlotWait, the agent rejects all queued attempts.
+	// maxSlotWait is how long a queued attempt may wait for a slot before the agent returns it to
+	// the cluster. If no handler at all has started for this long, the agent returns every queued
+	// attempt.
 	//
-	// While jobs finish quickly, the cluster sends the agent more jobs than it has slots, and the
-	// extra jobs are queued. If the running jobs turn out to be slow, the queued jobs are stuck.
-	// Rejecting them lets an idle agent run them sooner.
+	// When an agent finishes jobs quickly, the cluster sends it more jobs than it has slots, and
+	// the extra jobs are queued. If the running jobs then turn out to be slow, the queued jobs are
+	// stuck. Returning them lets an idle agent run them sooner.
 	maxSlotWait = 2 * time.Second
 	// busyTickInterval is the time between ticks while the agent holds attempts. A tick is one
 	// iteration of the loop in runHeartbeats.
@@ -31,8 +32,8 @@ const (
 	// idleTicksBeforeSleep is the number of consecutive idle ticks after which the agent slows down
 	// and ticks only when a heartbeat is due. A tick is idle if the agent holds no attempts.
 	idleTicksBeforeSleep = 20
-	// minHeartbeatInterval is how long after the previous heartbeat the agent must wait before it
-	// sends an early heartbeat requested by requestHeartbeat.
+	// minHeartbeatInterval is the minimum time between the previous heartbeat and an early
+	// heartbeat (see requestHeartbeat).
 	minHeartbeatInterval = 200 * time.Millisecond
 	// heartbeatAckGrace is the extra time that the agent waits for an overdue heartbeat
 	// acknowledgement before it closes the connection.
@@ -211,11 +212,11 @@ func (e *executor) planNextTick(now time.Time) tickResult {
 	return t
 }
 
-// heartbeatTimedOut reports whether a heartbeat acknowledgement has been overdue for long enough to
-// close the connection.
+// heartbeatTimedOut reports whether a heartbeat acknowledgement has been overdue for at least
+// heartbeatAckGrace. The missing parameter is true if an acknowledgement is overdue now.
 //
-// It allows a grace period (heartbeatAckGrace) in case this process was paused. Right after a
-// pause, the acknowledgement may have arrived already, and the agent needs time to read it.
+// The grace period matters when this process resumes after a pause. The acknowledgement may have
+// arrived during the pause, and the agent needs time to read it.
 func (e *executor) heartbeatTimedOut(now time.Time, missing bool) bool {
 	if !missing {
 		e.heartbeatState.ackOverdueSince = time.Time{}
@@ -236,7 +237,7 @@ func (e *executor) sendHeartbeat(gauges map[string]float64) {
 	}
 	e.heartbeatState.earlySendRequested, e.heartbeatState.immediateSendRequested = false, false
 	// Record the time before sending the heartbeat. The agent measures its lease from this time, so
-	// it can never think that the lease lasts longer than it really does.
+	// the agent's estimate of the expiry is never later than the leader's.
 	seq := e.lease.recordHeartbeat(e.now())
 	held, outbox := e.listHeldAndUnacked()
 	e.sendQueue.queueControl(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, HeldAttempts: held, UnackedResults: outbox, HighestDispatchSeq: e.highestDispatchSeq, Gauges: gauges}})
@@ -248,7 +249,7 @@ func (e *executor) handleHeartbeatAck(beat *wire.HeartbeatAck) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.highestDispatchSeq = max(e.highestDispatchSeq, beat.DispatchSeq)
-	e.revokeListed(beat.RevokedAttempts) // do this first, so that a revoked attempt cannot start
+	e.revokeListed(beat.RevokedAttempts) // revoke before renewing the lease, so that a revoked attempt cannot start
 	if now := e.now(); !e.lease.validAt(0, now) {
 		e.lastHandlerStartAt = now // restart the maxSlotWait timer, because no handler could start while the lease was invalid
 	}
@@ -268,7 +269,7 @@ func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 	e.lease.startSession(length, margin, heartbeat, sent)
 	e.notifyLeaseChange()
 	e.connected, e.heartbeatState.earlySendRequested = true, false
-	e.heartbeatState.immediateSendRequested = true // the leader waits for this connection's first heartbeat
+	e.heartbeatState.immediateSendRequested = true // the protocol requires a heartbeat immediately after the welcome
 	e.sendQueue.startSession(e.markAllForResend())
 	if e.draining {
 		e.sendQueue.queueControl(wire.Message{Drain: &wire.Drain{}})
@@ -300,9 +301,9 @@ func leaseFromWelcome(w *wire.Welcome) (length, margin, heartbeat time.Duration)
 	return length, margin, cmp.Or(durationFromMillis(w.HeartbeatIntervalMillis), max(length/3, busyTickInterval))
 }
 
-// markAllForResend prepares to resend each attempt's start report and unacknowledged log lines, by
-// marking them as unsent. It returns the attempts whose results must be resent too, in the order
-// that they finished.
+// markAllForResend marks each attempt's start report and unacknowledged log lines as unsent, so
+// that they are sent again. It returns the attempts with unacknowledged results, in the order that
+// they finished. The caller must resend those results.
 func (e *executor) markAllForResend() (outbox []*attempt) {
 	now := e.now()
 	e.forEachAttempt(func(at *attempt) {

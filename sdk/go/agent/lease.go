@@ -4,10 +4,9 @@ import "time"
 
 // sessionLease tracks how long the agent may keep working without contact with the leader.
 //
-// The agent does not know exactly when the leader renewed the lease. However, the leader cannot
-// have renewed it before the agent sent the heartbeat. To be safe, the agent measures the lease
-// from the time that it sent the last acknowledged heartbeat. All times come from the agent's
-// leaseClock.
+// The leader renews the lease when it receives a heartbeat, and the agent cannot know that exact
+// time. To be safe, the agent measures the lease from an earlier time: the moment that it sent the
+// last acknowledged heartbeat. All times come from the agent's leaseClock.
 type sessionLease struct {
 	// duration, safetyMargin and heartbeatInterval come from the latest welcome message.
 	duration, safetyMargin, heartbeatInterval time.Duration
@@ -15,8 +14,8 @@ type sessionLease struct {
 	// heartbeat or hello message that the cluster acknowledged. It is zero until the first welcome
 	// message arrives.
 	renewedAt time.Time
-	// previousGrant holds the lease that was in effect when the cluster shortened the lease
-	// duration. That lease was already granted, so it remains valid for its full length.
+	// previousGrant is the last lease granted before the cluster shortened the lease duration. The
+	// change does not affect that lease, which stays valid until its original expiry.
 	previousGrant leaseGrant
 	// heartbeatSeq is the sequence number of the last heartbeat sent.
 	heartbeatSeq      uint64
@@ -30,9 +29,9 @@ type leaseGrant struct {
 	duration, safetyMargin time.Duration
 }
 
-// expiresAt returns the time by which an attempt must stop. The "own" parameter is the job's own
-// lease duration. If the job's lease is longer than the session's lease, the job's lease applies.
-// The returned time is earlier than the real expiry by the safety margin.
+// expiresAt returns the time by which an attempt must stop, which is the lease's expiry minus the
+// safety margin. The own parameter is the lease duration that the job specifies. The longer of that
+// duration and g.duration applies.
 func (g *leaseGrant) expiresAt(own time.Duration) time.Time {
 	length := max(own, g.duration)
 	return g.grantedAt.Add(length - min(g.safetyMargin, length/2))
@@ -110,9 +109,9 @@ func (l *sessionLease) currentGrant() leaseGrant {
 	return leaseGrant{l.renewedAt, l.duration, l.safetyMargin}
 }
 
-// expiresAt returns the time by which an attempt must stop. The "own" parameter is the job's own
-// lease duration. If previousGrant expires later than the current lease, expiresAt uses
-// previousGrant.
+// expiresAt returns the time by which an attempt must stop, under the current lease or
+// previousGrant, whichever expires later. The own parameter is the lease duration that the job
+// specifies.
 func (l *sessionLease) expiresAt(own time.Duration) time.Time {
 	now := l.currentGrant()
 	end := now.expiresAt(own)
@@ -123,7 +122,7 @@ func (l *sessionLease) expiresAt(own time.Duration) time.Time {
 }
 
 // validAt reports whether the lease allows an attempt to start or keep running at the given time.
-// The "own" parameter is the job's own lease duration.
+// The own parameter is the lease duration that the job specifies.
 func (l *sessionLease) validAt(own time.Duration, now time.Time) bool {
 	return !l.renewedAt.IsZero() && now.Before(l.expiresAt(own))
 }

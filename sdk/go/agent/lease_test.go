@@ -167,8 +167,8 @@ func TestLease(t *testing.T) {
 			expectEqual(t, "queued jobs started", len(h.takeStartedJobIDs()), 0)
 			n.failDialsWith(nil)
 
-			// The cancelled attempt is gone. The queued attempt is still held, and starts once the
-			// welcome renews the lease.
+			// After the reconnect, the hello must list job 2, which is still queued, but not job 1,
+			// which was cancelled. Job 2 starts once the welcome renews the lease.
 			l2, hello := n.nextConn()
 			expectEqual(t, "held attempts", fmt.Sprint(hello.HeldAttempts), "[{2 11 true}]")
 			expectEqual(t, "jobs started before the welcome", len(h.takeStartedJobIDs()), 0)
@@ -280,8 +280,8 @@ func TestLease(t *testing.T) {
 			expectSliceEqual(t, "started jobs", h.takeStartedJobIDs(), 1)
 			l.setIgnoreHeartbeats(true)
 
-			// Simulate a pause by moving the clock forward. Then give the agent both a free slot
-			// and a new dispatch.
+			// Simulate a process pause that outlasts the lease, by moving the clock forward. Then
+			// free a slot and dispatch another job.
 			e := n.agent.executor
 			e.mu.Lock()
 			e.now = func() time.Time { return time.Now().Add(time.Minute) }

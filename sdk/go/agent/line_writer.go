@@ -71,8 +71,8 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// emitPartial logs up to n bytes of partialLine, and marks them as an incomplete line that
-// continues in the next log entry.
+// emitPartial logs up to n bytes of partialLine without splitting a character. The log entry is
+// marked as continued, because the rest of the line follows in the next entry.
 func (w *lineWriter) emitPartial(n int) {
 	n = completeRunesLen(w.partialLine, n)
 	w.emitLine(string(w.partialLine[:n]), true)

@@ -18,9 +18,9 @@ const (
 	// These constants limit the memory used by buffered log lines. The size of a line is its length
 	// plus logLineOverhead.
 	//
-	// Each attempt has two limits. maxUnackedLogBytes applies to lines that were sent but not yet
-	// acknowledged. maxUnsentLogBytes applies to lines that were not sent yet. If all attempts
-	// together buffer more than maxTotalLogBytes, each of these limits drops to minAttemptLogBytes.
+	// Each attempt may buffer maxUnsentLogBytes of unsent lines, plus maxUnackedLogBytes of lines
+	// that were sent but not yet acknowledged. If the total for all attempts exceeds
+	// maxTotalLogBytes, both per-attempt limits drop to minAttemptLogBytes.
 	maxUnackedLogBytes = 512 << 10
 	maxUnsentLogBytes  = 512 << 10
 	maxTotalLogBytes   = 32 << 20
@@ -53,10 +53,12 @@ type logBuffer struct {
 	progressSentAt  time.Time
 	// inSendQueue is true while the attempt is in sendQueue.attemptsWithLogs.
 	inSendQueue bool
-	// The closed flag is true once the handler has returned. A closed buffer accepts no more lines.
+	// The closed field is true once the handler has returned. A closed buffer accepts no more
+	// lines.
 	//
-	// discardAfterSend makes the buffer delete each line as soon as it is sent. It is set when the
-	// attempt is removed, because the buffer can then no longer receive acknowledgements.
+	// discardAfterSend makes the buffer delete each line as soon as it is sent, without waiting for
+	// an acknowledgement. It is set when the attempt is removed, because acknowledgements no longer
+	// reach a removed attempt.
 	closed, discardAfterSend bool
 	// spaceFreed, if not nil, is closed when lines are sent or the buffer is closed.
 	spaceFreed chan struct{}
@@ -224,8 +226,8 @@ func (at *attempt) reportProgress(p wire.Progress) {
 	}
 }
 
-// queuePendingProgress queues a progress report that was held back because progressInterval had not
-// yet passed since the previous report.
+// queuePendingProgress queues the attempt's unsent progress report, if there is one. A report is
+// left unsent when it comes less than progressInterval after the previous report.
 func (at *attempt) queuePendingProgress() {
 	b := &at.logBuffer
 	b.mu.Lock()
@@ -245,11 +247,12 @@ func (b *logBuffer) close() {
 	b.signalSpace()
 }
 
-// closeLogOnRemoval closes the log of an attempt that is being removed. A removed attempt cannot
-// receive acknowledgements, so the remaining lines get at most one more chance to be sent.
+// closeLogOnRemoval closes the log of an attempt that is being removed, and queues its unsent
+// lines. If resend is true, it also queues the lines that were sent but not acknowledged.
+// Otherwise, it discards those lines.
 //
-// Unsent lines are sent once. Lines that were sent but not acknowledged are sent again only if the
-// resend parameter is true. Otherwise, they are discarded.
+// The queued lines are sent once and not retried, because a removed attempt cannot receive
+// acknowledgements.
 func (at *attempt) closeLogOnRemoval(resend bool) {
 	b := &at.logBuffer
 	b.mu.Lock()
@@ -330,9 +333,9 @@ func (b *logBuffer) signalSpace() {
 	}
 }
 
-// takeUnsent returns the next unsent lines and marks them as sent. It also returns the pending
-// progress report, if any. The lines total about "budget" bytes, but at least one unsent line is
-// returned even if it is larger. The last result is true if unsent lines remain.
+// takeUnsent returns the next unsent lines and marks them as sent. It stops adding lines once their
+// total size in bytes reaches the budget, but takes at least one line if any is unsent. It also
+// returns the pending progress report, if any, and whether unsent lines remain.
 func (b *logBuffer) takeUnsent(budget int, logged *atomic.Int64) (lines []wire.LogLine, report *wire.Progress, more bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

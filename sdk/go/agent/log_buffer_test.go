@@ -202,9 +202,9 @@ func TestLog(t *testing.T) {
 			want("in a new session", numbers(l), 2, 3, 4)
 			l.send(wire.Message{LogAck: &wire.LogAck{Job: 1, Fence: 7, AckedThroughSeq: 3}})
 			l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 7, Revoked: true}})
-			// Check only the last two line numbers, because line 5 may arrive an extra time. The
-			// agent may send it once while the handler is still running. When the handler returns,
-			// the agent resends all unacknowledged lines.
+			// Check only the last two line numbers, because line 5 may arrive twice. The agent may
+			// send it while the handler is still running, and then again with the other
+			// unacknowledged lines when the handler returns.
 			dropped := numbers(l)
 			want("dropped", dropped[max(len(dropped)-2, 0):], 4, 5)
 			expectEqual(t, "buffered log bytes at the end", n.agent.executor.sendQueue.bufferedLogBytes.Load(), 0)
@@ -234,8 +234,8 @@ func TestLogHandler(t *testing.T) {
 		l := at.logBuffer.retainedLines[0]
 		words := strings.Fields(l.Text)
 		got := map[string]any{slog.LevelKey: l.Level, slog.MessageKey: words[0]}
-		// If a record has no timestamp, the handler uses the current time, so every line has a
-		// timestamp. Omit the timestamp in the zero-time test, where slogtest expects none.
+		// The slogtest case "zero-time" expects a line without a timestamp, so omit the timestamp
+		// for that case. jobLogHandler itself substitutes the current time for a zero time.
 		if !strings.HasSuffix(t.Name(), "zero-time") {
 			got[slog.TimeKey] = l.UnixMillis
 		}

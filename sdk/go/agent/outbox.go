@@ -51,7 +51,7 @@ func (e *executor) addResultToOutbox(at *attempt, result *wire.Result) {
 		e.requestHeartbeat() // the cluster may be waiting for the handler to stop
 	case result == nil:
 		e.removeAttempt(at)
-		e.requestHeartbeat() // show the cluster that the attempt is gone
+		e.requestHeartbeat() // a heartbeat that omits the attempt tells the cluster that it has ended
 	default:
 		at.result, at.resultSentAt = result, e.now()
 		e.outbox.add(at)

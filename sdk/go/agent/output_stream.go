@@ -19,11 +19,11 @@ type outputStream struct {
 	creditAdded chan struct{}
 	// nextByteOffset is the total size of all parts so far.
 	nextByteOffset int64
-	// creditBytes is the number of bytes that may still be sent. Credit is valid only on the
-	// connection that granted it, so creditBytes is reset after a reconnect.
+	// creditBytes is the number of bytes that the handler may still send. Credit is valid only on
+	// the connection that granted it, so creditBytes is reset after a reconnect.
 	//
-	// creditedConnection identifies the connection that granted the credit. Each connection has its
-	// own sendQueue.disconnectCh pointer, which serves as the identifier.
+	// creditedConnection is the value that sendQueue.disconnectCh had when the credit was granted.
+	// That pointer differs for each connection, so comparing the two detects a reconnect.
 	creditBytes        int64
 	creditedConnection *chan struct{}
 	closed             bool

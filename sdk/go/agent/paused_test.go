@@ -85,7 +85,7 @@ func TestPausedProcess(t *testing.T) {
 		case m.Log != nil && (!notified || m.Log.Job == 2):
 			t.Fatalf("job %d started unexpectedly", m.Log.Job)
 		case m.Log != nil:
-			return // job 3 started, because the acknowledgement did not revoke it
+			return // job 3 started, as expected: the heartbeat acknowledgement revoked only job 2
 		case m.Result != nil:
 			t.Fatalf("got result %+v, want none", m.Result)
 		case m.Heartbeat != nil && notified:

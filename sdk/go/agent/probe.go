@@ -66,7 +66,7 @@ func (a *Agent) probeReadiness(ctx context.Context, addr string) (status int, co
 	if err != nil {
 		return 0, ""
 	}
-	req.Close = true // otherwise, thousands of agents could leave idle connections open
+	req.Close = true // don't keep the connection alive; thousands of agents may be probing this node
 	resp, err := cmp.Or(a.cfg.HTTP, http.DefaultClient).Do(req)
 	if err != nil {
 		return 0, ""

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestProbeLeaderless covers the cases in which probeLeaderless must return false, so that the
-// agent disconnects from an unresponsive node. See server.TestCallsWorkWithoutQuorum for a case in
-// which the agent stays connected.
+// TestProbeLeaderless covers the cases in which the agent should disconnect from an unresponsive
+// node, so probeLeaderless must return false. For a case in which the agent stays connected, see
+// server.TestCallsWorkWithoutQuorum.
 func TestProbeLeaderless(t *testing.T) {
 	node := func(status int, code string) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

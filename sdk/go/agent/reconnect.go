@@ -54,13 +54,13 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 			return nil //nolint:nilerr // err is a side effect of the requested shutdown
 		}
 		known = known || welcomed
-		// Decide whether a rejection is final. It is final if no node has accepted the agent yet,
-		// so that invalid credentials are reported at startup. It is also final if it arrives
-		// during an established session.
+		// Give up after a rejection in two cases:
+		//   - No node has accepted the agent yet. This reports invalid credentials at startup.
+		//   - The node accepted this connection and rejected the agent later in the session.
 		//
-		// Otherwise, a node rejected the handshake of an agent that the cluster accepted earlier.
-		// That node is probably being reinstalled, so keep retrying and let the running jobs
-		// continue.
+		// In the remaining case, the agent was accepted earlier but is now rejected during a
+		// handshake. The node is probably being reinstalled, so keep retrying and let the running
+		// jobs continue.
 		if rejected, ok := errors.AsType[*RejectedError](err); ok && (!known || welcomed) {
 			return rejected
 		}
@@ -89,9 +89,9 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		if rejections++; welcomed || !redirected {
 			rejections = 0
 		}
-		// Try the next node immediately if a stable session ended or the node redirected the agent.
-		// But if all of the nodes have redirected the agent one after another, back off instead.
-		// Without that backoff, the redirects would cause a busy loop.
+		// Try the next node without waiting if the session was stable, or if this node asked the
+		// agent to try another node. Once every node in a row has asked for that, back off to avoid
+		// a busy loop.
 		if others := a.nodeAddrs.count() - 1; others > 0 && (stable || redirected && rejections <= others) {
 			a.log.Info("connecting to another node", "addr", addr, "error", err)
 			continue

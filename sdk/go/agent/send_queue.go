@@ -209,9 +209,9 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 	return q.writeInProgress
 }
 
-// hasQueuedOutput reports whether any output is still queued for the job that the result belongs
-// to. If so, the result must wait, because the node rejects output that arrives after the result.
-// The caller holds q.mu.
+// hasQueuedOutput reports whether output chunks of r's job are still waiting to be sent. If so, r
+// must wait too, because the node rejects output that arrives after the result. The caller holds
+// q.mu.
 func (q *sendQueue) hasQueuedOutput(r *wire.Result) bool {
 	return r.TotalOutputBytes > 0 && slices.ContainsFunc(q.controlMessages, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
 }

@@ -24,8 +24,8 @@ type session struct {
 	agent    *Agent
 	conn     frameConn
 	nodeAddr string
-	// heartbeatAckOverdue is true from the time the wait for a heartbeat acknowledgement times out
-	// until the node responds again.
+	// heartbeatAckOverdue is set when the node fails to acknowledge a heartbeat in time. It is
+	// cleared when the node responds again.
 	heartbeatAckOverdue atomic.Bool
 
 	failOnce sync.Once
@@ -123,8 +123,8 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 	}
 }
 
-// readFrame reads and decodes one frame. Pass the slice that the previous call returned, so that
-// readFrame can reuse its memory for the new messages.
+// readFrame reads one frame and decodes its messages. To reuse memory, pass in the slice that the
+// previous call returned.
 func (s *session) readFrame(before []wire.Message) ([]wire.Message, error) {
 	clear(before) // release the old payloads while the read blocks
 	b, err := s.conn.read()

@@ -34,9 +34,8 @@ type resultSpool struct {
 const (
 	spoolFileSuffix = ".result"
 	// unackedSpoolDelay is how long a result may go unacknowledged before it is stored on disk. The
-	// delay is short because a missing acknowledgement may mean that the connection is dead. The
-	// agent takes several seconds to detect a dead connection, and a crash during that time would
-	// lose the result.
+	// delay is short because the agent takes several seconds to detect a dead connection. If the
+	// agent crashed during those seconds, a result that was only in memory would be lost.
 	unackedSpoolDelay = 100 * time.Millisecond
 )
 

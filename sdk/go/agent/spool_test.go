@@ -37,8 +37,8 @@ func TestResultSpool(t *testing.T) {
 
 func TestAgentStopsWhenItsOutboxIsReplaced(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "outbox")
-	// Wait until the agent first connects before replacing the directory. By then, the agent has
-	// locked the directory.
+	// Replace the directory when the agent's first request arrives. The agent locks the directory
+	// before it connects, so it holds the lock by then.
 	var once sync.Once
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		once.Do(func() {

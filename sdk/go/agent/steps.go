@@ -33,12 +33,12 @@ type stepState struct {
 	resultsByName map[string]job.JSON
 	// ackChansByStepName holds a channel for each step that is awaiting its acknowledgement.
 	ackChansByStepName map[string]chan *wire.StepAck
-	// These fields give each call to Sleep or WaitFor a unique step name. The name is a label, such
-	// as "sleep after download", followed by a number.
+	// These fields generate a unique step name for each call to Sleep or WaitFor. In the name
+	// "sleep after download 2", "sleep after download" is the label, and 2 means the second call
+	// with that label.
 	//
-	// lastStepName is the name of the handler's most recent step. It is used in a sleep's label
-	// ("download" in the example). waitCountsByLabel counts the calls with each label, and that
-	// count is the number in the name.
+	// lastStepName is the name of the handler's most recent step ("download" in the example).
+	// waitCountsByLabel counts the calls so far for each label.
 	lastStepName      string
 	waitCountsByLabel map[string]int
 	// suspendErr is set once Sleep or WaitFor has suspended the job.
@@ -210,11 +210,11 @@ func (s *stepState) indexEarlierSteps() {
 	}
 }
 
-// enterStep notes that the handler has reached the named step. If the step has already completed,
+// enterStep records that the handler has reached the named step. If the step has already completed,
 // enterStep returns the recorded result.
 //
-// If Sleep or WaitFor has already suspended the job, the handler should have returned instead of
-// starting a step. In that case, enterStep returns the suspension error again.
+// If the handler ignored the suspension error from an earlier Sleep or WaitFor, enterStep returns
+// that error again instead of letting the step run.
 func (s *stepState) enterStep(name string) (result job.JSON, ended bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -250,8 +250,7 @@ func (s *stepState) resultOrSuspend(label, signal string, d time.Duration) (job.
 }
 
 // waitStepName returns the step name for the nth call to Sleep or WaitFor that has the given label.
-// If the name is too long, it is truncated. A hash of the full name is then appended to keep the
-// name unique.
+// A name that is too long is truncated, and a hash of the full name is appended to keep it unique.
 func waitStepName(label string, n int) string {
 	name := fmt.Sprintf("%s %d", label, n)
 	if len(name) <= job.MaxNameBytes {
@@ -273,7 +272,7 @@ func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) e
 		if s.ackChansByStepName == nil {
 			s.ackChansByStepName = make(map[string]chan *wire.StepAck)
 		}
-		s.ackChansByStepName[name] = acks // set before each send; a concurrent step with the same name may replace the entry
+		s.ackChansByStepName[name] = acks // register before every send, because a concurrent step with the same name may have replaced this channel
 		s.mu.Unlock()
 		at.sendQueue.queueControl(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
 		select {

@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// TestWaitStepNamesAreUnique checks that each sleep or signal wait gets its own step name, even
-// after a step with a very long name. If two waits had the same name, the job would skip the second
-// one.
+// TestWaitStepNamesAreUnique checks that consecutive sleeps get different step names, even when a
+// very long preceding step name forces truncation. If two sleeps had the same name, the job would
+// treat the second sleep as finished and skip it.
 func TestWaitStepNamesAreUnique(t *testing.T) {
 	for _, before := range []string{"charge", strings.Repeat("é", job.MaxNameBytes/2)} {
 		var done []wire.CompletedStep

@@ -28,8 +28,9 @@ func newTokenSource(initial, file string) *tokenSource {
 	return s
 }
 
-// currentToken returns the token, or "" if there is none. If a token is already known, currentToken
-// falls back to it when the token file is a named pipe or reading the file times out.
+// currentToken returns the token, or "" if there is none. If a token file is configured,
+// currentToken reads it on each call. If the read times out or the file is a named pipe,
+// currentToken returns the previously read token, provided that there is one.
 func (s *tokenSource) currentToken(ctx context.Context, log *slog.Logger) (string, error) {
 	last := *s.lastToken.Load()
 	if s.file == "" {

@@ -26,8 +26,9 @@ type twinState struct {
 	sendQueue *sendQueue
 	// handler is the function passed to HandleTwin, or nil. It does not change after Run starts.
 	handler func(ctx context.Context, desired job.JSON) (any, error)
-	// desiredChanged signals a new desired state. The reconnected channel signals that the agent
-	// has reconnected, so earlier reports may have been lost. Both channels have a capacity of 1.
+	// desiredChanged is signaled when a new desired state arrives. The reconnected channel is
+	// signaled after a reconnect, because reports sent on the old connection may have been lost.
+	// Both channels have a capacity of 1.
 	desiredChanged, reconnected chan struct{}
 
 	reportMu sync.Mutex // ensures that at most one report is in flight

@@ -34,9 +34,9 @@ type frameConn interface {
 	closeNow()
 }
 
-// dialTimeout limits the duration of the WebSocket handshake. If there are other nodes to try, the
-// agent uses the shorter failoverDialTimeout instead. Waiting longer for a dead node could let the
-// agent's lease expire.
+// dialTimeout limits the WebSocket handshake when the agent knows only one node. If there are other
+// nodes to try, the agent uses the shorter failoverDialTimeout, so that its lease does not expire
+// while it waits for a dead node.
 const (
 	dialTimeout         = 10 * time.Second
 	failoverDialTimeout = 3 * time.Second
@@ -50,8 +50,8 @@ type webSocketConn struct {
 	readBuf    []byte
 }
 
-// dialWebSocket connects to the node at addr. The error wraps *RejectedError if the node rejects
-// this agent.
+// dialWebSocket connects to the node at addr. If the node rejects this agent, the returned error
+// wraps a *RejectedError.
 func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, error) {
 	secret, err := a.tokenSource.currentToken(ctx, a.log)
 	if err != nil {
@@ -91,8 +91,8 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 	return &webSocketConn{ws: ws, coalescer: corked, wireFormat: format}, nil
 }
 
-// explainDialError returns a short error for a handshake that received no response. It removes the
-// prefixes that the network layers added to the original error message.
+// explainDialError returns a short error for a WebSocket handshake that received no response. It
+// strips the prefixes that the networking libraries added to the message.
 func explainDialError(addr string, err error) error {
 	if text, hint := trust.ExplainTLSError(addr, err); text != "" {
 		return fmt.Errorf("%s; %s", text, hint)

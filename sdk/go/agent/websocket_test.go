@@ -24,8 +24,8 @@ type fakeWSNode struct {
 	*httptest.Server
 	t             *testing.T
 	acceptedConns chan *fakeWSNodeConn
-	// interceptHandshake, if set, runs before each handshake. It returns false if it has written
-	// the response itself.
+	// interceptHandshake, if set, runs before each handshake. It returns true to let the handshake
+	// proceed, or false if it has written the response itself.
 	interceptHandshake func(http.ResponseWriter, *http.Request) bool
 }
 

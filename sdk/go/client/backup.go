@@ -21,9 +21,10 @@ import (
 	"github.com/orrery-io/orrery/internal/atomicfs"
 )
 
-// backupTimeout is how long to wait for a backup download to start. restoreTimeout is how long to
-// wait for a whole restore. Config.Timeout is added to each of these timeouts. Once a download has
-// started, the download fails if no data arrives for backupStallTimeout.
+// These timeouts apply to backups and restores:
+//   - backupTimeout plus Config.Timeout limits the wait for a backup download to start.
+//   - restoreTimeout plus Config.Timeout limits a whole restore.
+//   - backupStallTimeout limits how long a started download may receive no data.
 const (
 	backupTimeout      = 30 * time.Minute
 	restoreTimeout     = 24 * time.Hour
@@ -39,8 +40,8 @@ type ProgressFunc func(done, total int64)
 type BackupInfo struct {
 	// Size is the length of the backup in bytes.
 	Size int64
-	// Anomalies is the number of rows that are intact but violate a consistency rule. Such rows do
-	// not prevent a restore. [Client.Verify] lists them with suggested repairs.
+	// Anomalies is the number of rows in the backup that are not corrupt but violate a consistency
+	// rule. Such rows do not prevent a restore. [Client.Verify] lists them with suggested repairs.
 	Anomalies int
 }
 
@@ -150,8 +151,8 @@ type RestoreOptions struct {
 	// PauseSchedules pauses all restored schedules. Without it, the schedules catch up on the ticks
 	// that have become due since the backup was taken.
 	PauseSchedules bool
-	// AllowDiverged accepts a backup that was created while its node reported diverged replicas.
-	// Without it, such a backup is rejected with the code "backup_diverged".
+	// AllowDiverged accepts a backup even if, when it was taken, its node reported that the nodes'
+	// data had diverged. By default, such a backup is rejected with the code "backup_diverged".
 	AllowDiverged bool
 	// Progress, if not nil, is called as the file is uploaded.
 	Progress ProgressFunc

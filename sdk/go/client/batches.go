@@ -35,9 +35,9 @@ func batchPath(id job.ID) string { return "/v1/batches/" + id.String() }
 // CreateBatch creates a batch with its first jobs. When it returns without an error, the batch and
 // its jobs are durable.
 //
-// If you call CreateBatch from a job handler, set the "from" argument to the handler's attempt. The
-// cluster needs it if the new batch's parent is closed, because only a running job in a closed
-// batch may add a child batch to it. Outside a handler, pass the zero Attempt.
+// In a job handler, pass the handler's attempt as the from argument. Elsewhere, pass the zero
+// Attempt. The attempt matters when the new batch has a closed parent batch: only a running job
+// that belongs to the parent may add a child to it.
 func (c *Client) CreateBatch(ctx context.Context, d api.BatchDefinition, from Attempt) (*api.CreatedBatch, error) {
 	r := request{method: http.MethodPost, path: "/v1/batches", query: url.Values{}, body: d, idempotent: true}
 	from.addToQuery(r.query)

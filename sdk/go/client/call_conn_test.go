@@ -68,7 +68,7 @@ func TestCallConn(t *testing.T) {
 	errStop := errors.New("enough")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	go func() {
-		_, _ = line.Invoke(t.Context(), "a", "echo", 1, 0) // wait for a round trip, to give the "never" call below time to be sent
+		_, _ = line.Invoke(t.Context(), "a", "echo", 1, 0) // this round trip gives the "never" call below time to be sent before it is cancelled
 		cancel(errStop)
 	}()
 	if _, err := line.Invoke(ctx, "a", "never", nil, 0); !errors.Is(err, errStop) {

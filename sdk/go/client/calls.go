@@ -126,8 +126,8 @@ func (t *readTracker) Read(p []byte) (int, error) {
 func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOptions) iter.Seq2[api.CallPart, error] {
 	return func(yield func(api.CallPart, error) bool) {
 		if values, ok := opts.Input.(*jsonLinesReader); ok {
-			// Stop the iterator in a separate goroutine. The stop method waits for any Read in
-			// progress, and that Read may be blocked until the sequence yields its next value.
+			// Call stop in a separate goroutine, because it can block. It waits for any Read in
+			// progress, and that Read may itself be waiting for the sequence's next value.
 			defer func() { go values.stop() }()
 		}
 		r, err := newCallRequest(typ, args, opts)
@@ -200,8 +200,8 @@ func newCallRequest(typ string, args any, opts CallOptions) (request, error) {
 	return r, nil
 }
 
-// withStreamingInput returns r with the input reader as its body. The body then cannot also carry
-// the call's payload (args), so the payload is sent in the Orrery-Payload header.
+// withStreamingInput returns r with input as its body. Because the input occupies the body, the
+// call's payload (args) is sent in the Orrery-Payload header.
 func withStreamingInput(r request, args any, input io.Reader) (request, error) {
 	r.query.Set("input", "true")
 	if args != nil {
@@ -256,12 +256,11 @@ func Invoke[R any](ctx context.Context, c *Client, typ string, args any, opts Ca
 	return r, err
 }
 
-// firstCallReply returns the first reply to a call. If no agent replied, it returns the CallEnd
-// that describes how the call ended.
+// firstCallReply makes a call and returns its first reply. If no agent replies, it returns a
+// CallEnd that describes how the call ended.
 //
-// If the call has no input, firstCallReply uses a non-streaming request. With a streaming request,
-// it would have to abandon the response after the first reply, and the HTTP connection could not be
-// reused.
+// It uses a streaming request only if opts.Input is set. Abandoning a streamed response after the
+// first reply prevents the HTTP connection from being reused.
 func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts CallOptions) (*api.CallReply, *api.CallEnd, error) {
 	if opts.Input != nil {
 		for p, err := range c.Call(ctx, typ, args, opts) {

@@ -39,8 +39,8 @@ type Config struct {
 	Pins   []string
 	// Namespace is the namespace that all requests apply to. The default is "default".
 	Namespace string
-	// Insecure allows Token to be sent over plain HTTP to other machines. If Insecure is false and
-	// Token is set, [New] rejects any http address that refers to another machine.
+	// Insecure allows the client to send Token over plain HTTP to other machines. By default, [New]
+	// returns an error if Token is set and an http:// address refers to another machine.
 	Insecure bool
 	// HTTP is the HTTP client that sends the requests. If it is nil, [New] creates one. Do not set
 	// the Timeout field of the http.Client, because that timeout would interrupt long polls and
@@ -140,9 +140,8 @@ func newHTTPClient(secure *tls.Config) *http.Client {
 			ForceAttemptHTTP2:   true,
 			// Large buffers let a batch of submissions, or its response, fit in one system call.
 			WriteBufferSize: 32 << 10, ReadBufferSize: 32 << 10,
-			// Before sending the body of a request with "Expect: 100-continue", wait up to this
-			// long for the node to respond. The node can then reject a large upload before the
-			// upload starts.
+			// For a request with "Expect: 100-continue", wait this long for the node's response
+			// before sending the body. This lets the node reject a large upload before it starts.
 			ExpectContinueTimeout: 2 * time.Second,
 		},
 	})

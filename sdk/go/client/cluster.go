@@ -38,16 +38,19 @@ func (c *Client) Members(ctx context.Context) ([]api.Member, error) {
 	return cl.Members, nil
 }
 
-// Join puts two nodes in the same cluster: the node that receives the request, and the node that
-// listens for cluster traffic at the given address. One of the two must be a new node that has
-// never been in a cluster. The new node joins the other node's cluster.
+// Join adds a new node to a cluster. The address is the cluster address of another node, where that
+// node listens for traffic from its peers.
+//
+// Join works in both directions. You can send the request to a cluster member and pass the new
+// node's address, or send it to the new node and pass a member's address. The new node must never
+// have been in a cluster.
 func (c *Client) Join(ctx context.Context, address string) (*api.ClusterInfo, error) {
 	return c.changeMembership(ctx, "join", api.JoinRequest{Address: address}, true)
 }
 
-// RemoveMember permanently removes a node from the cluster. The request is rejected if the
-// reachable nodes that would remain cannot form a quorum. If force is true, the removal is
-// attempted anyway, and it takes effect once enough nodes are reachable.
+// RemoveMember permanently removes a node from the cluster. The request is rejected if too few of
+// the remaining nodes are reachable to form a quorum. If force is true, the removal is attempted
+// anyway, and it takes effect once enough nodes are reachable.
 func (c *Client) RemoveMember(ctx context.Context, id string, force bool) (*api.ClusterInfo, error) {
 	return c.changeMembership(ctx, "remove", api.RemoveRequest{ID: id, Force: force}, false)
 }

@@ -247,8 +247,8 @@ func (e *Error) neverSent() bool {
 	return e.Code == CodeUnreachable || e.Code == CodeUntrusted
 }
 
-// rejectedWithoutEffect reports whether e proves that the most recent try of a request had no
-// effect. If the request was retried, an earlier try may still have taken effect.
+// rejectedWithoutEffect reports whether e proves that the HTTP request that caused it had no
+// effect. If that request was a retry, an earlier try may still have taken effect.
 func (e *Error) rejectedWithoutEffect() bool {
 	switch e.Kind() {
 	case job.Unavailable, job.Overloaded, job.Unauthorized, job.Forbidden:

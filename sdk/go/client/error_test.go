@@ -66,8 +66,8 @@ func TestRetriesIdempotentRequests(t *testing.T) {
 				t.Errorf("got error %v, want code %s", err, tt.code)
 			}
 			calls := s.requests()
-			// The expected count includes any GET that net/http retries on its own after a reused
-			// connection is closed.
+			// When a reused connection is closed, net/http retries a GET by itself. tt.calls
+			// includes those retries.
 			if len(calls) != tt.calls {
 				t.Fatalf("got %d requests, want %d", len(calls), tt.calls)
 			}
@@ -85,8 +85,8 @@ func TestFailsOverToNextNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The client can fail over even for a write, because the first two nodes never receive the
-	// request.
+	// The first two addresses refuse the connection, so the request is never sent to them. Failing
+	// over is therefore safe, even for a write.
 	for range 2 {
 		if _, err := c.Cancel(t.Context(), 7, "no longer needed"); err != nil {
 			t.Fatal(err)

@@ -63,8 +63,8 @@ func (o EventOptions) query() url.Values {
 	return q
 }
 
-// CodeEventsTrimmed is the error code returned when some of the events that follow
-// [EventOptions.After] are no longer retained.
+// CodeEventsTrimmed is the error code returned when a stream cannot start at [EventOptions.After],
+// because some later events are no longer retained.
 const CodeEventsTrimmed = "events_trimmed"
 
 // Events returns an iterator over the cluster's event feed. Events have the same order on every
@@ -77,7 +77,7 @@ const CodeEventsTrimmed = "events_trimmed"
 func (c *Client) Events(ctx context.Context, opts EventOptions) iter.Seq2[job.Event, error] {
 	return func(yield func(job.Event, error) bool) {
 		if opts.NoFollow && opts.After == nil {
-			return // only new events were requested, and NoFollow does not wait for any
+			return // the stream would start at the end of the feed and not wait, so it is empty
 		}
 		if err := c.followEvents(ctx, opts, yield); err != errConsumerDone { //nolint:errorlint // it is never wrapped
 			yield(job.Event{}, err)
@@ -109,9 +109,9 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 	var last job.EventID
 	q := opts.query()
 	if opts.After == nil {
-		// Fetch the feed's current position first, so that the stream has a fixed starting point.
-		// Without one, a stream that is interrupted before its first event would reconnect at the
-		// new end of the feed. It would miss the events in between.
+		// Fetch the feed's current position first, and start the stream there. Otherwise, if the
+		// connection dropped before the first event, the client would have no position to resume
+		// from. It would restart at the end of the feed and miss the events in between.
 		events, next, err := c.fetchLatestEventsAndCursor(ctx, opts.query())
 		if err != nil {
 			return err

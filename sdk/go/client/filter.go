@@ -81,9 +81,9 @@ func (f Filter) query() (url.Values, error) {
 	return q, err
 }
 
-// body returns the filter in the form that request bodies use, which is normally a JSON object. An
-// object cannot repeat a key, so if a key occurs more than once, body returns a query string
-// instead.
+// body returns the filter for use in a request body, normally as a JSON object. If the filter has
+// several values for one query parameter, body returns a query string instead, because a JSON
+// object cannot repeat a key.
 func (f Filter) body() (any, error) {
 	q, err := f.query()
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 // errConsumerDone signals that a stream ended normally because its callback returned false.
 var errConsumerDone = errors.New("done")
 
-// minHealthyStreamAge is how long a connection must stay open to count as healthy if it delivers no
-// events. When a healthy connection closes, the client resets its reconnect backoff, because the
-// likely cause is a proxy's idle timeout rather than a failure.
+// minHealthyStreamAge is how long a stream without any events must stay open to count as healthy.
+// When a healthy stream closes, the client resets its reconnect backoff, because the likely cause
+// is a proxy's idle timeout rather than a failure.
 const minHealthyStreamAge = time.Second
 
 // followSSE reads a stream of server-sent events. If the stream is interrupted, followSSE
@@ -55,9 +55,8 @@ func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, o
 	defer resp.Body.Close()
 	events := newSSEReader(resp.Body)
 	events.lastEventID = *lastID
-	// On return, save the reader's last event ID, even if no event was delivered. The ID can
-	// advance without an event. When the node skips events that the filter excludes, it may send an
-	// ID with no data.
+	// Save the last event ID on return, even if no event was delivered. When the node skips events
+	// that the filter excludes, it may advance the position by sending an ID without data.
 	defer func() { *lastID = events.lastEventID }()
 	for {
 		ev, err := events.Next()

@@ -24,9 +24,9 @@ func (c *Client) Explain(ctx context.Context, id job.ID) (*api.Explanation, erro
 	return requestAndDecodeNew[api.Explanation](ctx, c, request{method: http.MethodGet, path: jobPath(id) + "/explain"})
 }
 
-// newJobToDecodeInto returns an empty Job with a non-nil Spec, so that callers can access the
-// fields of Spec without a nil check. The JSON decoder alone would leave Spec nil if the response
-// omitted all of its fields.
+// newJobToDecodeInto returns an empty Job whose Spec is already allocated, so that callers need no
+// nil check. Otherwise, Spec would stay nil after decoding a response that has none of Spec's
+// fields.
 func newJobToDecodeInto() *job.Job { return &job.Job{Spec: new(job.Spec)} }
 
 func (c *Client) getJob(ctx context.Context, id job.ID, wait time.Duration) (*job.Job, error) {
@@ -51,9 +51,9 @@ func (c *Client) Wait(ctx context.Context, id job.ID) (*job.Job, error) {
 	return pollUntilFinished(ctx, func(poll time.Duration) (*job.Job, error) { return c.getJob(ctx, id, poll) }, func(j *job.Job) bool { return j.State.Terminal() })
 }
 
-// pollUntilFinished calls get repeatedly, until the "ended" callback returns true for the value
-// that get returned. Each call to get is a long poll, and its argument is the longest time to wait.
-// On error, pollUntilFinished also returns the last value that it received.
+// pollUntilFinished long-polls a job, batch or run until it finishes. The get callback sends one
+// poll with the given maximum wait. The ended callback reports whether the received value is in a
+// final state. On error, pollUntilFinished also returns the last value that it received.
 func pollUntilFinished[T any](ctx context.Context, get func(poll time.Duration) (*T, error), ended func(*T) bool) (*T, error) {
 	var last *T
 	backoff, poll := newReconnectBackoff(), maxPollWait

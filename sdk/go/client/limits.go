@@ -11,10 +11,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Limits returns the limits whose keys start with prefix. The list includes every declared limit.
-// It also includes keys that jobs use but that have no declared limit. If there are too many such
-// keys, only those with the most waiting jobs are listed. The second result is the number of keys
-// that were omitted.
+// Limits returns the limits whose keys start with prefix. The list includes every declared limit,
+// and also undeclared keys that jobs are using. If there are too many undeclared keys, only those
+// with the most waiting jobs are listed. The second result is the number of keys that were omitted.
 func (c *Client) Limits(ctx context.Context, prefix string) (limits []api.Limit, more int, err error) {
 	var page api.LimitList
 	r := request{method: http.MethodGet, path: "/v1/limits"}
@@ -39,8 +38,8 @@ func (c *Client) SetLimit(ctx context.Context, l job.Limit) (*api.Limit, error) 
 }
 
 // LimitChange is a partial update for [Client.PatchLimit]. A nil field is left unchanged. A pointer
-// to a zero value removes the field from the declared limit. After a field is removed, any value
-// that the jobs themselves specify for it applies again.
+// to a zero value removes the field from the declared limit. For example, if Concurrency points to
+// 0, the concurrency limit that the jobs themselves specify applies again.
 type LimitChange struct {
 	Description *string
 	Concurrency *int
@@ -61,9 +60,9 @@ func (c LimitChange) MarshalJSON() ([]byte, error) {
 	return json.Marshal(patch)
 }
 
-// addToPatch sets the named field of a merge patch to *to. If the pointer is nil, the field is
-// omitted from the patch, so the stored value is unchanged. If *to is a zero value, the field is
-// set to null, which removes the stored value.
+// addToPatch adds one field of a LimitChange to a JSON merge patch. A nil pointer adds nothing,
+// which leaves the stored value unchanged. A pointer to a zero value adds null, which removes the
+// stored value.
 func addToPatch[T comparable](patch map[string]any, name string, to *T) {
 	switch {
 	case to == nil:

@@ -34,9 +34,9 @@ func (c *Client) Delete(ctx context.Context, id job.ID) error {
 // Bulk describes a bulk operation, which applies one action to all jobs that match a filter.
 type Bulk struct {
 	Action job.BulkAction
-	// Filter selects the jobs. The zero Filter selects all jobs. If Filter.States is empty, it
-	// defaults to every state in which the action can change a job. The exception is
-	// [job.BulkRetry], which by default matches only jobs in the dead-letter queue.
+	// Filter selects the jobs. The zero Filter selects all jobs. If Filter.States is empty, the
+	// operation matches jobs in every state that the action applies to. The exception is
+	// [job.BulkRetry], which then matches only jobs in the dead-letter queue.
 	Filter Filter
 	// Set holds the changes that [job.BulkSet] applies. [job.BulkRedrive] uses only Set.Payload and
 	// Set.Queue.

@@ -63,8 +63,8 @@ func (c *idleTimeoutConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// runBehindProxy runs the test function in a synctest bubble. It passes the function a client that
-// reaches the node handler through a simulated proxy, which closes idle connections.
+// runBehindProxy calls the body function in a synctest bubble, with a client that connects to the
+// given node through a simulated proxy. The proxy closes idle connections.
 func runBehindProxy(t *testing.T, idle time.Duration, node http.Handler, body func(*testing.T, *client.Client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -130,9 +130,9 @@ func TestWaitThroughProxy(t *testing.T) {
 	}
 }
 
-// serveTimedEvents sends one server-sent event for each element of the "at" slice. Event n is sent
-// at the time from.Add(at[n]). The stream resumes after the request's Last-Event-ID, and has no
-// keepalives between events.
+// serveTimedEvents sends a stream of server-sent events on a fixed schedule: event n is sent at
+// from.Add(at[n-1]). The stream resumes after the request's Last-Event-ID, and has no keepalives
+// between events.
 func serveTimedEvents(w http.ResponseWriter, r *http.Request, from time.Time, at []time.Duration, event func(n int) string, end string) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	rc := http.NewResponseController(w)
@@ -151,8 +151,8 @@ func serveTimedEvents(w http.ResponseWriter, r *http.Request, from time.Time, at
 	_, _ = io.WriteString(w, end)
 }
 
-// TestFollowThroughProxy checks that log and event streams that are idle for minutes neither lose
-// nor repeat entries when a proxy closes idle connections.
+// TestFollowThroughProxy follows log and event streams that are idle for minutes, through a proxy
+// that closes idle connections. No entry may be lost or repeated.
 func TestFollowThroughProxy(t *testing.T) {
 	at := []time.Duration{time.Second, 4 * time.Minute, 4*time.Minute + time.Second, 9 * time.Minute, 9*time.Minute + 4*time.Second}
 	var from time.Time

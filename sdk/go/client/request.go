@@ -39,8 +39,8 @@ type request struct {
 	// unknown.
 	openBody func() io.Reader
 	bodySize int64
-	// bodyConsumed reports whether reading has started on the reader that openBody returned. Once
-	// reading has started, the request cannot be retried. The field may be nil.
+	// bodyConsumed, if not nil, reports whether any of the body from openBody has been read. If so,
+	// the request cannot be retried.
 	bodyConsumed func() bool
 	// longPollWait is how long the node may wait before it responds. It is added to the request
 	// timeout.
@@ -145,7 +145,7 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 		r.header.Set(requestIDHeader, rand.Text())
 	}
 	r.idempotent = r.idempotent || r.method == http.MethodGet
-	var outcome error // set if a try may have taken effect, and then returned instead of a later rejection
+	var outcome error // error of the last try that may have taken effect; a later rejection must not hide it
 	tries := max(2, len(c.nodeAddrs))
 	start := time.Now()
 	unreachable := 0
@@ -194,9 +194,9 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 	}
 }
 
-// validatePathName rejects a path that contains an invalid queue, schedule or agent name. Servers
-// and proxies resolve path segments such as "." and "..". A request with such a name could
-// therefore reach the wrong resource.
+// validatePathName rejects a path that contains an invalid queue, schedule or agent name. A name
+// such as ".." could send the request to the wrong resource, because servers and proxies resolve
+// such path segments.
 func validatePathName(path string) error {
 	collection, rest, named := strings.Cut(strings.TrimPrefix(path, "/v1/"), "/")
 	kind := ""

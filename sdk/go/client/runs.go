@@ -16,8 +16,8 @@ import (
 // RunOptions holds the options for [Client.StartRun]. The zero value runs the latest version of the
 // workflow.
 type RunOptions struct {
-	// Version is the workflow version to run. Zero means the latest version. An older version
-	// requires allow_old_versions in the latest definition.
+	// Version is the workflow version to run. Zero means the latest version. You can run an older
+	// version only if the latest definition sets allow_old_versions.
 	Version int
 	// Tags are attached to the run and can be used to filter lists of runs.
 	Tags []string
@@ -100,7 +100,7 @@ func (c *Client) SignalRun(ctx context.Context, id job.ID, name string, payload 
 }
 
 // Approve votes to approve a step that is waiting for approval. If the step is waiting in several
-// iterations of a loop, id must be one of those iterations; see [api.Run.Waiting].
+// iterations of a loop, pass the run ID of one iteration as id. [api.Run.Waiting] lists those IDs.
 func (c *Client) Approve(ctx context.Context, id job.ID, step string, v api.VoteRequest) (*api.Run, error) {
 	return c.runAction(ctx, id, "steps/"+url.PathEscape(step)+"/approve", v)
 }

@@ -88,8 +88,8 @@ func (p Precondition) header() http.Header {
 const CodePreconditionFailed = "precondition_failed"
 
 // PutSchedule creates a schedule or replaces its definition. An existing schedule keeps its
-// history, and a paused schedule remains paused. If the new definition has different firing times,
-// the new ticks are planned from the current time onward.
+// history, and a paused schedule remains paused. If the new definition changes when the schedule
+// fires, the change applies only from now on.
 func (c *Client) PutSchedule(ctx context.Context, name string, d api.ScheduleDefinition, when Precondition) (*api.Schedule, error) {
 	return c.PutScheduleBody(ctx, name, d, when)
 }
@@ -162,8 +162,9 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) (*api.Schedule
 	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPost, path: schedulePath(name, "resume"), idempotent: true})
 }
 
-// BackfillSchedule creates one job or run for each of a schedule's ticks in a past time range, up
-// to [job.MaxBackfillJobs]. It creates either all of them or none.
+// BackfillSchedule creates a job or run for each tick of a schedule in a past time range. One call
+// can create at most [job.MaxBackfillJobs] jobs or runs. The call is atomic: it creates all of them
+// or none.
 func (c *Client) BackfillSchedule(ctx context.Context, name string, b api.BackfillRequest) (*api.BackfillResult, error) {
 	r := request{method: http.MethodPost, path: schedulePath(name, "backfill"), body: b, idempotent: true}
 	return requestAndDecodeNew[api.BackfillResult](ctx, c, r)

@@ -79,7 +79,8 @@ func FuzzSSE(f *testing.F) {
 	})
 }
 
-// If a stream is interrupted in the middle of an event, it must resume before that event.
+// If a stream is interrupted in the middle of an event, lastEventID must keep the previous event's
+// ID, so that the node resends the incomplete event.
 func TestSSE_idOfAnUnfinishedEvent(t *testing.T) {
 	s := newSSEReader(strings.NewReader("id: 1\ndata: x\n\nid: 2\ndata: y\n"))
 	for range 2 {

@@ -157,8 +157,8 @@ func logLineJSON(attempt, fence, seq int) string {
 	return fmt.Sprintf(`{"attempt":%d,"fence":%d,"seq":%d,"time":"2027-01-31T08:00:00.000Z","level":"info","text":"l%d"}`, attempt, fence, seq, seq)
 }
 
-// withDroppedLines takes a JSON log line and adds the fields that report n dropped lines just
-// before that line.
+// withDroppedLines adds dropped_lines and dropped_bytes fields to a JSON log line. They report that
+// the n lines before it were dropped.
 func withDroppedLines(line string, n int) string {
 	return fmt.Sprintf(`%s,"dropped_lines":%d,"dropped_bytes":%d}`, strings.TrimSuffix(line, "}"), n, 10*n)
 }

@@ -33,10 +33,10 @@ func (c *Client) Submit(ctx context.Context, s api.Submission) (*job.Job, error)
 	return c.batcher.submit(ctx, body)
 }
 
-// SubmitWithOutcome is like [Client.Submit] but also reports whether the submission was merged into
-// an existing job, and how. A unique, debounce or collect policy can cause such a merge. If a new
-// job was created, the outcome is zero. If the idempotency key matched an existing job, the outcome
-// is [job.DedupReturned].
+// SubmitWithOutcome is like [Client.Submit] but also returns a deduplication outcome. The outcome
+// is zero if a new job was created, and [job.DedupReturned] if the idempotency key matched an
+// existing job. If a unique, debounce or collect policy merged the submission into an existing job,
+// the outcome describes how.
 //
 // Unlike Submit, SubmitWithOutcome never combines concurrent calls into one request.
 func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (*job.Job, job.DedupOutcome, error) {

@@ -99,9 +99,9 @@ func (s *submitBatcher) startSender() {
 	}
 }
 
-// handOffOrReleaseSlot is called when an unbatched request returns. Each request in flight occupies
-// one of the slots that inflightRequestCount tracks. If submissions are queued, a new sendLoop
-// takes over the finished request's slot. Otherwise the slot is released.
+// handOffOrReleaseSlot is called when an unbatched request returns. If submissions were queued in
+// the meantime, it starts a sendLoop, which takes the finished request's place in
+// inflightRequestCount. Otherwise, it decrements inflightRequestCount.
 func (s *submitBatcher) handOffOrReleaseSlot() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,8 +112,8 @@ func (s *submitBatcher) handOffOrReleaseSlot() {
 	go s.sendLoop()
 }
 
-// sendLoop sends queued submissions in batches until nextBatch returns an empty batch. At that
-// point, nextBatch has already decremented inflightRequestCount for this loop.
+// sendLoop sends queued submissions in batches until nextBatch returns an empty batch. It does not
+// decrement inflightRequestCount when it exits, because nextBatch does that.
 func (s *submitBatcher) sendLoop() {
 	for batch := s.nextBatch(); len(batch) > 0; batch = s.nextBatch() {
 		s.sendBatch(batch)
@@ -139,8 +139,8 @@ func (s *submitBatcher) yieldToSubmitters() {
 }
 
 // nextBatch removes the next batch from the queue and returns it. Submissions whose context is done
-// are dropped. If the batch is empty, the caller must stop sending. In that case, nextBatch has
-// already decremented inflightRequestCount on the caller's behalf.
+// are dropped. If nextBatch returns an empty batch, it also decrements inflightRequestCount, and
+// the calling sendLoop must exit.
 func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -216,9 +216,9 @@ func (s *submitBatcher) sendUnbatched(submit *pendingSubmit, id job.ID) {
 	close(submit.done)
 }
 
-// isRequestRejected reports whether a single bad submission could be the reason that a whole batch
-// request was rejected. If so, the caller sends each submission again in a separate request, so
-// that only the bad submission fails.
+// isRequestRejected reports whether err is a 4xx response that a single bad submission in the batch
+// could have caused. If so, the caller resends each submission separately, so that only the bad one
+// fails.
 func isRequestRejected(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && e.Status >= 400 && e.Status < 500 && e.Status != http.StatusUnauthorized && e.Status != http.StatusTooManyRequests
@@ -242,9 +242,8 @@ func (c *Client) submitPendingAsBatch(ctx context.Context, batch []*pendingSubmi
 	})
 }
 
-// contextUntilAllCancel returns a context that is cancelled once the contexts of all submissions in
-// the batch are done. A single goroutine waits for the contexts one after another. The order does
-// not matter, because the goroutine has to wait for all of them anyway.
+// contextUntilAllCancel returns a context that is cancelled once the context of every submission in
+// the batch is done. It needs only one goroutine, which waits for each context in turn.
 func contextUntilAllCancel(batch []*pendingSubmit) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(batch[0].ctx))
 	stop := context.AfterFunc(batch[0].ctx, func() {

@@ -42,9 +42,10 @@ func TestBackupErrorNamesTargetFile(t *testing.T) {
 	}
 }
 
-// The first node crashes, possibly after it has recorded the submission. The client retries on the
-// next node, which returns an error. If that error does not show whether the first request took
-// effect, the client must report an unknown outcome instead of a definite failure.
+// TestUnknownOutcomeSurvivesRetry simulates a node that crashes, possibly after recording a
+// submission. The client retries on the next node, which returns an error. An error such as 503
+// does not reveal whether the first request took effect, so the client must report the outcome as
+// unknown.
 func TestUnknownOutcomeSurvivesRetry(t *testing.T) {
 	crashing := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer crashing.Close()

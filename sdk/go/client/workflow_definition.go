@@ -33,18 +33,19 @@ type WorkflowDefinition struct {
 	Retention time.Duration `workflow:"retention"`
 	// OnFailure is the policy for a failed step: "stop" (the default), "continue" or "compensate".
 	OnFailure string `workflow:"on_failure"`
-	// AllowOldVersions lets new runs use earlier versions of the workflow, as long as this version
-	// is the latest.
+	// AllowOldVersions lets new runs use earlier versions of the workflow. Only the latest
+	// version's setting has an effect.
 	AllowOldVersions bool                   `workflow:"allow_old_versions"`
 	Concurrency      *ConcurrencyDefinition `workflow:"concurrency"`
-	// Defaults holds job options, such as Queue, for the job steps that do not set them. Leave its
-	// Type and Payload empty.
+	// Defaults holds default job options, such as Queue. A job step uses them for the options that
+	// it does not set itself. Leave Defaults.Type and Defaults.Payload empty.
 	Defaults *api.Submission     `workflow:"defaults"`
 	Triggers []TriggerDefinition `workflow:"triggers"`
 	Steps    []StepDefinition    `workflow:"steps"`
 	// Finally lists steps that run last, even if the run failed or was cancelled.
 	Finally []StepDefinition `workflow:"finally"`
-	// Fields adds fields by their YAML names, such as those that only a newer server supports.
+	// Fields adds arbitrary fields to the definition, keyed by their YAML names. Use it for a field
+	// that a newer server supports but this type lacks.
 	Fields map[string]any `workflow:",inline"`
 }
 
@@ -56,7 +57,8 @@ type StepDefinition struct {
 	// underscores. Name is a display name.
 	ID   string `workflow:"id"`
 	Name string `workflow:"name"`
-	// If is a condition. If it is false, the step is skipped, or Else runs.
+	// If holds a condition for running the step. When the condition is false, the step is skipped,
+	// and any steps in Else run instead.
 	If string `workflow:"if"`
 	// Needs lists the IDs of the steps that this step depends on. Those steps must be in the same
 	// list as this step. If Needs is nil, the step depends on the previous step. An empty non-nil
@@ -65,24 +67,27 @@ type StepDefinition struct {
 
 	// Job submits a job and waits for its result.
 	Job *api.Submission `workflow:",inline"`
-	// Workflow starts a child run of the named workflow. Version defaults to the latest. With NoWait,
-	// the step completes as soon as the child has started.
+	// Workflow is the name of a workflow to start as a child run. Version selects the workflow's
+	// version, and defaults to the latest. If NoWait is true, the step completes as soon as the
+	// child run has started.
 	Workflow string `workflow:"workflow"`
 	Version  int    `workflow:"version"`
 	NoWait   bool
-	// Call invokes the handler of this type on one agent that matches the selector CallAgents.
+	// Call is the job type of a handler to call directly, without creating a job. The call goes to
+	// one agent that matches the selector in CallAgents.
 	Call       string `workflow:"call"`
 	CallAgents string `workflow:"agents"`
 	// With is the input of a child workflow, or the payload of a call.
 	With any `workflow:"with"`
 	// Notify sends an HTTP request.
 	Notify *NotifyDefinition `workflow:"notify"`
-	// Steps runs nested steps, as a group or as the body of a loop. Else runs instead if the
-	// condition If is false.
+	// Steps lists nested steps, which run as a group or as the body of a loop. Else lists the steps
+	// to run instead when the condition in the If field is false.
 	Steps []StepDefinition `workflow:"steps"`
 	Else  []StepDefinition `workflow:"else"`
-	// Parallel runs named branches concurrently. They start in the order of their names. Mode is
-	// "all" (the default), or "race" to let the first branch that finishes win.
+	// Parallel maps branch names to their steps. The branches run concurrently, and start in the
+	// order of their names. Mode is "all" (the default) or "race". In a race, the first branch to
+	// finish wins, even if it failed, and the other branches are cancelled.
 	Parallel map[string][]StepDefinition `workflow:"parallel"`
 	Mode     string                      `workflow:"mode"`
 	// Switch runs the first branch whose condition is true.
@@ -97,11 +102,12 @@ type StepDefinition struct {
 	Approval *ApprovalDefinition `workflow:"approval"`
 	// Emit adds a custom event to the event feed.
 	Emit *api.EventRequest `workflow:"emit"`
-	// Set computes a value. For null, use json.RawMessage("null").
+	// Set makes the step output this value, for later steps to use. To output null, use
+	// json.RawMessage("null").
 	Set any `workflow:"set"`
 	// Log records a message in the run.
 	Log string `workflow:"log"`
-	// Fail fails with an error.
+	// Fail makes the step fail with the given error.
 	Fail *FailDefinition `workflow:"fail"`
 	// Succeed ends the run early, with this value as its output. For null, use
 	// json.RawMessage("null").
@@ -118,8 +124,8 @@ type StepDefinition struct {
 	// Repeat runs the step again until a condition is true.
 	Repeat *RepeatDefinition `workflow:"repeat"`
 
-	// Timeout limits each attempt or repetition. For a job step, set either this field or
-	// Job.Timeout. The same applies to Retry and Job.Retry.
+	// Timeout limits each attempt or repetition of the step. Retry is the step's retry policy. In a
+	// job step, do not set both Timeout and Job.Timeout, or both Retry and Job.Retry.
 	Timeout time.Duration    `workflow:"timeout"`
 	Retry   *RetryDefinition `workflow:"retry"`
 	// Catch lists handlers for a failure of this step. The first matching handler runs.
@@ -132,21 +138,23 @@ type StepDefinition struct {
 	Compensate *CompensationDefinition `workflow:"compensate"`
 	// Returns maps each field of the step's output to its JSON Schema.
 	Returns map[string]any `workflow:"returns"`
-	// AllowShellExpressions allows expressions in a script. Anyone who controls their values can then
-	// run commands on the agent.
+	// AllowShellExpressions allows ${{ }} expressions in a shell script. Use it with care: anyone
+	// who controls the value of such an expression can run commands on the agent.
 	AllowShellExpressions bool `workflow:"allow_shell_expressions"`
-	// Fields adds fields by their YAML names. Use it to compute a job option that is not a string in
-	// Go, as in {"priority": "${{ input.priority }}"}.
+	// Fields adds arbitrary fields to the step, keyed by their YAML names. Use it to set a numeric
+	// or other non-string job option to an expression, as in {"priority": "${{ input.priority }}"}.
 	Fields map[string]any `workflow:",inline"`
 }
 
 // ConcurrencyDefinition limits the number of concurrent runs that have the same key.
 type ConcurrencyDefinition struct {
-	// Key defaults to the workflow's name. Its expressions can read only the input.
+	// Key groups the runs that share a limit. It defaults to the workflow's name. Expressions in
+	// the key can read only the run's input.
 	Key string `workflow:"key"`
 	// Limit defaults to 1.
 	Limit int `workflow:"limit"`
-	// WhenFull is "queue" (the default), "drop", "cancel_oldest" or "keep_newest".
+	// WhenFull determines what happens to a new run when the limit has been reached. It is "queue"
+	// (the default), "drop", "cancel_oldest" or "keep_newest".
 	WhenFull string `workflow:"when_full"`
 }
 
@@ -159,7 +167,8 @@ type TriggerDefinition struct {
 	Input any `workflow:"input"`
 }
 
-// EventFilter selects the events that have one of the Types and meet the optional condition If.
+// EventFilter selects events whose type is listed in Types. The optional If field holds a condition
+// that the event must also meet.
 type EventFilter struct {
 	Types []job.EventType `workflow:"type"`
 	If    string          `workflow:"if"`
@@ -172,7 +181,7 @@ type WebhookTrigger struct {
 	// Signature is the scheme: "github" (the default), "stripe", "standard" or "svix".
 	Secret    string `workflow:"secret"`
 	Signature string `workflow:"signature"`
-	// If is a condition on the request. If it is false, no run starts.
+	// If holds a condition on the webhook request. When the condition is false, no run starts.
 	If string `workflow:"if"`
 }
 
@@ -186,8 +195,8 @@ type NotifyDefinition struct {
 	Body any `workflow:"body"`
 }
 
-// SwitchBranch is one branch of a switch step. Set If and Steps. The last branch may set only Else
-// instead.
+// SwitchBranch is one branch of a switch step. Set its If and Steps fields. To add a default
+// branch, put it last and set only its Else field.
 type SwitchBranch struct {
 	If    string           `workflow:"if"`
 	Steps []StepDefinition `workflow:"steps"`
@@ -207,8 +216,8 @@ type WaitDefinition struct {
 // ApprovalDefinition configures an approval step.
 type ApprovalDefinition struct {
 	Message string `workflow:"message"`
-	// By lists the names of the API tokens that may vote. By default, anyone may. Roles are shown to
-	// approvers, but are not enforced.
+	// By lists the names of the API tokens that may vote. If it is empty, anyone may vote. Roles
+	// lists labels that are shown to approvers. Roles does not restrict who may vote.
 	By    []string `workflow:"by"`
 	Roles []string `workflow:"roles"`
 	// Count is the number of approvals required, 1 by default.
@@ -220,7 +229,8 @@ type ApprovalDefinition struct {
 	OnTimeout string `workflow:"on_timeout"`
 }
 
-// FailDefinition is the error of a fail step. Kind defaults to "fail", and Message to the kind.
+// FailDefinition describes the error that a fail step produces. Kind defaults to "fail". Message
+// defaults to the value of Kind.
 type FailDefinition struct {
 	Kind    string `workflow:"kind"`
 	Message string `workflow:"message"`
@@ -230,8 +240,11 @@ type FailDefinition struct {
 type AgentsDefinition struct {
 	// Match is a selector, such as "env=prod". By default, every agent matches.
 	Match string `workflow:"match"`
-	// Target, Batch and Tolerate are counts or percentages, such as "3" or "25%". They set how many
-	// agents run the job (all by default), how many do so at a time (all), and how many may fail (0).
+	// These fields each hold a count or a percentage, such as "3" or "25%".
+	//
+	// Target is how many of the matching agents run the job. The default is all of them. Batch is
+	// how many agents run the job at a time. By default, they all run it concurrently. Tolerate is
+	// how many of the jobs may fail. The default is 0.
 	Target   string `workflow:"target"`
 	Batch    string `workflow:"batch"`
 	Tolerate string `workflow:"tolerate"`
@@ -244,9 +257,11 @@ type AgentsDefinition struct {
 type RepeatDefinition struct {
 	// Until is the condition, which can read the latest output as the variable "output".
 	Until string `workflow:"until"`
-	// Initial is the value of the variable "previous" in the first repetition.
+	// Initial is the value of the expression variable "previous" in the first repetition. In later
+	// repetitions, that variable holds the output of the preceding repetition.
 	Initial any `workflow:"initial"`
-	// Delay is the time between repetitions. It may point to zero. If it is nil, the delay is 1s.
+	// Delay is the time between repetitions. If it is nil, the delay is one second. For no delay,
+	// use a pointer to zero.
 	Delay *time.Duration `workflow:"delay"`
 	// Max is the maximum number of repetitions, 1,000 by default. Set Unlimited instead to remove
 	// the limit. Until is then optional.
@@ -283,11 +298,13 @@ type CatchHandler struct {
 // step's output as the variable "output".
 type CompensationDefinition struct {
 	Job *api.Submission `workflow:",inline"`
-	// Workflow is the name of a workflow to run with the input With. Version defaults to the latest.
+	// Workflow is the name of a workflow to run as the compensation. With is that run's input.
+	// Version selects the workflow's version, and defaults to the latest.
 	Workflow string `workflow:"workflow"`
 	Version  int    `workflow:"version"`
 	With     any    `workflow:"with"`
-	// Always also compensates a step that started but did not complete.
+	// Always makes the compensation run even if the step started but did not complete. By default,
+	// only completed steps are compensated.
 	Always bool `workflow:"always"`
 	// AllowShellExpressions and Fields are as in [StepDefinition].
 	AllowShellExpressions bool           `workflow:"allow_shell_expressions"`

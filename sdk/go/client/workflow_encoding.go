@@ -55,8 +55,8 @@ func (o definitionObject) marshalWith(definition any) ([]byte, error) {
 	return encodeJSON(o)
 }
 
-// addStruct adds the nonzero fields of a struct under the names in their "workflow" tags. A field
-// with the tag ",inline" adds its own entries instead.
+// addStruct adds the nonzero fields of a struct to o, using each field's "workflow" tag as the key.
+// If the tag is ",inline", the entries inside the field are added directly to o.
 func (o definitionObject) addStruct(v reflect.Value) error {
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Tag.Get("workflow")
@@ -81,8 +81,8 @@ func (o definitionObject) addStruct(v reflect.Value) error {
 	return nil
 }
 
-// definitionValue converts a field of a definition to a value that encodes as in a workflow
-// document. Values of type any belong to the user, and are returned unchanged.
+// definitionValue converts a struct field to the value that represents it in a workflow document. A
+// field declared as "any" holds user data, so its value is returned unchanged.
 func definitionValue(v reflect.Value) (any, error) {
 	if v.Kind() == reflect.Interface {
 		return v.Interface(), nil
@@ -136,7 +136,7 @@ func submissionFields(s *api.Submission) (map[string]any, error) {
 			fields["with"] = value
 		case name != "type":
 			fields[name] = value
-		case s.Type != "": // the workflow's defaults have no type
+		case s.Type != "": // omit "job" if Type is empty, as it is in WorkflowDefinition.Defaults
 			fields["job"] = value
 		}
 	}

@@ -17,8 +17,9 @@ import (
 // limit, its workflow run is assumed never to finish.
 const maxEventsPerCase = 1_000_000
 
-// Run simulates a run of the workflow d and compares the outcome with c.Want. The "others" argument
-// holds the workflows that steps can start as child runs, keyed by name. That argument may be nil.
+// Run simulates a run of the workflow d and compares the outcome with c.Want. If the workflow
+// starts child runs, pass their definitions in the "others" map, keyed by workflow name. Otherwise,
+// the map may be nil.
 func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
 	res := Result{Name: c.Name}
 	failf := func(format string, args ...any) { res.Failures = append(res.Failures, fmt.Sprintf(format, args...)) }
@@ -66,16 +67,19 @@ type caseRunner struct {
 	stubUseCounts map[string]int
 }
 
-// deferredCommand is a command that waits for a step.
+// deferredCommand is a command that cannot be scheduled until a particular step has started or is
+// waiting for approval.
 type deferredCommand struct {
 	*Command
-	// sentFor lists the runs and loop iterations whose step has caused the command to be sent.
+	// sentFor lists the IDs of the runs for which the command has already been scheduled. Each loop
+	// iteration is a separate run, so a vote for a step inside a loop can have several entries.
 	sentFor []job.ID
 }
 
 func (c *Command) isVote() bool { return c.Approve != "" || c.Reject != "" }
 
-// step returns the step that the command waits for, such as review or review[2].
+// step returns the ID of the step that the command waits for, such as "review". The ID may include
+// a loop iteration number, as in "review[2]".
 func (c *Command) step() string { return cmp.Or(c.Approve, c.Reject, c.After) }
 
 func (r *caseRunner) executeStub(w Work) Outcome {
@@ -126,7 +130,10 @@ func (r *caseRunner) isOwnRun(run *model.Run) bool {
 	return run.ID == r.runID
 }
 
-// isDue reports whether the command's step has become ready in run, which may be a loop iteration.
+// isDue reports whether the command should be scheduled now, given the state of a run or loop
+// iteration. A vote is due once in each iteration, when its step waits for approval. Any other
+// command is due only once, when its step first starts. If the command selects an iteration, as in
+// review[2], other iterations are ignored.
 func (c *deferredCommand) isDue(run *model.Run) bool {
 	id, _, selectsIteration := strings.Cut(c.step(), "[")
 	switch s := run.Step(id); {
@@ -138,8 +145,9 @@ func (c *deferredCommand) isDue(run *model.Run) bool {
 	return len(c.sentFor) == 0
 }
 
-// sendCommand sends a command to the run under test. A vote goes to stepRun instead, which is the
-// run or loop iteration in which the step is waiting.
+// sendCommand sends a command to the run under test. Votes are an exception, because an approval
+// step may be inside a loop. A vote is sent to stepRun, the run or loop iteration that contains the
+// waiting step.
 func (r *caseRunner) sendCommand(c *Command, stepRun job.ID) {
 	m := model.RunMessage{By: c.By, Text: c.Reason, Payload: toJSON(c.Payload)}
 	switch {

@@ -98,11 +98,11 @@ type Command struct {
 	// From is the ID of the step from which a retry starts, as in "orrery run retry --from".
 	From string `yaml:"from"`
 
-	// At is the delay before the command is sent. By default, the delay is measured from the start
-	// of the run. If After is set to a step ID, the delay is measured from the start of that step.
-	// For a step inside a loop, that is its first start, unless you add an iteration's number.
-	// For Approve and Reject, leave After empty: the delay is measured from when the step being
-	// voted on starts waiting for approval.
+	// At is the delay before the command is sent. The delay starts at one of these points:
+	//   - By default, at the start of the run.
+	//   - If After is set to a step ID, when that step starts. A step inside a loop starts several
+	//     times, and the first start is used. To select an iteration, write install[2], for example.
+	//   - For Approve and Reject, when the approval step starts waiting. Leave After empty.
 	At    job.Duration `yaml:"at"`
 	After string       `yaml:"after"`
 
@@ -122,13 +122,13 @@ type Expectation struct {
 	Error string `yaml:"error"`
 	// Steps maps step IDs to their expected states. Use "none" for a step that has not started.
 	Steps map[string]string `yaml:"steps"`
-	// Order lists all steps and loop items that are expected to start a job, child run, call or
-	// HTTP request, in the order in which they should do so.
+	// Order lists steps and loop items in the order in which they are expected to start. The list
+	// must contain exactly the steps and items that start a job, child run, call or HTTP request.
 	Order []string `yaml:"order"`
 	// Duration is the expected simulated duration of the run.
 	Duration job.Duration `yaml:"duration"`
-	// Explain is a substring of the run's expected explanation. Use it to check why a run is still
-	// waiting.
+	// Explain is text that must appear in the run's status description, which [Simulator.Explain]
+	// returns. Use it to check why a run is still waiting.
 	Explain string `yaml:"explain"`
 }
 

@@ -253,8 +253,9 @@ func checkStartedSteps(t *testing.T, seed uint64, m *workflowtest.Simulator, tex
 	}
 }
 
-// checkCompensated checks that a run compensated exactly the expected steps, in reverse order of
-// completion.
+// checkCompensated checks which steps a run compensated (rolled back). If undoing is true, the run
+// must have compensated each completed step that defines a compensation, in reverse order of
+// completion. If undoing is false, the run must not have compensated any of those steps.
 func checkCompensated(t *testing.T, seed uint64, r *model.Run, undoing bool, text string) {
 	t.Helper()
 	var compensated, must []string
@@ -262,7 +263,7 @@ func checkCompensated(t *testing.T, seed uint64, r *model.Run, undoing bool, tex
 	slices.SortFunc(steps, func(a, b model.RunStep) int { return b.CompensationOrder - a.CompensationOrder })
 	for _, s := range r.Steps {
 		if of, ok := strings.CutPrefix(s.ID, job.CompensationPrefix); ok {
-			if hasCompensation(text, of) { // otherwise it is a loop, whose iterations are checked separately
+			if hasCompensation(text, of) { // skip loops with nested steps: each iteration is checked as a separate run
 				compensated = append(compensated, of)
 			}
 			if s.State != job.StepCompleted {

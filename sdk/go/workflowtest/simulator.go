@@ -32,9 +32,10 @@ type Simulator struct {
 	// delivered again one second later. This simulates the duplicates that can occur after a leader
 	// change.
 	DuplicateMessage func() bool
-	// LoseTransition, if set, is called for each transition. If it returns true, the transition is
-	// discarded and recomputed. A real node does this when a workflow run changes before its
-	// transition is committed.
+	// LoseTransition, if set, is called for each transition (state change of a run) before it is
+	// applied. If it returns true, the transition is discarded and computed again. This simulates a
+	// real node, which recomputes a transition if the run changed before the transition was
+	// committed.
 	LoseTransition func() bool
 	// OnTransition, if set, is called after each transition is applied.
 	OnTransition func(d *Definition, before, after *StoredRun, t *Transition)
@@ -106,8 +107,8 @@ type simulatedRun struct {
 	attemptCounts map[string]int
 	// stepsByUnfinishedJob maps each job that can still be cancelled to its step.
 	stepsByUnfinishedJob map[job.ID]job.StepRef
-	// performedActions records the attempts whose call or request has been executed, or whose event
-	// has been delivered, so that neither happens twice.
+	// performedActions is the set of workflow.Action.Attempt values that the simulator has already
+	// handled. It prevents a call, HTTP request or event delivery from being repeated.
 	performedActions map[int]bool
 }
 
@@ -190,8 +191,8 @@ func (si *Simulator) Item(id job.ID, step string, item int64) *job.RunItem {
 	return nil
 }
 
-// Started returns an entry for each time that a step or loop item started a job, child run, call or
-// HTTP request. The entries cover all workflow runs, in starting order.
+// Started returns the steps and loop items that have started a job, child run, call or HTTP
+// request, oldest first. The list covers all runs in the simulator, and has one entry per start.
 func (si *Simulator) Started() []StartedStep { return si.startedSteps }
 
 // Transitions returns the number of transitions computed so far, including those that
@@ -205,9 +206,10 @@ func (si *Simulator) Explain(id job.ID) []string {
 	return workflow.Explain(r.definition, r.runRow, r)
 }
 
-// Send adds a message to a run's inbox and schedules a transition at the current time. A vote goes to
-// the loop iteration in which its step is waiting. Send does nothing if the run does not exist, or
-// if the API would reject the vote.
+// Send adds a message to a run's inbox and schedules the run to process it at the current time. A
+// vote for an approval step inside a loop is forwarded to the iteration that is waiting for the
+// vote. Send does nothing if the run does not exist, or if the message is a vote that the API would
+// reject.
 func (si *Simulator) Send(id job.ID, msg Message) {
 	r := si.runs[id]
 	if r == nil {
@@ -351,8 +353,9 @@ func (r *simulatedRun) setItem(step string, n int64, it *model.RunItem) {
 	}
 }
 
-// executeWork gets the outcome of w from Simulator.Execute and stores it in the message "end".
-// Unless the work hangs, the message is sent to the run once the outcome's Duration has passed.
+// executeWork simulates a job, call or HTTP request. It calls Simulator.Execute to get the outcome,
+// and copies the outcome into the result message, which is the "end" argument. The run receives
+// that message after the outcome's Duration. If the outcome has Hangs set, the message is not sent.
 func (r *simulatedRun) executeWork(w Work, end model.RunMessage) {
 	w.Run = r.runRow.ID
 	key := fmt.Sprint(w.Step, w.Item)

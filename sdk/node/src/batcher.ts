@@ -62,9 +62,9 @@ export class SubmissionBatcher {
 			});
 			if (this.#inFlight < maxInFlight) {
 				this.#inFlight++;
-				// Callers whose jobs were in the same batch get their results together, and tend to
-				// submit again at the same time. Defer the request so that all of these callers can
-				// join the next batch.
+				// Defer the request so that more submissions can join the batch. Callers that
+				// shared the previous batch receive their results together, so they tend to submit
+				// their next jobs at about the same time.
 				setImmediate(() => void this.#workerLoop());
 			}
 		});
@@ -129,9 +129,9 @@ export class SubmissionBatcher {
 			} else if (item?.problem && item.problem.status !== 429) {
 				submission.reject(new OrreryError(item.problem));
 			} else {
-				// The response does not include the job for this submission. If the response has
-				// the job's ID, fetch the job. Otherwise, the job was not stored, so resubmit it
-				// separately.
+				// The batch request failed, or its response does not include this job. If the
+				// response has the job's ID, the job was stored, so fetch it. Otherwise, submit the
+				// job again in a request of its own.
 				followups.push(this.#resolveIndividually(submission, item?.id));
 			}
 		});
@@ -139,8 +139,9 @@ export class SubmissionBatcher {
 	}
 
 	/**
-	 * Settles a submission with a separate request. If `id` is set, the job is already stored and
-	 * the request fetches it. Otherwise, the request submits the job.
+	 * Resolves or rejects one submission by sending a request for that submission alone. If `id` is
+	 * set, the job is already stored, so the request fetches the job. Otherwise, the request
+	 * submits the job.
 	 */
 	async #resolveIndividually(submission: PendingSubmission, id?: string): Promise<void> {
 		try {

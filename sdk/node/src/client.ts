@@ -25,7 +25,10 @@ import { readNDJSON, followEvents } from "./streams.js";
 import { batchBody, formatDuration, toMilliseconds, scheduleBody, submissionBody, submissionsBody } from "./encode.js";
 import { decodeResponse, Transport, type ClientOptions, type Request } from "./transport.js";
 
-/** Matches the paths of endpoints that have side effects but do not deduplicate by request ID. */
+/**
+ * Matches the paths of endpoints for which resending a write is unsafe. These endpoints ignore the
+ * request ID, so a resent request could take effect twice.
+ */
 const ignoresRequestID = /^\/v1\/(calls?|cluster|hooks|agents\/[^/]+\/(call|messages))([/?]|$)/;
 
 /**
@@ -99,10 +102,9 @@ export class Client {
 	 * Sends any API request and returns the decoded response, with IDs as strings. Use it for
 	 * endpoints that have no method of their own.
 	 *
-	 * If the response is lost, the request is resent only when resending is safe. It is safe for
-	 * GET requests and for endpoints that deduplicate by request ID. The endpoints for calls, agent
-	 * messages, webhooks and cluster operations do not deduplicate. If the response to a write to
-	 * one of these endpoints is lost, the promise rejects with an error of kind "unknown".
+	 * If the response is lost, the request is usually resent. The exceptions are writes to the
+	 * endpoints for calls, agent messages, webhooks and cluster operations, which could take effect
+	 * twice. For those writes, the promise rejects with an error of kind "unknown".
 	 */
 	async request<T = unknown>(method: string, path: string, options: Abortable & { query?: Record<string, string>; body?: unknown } = {}): Promise<T> {
 		const body = options.body === undefined ? undefined : JSON.stringify(options.body);
@@ -184,8 +186,8 @@ export class Client {
 	}
 
 	/**
-	 * Runs a finished job again. If the job is waiting for its next attempt instead, the remaining
-	 * backoff is skipped.
+	 * Runs a finished job again. You can also retry a job that is waiting between attempts, which
+	 * skips the rest of its backoff delay.
 	 */
 	async retry(id: AnyID, options: Abortable = {}): Promise<Job> {
 		return this.#post(`${jobPath(id)}/retry`, options);
@@ -241,9 +243,10 @@ export class Client {
 	}
 
 	/**
-	 * Yields events from the cluster's event feed, in order and without duplicates. It starts after
-	 * the event `after`, or with new events by default. A broken connection is resumed after the
-	 * last event, for up to a minute.
+	 * Yields events from the cluster's event feed, in order and without duplicates. By default,
+	 * only new events are yielded. To start from an earlier point, set `after` to an event ID. If
+	 * the connection breaks, the client tries for up to a minute to reconnect and resume after the
+	 * last event.
 	 *
 	 * @throws {@link OrreryError} with code "events_trimmed" if `after` is older than the retained events.
 	 */
@@ -251,9 +254,9 @@ export class Client {
 		const query = eventQuery(options);
 		const r: Request = { method: "GET", path: "/v1/events", query, signal: options.signal };
 		if (options.after === undefined) {
-			// Resolve "latest" to an event ID before opening the stream. If the stream breaks
-			// before its first event, the client can then resume from this ID. Resuming from
-			// "latest" would skip the events that occurred in between.
+			// Look up the current position in the feed before opening the stream. If the stream
+			// breaks before its first event, the client can resume from that position. Reconnecting
+			// with "latest" would skip the events that occurred while the client was disconnected.
 			query.set("after", "latest");
 			const page = await this.#transport.json<{ events?: Event[]; next_after: string }>(r);
 			yield* page.events ?? [];
@@ -335,8 +338,8 @@ export class Client {
 	 * Adds jobs to an open batch. The `atomic` option and the result have the same meaning as in
 	 * `submitBatch`.
 	 *
-	 * A handler that is running one of the batch's jobs can add jobs even after the batch is
-	 * closed. Such a handler must pass its attempt as `from`.
+	 * A running job can add jobs to its own batch even after the batch is closed. To do so, its
+	 * handler must pass `from: { job: job.id, fence: job.fence }`.
 	 */
 	async addToBatch(id: AnyID, jobs: readonly Submission[], options: Abortable & { atomic?: boolean; from?: FromAttempt } = {}): Promise<BatchResult> {
 		const query = fromQuery(options.from);
@@ -460,7 +463,10 @@ export class Client {
 		}
 	}
 
-	/** Yields the items of a list endpoint, following its cursor. */
+	/**
+	 * Yields the items of a paginated list endpoint, fetching pages as needed. `name` is the
+	 * response field that contains each page's items, such as "jobs".
+	 */
 	async *#paginate<T>(path: string, name: string, query: URLSearchParams, options: ListOptions & Abortable): AsyncGenerator<T> {
 		const size = options.pageSize ?? 100;
 		for (let remaining = options.limit ?? Infinity; remaining > 0; ) {

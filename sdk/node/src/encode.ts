@@ -32,8 +32,9 @@ export function toMilliseconds(d: Duration): number {
 }
 
 /**
- * Encodes a value as JSON. `kind` is an entry of `fieldKinds`, or undefined for a value that needs
- * no conversion.
+ * Encodes a value as JSON, converting IDs, durations and binary data to the API's formats. `kind`
+ * is the value's type: "id", "duration", "bytes", or a key of `fieldKinds` such as "Submission". If
+ * `kind` is undefined, the value is not converted.
  *
  * JSON.stringify alone is not enough. The API expects each ID as a JSON integer, but an ID may be
  * too large for a JavaScript number.

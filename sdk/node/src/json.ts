@@ -17,8 +17,10 @@ const jsonToken = /"[^"\\]*(?:\\[^][^"\\]*)*"|-?[0-9]+(?:\.[0-9]+)?(?:[eE][-+]?[
 const integer = /^-?[0-9]+$/;
 
 /**
- * A prefix that temporarily marks integers outside the safe range while JSON is being parsed. The
- * prefix is random, so a string in user data cannot be mistaken for a marked integer.
+ * The prefix that `parseExact` uses to protect integers that are too large for a JavaScript number.
+ * Before parsing, it replaces each such integer with a string that consists of this prefix and the
+ * digits. The prefix is random, so that a string in user data cannot be mistaken for one of these
+ * integers.
  */
 const bigIntMarker = `${randomUUID()}:`;
 
@@ -29,8 +31,9 @@ const bigIntMarker = `${randomUUID()}:`;
 const userDataFields = new Set(["payload", "payloads", "result", "data", "metadata", "labels"]);
 
 /**
- * Parses JSON like JSON.parse, but returns integers outside the safe range as strings, so that they
- * lose no precision. Integers in user data are not converted and remain numbers.
+ * Parses JSON like JSON.parse, except that integers beyond Number.MAX_SAFE_INTEGER are returned as
+ * strings, so that they lose no precision. Inside user data, such as a job's payload, all integers
+ * remain numbers.
  */
 export function parseExact(text: string): unknown {
 	if (!longNumber.test(text)) {

@@ -87,8 +87,8 @@ export interface EventOptions {
 }
 
 /**
- * Selects the agents for a call and sets when it ends. By default, the call goes to one agent that
- * handles the type.
+ * Options that select which agents receive a call and when the call ends. By default, the call goes
+ * to one agent that has a handler for the call's type.
  */
 export interface CallOptions {
 	/**
@@ -99,7 +99,10 @@ export interface CallOptions {
 	 * Selects agents by label, ID, name, group, version or node, such as "env=prod,group!=web".
 	 */
 	selector?: string;
-	/** How many of the selected agents to call, chosen at random, such as 3, "20%" or "all". */
+	/**
+	 * How many of the matching agents to call: a count such as 3, a percentage such as "20%", or
+	 * "all". The agents are chosen at random.
+	 */
 	target?: number | string;
 	/** Ends the call after this many replies. */
 	maxReplies?: number;
@@ -115,8 +118,8 @@ export interface CallOptions {
 
 class Query extends URLSearchParams {
 	/**
-	 * Sets a parameter unless the value is undefined, empty or false. An array becomes a
-	 * comma-separated list.
+	 * Sets a query parameter. It does nothing if the value is undefined, empty or false. An array
+	 * becomes a comma-separated list.
 	 */
 	with(name: string, value: OneOrMany<string | number | boolean | bigint | Date> | undefined): this {
 		if (value !== undefined && value !== "" && value !== false) {

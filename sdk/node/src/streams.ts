@@ -107,7 +107,7 @@ export async function* followEvents(transport: Transport, r: Request): AsyncGene
 			failure = cause;
 		}
 		if (opened && performance.now() - startedAt >= 1000) {
-			backoff = new Backoff(); // reset the backoff: the stream was open for a while, so a proxy probably closed it
+			backoff = new Backoff(); // the stream worked for at least a second, so a proxy probably closed it; reset the backoff
 		}
 		if (!(await backoff.retry(r.signal))) {
 			throw failure;
@@ -116,8 +116,10 @@ export async function* followEvents(transport: Transport, r: Request): AsyncGene
 }
 
 /**
- * Parses server-sent events (HTML standard, section 9.2.6) and passes each ID to `onID`. A node may
- * send an ID without data, to move the client's position past events that a filter skipped.
+ * Parses server-sent events (HTML standard, section 9.2.6) and passes each event ID to `onID`.
+ *
+ * When a filter excludes events, a node may send an ID with no data. No event is yielded for that
+ * ID, but it lets a reconnecting client resume after the excluded events.
  */
 async function* parseEvents(response: IncomingMessage, onID: (id: string) => void): AsyncGenerator<ServerEvent> {
 	let name = "";

@@ -26,9 +26,9 @@ export async function withTimeout(ms: number, promise: Promise<void>): Promise<v
 /**
  * Calls `onTimeout` after `ms` milliseconds, and returns a function that cancels the timer.
  *
- * Pending I/O is processed before `onTimeout` runs. If this process was paused, the peer's response
- * may already be waiting. Processing that response first keeps the pause from being mistaken for a
- * slow peer.
+ * When the timer fires, pending I/O is processed before `onTimeout` is called. This avoids a false
+ * timeout after this process was paused: a response that arrived during the pause is read first,
+ * and can still cancel the timer.
  */
 export function deadline(ms: number, onTimeout: () => void): () => void {
 	let over = false;

@@ -49,9 +49,9 @@ export interface Request {
 	/** The long-poll duration in milliseconds, which is added to the timeout. */
 	wait?: number;
 	/**
-	 * Whether the request may be resent even if a node might already have received it. Set this
-	 * field only if the endpoint has no side effects or deduplicates by request ID. A GET request
-	 * counts as retryable regardless of this field.
+	 * Whether the request may be resent when it is unknown whether a node received it. Set this
+	 * field only if a duplicate is harmless, because the endpoint has no side effects or
+	 * deduplicates by request ID. GET requests may be resent regardless of this field.
 	 */
 	retryable?: boolean;
 	/** Whether the response is a stream. If so, the timeout covers only its headers. */
@@ -145,7 +145,7 @@ export class Transport {
 		}
 		const tries = Math.max(2, this.#nodes.length);
 		const startedAt = performance.now();
-		let outcome: OrreryError | undefined; // the latest error that left it unknown whether the request took effect
+		let outcome: OrreryError | undefined; // the last error from a try that may have taken effect; it is thrown in preference to later errors
 		for (let n = 1; ; n++) {
 			const index = this.#current;
 			try {
@@ -186,8 +186,8 @@ export class Transport {
 }
 
 /**
- * Reports whether `error` means that the send that just failed definitely had no effect. An earlier
- * send of the same request may still have taken effect.
+ * Reports whether the try that failed with `error` definitely had no effect on the cluster. If the
+ * request was tried more than once, an earlier try may still have taken effect.
  */
 function hadNoEffect(error: OrreryError): boolean {
 	return ["unavailable", "overloaded", "unauthorized", "forbidden"].includes(error.kind);

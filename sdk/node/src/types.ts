@@ -21,8 +21,8 @@ export type Concurrency = Requests["Concurrency"];
 /** Limits how often jobs with the same key start. */
 export type Rate = Requests["Rate"];
 /**
- * A policy for deduplicating jobs. With the empty policy `{}`, a job is a duplicate if an
- * unfinished job has the same payload.
+ * A policy for deduplicating jobs. With the empty policy `{}`, a new job is a duplicate if it has
+ * the same payload as an unfinished job.
  */
 export type Unique = Requests["UniquePolicy"];
 /**
@@ -64,7 +64,10 @@ export interface Batch extends Omit<Responses["CreatedBatch"], "job_ids"> {
 
 export type BatchState = Batch["state"];
 export type Schedule = Responses["Schedule"];
-/** A workflow run that a schedule started. Only a run has `workflow`. See `GET /v1/runs/{id}` for its other fields. */
+/**
+ * A workflow run that a schedule started. To distinguish it from a job, check for the `workflow`
+ * field, which jobs do not have. See `GET /v1/runs/{id}` for a run's other fields.
+ */
 export interface StartedRun {
 	id: ID;
 	workflow: string;
@@ -94,7 +97,10 @@ export type FieldError = Responses["FieldError"];
 // The following types are written by hand, because the OpenAPI document has no schemas for the
 // items of streams.
 
-/** One item in a call's response stream. Not counting `agent`, exactly one field is set. */
+/**
+ * One item in a call's response stream. Each item has exactly one field set, plus an optional
+ * `agent` field.
+ */
 export interface CallPart {
 	agent?: string;
 	line?: LogLine;
@@ -106,7 +112,10 @@ export interface CallPart {
 	end?: CallEnd;
 }
 
-/** One item in the stream of a watched job. Not counting `attempt`, exactly one field is set. */
+/**
+ * One item in the stream that `Client.watch` returns. Each item has exactly one field set, plus an
+ * optional `attempt` field.
+ */
 export interface JobPart {
 	attempt?: number;
 	state?: Job["state"];

@@ -37,7 +37,7 @@ describe("fault tolerance", () => {
 		assert.equal(job.state, "completed");
 		assert(job.result! >= 10, `resumed at row ${job.result}, want at least 10`);
 		const rows = events().filter((line) => line.includes(" row "));
-		assert(rows.length <= 201, `processed ${rows.length} rows, want at most 201`); // the last row before the kill may run twice
+		assert(rows.length <= 201, `processed ${rows.length} rows, want at most 201`); // 200 rows, plus one that may be repeated because of the kill
 		client.close();
 	});
 
@@ -68,7 +68,7 @@ describe("fault tolerance", () => {
 		workerPool(own!.addr, own!.dir).worker("stays");
 		await client.wait((await client.submit({ type: "slow", payload: 0 })).id);
 		await Promise.all(others.map((node) => kill(node.child)));
-		await sleep(12_000); // longer than two heartbeat intervals
+		await sleep(12_000); // wait more than two heartbeat intervals, so that the agent notices the missing acknowledgments
 		assert.equal(await client.invoke("slow", 0, { agent: "stays" }), "stays");
 		client.close();
 	});

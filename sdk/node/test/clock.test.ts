@@ -31,7 +31,7 @@ it("measures the lease from when the last acknowledged heartbeat was sent", () =
 	lease.handleAck(two);
 	lease.handleAck(one); // an out-of-order acknowledgment has no effect
 	assert.equal(lease.expiresAt(0), 22_000);
-	lease.updateTerms({ length: 2000, margin: 400, heartbeat: 700 }); // applies from the next acknowledgment
+	lease.updateTerms({ length: 2000, margin: 400, heartbeat: 700 }); // the shorter lease takes effect only after the next heartbeat is acknowledged
 	assert.equal(lease.expiresAt(0), 22_000);
 	lease.handleAck(lease.recordHeartbeat(30_000));
 	assert.equal(lease.expiresAt(0), 31_600);

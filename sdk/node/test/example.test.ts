@@ -21,8 +21,8 @@ it("examples/node-collect gathers readings from all connected machines", async (
 	const [, , third] = ["one", "two", "three"].map(machine);
 
 	/**
-	 * Waits until the latest "readings.sum" result includes the given number of machines, and
-	 * returns that result.
+	 * Waits until the latest completed "readings.sum" job reports readings from exactly `machines`
+	 * machines, and returns that job's result.
 	 */
 	const round = async (machines: number): Promise<Round> => {
 		let found: Round | undefined;

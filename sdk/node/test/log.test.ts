@@ -4,7 +4,9 @@ import { once } from "node:events";
 import { test } from "node:test";
 
 test("an agent survives a closed stderr", async () => {
-	// Each failed connection attempt logs a warning and calls the token function again.
+	// The agent in this program cannot connect. Each failed attempt writes a warning to the closed
+	// stderr, and each new attempt calls the token function. The fifth call exits with code 42,
+	// which shows that the warnings did not crash the process.
 	const program = `
 		import { Agent } from ${JSON.stringify(import.meta.resolve("orrery"))};
 		let attempts = 0;

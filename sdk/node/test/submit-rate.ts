@@ -1,9 +1,10 @@
-// Measures how much batching speeds up submissions. 64 concurrent callers each submit jobs
-// sequentially. One-second rounds alternate between Client.submit and one request per job.
+// Measures how much batching speeds up submissions. It runs 64 concurrent callers, each of which
+// submits one job at a time. The benchmark alternates between two modes every second:
+// Client.submit, which batches jobs, and a separate HTTP request for each job.
 //
 //	npm run build && npx tsc -p test && node test/dist/submit-rate.js http://127.0.0.1:7700
 //
-// If no address is given, it starts a node.
+// If no address is given, the script starts its own node.
 import { Client } from "orrery";
 
 import { startNode } from "./cluster.js";

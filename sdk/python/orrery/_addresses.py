@@ -131,9 +131,10 @@ class NodeList:
         return self._addresses[self._next_index - 1]
 
     def update(self, advertised: Iterable[str]) -> None:
-        """Replaces the discovered addresses and moves the current node to the end of the list.
+        """Rebuilds the list from the configured addresses and the addresses that a node
+        advertised.
 
-        The current node is the address that next() returned last.
+        If the list changes, the node that the agent is currently using is placed last.
         """
         addresses = list(dict.fromkeys([*self._configured, *advertised]))[:_MAX_NODES]
         if set(addresses) == set(self._addresses):
@@ -145,10 +146,11 @@ class NodeList:
 
 
 def is_trusted(advertised: str, source: str, configured: Sequence[str], has_token: bool, insecure: bool) -> bool:
-    """Reports whether the agent may connect to an address that a node advertised.
+    """Reports whether the agent may connect to the address `advertised`.
 
-    HTTPS is never downgraded to HTTP. A token is sent over plain HTTP only to a loopback
-    address, unless insecure is set.
+    `source` is the address of the node that advertised it. HTTPS is never downgraded to HTTP.
+    An agent that has a token also refuses plain HTTP to other machines, unless `insecure` is
+    set.
     """
     secure = advertised.startswith("https://")
     if source.startswith("https://") or any(address.startswith("https://") for address in configured):

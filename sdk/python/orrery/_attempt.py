@@ -33,7 +33,7 @@ class AttemptState:
         self.id: int = dispatch["job"]
         self.fence: int = dispatch["fence"]
         self.key = {"job": self.id, "fence": self.fence}
-        self.lease = ms_to_seconds(dispatch.get("lease_ms"))  # per-job lease in seconds; 0 uses the session's lease
+        self.lease = ms_to_seconds(dispatch.get("lease_ms"))  # the job's own lease in seconds, or 0 if none
         self.phase = Phase.QUEUED
         self.run: HandlerRun | None = None
         self.received_at, self.started_at = received_at, 0.0
@@ -43,14 +43,16 @@ class AttemptState:
         # The time at which the attempt was revoked, or None if it has not been revoked. The agent
         # sends no result or progress for a revoked attempt.
         self.revoked_at: float | None = None
-        # The `previous` field links to the next older attempt of the same job on this agent.
+        # An agent can have several attempts of the same job at once. They form a linked list, in
+        # which `previous` points to the next older attempt.
         #
-        # The `successor` field links to a newer attempt of the job that is waiting for this
-        # attempt's handler to return.
+        # If a newer attempt is waiting for this attempt's handler to return, `successor` points to
+        # that newer attempt.
         self.previous: AttemptState | None = None
         self.successor: AttemptState | None = None
-        # The encoded result message, its position in the outbox, and when it was last queued for
-        # sending.
+        # `result` is the encoded result message, and `sent_at` is when it was last queued for
+        # sending. `outbox_seq` is a sequence number that orders the agent's unacknowledged results
+        # by when they finished.
         self.result = b""
         self.outbox_seq, self.sent_at = 0, 0.0
         self.retained_bytes = 0  # bytes counted toward the outbox limit

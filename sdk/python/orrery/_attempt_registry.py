@@ -25,7 +25,7 @@ class AttemptRegistry:
     """
 
     def __init__(self) -> None:
-        self._newest: dict[int, AttemptState] = {}  # by job ID; each attempt's `previous` field links to an older one
+        self._newest: dict[int, AttemptState] = {}  # job ID to newest attempt; `previous` links to older ones
         self._recent: OrderedDict[tuple[int, int], None] = OrderedDict()
         self._last_outbox_seq = 0  # sequence number of the newest result
         self._outbox_bytes = 0  # total size of the results in the outbox
@@ -94,15 +94,17 @@ class AttemptRegistry:
         return sorted(finished, key=lambda attempt: attempt.outbox_seq)
 
     def attempt_lists(self, margin: float) -> dict[str, Any]:
-        """Returns the "held" and "outbox" lists for a heartbeat or hello message.
+        """Returns the two attempt lists for a heartbeat or hello message.
 
-        As soon as an attempt leaves the "held" list, the cluster may dispatch the job to
-        another agent. To keep the job from running twice concurrently, an attempt stays in
-        the list until its handler returns. This applies even if the attempt was revoked or
-        its lease has expired.
+        "held" lists the queued and running attempts. "outbox" lists the attempts whose
+        results are unacknowledged.
 
-        There is one exception. A revoked attempt leaves the list `margin` seconds after the
-        revocation. Otherwise, a handler that ignores cancellation could hold the job forever.
+        Once an unfinished attempt is missing from "held", the cluster may dispatch its job to
+        another agent. So that a job does not run twice concurrently, an attempt stays in
+        "held" until its handler returns, even after its lease has expired.
+
+        A revoked attempt also stays in "held", but for at most `margin` seconds. The limit
+        keeps a handler that ignores cancellation from blocking the job forever.
         """
         held: list[dict[str, Any]] = []
         for attempt in self:

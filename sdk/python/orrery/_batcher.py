@@ -63,9 +63,9 @@ class SubmissionBatcher:
         """Sends batches one at a time until no submissions are pending."""
         try:
             while True:
-                # Callers whose jobs were in the same batch get their results together, and tend to
-                # submit again at the same time. Yield to the event loop so that all of these
-                # callers can join the next batch.
+                # Yield to the event loop so that more submissions can join the batch. Callers that
+                # shared the previous batch receive their results together, so they tend to submit
+                # their next jobs at about the same time.
                 await asyncio.sleep(0)
                 if not (batch := self._take_batch()):
                     return
@@ -97,9 +97,9 @@ class SubmissionBatcher:
             )
             items = response["items"]
         except Error as exc:
-            # A 4xx error may have been caused by a single job, so resubmit each job separately.
-            # Statuses 401 and 429 are exceptions, because they apply to every job. For these two
-            # statuses, and for any error other than 4xx, fail the whole batch.
+            # Fail all submissions if the error applies to the whole batch, which is true of 401,
+            # 429 and errors outside the 4xx range. Other 4xx errors may be caused by a single job,
+            # so the code below resubmits each job separately.
             if not 400 <= exc.status < 500 or isinstance(exc, (Unauthorized, Overloaded)):
                 _reject_all(batch, exc)
                 return
@@ -119,10 +119,10 @@ class SubmissionBatcher:
         await asyncio.gather(*followups)
 
     async def _resolve_individually(self, submission: _PendingSubmission, id: int = 0) -> None:
-        """Resolves a submission with a separate request.
+        """Completes one submission by sending a request for that submission alone.
 
-        If `id` is set, the job is already stored and the request fetches it. Otherwise, the
-        request submits the job.
+        If `id` is set, the job is already stored, so the request fetches the job. Otherwise,
+        the request submits the job.
         """
         try:
             job = (

@@ -36,7 +36,7 @@ class ActiveCall:
         self.id: int = message["call"]
         self.no_reply = bool(message.get("fire_and_forget"))
         self._credit: int = message.get("credit", 0)
-        self._pending: deque[tuple[int, bytes]] = deque()  # unsent log lines and reply, each with its credit cost
+        self._pending: deque[tuple[int, bytes]] = deque()  # (credit cost, message) for unsent log lines and the reply
         self._dropped_lines = self._dropped_bytes = 0
         self.replied = False
         self.run: HandlerRun | None = None
@@ -149,10 +149,11 @@ class ActiveCall:
             await changed
 
     async def read_input(self) -> list[Any]:
-        """Waits for input from the caller and returns the input.
+        """Returns the chunks of input that have arrived from the caller, waiting if there are
+        none.
 
-        At the end of the input, it returns an empty list. The caller gets more credit only
-        after the handler has read all buffered input.
+        At the end of the input, it returns an empty list. The caller is granted flow control
+        credit to send more only after the handler has read all buffered chunks.
         """
         credit_sent = False
         while True:
@@ -215,9 +216,9 @@ class CallRegistry:
         outcome = _result.build_outcome(value, error, call.run.stop_cause, call.run.reason)
         failure = outcome.fields.get("error") if outcome else None
         if failure and failure["kind"] in ("no_handler", "draining"):
-            # The node interprets "no_handler" and "draining" as meaning that no handler ran, and
-            # then retries the call on another agent. A handler did run here, so add a prefix to
-            # the error kind to prevent that retry.
+            # Rename the error kind so that the node does not retry the call. The kinds
+            # "no_handler" and "draining" normally mean that the handler never ran, so the node
+            # would try another agent. Here, the handler did run.
             failure["kind"] = "handler_" + failure["kind"]
         with self._executor.lock:
             call.reply(outcome or _result.cancelled(call.run.reason))
@@ -259,11 +260,11 @@ class CallRegistry:
             self._runner.stop(call.run, StopReason.CANCELLED, reason)
 
     def handle_disconnect(self) -> None:
-        """Handles the loss of the connection by cancelling all calls except fire-and-forget
-        calls.
+        """Cancels the calls in progress after the connection is lost.
 
-        If a call's handler keeps running, it can no longer send anything. The next connection
-        reuses the call IDs, so a late message could be attributed to a different call.
+        Fire-and-forget calls are not cancelled. Handlers that keep running can no longer send
+        messages. The next connection reuses the same call IDs, so the node could attribute a
+        late message to the wrong call.
         """
         for call in self._by_id.values():
             if not call.no_reply:

@@ -11,9 +11,9 @@ from . import _result, _text
 # the size of its content.
 CHUNK_OVERHEAD = 64
 
-# The flow control window, in bytes. On each new connection, an attempt starts with this much
-# credit for sending output. For the input of a call, the agent grants the caller this much credit
-# at a time.
+# The flow control window, in bytes. It applies in both directions:
+#   - On each new connection, an attempt may send this much output before it needs more credit.
+#   - When a call's handler needs more input, the agent lets the caller send this much more.
 CREDIT_WINDOW = 256 << 10
 
 

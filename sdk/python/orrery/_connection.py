@@ -28,10 +28,10 @@ from ._websocket import HandshakeRejected, WebSocket
 
 # The minimum and maximum delay before reconnecting. All durations in this module are in seconds.
 _MIN_BACKOFF, _MAX_BACKOFF = 0.1, 10.0
-# The minimum and maximum delay before reconnecting after a duplicate agent ID is detected. Two
-# processes with the same agent ID keep replacing each other's connection. To slow this cycle down,
-# the agent backs off exponentially each time its connection is replaced. The backoff resets once a
-# session has lasted three times as long as the maximum delay.
+# The minimum and maximum delay before reconnecting when another process uses the same agent ID.
+# Each time one of the two processes connects, the cluster disconnects the other process. To slow
+# this cycle down, the delay doubles after each such disconnect. The delay resets once a session
+# has lasted three times the maximum delay.
 _DUPLICATE_ID_MIN_BACKOFF, _DUPLICATE_ID_MAX_BACKOFF = 1.0, 60.0
 _STABLE_SESSION = 5.0  # a session that lasts this long resets the reconnect backoff
 # Handshake timeouts. If there are other nodes to try, the agent uses the shorter timeout. The
@@ -158,9 +158,9 @@ class ConnectionThread:
     async def _close_unresponsive(self, ws: WebSocket) -> None:
         """Closes a connection on which the agent's heartbeats are not being acknowledged.
 
-        If the cluster has no leader, the connection is kept open until there is a leader
-        again. Without a leader, no other node could accept the agent, whereas the current
-        node can still deliver calls.
+        If the cluster has no leader, this method first waits for a leader. Switching nodes is
+        pointless until then, because no other node could accept the agent. Meanwhile, the
+        current node can still deliver calls.
         """
         backoff = _MIN_BACKOFF
         while await is_leaderless(self._nodes, self._config.tls):
@@ -189,12 +189,12 @@ class ConnectionThread:
                 return
             duration = time.monotonic() - started
             ever_welcomed = ever_welcomed or welcomed
-            # A fatal error normally stops the agent. This way, a problem such as bad credentials
-            # is reported immediately on startup.
+            # A fatal error normally stops the agent, so that a problem such as bad credentials is
+            # reported immediately on startup.
             #
-            # There is one exception: the agent was accepted earlier, but this connection was
-            # rejected before the welcome message. The likely cause is that a node is being
-            # reinstalled. Keep retrying in that case, to preserve the running jobs.
+            # However, if an agent that has connected before is rejected while reconnecting, the
+            # likely cause is that the node is being reinstalled. In that case, keep retrying so
+            # that the running jobs are not lost.
             if isinstance(error, FatalError) and (welcomed or not ever_welcomed):
                 raise error
             if isinstance(error, DuplicateIdError):
@@ -214,9 +214,9 @@ class ConnectionThread:
             redirected = isinstance(error, TryOtherNodeError)
             rejections = rejections + 1 if redirected and not welcomed else 0
             backoff = _MIN_BACKOFF if stable else backoff
-            # After a stable session or a redirect, try the next node without a backoff. The
-            # exception is when every node in turn has redirected the agent without accepting it.
-            # Backing off in that case keeps the nodes from redirecting the agent in a tight loop.
+            # Try the next node immediately if the session had been stable, or if the node
+            # redirected the agent (TryOtherNodeError). Once all nodes in a row have redirected the
+            # agent without accepting it, back off instead, to avoid a tight loop.
             others = len(self._nodes) - 1
             if others and (stable or (redirected and rejections <= others)):
                 log.info("connection to %s ended: %s; trying another node", address, error)

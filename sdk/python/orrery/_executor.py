@@ -50,8 +50,8 @@ class Executor:
         self.last_message_number = 0
         # True from the welcome message until the connection is lost.
         self.connected = False
-        # If either flag is set, the agent rejects new dispatches. If `closed` is set, queued
-        # attempts are not started either.
+        # While `draining` is true, the agent rejects new dispatches. While `closed` is true, the
+        # agent rejects new dispatches and also stops starting queued attempts.
         self.draining = self.closed = False
         self.running = 0
         self.last_start_at = 0.0  # when the most recent handler started
@@ -129,9 +129,9 @@ class Executor:
             now = _clock.now()
             for attempt in self.queue:
                 late = attempt.start_deadline is not None and now > attempt.start_deadline
-                # Choose the first attempt that has a valid lease. An attempt that missed its start
-                # deadline is rejected below, and sending the rejection requires a connection. So
-                # if the agent is disconnected, leave such an attempt in the queue.
+                # Choose the first attempt that has a valid lease. While the agent is disconnected,
+                # skip attempts that missed their start deadline. Those attempts must be rejected,
+                # and the agent cannot send a rejection without a connection.
                 if self.lease.valid(attempt.lease, now) and (self.connected or not late):
                     break
             else:
@@ -139,9 +139,9 @@ class Executor:
                 return None
             del self.queue[attempt]
             if late:
-                # Reject the attempt, which missed its start deadline because this process or the
-                # node stalled. Other jobs may have used up the rate limit in the meantime.
-                # Starting the attempt now could therefore exceed the limit.
+                # The job is rate limited and had to start before a deadline, but this process or
+                # the node stalled. Other jobs may have started in the meantime, so starting this
+                # job now could exceed the rate limit. Hand the attempt back to the cluster.
                 self._reject(attempt, "the attempt missed the start deadline set by its rate limit")
                 continue
             attempt.phase, attempt.started_at = Phase.RUNNING, now
@@ -176,10 +176,12 @@ class Executor:
             self.fill_slots()
 
     def _queue_result(self, attempt: AttemptState, outcome: _result.Outcome | None) -> None:
-        """Adds the attempt's result to the outbox.
+        """Queues the attempt's result for sending, and keeps it until the cluster acknowledges
+        it.
 
-        If the attempt was revoked or has no outcome, the attempt is removed from the registry
-        instead. The attempt's remaining log lines are still sent.
+        If the attempt was revoked or `outcome` is None, there is no result to send, so the
+        attempt is removed from the registry. In both cases, the attempt's remaining log lines
+        are still sent.
         """
         attempt.phase = Phase.FINISHED
         del attempt.job  # free the payload, because the result may stay in the outbox for a long time
@@ -239,7 +241,11 @@ class Executor:
             self._changes.notify_all()
 
     def handle_cancel(self, c: dict[str, Any]) -> None:
-        """Cancels an attempt, or revokes it if the message has the drop flag."""
+        """Handles a cancel message.
+
+        Normally, the attempt is stopped and reports a result. If the message has "drop" set,
+        the attempt is revoked instead, so it reports no result.
+        """
         attempt = self.attempts.find(c["job"], c["fence"])
         if attempt is None:
             return
@@ -316,10 +322,10 @@ class Executor:
             self._reject(attempt, reason)
 
     def _remove_from_queue(self, attempt: AttemptState) -> None:
-        """Removes a waiting attempt from the queue.
+        """Removes a waiting attempt so that it does not start.
 
-        If the attempt is waiting for an older attempt's handler to return, the older
-        attempt's `successor` link is cleared.
+        The attempt is either in the queue, or stored as the `successor` of an older attempt
+        that is still running. This method handles both cases.
         """
         self.queue.pop(attempt, None)
         for old in self.attempts.for_job(attempt.id):
@@ -371,7 +377,7 @@ class Executor:
 
     @property
     def results_delivered(self) -> bool:
-        """Whether there are no result acknowledgments to wait for.
+        """Whether the agent can stop waiting for its results to be acknowledged.
 
         It is true if all results have been acknowledged. It is also true while the agent is
         disconnected, because no acknowledgment can arrive.
@@ -379,8 +385,9 @@ class Executor:
         return not self.connected or not self.attempts.outbox()
 
     def attempt_lists(self) -> dict[str, Any]:
-        """Returns the held attempts, the outbox and the last dispatch sequence number, for a
-        heartbeat or hello.
+        """Returns the fields that describe the agent's attempts in a heartbeat or hello message.
+
+        The fields are "held", "outbox" and "last_dispatch_seq".
         """
         return {**self.attempts.attempt_lists(self.lease.terms.margin), "last_dispatch_seq": self.last_message_number}
 

@@ -14,17 +14,18 @@ from ._log import log
 
 # All durations are in seconds.
 _REPORT_START_AFTER = 1.0  # how long an attempt runs before its start is reported
-# How long an attempt may wait for a free slot before it is rejected. If no handler has started for
-# this long, all queued attempts are rejected.
+# How long an attempt may wait for a free slot before the agent rejects it, which hands it back to
+# the cluster. If all slots are busy and no handler has started for this long, the agent rejects
+# the whole queue.
 #
-# If the cluster expects jobs to be short, it dispatches more jobs than the agent has slots. The
-# agent queues the extra attempts. If the jobs turn out to be long, rejecting the queued attempts
-# lets the cluster give them to an idle agent.
+# The queue exists because the cluster dispatches more jobs than the agent has slots when it
+# expects them to be short. If the jobs turn out to be long, the cluster can give the rejected jobs
+# to an idle agent.
 _REJECT_QUEUED_AFTER = 2.0
 _TICK_INTERVAL = 0.1  # longest time between periodic checks (ticks) while the agent has attempts
 _LOG_RESEND_INTERVAL = 5.0  # minimum wait for an acknowledgment before log lines are resent
-_MIN_HEARTBEAT_INTERVAL = 0.2  # minimum time between the previous heartbeat and one requested early
-_ACK_GRACE = 0.3  # extra wait for an overdue heartbeat acknowledgment before the node counts as unresponsive
+_MIN_HEARTBEAT_INTERVAL = 0.2  # an early heartbeat waits until this long after the previous heartbeat
+_ACK_GRACE = 0.3  # how long a heartbeat acknowledgment may be overdue before the node is considered unresponsive
 
 # Once the agent has had no attempts for this many consecutive ticks, it runs its periodic checks
 # only when a heartbeat is due.
@@ -152,9 +153,10 @@ class Heartbeats:
             if not e.connected:
                 return
             self._send_now = e.heartbeat_requested = False
-            # Record the send time before the heartbeat is actually sent. The agent measures its
-            # lease from the recorded time. A time that is too early only makes the agent
-            # underestimate its lease, whereas a time that is too late could let jobs run too long.
+            # Record the time before sending the heartbeat. When the acknowledgment arrives, the
+            # lease is measured from this time. An early timestamp is safe, because it only
+            # shortens the lease. A late timestamp could let jobs keep running after the lease has
+            # expired on the leader.
             seq = e.lease.record_heartbeat(_clock.now())
             e.send_queue.send("heartbeat", seq=seq, **e.attempt_lists(), gauges=gauges)
 
@@ -174,7 +176,7 @@ class Heartbeats:
         e.last_message_number = max(e.last_message_number, ack.get("dispatch_seq", 0))
         e.revoke_all(ack.get("drop") or ())  # revoke first, so that none of these attempts can start
         if not e.lease.valid(0, now := _clock.now()):
-            e.last_start_at = now  # time without a lease does not count as waiting for a slot
+            e.last_start_at = now  # restart the wait for a slot, because no handler could start without a lease
         e.lease.handle_ack(ack.get("seq", 0))
         e.fill_slots()
 

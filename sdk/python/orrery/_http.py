@@ -141,11 +141,12 @@ class ConnectionPool:
     async def request(self, method: str, path: str, headers: dict[str, str], body: bytes, retryable: bool) -> Response:
         """Sends a request and returns the response as soon as its headers arrive.
 
-        If `retryable` is true, an idle connection may be reused. The reused connection may
-        turn out to be closed. What happens next depends on the method:
+        An idle connection is reused only if `retryable` is true, because the node may have
+        closed the connection. If a reused connection turns out to be closed:
+
           - A GET request is resent on a new connection.
-          - Any other request may already have taken effect, so it raises ConnectionBroken.
-            The pool is also emptied, so that a retry by the caller uses a new connection.
+          - Any other request raises ConnectionBroken, because it may have taken effect. The
+            other idle connections are closed too, so that a retry uses a new connection.
         """
         lines = [f"{method} {self._prefix}{path} HTTP/1.1", f"Host: {self._authority}"]
         lines += [f"{name}: {value}" for name, value in headers.items()]

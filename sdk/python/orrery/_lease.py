@@ -55,8 +55,8 @@ class Lease:
         self.last_sent_at = 0.0
         # The send time of the most recently acknowledged heartbeat or hello.
         self.renewed_at: float | None = None
-        # The lease that was in effect before the lease duration was shortened, if any. This
-        # earlier, longer lease remains valid until it expires.
+        # The previous lease, saved when a welcome message shortens the lease duration. Jobs may
+        # keep running until this longer lease expires.
         self._previous: _Grant | None = None
         self._seq = 0
         self._unacked: dict[int, float] = {}
@@ -120,5 +120,9 @@ class Lease:
         return end if self._previous is None else max(end, self._previous.expires_at(job_lease))
 
     def valid(self, job_lease: float, now: float) -> bool:
-        """Reports whether a job with the given per-job lease may start or keep running."""
+        """Reports whether a job's lease is still valid, so that the job may start or keep
+        running.
+
+        `job_lease` is the job's own lease duration in seconds, or 0 if it has none.
+        """
         return self.renewed_at is not None and now < self.expires_at(job_lease)

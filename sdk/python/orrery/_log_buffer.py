@@ -69,15 +69,16 @@ class LogBuffer:
         self._usage = usage
         self._lines: list[LogLine] = []  # unacknowledged lines, oldest first
         self._sent_count = 0  # how many lines at the start of _lines have been sent
-        self._bytes = self._unsent_bytes = 0  # size of all lines, and of the unsent lines
+        self._bytes = self._unsent_bytes = 0  # total size of all lines, and total size of the unsent lines
         self._sent_at = 0.0
         self.seq = 0  # sequence number of the last line
         self._pending_progress: dict[str, Any] | None = None
         self._progress_sent_at = 0.0
         # True while the attempt is in the SendQueue's list of attempts that have logs to send.
         self.queued = False
-        # A closed buffer accepts no more lines, because the handler has returned. A detached
-        # buffer expects no acknowledgments, so it discards lines as soon as they are sent.
+        # `_closed` is set when the handler returns, after which the buffer accepts no more lines.
+        # `_detached` is set when the attempt is removed. The buffer then discards lines as soon as
+        # they are sent, instead of waiting for an acknowledgment.
         self._closed = self._detached = False
 
     @property
@@ -121,10 +122,10 @@ class LogBuffer:
             )[1]
 
     def _drop_middle_lines(self, start: int, end: int, size: int) -> tuple[int, int]:
-        """Drops about size bytes from the middle of the lines in the range start:end.
+        """Frees about `size` bytes by dropping lines from the middle of _lines[start:end].
 
-        Returns the number of lines dropped and the bytes freed. The line after the gap
-        records how much is missing.
+        The number and size of the dropped lines are recorded in the first line that follows
+        them. Returns the number of lines dropped and the bytes freed.
         """
         keep = (sum(line.cost for line in self._lines[start:end]) - size) // 2
         first = start
@@ -181,8 +182,10 @@ class LogBuffer:
         self._sent_count, self._unsent_bytes = 0, self._bytes
 
     def acknowledge(self, seq: int, resend: bool) -> None:
-        """Discards the sent lines up to seq. If resend is true, marks the remaining lines as
-        unsent.
+        """Discards the sent lines with sequence numbers up to and including `seq`.
+
+        If `resend` is true, the remaining lines are marked as unsent, so that they are sent
+        again.
         """
         count = 0
         while count < self._sent_count and self._lines[count].seq <= seq:
@@ -194,8 +197,10 @@ class LogBuffer:
             self._mark_all_unsent()
 
     def resend(self, after: float = 0) -> None:
-        """Marks all lines as unsent if no acknowledgment has arrived in the last `after`
-        seconds.
+        """Marks the sent but unacknowledged lines as unsent, so that they are sent again.
+
+        It does nothing if the buffer has waited less than `after` seconds for the next
+        acknowledgment.
         """
         if self._sent_count and time.monotonic() - self._sent_at >= after:
             self._mark_all_unsent()

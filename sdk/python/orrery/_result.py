@@ -23,8 +23,10 @@ _MAX_DELAY_SECONDS = 100 * 365 * 86400
 
 @dataclass
 class Outcome:
-    """The fields of a result or reply message, except for those that identify the attempt or
-    call.
+    """The outcome of an attempt or call.
+
+    It holds the fields of the result or reply message. The IDs that identify the attempt or
+    call are added later, by message().
     """
 
     fields: dict[str, Any]
@@ -74,18 +76,15 @@ def check_size(raw: bytes) -> None:
 
 
 def build_outcome(value: Any, error: BaseException | None, cause: StopReason | None, reason: str) -> Outcome | None:
-    """Returns the outcome of a handler's execution, or None if nothing should be reported.
+    """Returns the outcome of a handler's execution, or None if no result should be sent.
 
-    If the handler returns normally, it is reported as completed even if it was asked to stop.
-    The cluster uses the fencing token to decide whether the result still counts.
+    If the handler returned normally, the outcome is "completed" even if the handler had been
+    asked to stop. The cluster uses the fencing token to decide whether to accept the result.
 
-    There is no outcome if the handler raises an exception after one of these events:
-      - The lease was lost.
-      - The attempt was revoked.
-      - The agent began to shut down.
-
-    The attempt is then omitted from the next heartbeat, so the cluster counts the attempt as
-    lost. A lost attempt does not count toward the job's max_attempts.
+    Returns None if the handler raised an exception after the lease was lost, the attempt was
+    revoked, or the agent began to shut down. The agent then omits the attempt from its next
+    heartbeat, and the cluster records the attempt as lost. A lost attempt does not count
+    toward the job's max_attempts.
     """
     if error is None:
         try:

@@ -31,11 +31,12 @@ class HandlerRun:
         self._handler = handler
         self._job = job
         self._on_finish = on_finish
-        # The task is stored here only after execute() has started, so that stop_on_loop() cannot
-        # cancel the task earlier. If the task were cancelled before starting, it would never run
-        # and would never call on_finish.
+        # The task that runs the handler. It stays None until execute() starts, which keeps
+        # stop_on_loop() from cancelling the task too early. A task that is cancelled before it
+        # starts never runs, so on_finish would never be called.
         self._task: asyncio.Task[None] | None = None
-        # The cause and detail message of the first stop request.
+        # Why the handler was asked to stop, and an optional message. If it is asked more than
+        # once, only the first request is recorded.
         self.stop_cause: StopReason | None = None
         self.reason = ""
 

@@ -50,10 +50,10 @@ class SendQueue:
         self._control: deque[bytes] = deque()
         # The number of control messages sent so far.
         #
-        # This counter keeps a job's result from overtaking the job's output. Output is sent as
-        # control messages, and the node accepts no output after the result. Each queued result
-        # therefore records a target value for this counter. The result is held back until the
-        # counter reaches that value.
+        # This counter ensures that a result is sent after the job's output, because the node
+        # accepts no output after the result. Output is queued in _control. So each entry in
+        # _results stores the value that this counter will have once all earlier control messages
+        # are sent. The result is not sent until then.
         self._control_sent = 0
         self._results: deque[tuple[AttemptState, int]] = deque()
         self._pending_logs: deque[AttemptState] = deque()
@@ -138,8 +138,9 @@ class SendQueue:
         return b"[" + b",".join(frame.messages) + b"]" if frame.messages else None
 
     def _add_log_lines(self, frame: _FrameBuilder, attempt: AttemptState) -> bool:
-        """Adds as much of an attempt's logs and progress as fits. Returns True if some remain
-        unsent.
+        """Adds the attempt's unsent log lines and progress to the frame, as far as space allows.
+
+        Returns True if the attempt still has unsent lines or progress.
         """
         if not attempt.log_buffer.has_unsent:
             return False

@@ -119,8 +119,8 @@ class Session:
     def _handle_close_message(self, m: dict[str, Any]) -> None:
         """Raises the exception that corresponds to a "bye" or "error" message.
 
-        Some errors only report that the node ignored a message. Such an error is logged, and
-        no exception is raised.
+        An error with the "ignored" field does not end the session. It means that the node
+        ignored one of the agent's messages, so this method only logs a warning.
         """
         if (bye := m.get("bye")) is not None:
             reason = f"the node ended the session: {bye.get('reason', '')}"

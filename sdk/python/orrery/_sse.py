@@ -13,7 +13,7 @@ _IDLE_TIMEOUT = 45.0
 
 
 class ServerSentEvent(NamedTuple):
-    id: str  # the last ID received, which may come from an earlier event
+    id: str  # the most recent ID in the stream; an event without its own ID repeats the previous ID
     name: str
     data: bytes
 
@@ -21,8 +21,9 @@ class ServerSentEvent(NamedTuple):
 async def read_events(response: Response) -> AsyncIterator[ServerSentEvent]:
     """Yields the events of a stream.
 
-    A node may send an ID without data, to move the client's position past events that a
-    filter skipped. Such an ID is yielded as an event with empty data.
+    When a filter excludes events, a node may send an ID with no data, so that a reconnecting
+    client can resume after the excluded events. Such an ID is yielded as an event with empty
+    data.
     """
     name = id = yielded_id = ""
     data: list[bytes] = []

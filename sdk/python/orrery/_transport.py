@@ -27,12 +27,13 @@ from .errors import (
     error_from_response,
 )
 
-# Matches the paths of endpoints that have side effects but do not deduplicate by request ID.
+# Matches the paths of endpoints for which resending a write is unsafe. These endpoints ignore the
+# request ID, so a resent request could take effect twice.
 _IGNORES_REQUEST_ID = re.compile(r"/v1/(calls?|cluster|hooks|agents/[^/]+/(call|messages))([/?]|$)")
 # The cluster uses this header to deduplicate a retried request.
 _REQUEST_ID_HEADER = "Orrery-Request-Id"
-# If sending a request fails with one of these errors, that send had no effect on the cluster. An
-# earlier send of the same request may still have taken effect.
+# A try that fails with one of these errors definitely had no effect on the cluster. If the request
+# was tried more than once, an earlier try may still have taken effect.
 _NO_EFFECT_ERRORS = (Unavailable, Overloaded, Unauthorized, Forbidden)
 
 
@@ -108,7 +109,8 @@ class Transport:
     ) -> Response:
         """Sends a request and returns the response for streaming.
 
-        If retryable is false, the request is never resent once a node may have received it.
+        If `retryable` is false, the request is retried only when it could not reach a node or
+        was rejected with HTTP 429.
         """
         result = await self._send_with_retries(
             method, path, body, query, headers, wait, retryable=retryable, stream=True
@@ -141,15 +143,15 @@ class Transport:
         if query:
             path += "?" + urlencode(query, doseq=True)
         tries, started, unreachable = max(2, len(self._pools)), time.monotonic(), 0
-        outcome: Error | None = None  # the latest error that left it unknown whether the request took effect
+        outcome: Error | None = None  # the last error from a try that may have taken effect
         while True:
             index = self._current
             try:
                 return await self._send_once(index, method, path, request_headers, raw, wait, retryable, stream)
             except Overloaded as exc:
-                # Wait, and then retry the same node. Retrying is safe because nothing was stored.
-                # Switching nodes would not help, because another node would respond the same way.
-                # Lengthen the delay by a random 0 to 50%, so that clients do not all retry at the
+                # The cluster is overloaded, so wait and then retry the same node. Retrying is safe
+                # because nothing was stored, and another node would respond the same way. Add up
+                # to 50% of random jitter to the delay, so that clients do not all retry at the
                 # same time.
                 delay = min(max(exc.retry_after, 0.1), 10) * random.uniform(1, 1.5)
                 if time.monotonic() - started + delay > self._timeout:

@@ -100,7 +100,7 @@ class WebSocket:
             raise ConnectionError(
                 f"invalid WebSocket data from the server: {exc or 'the connection was closed'}"
             ) from None
-        self._write_pending()  # this may write a pong, which is small enough not to need writer.drain()
+        self._write_pending()  # may write a pong; a pong is small, so there is no need to await writer.drain()
         if not data:
             raise ConnectionError("the connection was closed")
 

@@ -31,9 +31,9 @@ F = TypeVar("F", bound=Callable[..., Any])
 # its return value becomes the result.
 Middleware = Callable[[Job, Handler], Awaitable[Any]]
 
-# Shutdown timeouts in seconds. Cancelled handlers get _HANDLER_STOP_TIMEOUT to return. The agent
-# then spends up to _BYE_TIMEOUT delivering results. Finally, it spends up to _BYE_TIMEOUT sending
-# its bye message.
+# Shutdown timeouts in seconds. _HANDLER_STOP_TIMEOUT is how long the agent waits for cancelled
+# handlers to return. _BYE_TIMEOUT applies separately to each of the next two steps: delivering
+# results and sending the bye message.
 _HANDLER_STOP_TIMEOUT = 10.0
 _BYE_TIMEOUT = 2.0
 
@@ -151,7 +151,7 @@ class Agent:
         self._functions: dict[str, Callable[..., Any]] = {}
         self._middleware: list[Middleware] = []
         self._executor: Executor | None = None
-        self._drain_steps: list[Callable[[], object]] = []  # each drain() call runs one: graceful, then forced
+        self._drain_steps: list[Callable[[], object]] = []  # callbacks for the first and second drain() calls
         self._lock = threading.Lock()
 
     def handler(self, type: str) -> Callable[[F], F]:
@@ -308,9 +308,8 @@ class Agent:
         if e.running:
             log.warning("abandoning %d handlers that did not stop in time", e.running)
         if graceful:
-            # Deliver the results of handlers that just finished. Then send a final heartbeat. The
-            # heartbeat no longer lists the attempts that were stopped, so the leader can reassign
-            # their jobs.
+            # Deliver the results of handlers that just finished, and then send a final heartbeat.
+            # That heartbeat omits the stopped attempts, which lets the leader reassign their jobs.
             await _wait_first(e.wait_until(lambda: e.results_delivered), timeout=_BYE_TIMEOUT)
             heartbeats.send()
             connection.bye_sent = True
@@ -348,7 +347,7 @@ class Agent:
             try:
                 loop.add_signal_handler(signum, self.drain)
                 handled.append(signum)
-            except NotImplementedError:  # on Windows, Ctrl-C cancels serve(), which stops without draining
+            except NotImplementedError:  # Windows: Ctrl-C cancels serve() instead, without draining
                 pass
         return handled
 
@@ -358,10 +357,10 @@ async def _call_middleware(middleware: Middleware, handler: Handler, job: Job) -
 
 
 async def _wait_first(*awaitables: Awaitable[Any], timeout: float | None = None) -> None:
-    """Waits until any one of the awaitables finishes or the timeout expires.
+    """Waits until one of the awaitables finishes or the timeout expires.
 
-    Afterward, any unfinished coroutines are cancelled. Arguments that are futures are not
-    cancelled.
+    Before returning, it cancels the arguments that are coroutines. Arguments that are tasks
+    or futures keep running.
     """
     tasks = [asyncio.ensure_future(awaitable) for awaitable in awaitables]
     try:
@@ -373,7 +372,11 @@ async def _wait_first(*awaitables: Awaitable[Any], timeout: float | None = None)
 
 
 def _read_token(token: str, file: str | os.PathLike[str] | None) -> str:
-    """Returns the first token in the file, or the `token` argument if no file is given."""
+    """Returns the bearer token to use.
+
+    If `file` is None, it returns `token`. Otherwise, it returns the first word in the file,
+    skipping blank lines and comment lines.
+    """
     if file is None:
         return token
     for line in Path(file).read_text().splitlines():

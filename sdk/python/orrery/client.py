@@ -123,11 +123,9 @@ class Client:
     async def request(self, method: str, path: str, body: Any = None, **query: Any) -> Any:
         """Sends any API request. Use it for endpoints that have no dedicated client method.
 
-        If the response is lost, the request is resent only when resending is safe. It is safe
-        for GET requests and for endpoints that deduplicate by request ID. The endpoints for
-        calls, agent messages, webhooks and cluster operations do not deduplicate. If you
-        write to such an endpoint and the response is lost, this method raises
-        OutcomeUnknown.
+        If the response is lost, the request is usually resent. The exceptions are writes to
+        the endpoints for calls, agent messages, webhooks and cluster operations, which could
+        take effect twice. For those writes, this method raises OutcomeUnknown.
 
         Args:
             method: The HTTP method, such as "GET".
@@ -222,7 +220,8 @@ class Client:
     async def retry(self, id: int) -> JobRecord:
         """Runs a finished job again.
 
-        If the job is waiting for its next attempt instead, the remaining backoff is skipped.
+        You can also retry a job that is waiting between attempts, which skips the rest of its
+        backoff delay.
         """
         return await self._job_action(id, "retry")
 
@@ -490,9 +489,9 @@ class Client:
         """
         query = {name: _filter_value(value) for name, value in filter.items()}
         if after == "latest":
-            # Resolve "latest" to an event ID before opening the stream. If the stream breaks
-            # before its first event, the client can then resume from this ID. Resuming from
-            # "latest" would skip the events that occurred in between.
+            # Look up the current position in the feed before opening the stream. If the stream
+            # breaks before its first event, the client can resume from that position. Reconnecting
+            # with "latest" would skip the events that occurred while the client was disconnected.
             page = await self._transport.request_json("GET", "/v1/events", query={**query, "after": after})
             for event in page.get("events") or []:
                 yield event
@@ -536,8 +535,10 @@ class Client:
     async def _follow_sse(
         self, path: str, query: dict[str, Any], after: str, follow: bool
     ) -> AsyncGenerator[Any, None]:
-        """Yields the JSON data of the server-sent events after the given ID, reconnecting as
-        needed.
+        """Opens a stream of server-sent events and yields each event's decoded JSON data.
+
+        The stream starts after the given event ID. If it breaks, this method reconnects and
+        resumes.
         """
         backoff = Backoff()
         while True:
@@ -567,7 +568,7 @@ class Client:
                 if response is not None:
                     response.close()
             if response is not None and time.monotonic() - started >= 1:
-                backoff = Backoff()  # start over: the stream was open a while, so a proxy probably closed it
+                backoff = Backoff()  # the stream worked for a second or more, so a proxy probably closed it
             await backoff.wait_or_raise(error)
 
 
@@ -592,7 +593,12 @@ def _filter_value(value: Any) -> Any:
 
 
 async def _poll_until(get: Callable[[float], Coroutine[Any, Any, T]], ended: Callable[[T], bool]) -> T:
-    """Long-polls with get(seconds) until ended(value) is true, retrying transient errors."""
+    """Long-polls a job or batch until it has finished, and returns it. Transient errors are
+    retried.
+
+    `get` makes one request that waits for up to the given number of seconds. `ended` reports
+    whether the returned value is final.
+    """
     backoff, poll = Backoff(), _LONG_POLL
     while True:
         started = time.monotonic()

@@ -87,8 +87,9 @@ class Attempt:
     # For a job created by a schedule, the schedule's name and the scheduled time of the tick.
     schedule: str = ""
     tick: datetime | None = None
-    # `batch` is the ID of the batch that contains the job. `callback_of` is the ID of the batch
-    # that created the job as a callback. Each is 0 if there is no such batch.
+    # `batch` is the ID of the batch that contains the job. If this is a batch's callback job, such
+    # as its on_success job, `callback_of` is the ID of that batch. Each field is 0 if it does not
+    # apply.
     batch: int = 0
     callback_of: int = 0
     # True if the handler is serving a call instead of a job. Calls are not stored.
@@ -203,8 +204,8 @@ class BlockingJob(Attempt):
     """The argument of a synchronous handler, which runs in a worker thread.
 
     Python cannot interrupt a thread, so a long-running handler should call check() or sleep()
-    regularly. These two methods raise Stopped when the handler must stop. The other blocking
-    methods also raise Stopped in that case.
+    regularly. When the handler must stop, these methods raise Stopped. Other methods that
+    block, such as checkpoint() and send(), also raise Stopped.
     """
 
     _loop: asyncio.AbstractEventLoop | None = None

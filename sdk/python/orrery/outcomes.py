@@ -19,10 +19,10 @@ class StopReason(enum.Enum):
 
 
 class Stopped(BaseException):
-    """Raised in a synchronous handler that must stop, like asyncio.CancelledError in a
-    coroutine.
+    """Raised inside a synchronous handler when the handler must stop.
 
-    It derives from BaseException, so "except Exception" does not catch it.
+    It is the synchronous counterpart of asyncio.CancelledError. It derives from
+    BaseException, so "except Exception" does not catch it.
 
     Attributes:
         reason: The reason why the handler was asked to stop.

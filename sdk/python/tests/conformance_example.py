@@ -1,5 +1,5 @@
-"""Runs examples/python-agent with conformance handlers. Only the handlers that the example can
-support are included.
+"""Adds conformance handlers to examples/python-agent and runs it. Handlers that need features
+the example lacks are left out.
 """
 
 from __future__ import annotations

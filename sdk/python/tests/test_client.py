@@ -226,7 +226,7 @@ class ConnectivityTest(unittest.IsolatedAsyncioTestCase):
             proxy.responses_to_drop = 1
             with self.assertRaises(orrery.OutcomeUnknown):
                 await client.submit("nobody")
-        async with orrery.Client(address) as client:  # the same test on a reused connection
+        async with orrery.Client(address) as client:  # repeat the test on a connection that is already open
             await client.submit("nobody")
             await proxy.close()
             proxy.responses_to_drop = 1

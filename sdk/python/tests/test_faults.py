@@ -85,7 +85,8 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
         await self.until(lambda entries: any(e.event == "work" for e in entries))
         first.signal(signal.SIGSTOP)
         self.agent("successor")
-        # Once the second agent has the job, resume the first agent in the middle of its handler.
+        # Wait until the job has moved to the second agent. Then resume the first agent, which was
+        # suspended in the middle of its handler.
         await self.until(lambda entries: any(e.agent == "successor" and e.event == "work" for e in entries))
         first.signal(signal.SIGCONT)
         entries = await self.until(lambda entries: any(e.agent == "stopped" and e.event == "end" for e in entries))
@@ -95,8 +96,8 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((ended.state, ended.result), ("completed", "successor"))
 
     async def test_job_survives_node_failure(self) -> None:
-        # Give the agent only one address. It discovers the other nodes through the node at that
-        # address.
+        # Give the agent only the first node's address. The agent learns the other nodes' addresses
+        # from that node.
         self.agent("steady", addresses=self.cluster.addresses[:1])
         # The long per-job lease lets the job survive a slow election on a busy machine.
         job = await self.client.submit(Submission("test.work", {"seconds": 3}, lease=60))
@@ -140,7 +141,7 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
         self.addCleanup(cluster.close)
         cluster.request(
             "PATCH", "/v1/settings", {"lease": "9s"}
-        )  # long enough that a slow machine won't force a reconnect
+        )  # a long lease, so that the agent does not reconnect on a slow machine
         client = orrery.Client(cluster.addresses[:1])
         self.addCleanup(client.close)
         self.agent("stays", addresses=cluster.addresses[:1])

@@ -48,7 +48,7 @@ class LeaseTest(unittest.TestCase):
         first, second = lease.record_heartbeat(105), lease.record_heartbeat(110)
         lease.handle_ack(second)
         self.assertEqual(lease.expires_at(), 122)
-        lease.handle_ack(first)  # an out-of-order acknowledgment has no effect
+        lease.handle_ack(first)  # the older heartbeat's ack arrives late and must not shorten the lease
         self.assertEqual(lease.expires_at(), 122)
         self.assertIsNone(lease.oldest_unacked())
 

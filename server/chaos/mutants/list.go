@@ -214,8 +214,8 @@ func (p *Proposer) encode(`},
 			// Also disable pruning. If it stayed enabled, it would hide the bug by evicting most
 			// stale cache entries before they are used.
 			{"scheduler/runs/definitions.go", "return w == nil || !w.HasVersion(key.version)", "return w != nil && key.version < 0"},
-			// With the following edits, a cached definition is treated as valid unless its workflow
-			// has been deleted and created again.
+			// The following edits replace the comparison of sources with a weaker check, which only
+			// tries to detect that the workflow was deleted and created again.
 			{"scheduler/runs/definitions.go", "	usesRunID bool\n", "	usesRunID bool\n	since job.ID\n"},
 			{"scheduler/runs/definitions.go", `runIDReferencePattern.Match(row.Source),`, `runIDReferencePattern.Match(row.Source), d.since(name),`},
 			{"scheduler/runs/definitions.go", `known.matchesSource(row)`, `known.matchesSource(row) && known.since == d.since(name)`},

@@ -20,9 +20,9 @@ import (
 // mutant is a variant of the program that lacks one safeguard.
 type mutant struct {
 	name, removedSafeguard string
-	// detectingInvariants lists the numbers of the chaos invariants that may detect the mutant in a
-	// run with chaosFaults and chaosRunDuration. It is empty if a package test detects the mutant
-	// instead.
+	// chaosFaults and chaosRunDuration configure the chaos run that must detect the mutant.
+	// detectingInvariants lists the numbers of the invariants that the run may report as violated.
+	// It is empty if a package test detects the mutant instead.
 	detectingInvariants, chaosFaults, chaosRunDuration string
 	// testPackage and testNamePrefix select the tests that must fail.
 	testPackage, testNamePrefix string

@@ -244,9 +244,9 @@ func (d *Dir) Close() error {
 	return d.lockFile.Close()
 }
 
-// explainPathError adds advice for the operator to a file system error. The advice must never lead
-// the operator to restart an existing node with an empty directory, because the directory that
-// caused the error may hold that node's data.
+// explainPathError adds advice for the operator to a file system error. The advice must never
+// suggest an empty directory for an existing node, because the inaccessible directory may still
+// hold that node's data.
 func explainPathError(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):

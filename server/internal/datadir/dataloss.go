@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// rescueNameFormat is the name of a rescue file's directory, without its random suffix. The file
-// has the same name plus ".db", so that files from several nodes can be copied into one directory.
+// rescueNameFormat is the format of the name of the directory that holds a rescue file. A random
+// suffix is appended to it. The rescue file is named after its directory, plus ".db". File names
+// therefore stay distinct if an operator copies the files of several nodes into one directory.
 const rescueNameFormat = "orrery-rescue-index-%d-term-%d-cluster-%s-node-%s-"
 
 var rescueNamePattern = regexp.MustCompile(`^orrery-rescue-index-(\d{1,19})-term-(\d{1,19})-cluster-(.*?)-node-(.+)-\d+(\.db)?$`)
@@ -28,10 +29,13 @@ type RescueFile struct {
 	SavedAt   time.Time `json:"saved_at"`
 }
 
-// FindRescueFiles returns the rescue files in the places where a node with the given data directory
-// saves them, including files that were copied there without their directories. The files are
-// grouped by cluster, and then ordered by highest term and highest index. The data directory need
-// not exist. The result can include the files of other nodes and of earlier incidents.
+// FindRescueFiles searches for rescue files next to the given data directory and in the temporary
+// directory, which is where a node saves them. It finds a file even if the file was copied there
+// without its enclosing directory. The data directory need not exist.
+//
+// The result is grouped by cluster. Within a cluster, the file with the highest term, and then the
+// highest index, comes first. The result can include the files of other nodes and of earlier
+// incidents.
 func FindRescueFiles(dataDir string) []RescueFile {
 	abs, err := filepath.Abs(dataDir)
 	if err != nil || dataDir == "" {
@@ -84,7 +88,7 @@ func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, clusterID s
 	switch {
 	case err != nil:
 		advice += fmt.Sprintf(". Otherwise use another node's data or a backup, because the open database could not be saved (%v)", err)
-	case !standalone: // the stored peer list can be outdated, so it is not used to decide whether the node is standalone
+	case !standalone: // rely on the caller's flag, because the peer list in node.json can be outdated
 		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside and let the node join again, provided that a majority of the nodes still have their data. "+
 			"If only a minority do, run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run), unless a rescue file is more recent. "+
 			"The most recent copy has the highest term, then the highest index. "+

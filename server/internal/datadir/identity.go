@@ -145,7 +145,7 @@ func (d *Dir) saveIdentity() error {
 	}
 	file := filepath.Join(d.path, IdentityFile)
 	if err := d.pinnedFiles.Check(); err != nil {
-		return err // do not write, because the path may now belong to another node
+		return err // the directory was moved or replaced, so writing could overwrite another node's file
 	}
 	d.pinnedFiles.SetGroup("identity")
 	err = atomicfs.WriteFile(file, append(b, '\n'))

@@ -24,10 +24,12 @@ func checkMounted(dir string) error {
 	return nil
 }
 
-// missingMount returns a mount point at or above dir that is configured but not mounted. It returns
-// "" if there is no such mount point. The "configured" and "mounted" parameters are tables in the
-// format of fstab(5). If the "mounted" table is empty, the current mounts are unknown, so the
-// result is "".
+// missingMount returns a mount point that contains dir and should be mounted but is not. It returns
+// "" if there is none.
+//
+// The last two arguments are tables in the format of fstab(5): the configured mounts and the
+// current mounts. If the table of current mounts is empty, nothing can be checked, and the result
+// is "".
 func missingMount(dir, configured, mounted string) string {
 	if mounted == "" {
 		return ""

@@ -40,9 +40,9 @@ type Limits struct {
 	MaxAnonymousConns int
 }
 
-// allocateDescriptors derives the socket limits from the memory budget and from the open file
-// limit. The inUse parameter is the number of descriptors that are already open, and the "clients"
-// parameter is the desired number of client connections.
+// allocateDescriptors divides the available file descriptors among the kinds of sockets. The
+// process may open limit files, of which inUse are already open. Each kind of socket is also capped
+// by the memory budget b, except for client connections, which are capped by the clients argument.
 func allocateDescriptors(b *memory.Budget, limit, inUse, clients int) (Limits, error) {
 	shared := limit - inUse - reservedDescriptors
 	if shared < minSharedDescriptors {

@@ -24,9 +24,8 @@ func newServer(handler http.Handler, readTimeout time.Duration) *http.Server {
 	return srv
 }
 
-// shutdownTimeout is how long requests in flight may continue after the node starts to stop. The
-// timeout can be short, because it affects only ordinary requests and slow clients. Long polls and
-// streams are ended separately.
+// shutdownTimeout is how long requests in flight may continue after the node starts to stop. It can
+// be short, because long polls and streams are ended separately and do not depend on it.
 const shutdownTimeout = 400 * time.Millisecond
 
 // Config configures Serve.

@@ -36,7 +36,7 @@ type Config struct {
 	DataDir    *datadir.Dir
 	Machine    *fsm.Machine
 	DiskBudget *disk.Budget
-	// Interval and KeepCount are server.Config.BackupEvery and BackupKeep.
+	// Interval and KeepCount correspond to BackupEvery and BackupKeep in server.Config.
 	Interval  time.Duration
 	KeepCount int
 	// ProgramVersion is the program's version, which is recorded in each backup.

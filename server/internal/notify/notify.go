@@ -62,10 +62,9 @@ func (s *Sender) Send(ctx context.Context, n *workflow.NotifyRequest) (job.JSON,
 // newSingleUseClient returns a client for a single request. The client's sockets are closed when
 // ctx ends.
 //
-// Requests do not share a transport, because a shared transport can keep sockets open after a
-// request ends: those of unfinished dials, of unfinished TLS handshakes and of HTTP/2 connections.
-// With a shared transport, a limit on the number of requests would therefore not cap the number of
-// file descriptors.
+// Each request has its own transport, so that limiting the number of requests also limits the
+// number of file descriptors. A shared transport could keep sockets open after a request ended, for
+// an unfinished dial, an unfinished TLS handshake or an HTTP/2 connection.
 func newSingleUseClient(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{

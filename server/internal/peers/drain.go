@@ -19,7 +19,7 @@ type drainRequest struct {
 
 // DrainPeer asks another member to start or stop draining.
 func (n *Network) DrainPeer(ctx context.Context, id string, on bool) error {
-	members, err := n.raftNode.Members(ctx) // use the leader's list, because the local one may be outdated
+	members, err := n.raftNode.Members(ctx) // ask the leader for the members, because this node's list may be outdated
 	if err != nil {
 		return err
 	}

@@ -110,9 +110,9 @@ func (n *Network) writeMembersToIdentityFile(nodes []string) error {
 // SaveMembersOrWarn updates node.json immediately instead of waiting for SyncMembersLoop, and logs
 // any failure.
 //
-// The cluster ID must be written to node.json as early as possible. If the node lost its log and
-// database before the ID was written, the node would appear to be new, and could vote a second time
-// under its old node ID.
+// The cluster ID must reach node.json as early as possible. Suppose that the node lost its log and
+// database while node.json had no cluster ID. The node would then look like a new node, and could
+// cast a second vote under its old node ID.
 func (n *Network) SaveMembersOrWarn(ctx context.Context) {
 	if err := n.writeMembersToIdentityFile(n.PeerIDs()); err != nil {
 		n.cfg.Log.WarnContext(ctx, "node.json could not be updated", obs.Err(err))

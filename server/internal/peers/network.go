@@ -252,7 +252,7 @@ func (n *Network) addressOf(node string) string {
 		return ""
 	}
 	if node == n.localNodeID {
-		return n.clusterPort.AdvertisedAddress() // Raft looks up this node's own address for every message
+		return n.clusterPort.AdvertisedAddress() // shortcut, because Raft looks up this node's own address for every message
 	}
 	p, _ := n.gossip.Peer(node)
 	if p.Address != "" && !p.AliveAtOtherAddress {
@@ -321,9 +321,9 @@ func (n *Network) Join(ctx context.Context, addr string) error {
 	return explainJoinError(addr, err)
 }
 
-// explainJoinError converts the error from a failed join into one that can be shown to clients. The
-// result has kind Conflict even if the address is unreachable. Kind Unavailable would make clients
-// retry the request on other nodes.
+// explainJoinError converts the error from a failed join into an error that can be shown to
+// clients. The result has kind Conflict even if the address is unreachable, because clients would
+// retry an Unavailable error on other nodes.
 func explainJoinError(addr string, err error) error {
 	if dialErr, ok := errors.AsType[*port.DialError](err); ok {
 		err = dialErr // its message already includes the address

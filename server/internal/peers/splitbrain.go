@@ -27,17 +27,17 @@ const (
 	// cluster try to reconnect at least every two seconds, so the delay spans more than one
 	// attempt.
 	soloBootstrapDelay = 5 * time.Second
-	// cloneSearchTimeout is the longest time for which a one-node cluster rejects writes at
-	// startup. During this time, the node contacts the --join addresses to find out whether it is a
-	// clone of a running node.
+	// cloneSearchTimeout limits how long a one-node cluster spends at startup checking whether it
+	// is a clone of a running node. The node checks by contacting the --join addresses, and rejects
+	// writes in the meantime.
 	cloneSearchTimeout = 3 * time.Second
 	// addressClaimTTL is how long an addressClaim stays valid after the last connection attempt.
 	addressClaimTTL = 30 * time.Second
 )
 
-// addressClaim records the most recent evidence that this node's address belongs to a member of
-// another cluster. The evidence is a connection from a node of that cluster, which expected to
-// reach its fellow member at this address.
+// addressClaim records that another cluster expects one of its members at this node's address. This
+// node learns of such a claim when a node of that cluster connects and asks for that member. Only
+// the most recent claim is kept.
 type addressClaim struct {
 	mu         sync.Mutex
 	claimant   port.PeerMismatch
@@ -89,7 +89,7 @@ func (n *Network) admitPeerUnlessDataOutdated(node, address string) bool {
 		return true
 	}
 	servers := n.raftNode.Status().Servers
-	if len(servers) == 0 { // don't stop this node yet: Raft has not started, and its log may add members
+	if len(servers) == 0 { // Raft has not started, so it is too early to stop this node: its log may list more members
 		_, stored := n.cfg.Machine.Configuration()
 		return stored == nil || len(raft.DecodeConfiguration(stored).Servers) > 1
 	}
@@ -120,9 +120,9 @@ func (n *Network) bootstrapDelayReason(waited time.Duration) string {
 // CheckSplitBrain returns an error if this node may be running as a second cluster alongside the
 // real cluster. The check applies only while this node is the only member of its cluster.
 func (n *Network) CheckSplitBrain() error {
-	// The order of these checks matters. The search for clones can record a clone at any time until
-	// it finishes. So check first that the search has finished, and only then check whether it
-	// found a clone.
+	// The order of the next two checks matters. First check that the search for clones has
+	// finished, and then check whether it found a clone. In the opposite order, a clone that was
+	// found between the two checks would be missed.
 	if !n.gossip.TriedAllSeeds() && time.Since(n.openedAt) < cloneSearchTimeout && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "node_joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
 	}

@@ -32,7 +32,7 @@ export async function act_on_agents_by_selector({ page, api, visit, runAction, b
   const selector = page.getByLabel("Agent selector");
   await selector.fill("group=web");
   await startAgent("dog").then(async (kill) => button("Call all 4").waitFor().then(kill));
-  await selector.press("Enter"); // the live update must not have cleared the typed selector
+  await selector.press("Enter"); // the typed selector must survive the live update caused by the new agent
   await button("Call all 2").waitFor();
   await page.getByLabel("Payload").fill('{"argv": ["echo", "present"]}');
   await button("Call all 2").click();

@@ -50,9 +50,9 @@ export async function keep_markup_as_text_and_fit_a_phone_in_both_directions({ p
   // The API rejects markup in type and queue names.
   for (const job of [{ type: markup }, { type: "echo", queue: markup }])
     await assert.rejects(api("POST", "/v1/jobs", job), /: 400 /);
-  // The regular expression `without` matches pages that show only names and numbers, or that show
-  // the markup only inside form fields. Every other page must display the markup as text, or the
-  // escaping check would prove nothing.
+  // Check that each page displays the markup as plain text. Otherwise a page could pass the
+  // escaping check just by omitting the markup. The `without` pattern lists the exempt pages, which
+  // show only names and numbers or keep the markup inside form fields.
   const without = /^(runs|schedules|queues|cluster|\w+\/new|schedules\/\w+\/edit)$/;
   await page.setViewportSize({ width: 360, height: 740 });
   const tooWide = [];
@@ -80,7 +80,8 @@ export async function keep_markup_as_text_and_fit_a_phone_in_both_directions({ p
 export async function open_by_their_keys_within_the_size_budget({ page, visit }) {
   await visit("");
   await page.evaluate(() => performance.setResourceTimingBufferSize(5000));
-  // Open the job form last, because it focuses an input that would swallow later shortcuts.
+  // Test the job form's shortcut last. That form focuses a text input, so any later shortcut would
+  // be typed into the input.
   for (const { keys, title } of [...pages.filter((p) => p.icon), ...pages.filter((p) => p.keys && !p.icon)]) {
     for (const key of keys?.split(" ") ?? []) await page.keyboard.press(key);
     await page.getByRole("heading", { level: 1, name: title }).waitFor();

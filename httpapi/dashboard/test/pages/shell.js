@@ -27,7 +27,7 @@ export async function sign_in_sign_out_and_revocation({ page, context, url, clus
   assert.deepEqual(await context.cookies(), []);
 
   await until(async () => (await fetch(url + "/v1/stats", { headers: { Authorization: "Bearer " + guest } })).ok);
-  await page.goto(url + "/#/queues"); // this page does not poll, so only the change stream can detect the revocation
+  await page.goto(url + "/#/queues"); // this page does not poll, so only its change stream can detect that the token is revoked
   await signIn(guest);
   await expectText("No queues yet");
   writeFileSync(cluster.tokenFile, `ann: ${token}\n`);

@@ -39,9 +39,11 @@ async function openTab(url, dir) {
 }
 
 /**
- * Returns a tab's memory footprint and JavaScript heap size in MB, and its numbers of DOM nodes and
- * listeners. If `collect` is true, the function reads the footprint, runs the garbage collector,
- * and then reads the other values.
+ * Measures a tab. Returns the memory footprint in MB, the JavaScript heap size in MB, the number of
+ * DOM nodes and the number of event listeners.
+ *
+ * If `collect` is true, the garbage collector runs after the footprint is measured and before the
+ * other three values are.
  * @param {string} address
  * @param {boolean} collect
  */

@@ -42,8 +42,8 @@ async function load(page, url) {
 }
 
 /**
- * Measures each page's load time in a window that is already open. Each page is loaded three times
- * with an empty cache, and its result is the median.
+ * Returns the load time of each path. Each path is loaded three times with an empty cache, and the
+ * median is used. All loads reuse the same open tab.
  * @param {import("playwright-core").Page} page
  * @param {string} url
  * @param {string[]} paths
@@ -149,9 +149,9 @@ export async function measurePages(cluster, paths) {
       tabs.push({ path, ...(await open(browser, `${cluster.url}/#/${path}`)) });
     }
     await sleep(1000);
-    // A page that follows the event feed has by now sent the same request several times, with
-    // different values of the "after" parameter. Count only the first of those requests as part of
-    // the page load.
+    // Collect the requests that make up each page's initial load. A page that polls the event feed
+    // has already repeated its request with different "after" values, so keep only the first of
+    // those requests.
     const loads = tabs.map(
       (t) =>
         new Map(

@@ -103,7 +103,7 @@ function ActionButton({ of }) {
   const [busy, setBusy] = useState(false);
   if (!hasPermission(of.needs)) return null;
   const run = async () => {
-    if (busy) return; // ignore the click; disabling the button instead would make it lose focus
+    if (busy) return; // ignore clicks while busy; the button stays enabled so that it keeps the focus
     setBusy(true);
     await performAction(of);
     setBusy(false);

@@ -20,8 +20,8 @@ import { parseJson } from "./json.js";
 export const namespace = signal("default");
 
 /**
- * The number of responses with status 401 so far. Whenever the number increases, the dashboard
- * reloads the session. If the token is no longer valid, the dashboard then shows the sign-in page.
+ * Counts the responses with status 401. After each one, the dashboard reloads the session, and
+ * shows the sign-in page if the token is no longer valid.
  */
 export const unauthorizedCount = signal(0);
 
@@ -36,7 +36,7 @@ export class Problem extends Error {
     this.hint = p.hint || "";
     this.reference = p.reference || "";
     this.errors = p.errors || [];
-    /** True if the node or the leader is unavailable. A retry may then succeed. */
+    /** True if the error is temporary because the node or the leader is unavailable. */
     this.temporary = [0, 502, 503, 504].includes(p.status);
   }
 }
@@ -124,9 +124,9 @@ export const getResponse = (path, query, { accept = "*/*", signal, headers } = {
 export const get = (path, query, signal) => send({ method: "GET", path, query: query ?? {} }, signal);
 
 /**
- * Works like get(), but also returns `cost`, which is the time in milliseconds that the node spent
- * searching. The time comes from the Server-Timing header. If the header has no search time, the
- * cost is 0.
+ * Works like get(), but returns the response as `data` together with its `cost`. The cost is the
+ * number of milliseconds that the node spent searching, according to the Server-Timing header. It
+ * is 0 if the header reports no search time.
  * @param {string} path
  * @param {ApiRequest["query"]} query
  * @param {AbortSignal} signal

@@ -5,20 +5,20 @@ import { onChanges, refreshAll } from "./changes.js";
 import { Time } from "./format.js";
 
 /**
- * The fraction of one CPU core that the node may spend on automatically refreshing a single search.
+ * The fraction of one CPU core that automatic refreshes of one search may use on the node. For
+ * example, a search that takes 10 ms is repeated at most every 4 seconds.
  */
 const searchCpuBudget = 1 / 400;
 
 /**
- * The longest delay between refreshes of a slow search that needs no warning, in milliseconds. If
- * the delay is longer, the page warns that the results may be stale.
+ * If a slow search must wait longer than this many milliseconds between refreshes, the page warns
+ * that the results may be stale.
  */
 const staleNoticeAfter = 5000;
 
 /**
- * Has one entry for each slow search whose refresh is currently deferred. Each entry is the time
- * when that search was last refreshed. The entries are in the order in which the searches were
- * deferred.
+ * The last refresh time of each slow search whose next refresh is being delayed. The search that
+ * was delayed first comes first.
  */
 const deferredSearches = signal(/** @type {Date[]} */ ([]));
 
@@ -44,9 +44,11 @@ export function StaleSearchNotice() {
  */
 export function autoRefresh(f, matters, every = Infinity) {
   /**
-   * Records when the previous load finished and how much search time it cost. The `least` field is
-   * the minimum delay before the next refresh of any kind. The `rest` field is a second minimum
-   * delay, which applies only to automatic refreshes.
+   * Describes the previous load:
+   *   - `date` and `at` are when it finished, as a Date and as a performance.now() value.
+   *   - `cost` is the node's search time.
+   *   - `least` is the minimum delay before any further refresh.
+   *   - `rest` is the minimum delay before an automatic refresh.
    */
   let last = { date: new Date(), at: 0, cost: 0, least: 0, rest: 0 };
   let [asked, changed, busy, ended] = [true, false, false, false];

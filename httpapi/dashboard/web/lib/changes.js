@@ -119,8 +119,8 @@ function openChangeStream(where, emit, end) {
       emit({ changes: JSON.parse(/** @type {MessageEvent} */ (e).data) });
     });
     source.onerror = () => {
-      // The CLOSED state means that the node rejected the request. The token may have been revoked,
-      // so trigger a reload of the session.
+      // If the EventSource is CLOSED, the node rejected the request, possibly because the token was
+      // revoked. Incrementing unauthorizedCount makes the dashboard reload the session.
       if (source.readyState === EventSource.CLOSED) unauthorizedCount.value++;
       again();
     };

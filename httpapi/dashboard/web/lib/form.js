@@ -51,8 +51,8 @@ export function initialValue(schema) {
   if (schema.const !== undefined) return schema.const;
   if (typeOf(schema) !== "object") return undefined;
   const fields = Object.entries(schema.properties ?? {}).map(([name, s]) => [name, initialValue(s)]);
-  // Leave out a nested object if it is optional and has no defaults. Otherwise the form would send
-  // {} for that object, which would fail validation if the object had required properties.
+  // Omit each optional nested object that has no default values. Otherwise the form would send it
+  // as {}, and validation would fail if the object has required properties.
   return Object.fromEntries(
     fields.filter(([name, v]) => v !== undefined && (JSON.stringify(v) !== "{}" || schema.required?.includes(name))),
   );
@@ -85,8 +85,8 @@ export function SchemaField(props) {
 
 /** @param {FieldProps} props */
 function ObjectField({ schema, value, onChange, name, required: needed, pointer = "", errors = [] }) {
-  // The user may leave an optional object completely empty. Its required properties therefore
-  // become required only after the user fills in one of its fields.
+  // The user may leave an optional object completely empty, so do not enforce its required
+  // properties until the user fills in at least one of its fields.
   const required = !name || needed || Object.keys(value ?? {}).length ? (schema.required ?? []) : [];
   const entries = Object.entries(schema.properties ?? {}).sort(
     ([a], [b]) => Number(required.includes(b)) - Number(required.includes(a)),

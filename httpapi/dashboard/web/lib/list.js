@@ -36,7 +36,7 @@ export function mergePage(s, part, response, { items, key }) {
   const fresh = /** @type {any[]} */ (response[items]);
   const keys = s.rows.map(key);
   const from = part.after === null ? 0 : keys.indexOf(part.after) + 1;
-  if (from === 0 && part.after !== null) return s; // the row that precedes this page is no longer in the list
+  if (from === 0 && part.after !== null) return s; // the page's position is unknown, because the row before it has left the list
   const lastRow = fresh.at(-1);
   const to = lastRow && response.next_cursor ? keys.indexOf(key(lastRow), from) + 1 : 0;
   const known = to > 0;
@@ -88,8 +88,8 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
     const end = new AbortController();
     let loading = false;
     /**
-     * The time in milliseconds that the node has spent searching since the current refresh began.
-     * If the refresh loads additional pages, their search time is included.
+     * The node's total search time for the current refresh, in milliseconds. It includes any
+     * additional pages that the refresh loads.
      */
     let spent = 0;
     const load = async (/** @type {PageRef} */ part) => {

@@ -39,7 +39,7 @@ export function useResource(path, { query, watch = [], every } = {}) {
         if (end.signal.aborted) return 0;
         const error = /** @type {import("./api.js").Problem} */ (err);
         // If the node is temporarily unavailable, keep showing the old data instead of the error.
-        // While the page is disconnected, the top bar shows how old the data is.
+        // The top bar already shows the age of the data while the page is disconnected.
         set((old) => (old.key === key && old.data !== undefined && error.temporary ? old : { key, error }));
         return 0;
       }

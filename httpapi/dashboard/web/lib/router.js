@@ -22,8 +22,8 @@ addEventListener("hashchange", () => (currentRoute.value = parseLocation()));
  * @param {Record<string, string | undefined>} [query]
  */
 export function link(path, query) {
-  // A resource can be named "new", but a path such as schedules/new opens the creation form.
-  // Percent-encode the "n", so that the link opens the resource named "new" instead of that form.
+  // Encode the name "new" as "%6Eew". Otherwise a link to a schedule named "new" would be
+  // schedules/new, which opens the form for creating a schedule.
   const encode = (/** @type {string | number} */ p) => (p === "new" ? "%6Eew" : encodeURIComponent(p));
   const parts = Array.isArray(path) ? path.map(encode).join("/") : path;
   const given = Object.entries(query || {}).filter((e) => e[1]);

@@ -76,7 +76,7 @@ function Shell() {
 
 /** @param {Event} e */
 function skipToContent(e) {
-  e.preventDefault(); // following the link would overwrite the route in the URL fragment
+  e.preventDefault(); // the link's default action would replace the URL fragment, which holds the current route
   document.getElementById("main")?.focus();
 }
 

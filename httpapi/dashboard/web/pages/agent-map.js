@@ -6,7 +6,7 @@ import { link } from "../lib/router.js";
 import { Card } from "../lib/components.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 
-/** If more agents than this match the selector, the tiles do not show agent IDs. */
+/** Tiles show agent IDs only if at most this many agents match the selector. */
 const maxNamedTiles = 60;
 
 /**

@@ -73,8 +73,7 @@ export default function Events({ query }) {
   const filter = query["filter"] ?? "";
   const [events, setEvents] = useState(/** @type {any[] | null} */ (null));
   const [error, setError] = useState(/** @type {any} */ (null));
-  // How far back the page starts reading events, as a number of Raft log entries before the newest
-  // one.
+  // The page starts reading events this many entries before the end of the Raft log.
   const [back, setBack] = useState(200);
   const [held, setHeld] = useState(false);
   useEffect(() => {
@@ -97,15 +96,14 @@ export default function Events({ query }) {
           const asked = { ...toQuery(filter), namespace: namespace.value, after, limit: pageSize };
           const response = await get("/v1/events", asked, end.signal);
           const fresh = response.events.toReversed();
-          // The Raft log contains the events of all namespaces. The most recent log entries may
-          // therefore have few events that match this page's namespace and filter. If the first
-          // request found only a few events, start farther back in the log.
+          // If the first request found only a few events, start again from farther back. The Raft
+          // log is shared by all namespaces, so its latest entries may contain few events that
+          // match this namespace and filter.
           if (first && n === 1 && fresh.length < 100 && back < maxEvents) return setBack(maxEvents);
           more = Boolean(response.more);
           after = response.next_after || after;
-          // If this loop has loaded maxEvents events and more remain, the page cannot hold them
-          // all. In that case, discard the events loaded so far and skip ahead to the point halfway
-          // between the current position and the end of the Raft log.
+          // The page keeps only maxEvents events. Each time this loop has loaded that many without
+          // catching up, discard them and skip half of the remaining Raft log entries.
           const skips = fresh.length === pageSize && n % (maxEvents / pageSize) === 0;
           if (skips) after = `${Math.ceil((parseInt(after) + (await newest())) / 2)}.0`;
           if (gap && fresh.length) {

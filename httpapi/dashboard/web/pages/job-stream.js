@@ -76,9 +76,9 @@ export function applyStreamParts(state, parts) {
 export function useJobStream(job, attempt) {
   const { id, finished_at: finished } = job;
   const [state, set] = useState(emptyStream);
-  // If a finished job is retried, the job gets a new log, so the stream must be restarted. The
-  // field `n` holds the number of these retries. Incrementing `n` changes the key of the effect
-  // below, so the effect runs again.
+  // Retrying a finished job gives it a new log, so the stream must restart. life.current.n counts
+  // these retries. The count is part of the key of the effect below, so each retry reruns the
+  // effect.
   const life = useRef({ finished, n: 0 });
   const again = life.current.finished && life.current.finished !== finished;
   life.current = { finished, n: life.current.n + (again ? 1 : 0) };

@@ -20,7 +20,8 @@ export function PendingInputs({ run, graph }) {
   const waiting = run.waiting ?? [];
   return waiting.map((w) => {
     if (w.signal) {
-      // Show one form for each signal name, because the server chooses the step that receives it.
+      // Several steps can wait for the same signal name. Show only one form per name, because the
+      // server chooses which step receives the signal.
       const isFirst = waiting.find((other) => other.signal === w.signal) === w;
       return isFirst ? html`<${SignalForm} key=${"signal " + w.signal} waiting=${w} name=${w.signal} />` : null;
     }

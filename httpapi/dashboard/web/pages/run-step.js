@@ -14,7 +14,8 @@ import { stepKindLabel } from "./workflow-graph.js";
 /** @import { Api } from "../lib/api_gen.js" */
 
 /**
- * Describes an error by the values that retry filters and catch handlers can match.
+ * Formats an error's kind, exit code and HTTP status. These are the values that a workflow's retry
+ * filters and catch handlers can match.
  * @param {Api<"RunError"> | undefined} e
  */
 export const errorCodes = (e) =>
@@ -92,7 +93,8 @@ export function StepDetails({ run, id, graph }) {
 }
 
 /**
- * Explains why a run has no state for a step.
+ * Returns the text to show for a step that is missing from run.steps, for example because the step
+ * has not started or is inside a loop.
  * @param {Api<"Run">} run
  * @param {string} id
  * @param {import("./workflow-layout.js").Step[]} graph

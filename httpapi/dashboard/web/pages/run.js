@@ -49,8 +49,9 @@ function RunDetails({ run, step, reload }) {
   const chosen = step ?? defaultStepId(run);
   const graph = run.graph ?? run.steps.map((/** @type {any} */ s) => ({ id: s.id, kind: "" }));
   const open = !terminalStates.includes(run.state);
-  // Each iteration of a loop is a separate run, so this run does not change when a step inside a
-  // loop starts or stops waiting.
+  // Poll if a nested step can wait for an approval or a signal. Each loop iteration is a separate
+  // run, so the change stream reports no change to this run when a step inside a loop starts or
+  // stops waiting.
   const polls = open && (run.graph ?? []).some((s) => s.parent && (s.approval || s.signal));
   useEffect(() => {
     if (!polls) return;
@@ -116,7 +117,8 @@ function RunDetails({ run, step, reload }) {
 function RunActions({ run, open }) {
   const to = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/runs/${run.id}/` + verb });
   const name = `Run ${run.id}`;
-  // An iteration of a loop is paused, resumed and retried through the run that contains the loop.
+  // A run that is one iteration of a loop cannot be paused, resumed or retried by itself. The user
+  // performs these actions on the run that contains the loop.
   const isIteration = !!run.loop_step;
   const retryable = !open && run.state !== "completed" && !isIteration;
   return html`<${Actions}

@@ -18,7 +18,7 @@ import { Calendar } from "./schedule-calendar.js";
 /** The most commonly used job fields. The others are listed under "More job options". */
 const commonTemplateFields = ["type", "payload", "queue", "max_attempts", "timeout"];
 
-/** The fields that replace the job template in a schedule that starts a workflow. */
+/** A schedule that starts a workflow has these fields instead of a job template. */
 const workflowFields = ["workflow", "input"];
 
 const examples = ["*/15 * * * *", "0 9 * * mon-fri", "@daily", "@every 90s", "0 8 1 * *"];

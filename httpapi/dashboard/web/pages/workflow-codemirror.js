@@ -29,9 +29,9 @@ const theme = EditorView.theme({
 });
 
 /**
- * When the user types over selected text, this handler lets CodeMirror, rather than the browser,
- * perform the replacement. If Chromium replaced the text itself, it would add an inline style to
- * preserve the old text's color, and the Content Security Policy forbids inline styles.
+ * Makes CodeMirror, rather than the browser, replace the selection when the user types over it.
+ * Chromium would add an inline style to preserve the old text's color, and the Content Security
+ * Policy forbids inline styles.
  */
 const replaceSelectionOnInput = EditorView.domEventHandlers({
   beforeinput({ inputType, data }, view) {

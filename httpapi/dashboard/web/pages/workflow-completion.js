@@ -22,8 +22,8 @@ function expandSchema(s) {
 }
 
 /**
- * Returns the nested YAML keys that lead to the last value in the text. The outermost key comes
- * first.
+ * Returns the path of YAML keys that leads to the last value in the text. For example, "retry:
+ * {max: 3}" has the path ["retry", "max"].
  * @param {string} text
  */
 function keysAtEnd(text) {

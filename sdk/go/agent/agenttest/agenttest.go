@@ -55,9 +55,10 @@ type Job struct {
 	// planned time.
 	Schedule string
 	Tick     time.Time
-	// Batch is the ID of the batch that contains the job. CallbackOf simulates a batch callback,
-	// which is a job that is created when a batch completes. CallbackOf is the ID of the completed
-	// batch.
+	// Batch is the ID of the batch that contains the job.
+	//
+	// Set CallbackOf to the ID of a batch to simulate that batch's callback job, which the cluster
+	// creates when the batch completes.
 	Batch, CallbackOf job.ID
 	// IsCall invokes the handler as a call instead of a job. Values that the handler passes to Send
 	// appear in Outcome.Parts. A call uses only the fields Type, Payload, PayloadBytes, Timeout and
@@ -258,8 +259,9 @@ func (at *Attempt) Drop() {
 	at.node.sendCancel("", true)
 }
 
-// LoseLease disconnects the agent from the cluster. Once four fifths of Job.Lease have passed since
-// the last heartbeat, the handler's context is cancelled with the cause [agent.ErrLeaseLost].
+// LoseLease disconnects the agent from the cluster, so that the agent cannot renew its lease. The
+// handler's context is cancelled with the cause [agent.ErrLeaseLost] when 80% of Job.Lease has
+// passed since the last heartbeat.
 func (at *Attempt) LoseLease() {
 	at.waitForStart()
 	at.node.partition()

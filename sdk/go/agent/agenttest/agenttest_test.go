@@ -184,8 +184,9 @@ func TestRunAsCall(t *testing.T) {
 		if got := agenttest.Run(t, count, agenttest.Job{IsCall: true, Payload: 0, Timeout: time.Hour}); got.State != "timed_out" {
 			t.Errorf("got %+v", got)
 		}
-		// A stopped agent still replies to the caller, so the state is "cancelled". A disconnected
-		// agent cannot reply, so the state is empty.
+		// Interrupt the call in two ways. After Stop, the agent still replies to the caller, so the
+		// state is "cancelled". After LoseLease, the agent is disconnected and cannot reply, so the
+		// state is empty.
 		for want, end := range map[string]func(*agenttest.Attempt){"cancelled": (*agenttest.Attempt).Stop, "": (*agenttest.Attempt).LoseLease} {
 			at = agenttest.Start(t, count, agenttest.Job{IsCall: true, Payload: 0})
 			end(at)

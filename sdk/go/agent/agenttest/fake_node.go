@@ -261,14 +261,14 @@ func (n *fakeNode) handleDisconnect(ws *websocket.Conn) {
 		n.currentConn = nil
 		n.markDisconnected()
 	}
-	if n.isCall && !n.hasResult { // no reply can arrive after a disconnect
+	if n.isCall && !n.hasResult { // a call's reply cannot arrive on a later connection, so stop waiting for it
 		n.hasResult = true
 		close(n.resultReady)
 	}
 }
 
-// markDisconnected replaces sessionReadyCh with a new, open channel if the current channel is
-// already closed.
+// markDisconnected resets sessionReadyCh, so that waiting on it blocks until the agent's next
+// handshake.
 func (n *fakeNode) markDisconnected() {
 	select {
 	case <-n.sessionReadyCh:
@@ -277,8 +277,8 @@ func (n *fakeNode) markDisconnected() {
 	}
 }
 
-// sendCancel waits for a connection and then cancels the job or call. If drop is set, it revokes
-// the job instead.
+// sendCancel cancels the job or call. If drop is set, a job is revoked instead. sendCancel first
+// ends any simulated partition and waits for the agent to connect.
 func (n *fakeNode) sendCancel(reason string, drop bool) {
 	select {
 	case <-n.allowConnections():

@@ -67,8 +67,8 @@ var (
 	)
 	// globalUnicastIPv6 is the IPv6 range that is allocated for the public internet.
 	globalUnicastIPv6 = netip.MustParsePrefix("2000::/3")
-	// An IPv6 address in these ranges contains an IPv4 address, which is the real destination (RFC
-	// 6052, RFC 3056). isPublicAddr therefore checks the IPv4 address.
+	// An IPv6 address in these ranges embeds the IPv4 address of the real destination (RFC 6052,
+	// RFC 3056). isPublicAddr therefore checks the embedded address.
 	nat64Prefix     = netip.MustParsePrefix("64:ff9b::/96")
 	sixToFourPrefix = netip.MustParsePrefix("2002::/16")
 )

@@ -24,7 +24,7 @@ func TestHandlers(t *testing.T) {
 		name, typ, payload string
 		mod                func(*wire.Dispatch)
 		result, bytes      string
-		kind, message      string // expected failure; the actual message must contain this message
+		kind, message      string // expected error kind, and a substring of the expected error message
 		permanent          bool
 	}{
 		{name: "echo returns JSON unchanged", typ: "echo", payload: `{"a": [1,  2]}`, result: `{"a": [1,  2]}`},

@@ -59,9 +59,9 @@ type ExecConfig struct {
 // copy, Main acts as the supervisor and then exits the process.
 func Main() { supervise.Main() }
 
-// previousAgentTimeout limits how long a starting agent waits for leftover programs to exit. These
-// programs were started by an earlier agent with the same ID, and they are killed when their lease
-// expires. The timeout therefore equals the default lease duration.
+// previousAgentTimeout limits how long a starting agent waits for programs that an earlier agent
+// with the same ID left running. Those programs are killed when the earlier agent's lease expires,
+// so the timeout equals the default lease duration.
 const previousAgentTimeout = 15 * time.Second
 
 // RegisterExec adds the "exec" handler to the agent. With this handler, anyone who can submit jobs
@@ -315,8 +315,9 @@ func (h *execHandler) buildResult(ctx context.Context, payload *execPayload, p *
 		h.cfg.Log.Error("a program's supervisor process was killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
 		return nil, &agent.Error{Kind: "supervisor_killed", Message: p.failureMessage(text)}
 	}
-	// Return an error if the program was stopped. If a call was cancelled, return an error even if
-	// its program exited normally, because a slow caller may not have received all of the output.
+	// Return an error if the program was stopped. A cancelled call also fails if its program had
+	// already exited normally. The caller may have been reading slowly, so it may not have received
+	// all of the output.
 	if cause := context.Cause(ctx); p.exitStatus.Stopped || cause != nil && p.job.IsCall() {
 		switch {
 		case errors.Is(cause, errPayloadTimeout):

@@ -135,8 +135,8 @@ func (h *execHandler) buildCommand(payload *execPayload, p *execProcess) (*super
 		if path, err = exec.LookPath(path); err != nil {
 			return nil, err
 		}
-		// Make the path absolute, because the program may start in a different directory. If the
-		// PATH entry is relative, LookPath resolved it against the agent's working directory.
+		// LookPath can return a path that is relative to the agent's working directory. Make it
+		// absolute, because the program may start in a different directory.
 		if path, err = filepath.Abs(path); err != nil {
 			return nil, err
 		}

@@ -53,8 +53,8 @@ func startAgentProcess(t *testing.T, change func(*exec.Cmd)) *agentProcess {
 }
 
 // shellScriptPayload returns an exec payload that runs a shell script. It replaces MARK in the
-// script with argvMarker, which is a valid argument for sleep. The script can read its own source
-// text from $0.
+// script with argvMarker, so "sleep MARK" starts a process that livePIDs can find. The script's own
+// text is passed as $0, so that the script can start copies of itself.
 func (p *agentProcess) shellScriptPayload(text string) string {
 	text = strings.ReplaceAll(text, "MARK", p.argvMarker)
 	return fmt.Sprintf(`{"argv":["sh","-c",%q,%q]}`, text, text)
@@ -90,8 +90,9 @@ func (p *agentProcess) waitForProcesses(count int) {
 	}
 }
 
-// runawayScript ignores SIGTERM and hides its children: one in a new session, one as a daemon with
-// redirected streams and one with an empty environment. It creates 6 processes.
+// runawayScript creates 6 processes that try to survive termination. It ignores SIGTERM and hides
+// its children in three ways: in a new session, as a daemon with redirected streams, and with an
+// empty environment.
 const runawayScript = `trap '' TERM
 setsid sh -c 'trap "" TERM; sleep MARK; :' &
 setsid sh -c '(setsid sleep MARK </dev/null >/dev/null 2>&1 &)' &
@@ -194,9 +195,9 @@ func TestExecAfterAStopReportsNothing(t *testing.T) {
 	_ = p.cmd.Process.Signal(syscall.SIGSTOP)
 	p.waitForProcesses(0)
 	_ = p.cmd.Process.Signal(syscall.SIGCONT)
-	// The agent may renew its lease before it notices that the program was killed. Even then, the
-	// agent must not report a result for the program's job, because the cluster decides what
-	// happens to that job.
+	// The program was killed because the lease expired while the agent was suspended. The agent
+	// must not report a result for that job, even if it renews its lease before it notices the
+	// kill. To check this, dispatch a second job and expect its result to be the first to arrive.
 	for p.dispatchJob("echo", `1`); ; {
 		m := <-p.fromAgent
 		if m.Result != nil && m.Result.Job == 2 {

@@ -267,9 +267,9 @@ func TestExec(t *testing.T) {
 	}
 }
 
-// newPIDCollector returns a list of PIDs and a message callback that appends the PIDs logged by
-// helper processes to that list. When the list reaches count PIDs, the callback calls the "then"
-// function.
+// newPIDCollector returns a list of PIDs and a message callback that fills the list. The callback
+// looks for the "pid N" log lines that helper processes write. Once it has collected "count" PIDs,
+// it calls the "then" function.
 func newPIDCollector(count int, then func()) (*[]int, func(wire.Message)) {
 	var ids []int
 	return &ids, func(m wire.Message) {

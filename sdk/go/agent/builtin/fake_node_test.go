@@ -213,8 +213,8 @@ func decodeResult[R any](t *testing.T, o jobOutcome) (r R) {
 	return r
 }
 
-// assertFailure checks that the job failed with the given kind and a message that contains
-// substring.
+// assertFailure checks that the job failed with the given error kind, and that the error message
+// contains the given substring.
 func assertFailure(t *testing.T, o jobOutcome, kind, substring string) {
 	t.Helper()
 	if o.Error == nil || o.Error.Kind != kind || !strings.Contains(o.Error.Message, substring) {

@@ -243,8 +243,8 @@ func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*
 	return l, nil
 }
 
-// sortsAfterInWalk reports whether the path "name" comes later than the path "after" in the order
-// that fs.WalkDir uses. It also returns true if "after" is empty.
+// sortsAfterInWalk reports whether fs.WalkDir visits the first path later than the second. It
+// returns true if the second path is empty.
 func sortsAfterInWalk(name, after string) bool {
 	return after == "" || slices.Compare(splitPath(name), splitPath(after)) > 0
 }
@@ -335,7 +335,7 @@ func (f *fileHandler) handleDelete(_ context.Context, j *agent.Job[job.JSON]) (a
 	if p.Recursive {
 		err = f.rootDir.RemoveAll(name)
 	} else if err = f.rootDir.Remove(name); errors.Is(err, fs.ErrNotExist) {
-		err = nil // an earlier attempt may have deleted it
+		err = nil // not an error: an earlier attempt of this job may have deleted the file
 	}
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)

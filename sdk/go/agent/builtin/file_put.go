@@ -141,9 +141,8 @@ func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *filePutPay
 	if p.Offset == 0 {
 		f.removeStaleParts(dir, partFilePrefixFor(p.Path), path.Base(name))
 	}
-	// The part file may already exist, and someone may have replaced it with a symbolic link.
-	// Before writing, check that the opened file is a regular file and that the path refers to it
-	// directly.
+	// The part file may already exist, and someone may have replaced it with a symbolic link. So
+	// after opening it, check that it is a regular file and was not reached through a link.
 	file, err := f.rootDir.OpenFile(name, os.O_RDWR|os.O_CREATE|openNonblockFlag, 0o600)
 	if err != nil {
 		return nil, err
@@ -158,7 +157,7 @@ func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *filePutPay
 	}
 	r := &FilePutResult{Path: p.Path, Received: min(info.Size(), *p.Size)}
 	if p.Offset > r.Received {
-		return r, nil // the client must resume from r.Received
+		return r, nil // this part would leave a gap, so skip it; the client must resume from r.Received
 	}
 	if _, err := file.WriteAt(p.Data, p.Offset); err != nil {
 		return nil, err

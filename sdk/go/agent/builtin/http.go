@@ -36,9 +36,10 @@ const (
 	// maxResponseBodyBytes limits the size of a response body. The limit is half the maximum result
 	// size, because the result also needs room for the headers and for encoding overhead.
 	maxResponseBodyBytes = job.MaxPayloadBytes / 2
-	// These constants limit the memory used for reading large response bodies to 32 MiB in total. A
-	// body is large once it reaches smallResponseBytes. The handler reads at most
-	// maxConcurrentLargeResponses large bodies at a time, and the others wait.
+	// These constants limit the memory used for reading large response bodies. A body counts as
+	// large once it reaches smallResponseBytes. The handler reads at most
+	// maxConcurrentLargeResponses large bodies at a time, for a total of 32 MiB. Other large bodies
+	// wait their turn.
 	smallResponseBytes          = 16 << 10
 	maxConcurrentLargeResponses = 64
 	// maxRetryAfter caps the delay that a Retry-After header can request.
@@ -201,9 +202,9 @@ func validHeader(name, value string) bool {
 	}) && !strings.ContainsFunc(value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f })
 }
 
-// checkRedirect enforces the redirect limit and protects credentials. If a redirect leads to
-// another host or from HTTPS to HTTP, checkRedirect removes the payload's headers from the new
-// request, except for a few that carry no credentials.
+// checkRedirect enforces the redirect limit and keeps credentials from leaking. If a redirect leads
+// to another host or from HTTPS to HTTP, it removes the headers that the payload set. It keeps only
+// Accept, Accept-Language, Content-Type and User-Agent.
 func (p *httpPayload) checkRedirect(next *http.Request, before []*http.Request) error {
 	limit := defaultMaxRedirects
 	if p.MaxRedirects != nil {

@@ -12,9 +12,8 @@ import (
 
 // Limits holds the resource limits of a program run by exec. A zero field means no limit.
 type Limits struct {
-	// Memory limits the total memory of the program and its descendants. A total limit requires the
-	// cgroup memory controller. Without that controller, the limit applies to each process
-	// separately.
+	// Memory limits the total memory of the program and its descendants, using the cgroup memory
+	// controller. If that controller is unavailable, the limit applies to each process separately.
 	Memory Size `json:"memory"`
 	// CPUs limits the number of CPU cores in use, and Processes limits the number of processes.
 	// Each limit applies to the program and its descendants together, and requires cgroups.
@@ -67,9 +66,9 @@ func (l *Limits) validate() error {
 	return nil
 }
 
-// boundedBy applies the agent's limits (ceiling) to the requested limits (l) and returns the
-// result. A limit that was not requested defaults to the agent's limit. If a requested limit is
-// higher than the agent's limit, boundedBy returns an error.
+// boundedBy checks the limits that a job requested (l) against the agent's limits (ceiling), and
+// returns the limits to use. Each limit that the job left unset takes the agent's value. boundedBy
+// returns an error if the job requested more than the agent allows.
 func (l Limits) boundedBy(ceiling Limits) (Limits, error) {
 	var err error
 	reject := func(name string, requested, allowed any) {

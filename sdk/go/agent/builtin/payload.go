@@ -36,7 +36,7 @@ func decodeStrict(payload job.JSON, v any) error {
 		err = errors.New("unexpected data after the object")
 	}
 	if e, ok := errors.AsType[*agent.Error](err); ok {
-		return agent.Permanent(e) // the error came from a nested call to decodeStrict
+		return agent.Permanent(e) // a field's UnmarshalJSON has already built a job error, so keep it
 	}
 	if t, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		if t.Field == "" {
@@ -63,8 +63,8 @@ func jsonFieldNames(t reflect.Type) (names []string) {
 	return names
 }
 
-// decodePayload decodes the job's payload into v. example is a valid payload to show in error
-// messages.
+// decodePayload decodes the job's payload into v. If the payload is raw bytes instead of JSON, the
+// error message shows the "example" argument as a valid payload.
 func decodePayload(j *agent.Job[job.JSON], v any, example string) error {
 	if len(j.PayloadBytes) > 0 {
 		return badPayloadError("is raw bytes; it must be an object such as %s", example)

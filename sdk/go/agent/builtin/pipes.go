@@ -60,9 +60,9 @@ const maxPipeBytes = 1 << 20
 
 // copyOutput copies data from the pipe to w until it reaches EOF or the pipe's deadline passes.
 //
-// After the deadline, copyOutput still copies the data that is left in the pipe's buffer. If w is
-// slow, a program can exit before all of its output has been read. Stopping at the deadline would
-// lose that output.
+// When the deadline passes, copyOutput also copies whatever is left in the pipe's buffer. That data
+// would otherwise be lost when w is slow, because the program can exit before all of its output has
+// been read.
 func copyOutput(w io.Writer, pipe *os.File) {
 	if _, err := io.Copy(w, pipe); !errors.Is(err, os.ErrDeadlineExceeded) {
 		return
@@ -90,9 +90,8 @@ func (p *stdioPipes) closeChildEnds() {
 	}
 }
 
-// drainAndClose waits for the remaining output and closes the pipes. It stops waiting for EOF after
-// the timeout. An unrelated process may be holding a pipe open, in which case EOF might never
-// arrive.
+// drainAndClose waits for the remaining output and closes the pipes. It waits for EOF only until
+// the timeout, because EOF never arrives while an unrelated process holds a pipe open.
 func (p *stdioPipes) drainAndClose(timeout time.Duration) {
 	p.closeChildEnds()
 	timer := time.NewTimer(timeout)

@@ -87,8 +87,8 @@ type ServiceStatus struct {
 	Result string `json:"result,omitempty"`
 }
 
-// run performs action on the payload's unit and returns the unit's new status. If action is empty,
-// it only reads the status.
+// run performs an action, such as "restart", on the unit named in the payload, and returns the
+// unit's new status. If the action is empty, run only reads the status.
 func (s *serviceHandler) run(ctx context.Context, j *agent.Job[job.JSON], action string) (*ServiceStatus, error) {
 	var p struct {
 		Unit string `json:"unit"`
@@ -167,7 +167,7 @@ func readUnitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*Service
 	s := &ServiceStatus{Unit: unit}
 	set := func(to any, name string) {
 		if v, ok := p[name]; ok {
-			_ = godbus.Store([]any{v}, to) // ignore errors, because the type can vary by systemd version
+			_ = godbus.Store([]any{v}, to) // skip a property of an unexpected type; types can vary by systemd version
 		}
 	}
 	set(&s.Description, "Description")

@@ -45,9 +45,11 @@ func newFakeSystemd(t *testing.T) *fakeSystemd {
 	return s
 }
 
-// serve exports the fake D-Bus objects to the client connected on c. The fake is itself built on a
-// D-Bus client connection, so both sides expect to authenticate with a server. A proxy between them
-// therefore acts as that server for each side.
+// serve exports the fake D-Bus objects to the client connected on c.
+//
+// The fake uses the D-Bus client library too, so both ends are clients that expect to authenticate
+// with a server. A goroutine between them plays that server: it authenticates each end and then
+// copies data in both directions.
 func (s *fakeSystemd) serve(t *testing.T, c net.Conn) {
 	ours, theirs := net.Pipe()
 	conn, err := dbus.NewConn(ours)

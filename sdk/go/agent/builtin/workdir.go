@@ -116,16 +116,18 @@ func (w *workdir) writeFile(name string, data []byte) error {
 	return w.chown(name)
 }
 
-// escapesDir reports whether name is unsafe to use as the path of a file in a directory. A safe
-// name is a relative path that stays inside the directory and contains no backslash or NUL byte. A
-// name that refers to the directory itself counts as unsafe.
+// escapesDir reports whether name is unsafe to use as the path of a file inside a directory. A name
+// is unsafe if it is absolute, leads out of the directory, refers to the directory itself, or
+// contains a backslash or a NUL byte.
 func escapesDir(name string) bool {
 	return !filepath.IsLocal(name) || path.Clean(name) == "." || strings.Contains(name, "\\") || strings.ContainsRune(name, 0)
 }
 
-// collectOutputs reads the files that match the patterns. The program controls these files, so the
-// agent cannot trust them. collectOutputs therefore does not follow symbolic links that lead out of
-// the directory. If the program ran as another user, that user must also own each file.
+// collectOutputs reads the files that match the patterns.
+//
+// The program could use links to trick the agent into reading other files. collectOutputs therefore
+// does not follow symbolic links that lead out of the directory. If the program ran as another
+// user, collectOutputs also requires each file to belong to that user.
 func (w *workdir) collectOutputs(patterns []string) (map[string]textOrBase64, error) {
 	files := make(map[string]textOrBase64)
 	left := int64(job.MaxPayloadBytes)

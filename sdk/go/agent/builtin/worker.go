@@ -34,8 +34,8 @@ type WorkerConfig struct {
 // workerHelloTimeout is how long a new worker process has to announce its job types.
 const workerHelloTimeout = 30 * time.Second
 
-// minStableUptime separates early crashes from ordinary exits. If a process exits after running for
-// at least this long, the restart backoff is reset.
+// minStableUptime is how long a process must run for its exit not to count as an early crash. An
+// exit after this time resets the restart backoff.
 const minStableUptime = 10 * time.Second
 
 // Worker manages the processes of an external program that handles jobs. The program may be written

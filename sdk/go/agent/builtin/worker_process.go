@@ -42,8 +42,9 @@ type workerProcess struct {
 	// assignedJob is the job that the process is running, or nil while the process is idle.
 	// jobMessages receives the process's messages about that job.
 	//
-	// jobChanged is closed when assignedJob changes. The process's deadline comes from the job's
-	// lease, so the deadline must then be recalculated.
+	// jobChanged is closed when assignedJob changes. This tells the callers of leaseDeadline to get
+	// a new deadline, because the time at which the process must be killed depends on the job's
+	// lease.
 	assignedJob   *agent.RawJob
 	jobMessages   chan workerMessage
 	jobChanged    chan struct{}
@@ -149,10 +150,10 @@ func (p *workerProcess) leaseDeadline() (supervise.Time, <-chan struct{}) {
 	return now.Add(left), eitherClosed(changed, p.jobChanged)
 }
 
-// eitherClosed returns a channel that is closed as soon as either argument is closed.
+// eitherClosed returns a channel that is closed as soon as a or b is closed.
 //
-// The goroutine that it starts does not leak, because one of the arguments is always the process's
-// jobChanged channel, which is closed when the current job finishes.
+// It starts a goroutine that runs until then. The goroutine does not leak, because the caller
+// passes jobChanged, which is closed when the current job finishes.
 func eitherClosed(a, b <-chan struct{}) <-chan struct{} {
 	c := make(chan struct{})
 	go func() {
@@ -240,7 +241,7 @@ func (w *workerMessage) forwardTo(j *agent.RawJob) {
 	case w.Progress != nil:
 		j.Progress(*w.Progress, w.Message)
 	case w.Part != nil:
-		_ = j.Send(w.Part) // if the caller is gone, the job is cancelled anyway
+		_ = j.Send(w.Part) // ignore the error; if the call's client has disconnected, the handler is cancelled anyway
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// maxEarlierErrorBytes limits the length of the error messages that a tick keeps for its earlier
-// attempts. The last attempt's message is not shortened.
+// maxEarlierErrorBytes limits the error message of an attempt that has been retried. When a new
+// attempt starts, the previous attempt's message is truncated to this size.
 const maxEarlierErrorBytes = 1 << 10
 
 // Attempt is one execution of a tick's job.
@@ -78,9 +78,9 @@ func (r *Runner) startRunnableAttempts(ctx context.Context) error {
 
 // nextRunnable returns the schedule's first tick whose job may start, or nil.
 //
-// While the disk quota is exceeded, only the oldest unacknowledged tick may start. That tick is
-// exempt because no disk space can be freed until it has finished. A tick's file is deleted only
-// after the tick has been reported, and ticks are reported in order.
+// While the disk quota is exceeded, only the oldest unacknowledged tick may start. Blocking that
+// tick too would cause a deadlock: space is freed only when finished ticks are reported, and ticks
+// are reported in order.
 func (r *Runner) nextRunnable(s *schedule, now job.Time) *tickEntry {
 	for _, e := range s.unfinishedTicks {
 		if r.cancelByRunningTick[e] == nil && e.NotBefore <= now && (!r.diskQuotaExceeded() || e == s.unackedTicks[0]) {
@@ -157,7 +157,7 @@ func (e *tickEntry) countOutcomeAndPlanRetry(result *wire.Result) (job.Duration,
 	}
 	e.FailureCount++
 	f, filter := result.Error, e.Spec.Retry
-	switch result.Outcome { // apply the retry filters as the cluster does
+	switch result.Outcome { // match the cluster: cancelled attempts ignore filter.On, and excess snoozes ignore all filters
 	case job.OutcomeCancelled.String():
 		filter.On = nil
 	case job.OutcomeSnoozed.String():
@@ -186,8 +186,8 @@ func (r *Runner) supersede(e *tickEntry) {
 	r.finishWithoutRunning(e, job.TickSkipped, "superseded by a newer tick before it started")
 }
 
-// finishWithoutRunning finishes a job that is not currently running. If the job never started, the
-// job is removed from the tick, and only the given action and reason are stored in the tick.
+// finishWithoutRunning finishes a tick whose job is not currently running. If the job never
+// started, the tick records the given action and reason instead of a job.
 func (r *Runner) finishWithoutRunning(e *tickEntry, action job.TickAction, reason string) {
 	if e.lastAttempt() == nil {
 		e.Tick.Job, e.Tick.Action, e.Tick.Reason = nil, action.String(), reason

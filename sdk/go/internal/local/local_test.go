@@ -49,8 +49,8 @@ func (f *runnerFixture) must(err error) {
 
 func (f *runnerFixture) minutesSinceStart(ms int64) int64 { return (ms - int64(f.startedAt)) / 60_000 }
 
-// startRunner starts a Runner. After killRunner is called, none of that Runner's writes reach the
-// disk.
+// startRunner starts a Runner and sets f.killRunner, which simulates a crash: the killed Runner
+// writes nothing more to disk.
 func (f *runnerFixture) startRunner() {
 	r, err := Open(f.cfg)
 	f.must(err)
@@ -91,8 +91,8 @@ func (f *runnerFixture) deliverToRunner(m wire.Message) {
 	synctest.Wait()
 }
 
-// sendSchedules delivers a new revision of the schedule to the Runner. The message is one that a
-// leader would send before it has recorded any of the schedule's ticks.
+// sendSchedules delivers a new revision of the schedule to the Runner. The message states that the
+// cluster has not recorded any of the schedule's ticks yet.
 func (f *runnerFixture) sendSchedules() {
 	f.scheduleRow.Rev++
 	text, err := json.Marshal(&f.scheduleRow)
@@ -171,8 +171,9 @@ func TestRunner(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		setup, play func(*runnerFixture)
-		// executed lists the minute of each attempt's tick, followed by "+" if the attempt received
-		// a checkpoint. reported summarizes the ticks that are expected in the reports.
+		// executed lists the expected attempts, each as the minute of its tick, such as "1 4 5". A
+		// "+" marks an attempt that received a checkpoint. The reported field summarizes the
+		// expected reports, such as "1 completed, 2-3 missed".
 		executed, reported string
 	}{
 		{

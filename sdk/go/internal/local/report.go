@@ -25,9 +25,9 @@ type tickReport struct {
 	schedule       *schedule
 	sentAt         time.Time
 	resendBackoff  time.Duration
-	// lastReportedScheduleIndex identifies the schedule that was reported last, as an index into
-	// Runner.schedules. The next report starts with the following schedule, so that the schedules
-	// take turns.
+	// lastReportedScheduleIndex is the index in Runner.schedules of the schedule that was reported
+	// last. Schedules are reported in round-robin order, so the search for the next report starts
+	// after this index.
 	lastReportedScheduleIndex int
 }
 

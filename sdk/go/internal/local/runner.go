@@ -59,8 +59,8 @@ type Runner struct {
 	loopWake          chan struct{}
 
 	schedules []*schedule
-	// scheduleListVersion is the version of the leader's schedule list that was last applied. It is
-	// empty until a list has been applied successfully.
+	// scheduleListVersion is the version of the last schedule list that the runner received from
+	// the leader and applied. It is empty until a list has been applied successfully.
 	scheduleListVersion  string
 	schedulesRequestedAt time.Time
 	openedAt             time.Time
@@ -183,9 +183,8 @@ func (r *Runner) Drain() <-chan struct{} {
 	return r.drained
 }
 
-// Drained returns a channel that is closed when the runner has finished draining. The Drain and
-// Abort methods return the same channel. Unlike those methods, Drained never blocks and does not
-// start a drain.
+// Drained returns the same channel as Drain and Abort, but does not start a drain and never blocks.
+// The channel is closed when the runner has finished draining.
 func (r *Runner) Drained() <-chan struct{} { return r.drained }
 
 // Abort is like Drain, but also cancels the running attempts with the given cause.

@@ -21,8 +21,8 @@ type storedSchedule struct {
 	// ReceivedAt is when the schedule was first stored in this directory, according to the leader's
 	// clock.
 	//
-	// Ticks planned before this time never fire, because they may have run already. The agent may
-	// have run them and then lost the directory in which it recorded them.
+	// Ticks planned before this time never fire, and are reported as unknown. The agent may already
+	// have run them and recorded them in an earlier directory that has since been lost.
 	ReceivedAt job.Time `json:"adopted,omitzero"`
 	// ResumedAt is when the last pause ended. TimesChangedAt is when the schedule's tick times last
 	// changed.
@@ -91,8 +91,8 @@ func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
 	return nil
 }
 
-// applyOverlapPolicy handles a tick that would fire while earlier jobs of the schedule are
-// unfinished.
+// applyOverlapPolicy is called when t is due while earlier jobs of the schedule are unfinished.
+// Depending on the policy, it lets t fire, marks t as skipped, or cancels the earlier jobs.
 func (r *Runner) applyOverlapPolicy(s *schedule, t *model.Tick) {
 	newest := s.unfinishedTicks[len(s.unfinishedTicks)-1].plannedAt.String()
 	switch s.Row.Overlap {
@@ -129,9 +129,9 @@ func (r *Runner) enqueueTick(s *schedule, t model.Tick) error {
 	return nil
 }
 
-// appendTick adds a tick that is already on disk to the queue, and advances the cursor to the time
-// given by the "through" parameter. Normally, the caller passes the tick's planned time. If e
-// summarizes a range of skipped ticks, the caller passes the last planned time in that range.
+// appendTick adds a tick that is already on disk to the schedule's queue, and advances the cursor
+// to the given time. That time is normally the tick's planned time. If e represents a range of
+// skipped ticks, it is the planned time of the last tick in the range.
 func (s *schedule) appendTick(e *tickEntry, through job.Time) {
 	s.Cursor = max(s.Cursor, through)
 	s.unackedTicks = append(s.unackedTicks, e)
@@ -184,7 +184,7 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
 		if err := r.saveSchedule(&s.storedSchedule); err != nil {
 			return err
 		}
-		if err := r.loadTicks(s); err != nil { // if the schedule's file was corrupt, its tick files may still exist
+		if err := r.loadTicks(s); err != nil { // tick files may remain from an earlier copy of this schedule whose own file was corrupt
 			return err
 		}
 		r.schedules = append(r.schedules, s)

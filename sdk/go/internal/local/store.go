@@ -111,11 +111,11 @@ func (r *Runner) accountAndUnloadIfFinished(e *tickEntry, size int) {
 	}
 }
 
-// removeTicks removes the schedule's first n ticks and deletes their files. Before deleting the
-// schedule's only remaining tick file, it saves the cursor in the schedule's file. If that save
-// fails, it keeps the tick file.
+// removeTicks removes the schedule's first n ticks and deletes their files.
 //
-// A leftover tick file is harmless. After a restart, the agent just reports that tick again.
+// The newest tick file also records the schedule's cursor. Before deleting that file, removeTicks
+// therefore saves the cursor in the schedule's file. If the save fails, it keeps the tick file.
+// This is harmless: after a restart, the agent just reports that tick again.
 func (r *Runner) removeTicks(s *schedule, n int) {
 	for i, e := range s.unackedTicks[:n] {
 		r.tickBytesOnDisk -= e.diskBytes

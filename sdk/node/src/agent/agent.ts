@@ -81,8 +81,9 @@ export class Agent {
 	readonly #capabilities: { type: string; version?: string }[] = [];
 	#session: Session | undefined;
 	/**
-	 * The session whose heartbeats are not being acknowledged, if any. It is set while the agent
-	 * probes the nodes to decide whether to close that session.
+	 * The session that `#closeIfUnresponsive` is currently checking, if any. The check probes the
+	 * nodes and can take a while, so this field prevents a second, concurrent check of the same
+	 * session.
 	 */
 	#unresponsiveSession: Session | undefined;
 	/** True from sending a hello until the welcome arrives or the connection ends. */
@@ -277,8 +278,9 @@ export class Agent {
 		if (!graceful) {
 			return;
 		}
-		// If the agent has sent a hello, wait for the welcome so that the bye message can be sent.
-		// Without a bye message, the node would dispatch jobs to an agent that has already left.
+		// If a handshake is in progress, wait for the node's welcome message, because the agent
+		// cannot send its bye message before the welcome. Without a bye message, the node would
+		// dispatch jobs to an agent that has already left.
 		await this.#waitUntil(() => !this.#awaitingWelcome, goodbyeTimeout);
 		// Deliver the results of handlers that just finished. Then send a final heartbeat. The
 		// heartbeat no longer lists the attempts that were stopped, so the leader can reassign
@@ -406,9 +408,9 @@ export class Agent {
 		} else if (m.cancel) {
 			exec.handleCancel(m.cancel);
 		} else if (m.welcome) {
-			// A welcome on an existing connection may come from a new leader. A new leader may not
-			// have received the messages that went to the previous leader, so resend those
-			// messages.
+			// This is a second or later welcome message on the same connection, so the leader may
+			// have changed. Resend start messages, unacknowledged logs and unacknowledged results,
+			// because a new leader may not have received them.
 			this.#updateNodes(m.welcome.nodes, session.addr);
 			this.#heartbeats.handleWelcome(m.welcome);
 			this.#resendAll();
@@ -440,8 +442,10 @@ export class Agent {
 	}
 
 	/**
-	 * Closes a session whose heartbeats are not being acknowledged. If the cluster has no leader,
-	 * no other node could accept the agent, so closing is postponed until there is a leader.
+	 * Closes a session whose heartbeats are not being acknowledged, so that the agent can try
+	 * another node. While the cluster has no leader, no other node could accept the agent, so this
+	 * method first waits for a leader. If acknowledgments resume in the meantime, the session stays
+	 * open.
 	 */
 	async #closeIfUnresponsive(session: Session | undefined): Promise<void> {
 		if (session === undefined || session === this.#unresponsiveSession) {

@@ -40,7 +40,8 @@ export class Attempt implements AttemptRef, HandlerSink {
 	phase: "waiting" | "running" | "ended" = "waiting";
 	/**
 	 * `startedAt` is when the handler started. `startDeadline` is the latest time at which the
-	 * handler may start. These times use the lease clock.
+	 * job's rate limit allows the handler to start. Both are in milliseconds, as returned by
+	 * `LeaseClock.now`.
 	 */
 	startedAt = 0;
 	startDeadline = Infinity;
@@ -54,8 +55,9 @@ export class Attempt implements AttemptRef, HandlerSink {
 	/** A newer attempt of the same job, which starts when this attempt's handler returns. */
 	successor: Attempt | undefined;
 	/**
-	 * `result` is the encoded result message. `sentAt` is the time at which that message was last
-	 * queued for sending, and `outboxSeq` is its position in the outbox.
+	 * `result` is the encoded result message, and `sentAt` is when it was last queued for sending.
+	 * `outboxSeq` is a sequence number that orders the agent's unacknowledged results by when they
+	 * finished.
 	 */
 	result: string | undefined;
 	sentAt = 0;
@@ -70,7 +72,10 @@ export class Attempt implements AttemptRef, HandlerSink {
 		/** Cleared when the handler returns, to free the payload. */
 		public dispatch: Dispatch | undefined,
 		readonly type: string,
-		/** The per-job lease in milliseconds, or 0 to use the session's lease. */
+		/**
+		 * The job's own lease duration in milliseconds, or 0 if the job uses the session's lease
+		 * duration.
+		 */
 		readonly lease: number,
 		/** The time at which the dispatch message arrived. */
 		readonly receivedAt: number,

@@ -74,10 +74,11 @@ export class CallRegistry {
 	}
 
 	/**
-	 * Handles the loss of the connection by cancelling all calls except fire-and-forget calls.
+	 * Cancels the calls in progress after the connection is lost. Fire-and-forget calls are not
+	 * cancelled.
 	 *
-	 * If a call's handler keeps running, it can no longer send anything. The next connection reuses
-	 * the call IDs, so a late message could be attributed to a different call.
+	 * Handlers that keep running can no longer send messages. The next connection reuses the same
+	 * call IDs, so the node could attribute a late message to the wrong call.
 	 */
 	handleDisconnect(): void {
 		for (const call of this.#byID.values()) {
@@ -114,8 +115,9 @@ class ActiveCall implements HandlerSink {
 	readonly #abort = new AbortController();
 	#credit: number;
 	/**
-	 * True once the reply was sent or the connection was lost. It is always true for a
-	 * fire-and-forget call.
+	 * Whether the call has stopped sending messages to the caller, because the reply was sent or
+	 * the connection was lost. A fire-and-forget call sends nothing, so this field is true from the
+	 * start.
 	 */
 	#ended: boolean;
 	#pending: PendingChunk[] = [];
@@ -145,9 +147,9 @@ class ActiveCall implements HandlerSink {
 		}
 		clearTimeout(timer);
 		if (outcome?.error?.kind === "no_handler" || outcome?.error?.kind === "draining") {
-			// The node interprets "no_handler" and "draining" as meaning that no handler ran, and
-			// then retries the call on another agent. A handler did run here, so add a prefix to
-			// the error kind to prevent that retry.
+			// Rename the error kind so that the node does not retry the call. The kinds
+			// "no_handler" and "draining" normally mean that the handler never ran, so the node
+			// would try another agent. Here, the handler did run.
 			outcome.error.kind = `handler_${outcome.error.kind}`;
 		}
 		if (!this.#ended) {

@@ -20,8 +20,9 @@ export class LeaseClock {
 	#suspendedSinceStart = 0;
 
 	/**
-	 * `read` returns the wall and monotonic times. `totalSuspended` returns the time spent
-	 * suspended since an arbitrary fixed point.
+	 * The parameters let tests replace the time sources. `read` returns the wall and monotonic
+	 * times. `totalSuspended` returns a running total of the time that the machine has spent
+	 * suspended. Only changes in that total matter, so it can start at any value.
 	 */
 	constructor(
 		readonly read = () => ({ wall: Date.now(), monotonic: performance.now() }),
@@ -32,10 +33,10 @@ export class LeaseClock {
 	}
 
 	/**
-	 * Returns the current time.
+	 * Returns the monotonic time plus the time spent suspended, in milliseconds.
 	 *
-	 * The suspended time is derived from the system's uptime. It is recomputed only if the wall
-	 * clock has drifted away from the monotonic clock, because such drift suggests a suspend.
+	 * A suspend makes the wall clock jump ahead of the monotonic clock. When the difference between
+	 * the two clocks changes, this method recomputes the suspended time from the system's uptime.
 	 */
 	now(): number {
 		const { wall, monotonic } = this.read();

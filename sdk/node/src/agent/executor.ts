@@ -162,13 +162,12 @@ export class Executor implements AttemptHost {
 	fillSlots(): void {
 		while (this.running < this.slots && !this.closed && !this.outboxFull) {
 			const now = this.now();
-			// Find the first attempt that can be started or rejected now. Two kinds of attempt stay
-			// in the queue:
-			//   - If the attempt's lease may have expired, for example after a process pause, the
-			//     attempt waits until a heartbeat is acknowledged.
-			//   - If the attempt missed its start deadline while the agent is disconnected, the
-			//     attempt waits for a connection. It must be rejected, and sending the rejection
-			//     requires a connection.
+			// Find the first attempt that can be started or rejected now. Skip an attempt in these
+			// cases:
+			//   - Its lease may have expired, for example after a process pause. It has to wait
+			//     until a heartbeat acknowledgment renews the lease.
+			//   - It missed its start deadline, but the agent is disconnected and cannot send the
+			//     rejection yet.
 			const i = this.#queue.findIndex((a) => this.lease.valid(a.lease, now) && (this.connected || now <= a.startDeadline));
 			if (i < 0) {
 				if (this.#queue.length > 0) {
@@ -178,9 +177,9 @@ export class Executor implements AttemptHost {
 			}
 			const [attempt] = this.#queue.splice(i, 1) as [Attempt];
 			if (now > attempt.startDeadline) {
-				// Reject the attempt, which missed its start deadline because this process or the
-				// node stalled. Other jobs may have used up the rate limit in the meantime.
-				// Starting the attempt now could therefore exceed the limit.
+				// The job is rate limited and had to start before a deadline, but this process or
+				// the node stalled. Other jobs may have started in the meantime, so starting this
+				// job now could exceed the rate limit. Hand the attempt back to the cluster.
 				this.reject(attempt, "the attempt missed the start deadline set by its rate limit");
 				this.revoke(attempt);
 				continue;
@@ -223,8 +222,9 @@ export class Executor implements AttemptHost {
 	}
 
 	/**
-	 * Adds the attempt's result to the outbox. If the attempt was revoked or has no outcome, the
-	 * attempt is removed instead. The attempt's remaining log lines are still sent.
+	 * Queues the attempt's result for sending, and keeps it until the cluster acknowledges it. If
+	 * the attempt was revoked or `outcome` is undefined, there is no result to send, so the attempt
+	 * is removed. In both cases, the attempt's remaining log lines are still sent.
 	 */
 	#queueResult(attempt: Attempt, outcome: Outcome | undefined): void {
 		attempt.phase = "ended";
@@ -283,7 +283,10 @@ export class Executor implements AttemptHost {
 		}
 	}
 
-	/** Cancels an attempt, or revokes it if the message has the drop flag. */
+	/**
+	 * Handles a cancel message. Normally, the attempt is stopped and reports a result. If the
+	 * message has `drop` set, the attempt is revoked instead, so it reports no result.
+	 */
 	handleCancel(c: NonNullable<Message["cancel"]>): void {
 		const attempt = this.find(c);
 		if (!attempt) {
@@ -334,8 +337,9 @@ export class Executor implements AttemptHost {
 	}
 
 	/**
-	 * Removes a waiting attempt from the queue. If the attempt is waiting for an older attempt's
-	 * handler to return, the older attempt's `successor` link is cleared.
+	 * Removes a waiting attempt so that it does not start. The attempt is either in the queue, or
+	 * stored as the `successor` of an older attempt that is still running. This method handles both
+	 * cases.
 	 */
 	#removeFromQueue(attempt: Attempt): void {
 		this.#queue = this.#queue.filter((other) => other !== attempt);
@@ -399,13 +403,13 @@ export class Executor implements AttemptHost {
 	}
 
 	/**
-	 * Returns the attempt lists for a heartbeat or hello message.
+	 * Returns the two attempt lists for a heartbeat or hello message. `held` lists the waiting and
+	 * running attempts. `outbox` lists the attempts whose results are unacknowledged.
 	 *
-	 * As soon as an attempt leaves `held`, the cluster may dispatch the job to another agent. A
-	 * revoked attempt therefore stays in `held` until its handler returns.
-	 *
-	 * However, a handler that ignores its abort signal must not hold the job forever. So a revoked
-	 * attempt also leaves `held` once the lease's safety margin has passed since the revocation.
+	 * Once an unfinished attempt is missing from `held`, the cluster may dispatch its job to
+	 * another agent. A revoked attempt therefore stays in `held` until its handler returns, but for
+	 * at most `lease.margin` milliseconds. The limit keeps a handler that ignores its abort signal
+	 * from blocking the job forever.
 	 */
 	heldAttempts(): { held: AttemptRef[]; outbox: AttemptRef[] } {
 		const now = this.now();

@@ -7,24 +7,25 @@ import { encodeAttemptMessage, encodeAttemptList, type Message, type Welcome } f
  */
 const reportStartAfter = 1000;
 /**
- * How long an attempt may wait for a free slot before it is rejected. If no handler has started for
- * this long, all queued attempts are rejected.
+ * How long an attempt may wait for a free slot before the agent rejects it, which hands it back to
+ * the cluster. If all slots are busy and no handler has started for this long, the agent rejects
+ * the whole queue.
  *
- * If the cluster expects jobs to be short, it dispatches more jobs than the agent has slots. The
- * agent queues the extra attempts. If the jobs turn out to be long, rejecting the queued attempts
- * lets the cluster give them to an idle agent.
+ * The queue exists because the cluster dispatches more jobs than the agent has slots when it
+ * expects them to be short. If the jobs turn out to be long, the cluster can give the rejected jobs
+ * to an idle agent.
  */
 const rejectQueuedAfter = 2000;
 /**
- * The longest time between the agent's periodic checks, called ticks in this file, while the agent
- * has attempts.
+ * While the agent has attempts, it runs its periodic checks at least this often. Each round of
+ * checks is called a tick.
  */
 const tickInterval = 100;
 /** The minimum wait for an acknowledgment before log lines are resent. */
 const logResendInterval = 5000;
 /**
- * The minimum time since the previous heartbeat before the agent sends one that was requested with
- * `requestHeartbeat`.
+ * Rate-limits `requestHeartbeat`. A requested heartbeat is not sent until this long after the
+ * previous heartbeat.
  */
 const minHeartbeatInterval = 200;
 /**
@@ -94,9 +95,10 @@ export class Heartbeats {
 	}
 
 	/**
-	 * Checks the leases if the last check was long ago, which suggests that the process was paused.
-	 * The agent calls this method before it handles each message. Leases that expired during a
-	 * pause are therefore detected first.
+	 * Detects leases that expired while the process was paused. If the periodic checks have not run
+	 * for ten tick intervals, this method runs the per-attempt checks immediately. The agent calls
+	 * it before handling each message, so that a message cannot renew a lease before its expiry is
+	 * noticed.
 	 */
 	checkAfterPause(): void {
 		if (this.exec.now() - this.#lastCheckAt > 10 * tickInterval) {
@@ -189,9 +191,10 @@ export class Heartbeats {
 	send(): void {
 		const { exec } = this;
 		this.#sendSoon = this.#sendNow = false;
-		// Record the send time before the heartbeat is actually sent. The agent measures its lease
-		// from the recorded time. A time that is too early only makes the agent underestimate its
-		// lease, whereas a time that is too late could let jobs run too long.
+		// Record the time before sending the heartbeat. When the acknowledgment arrives, the lease
+		// is measured from this time. An early timestamp is safe, because it only shortens the
+		// lease. A late timestamp could let jobs keep running after the lease has expired on the
+		// leader.
 		const seq = exec.lease.recordHeartbeat(exec.now());
 		const { held, outbox } = exec.heldAttempts();
 		const gauges = JSON.stringify(this.gauges());
@@ -204,15 +207,16 @@ export class Heartbeats {
 		this.recordMessageNumber(ack.dispatch_seq);
 		exec.revokeAll(ack.drop); // revoke first, so that none of these attempts can start
 		if (!exec.lease.valid(0, exec.now())) {
-			exec.lastStartAt = exec.now(); // time without a lease does not count as waiting for a slot
+			exec.lastStartAt = exec.now(); // restart the wait for a slot, because no handler could start without a lease
 		}
 		exec.lease.handleAck(ack.seq);
 		exec.fillSlots();
 	}
 
 	/**
-	 * Handles a welcome message. For the first welcome on a connection, `sent` is when the hello
-	 * was sent. For a later welcome, such as one from a new leader, `sent` is undefined.
+	 * Applies the lease terms and revocations in a welcome message. If it is the first welcome on a
+	 * connection, pass the time at which the hello was sent as `sent`, and the lease is renewed
+	 * from that time. Omit `sent` for a later welcome, such as one from a new leader.
 	 */
 	handleWelcome(w: Welcome, sent?: number): void {
 		const { exec } = this;
@@ -231,10 +235,12 @@ export class Heartbeats {
 	}
 
 	/**
-	 * Records the highest dispatch sequence number.
+	 * Records a dispatch sequence number if it is the highest so far. Heartbeats report this number
+	 * to the leader.
 	 *
 	 * Call this method only after the dispatch has been handled. Otherwise, a heartbeat could
-	 * report the number without listing the dispatched attempt.
+	 * report that the dispatch was received while omitting its attempt from the agent's list of
+	 * attempts.
 	 */
 	recordMessageNumber(number: number | string | undefined): void {
 		const n = BigInt(number ?? 0);

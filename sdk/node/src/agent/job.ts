@@ -14,7 +14,10 @@ export type Level = "debug" | "info" | "warn" | "error" | "stdout" | "stderr";
  * attempts and one for calls.
  */
 export interface HandlerSink {
-	/** Adds a log line. `continued` means that the next entry continues this line. */
+	/**
+	 * Adds a log entry. If `continued` is true, `text` is only part of a line, and the next entry
+	 * continues the same line.
+	 */
 	writeLogLine(level: string, text: string, continued: boolean): void;
 	/** Resolves when the log buffer has space for more lines. */
 	waitForLogSpace(): Promise<void>;
@@ -60,7 +63,7 @@ export interface JobDetails<Payload> {
 	tick: Date | undefined;
 	/** The ID of the batch that contains the job. */
 	batch: ID | undefined;
-	/** The ID of the batch that created this job as a callback. */
+	/** If this is a batch's callback job, such as its `on_success` job, the ID of that batch. */
 	callbackOf: ID | undefined;
 	/**
 	 * True if the handler is serving a call instead of a job. Calls are not stored, and their `id`
@@ -141,11 +144,12 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	/**
-	 * The number of milliseconds until the lease expires, unless the cluster renews the lease. When
-	 * the value reaches 0, the handler must stop, because another agent may be running the job.
+	 * The time remaining on the lease, in milliseconds. It increases whenever the cluster renews
+	 * the lease. When it reaches 0, the handler must stop, because another agent may be running the
+	 * job.
 	 *
-	 * A call has no lease. For a call, the value is Infinity while the caller is waiting for the
-	 * reply.
+	 * A call has no lease, so the value is Infinity while the caller is waiting for the reply, and
+	 * 0 otherwise.
 	 */
 	get leaseLeft(): number {
 		return this.#sink.leaseLeft();

@@ -1,4 +1,7 @@
-/** A period during which the lease is valid. `base` is the time at which the period starts. */
+/**
+ * A lease that starts at time `base` and lasts for `length`. Jobs must stop `margin` before the
+ * lease ends. All values are in milliseconds.
+ */
 interface LeaseGrant {
 	base: number;
 	length: number;
@@ -14,8 +17,8 @@ const noGrant: LeaseGrant = { base: -Infinity, length: 0, margin: 0 };
 const maxUnackedHeartbeats = 64;
 
 /**
- * Returns the time by which a job must stop. If the job's own lease is longer than the session's
- * lease, the job's lease is used.
+ * Returns the time by which a job must stop, which is the end of the lease minus a safety margin.
+ * The lease lasts for `g.length` or the job's own lease duration, `jobLease`, whichever is longer.
  */
 function grantExpiry(g: LeaseGrant, jobLease: number): number {
 	const length = Math.max(jobLease, g.length);
@@ -40,8 +43,8 @@ export class Lease {
 	#terms: LeaseTerms = { length: 0, margin: 0, heartbeat: 0 };
 	#renewedAt = -Infinity;
 	/**
-	 * The lease that was in effect before the lease duration was shortened, if any. This earlier,
-	 * longer lease remains valid until it expires.
+	 * The previous lease, saved when a welcome message shortens the lease duration. Jobs may keep
+	 * running until this longer lease expires.
 	 */
 	#previous = noGrant;
 	#seq = 0;
@@ -121,7 +124,10 @@ export class Lease {
 		return Math.max(grantExpiry(this.#currentGrant, jobLease), this.#previous === noGrant ? -Infinity : grantExpiry(this.#previous, jobLease));
 	}
 
-	/** Reports whether a job with the given per-job lease may start or keep running. */
+	/**
+	 * Reports whether a job's lease is still valid, so that the job may start or keep running.
+	 * `jobLease` is the job's own lease duration in milliseconds, or 0 if it has none.
+	 */
 	valid(jobLease: number, now: number): boolean {
 		return now < this.expiresAt(jobLease);
 	}

@@ -138,8 +138,8 @@ export class LogBuffer {
 		while (end < this.#lines.length && (end === this.#sentCount || size < budget)) {
 			size += lineSize(this.#lines[end++]!);
 		}
-		// Return copies of the lines. If the buffer later drops lines, it modifies the line after
-		// the gap, and that change must not affect the returned lines.
+		// Return copies of the lines, because `#dropMiddleLines` may later change the dropped_lines
+		// and dropped_bytes fields of a buffered line.
 		const taken = this.#lines.slice(this.#sentCount, end).map((line) => ({ ...line }));
 		if (taken.length > 0) {
 			if (this.#sentCount === 0) {
@@ -177,8 +177,9 @@ export class LogBuffer {
 	}
 
 	/**
-	 * Marks all lines as unsent if no acknowledgment has arrived in the last `after` milliseconds.
-	 * Returns whether it did so.
+	 * Marks the sent but unacknowledged lines as unsent, so that they are sent again. It does
+	 * nothing if the buffer has waited less than `after` milliseconds for the next acknowledgment.
+	 * Returns true if any lines were marked.
 	 */
 	resend(after = 0): boolean {
 		if (this.#sentCount === 0 || performance.now() - this.#sentAt < after) {
@@ -233,8 +234,9 @@ export class LogBuffer {
 	}
 
 	/**
-	 * Drops about `bytes` bytes from the middle of the lines between indexes `from` and `to`. The
-	 * line after the gap records how much is missing.
+	 * Frees about `bytes` bytes by dropping lines from the middle of `#lines.slice(from, to)`. The
+	 * number and size of the dropped lines are recorded in the first line that follows them.
+	 * Returns the number of lines dropped and the bytes freed.
 	 */
 	#dropMiddleLines(from: number, to: number, bytes: number): { lines: number; bytes: number } {
 		const all = this.#lines.slice(from, to).reduce((sum, line) => sum + lineSize(line), 0);

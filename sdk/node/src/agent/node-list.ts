@@ -34,8 +34,9 @@ export class NodeList {
 	}
 
 	/**
-	 * Replaces the discovered addresses with the advertised addresses that pass `isTrusted`. The
-	 * current node, which `next` returned last, moves to the end of the list.
+	 * Rebuilds the list from the configured addresses and the addresses that a node advertised. An
+	 * advertised address is skipped if `isTrusted` returns false for it. If the list changes, it is
+	 * shuffled, and the node that the agent is currently using is placed last.
 	 */
 	update(advertised: readonly string[], isTrusted: (addr: string) => boolean): void {
 		const all = new Set(this.configured);

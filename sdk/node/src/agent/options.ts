@@ -117,13 +117,13 @@ export function resolveOptions(o: AgentOptions): ResolvedOptions {
 }
 
 /**
- * Reports whether the agent may connect to an address that the node at `source` advertised.
+ * Reports whether the agent may connect to the address `advertised`, which it received from the
+ * node at the address `source`.
  *
  * HTTPS is never downgraded to HTTP. If `source` or any configured address uses HTTPS, then both
- * the advertised address and `source` must use HTTPS.
+ * `advertised` and `source` must use HTTPS.
  *
- * If the agent has a token, it accepts a plain HTTP address only if that address is a loopback
- * address or `insecure` is set.
+ * An agent that has a token also refuses plain HTTP to other machines, unless `insecure` is set.
  */
 export function trustsAddress(s: ResolvedOptions, advertised: string, source: string): boolean {
 	if (isSecure(source) || s.addrs.some(isSecure)) {

@@ -169,16 +169,12 @@ function jsonDepth(text: string): number {
 }
 
 /**
- * Returns the outcome of a handler that threw `error`. `cause` is set if the handler had been
- * aborted.
+ * Returns the outcome of a handler that threw `error`. If the handler had been aborted, `cause` is
+ * the abort reason.
  *
- * The function returns undefined if the handler was aborted for one of these reasons:
- *   - The lease was lost.
- *   - The attempt was revoked.
- *   - The agent is shutting down.
- *
- * In these cases, nothing is reported. The attempt is omitted from the next heartbeat, so the
- * cluster dispatches the job again.
+ * Returns undefined if the handler was aborted because the lease was lost, the attempt was revoked,
+ * or the agent is shutting down. The agent then sends no result and omits the attempt from its next
+ * heartbeat, which causes the cluster to dispatch the job again.
  */
 export function outcomeFromError(error: unknown, cause: StopError | undefined): Outcome | undefined {
 	const failure = toWireFailure(error);

@@ -9,10 +9,11 @@ import type { NodeList } from "./node-list.js";
 const probeTimeout = 1000;
 
 /**
- * Waits for as long as heartbeats are unacknowledged and the cluster has no leader.
+ * Waits until the cluster appears to have a leader, or until `unresponsive` returns false.
  *
- * The agent should keep its connection during that time. Without a leader, no other node could
- * accept the agent, whereas the current node can still deliver calls.
+ * The agent calls this function before it closes a connection on which heartbeats are not being
+ * acknowledged. Switching nodes is pointless without a leader, because no other node could accept
+ * the agent. Meanwhile, the current node can still deliver calls.
  */
 export async function waitWhileLeaderless(nodes: NodeList, tls: https.RequestOptions, unresponsive: () => boolean): Promise<void> {
 	for (let delay = 200; unresponsive() && (await isLeaderless(nodes.all, tls)); delay = Math.min(2 * delay, 10_000)) {

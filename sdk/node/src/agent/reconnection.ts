@@ -10,10 +10,10 @@ import { DuplicateIDError, RejectedError, TryOtherNodeError } from "./session.js
 const minBackoff = 100;
 const maxBackoff = 10_000;
 /**
- * The minimum and maximum delay before reconnecting after a duplicate agent ID is detected. Two
- * processes with the same agent ID keep replacing each other's connection. To slow this cycle down,
- * the agent backs off exponentially each time its connection is replaced. The backoff resets once a
- * session has lasted for `duplicateIDResetAfter`.
+ * The minimum and maximum delay before reconnecting when another process uses the same agent ID.
+ * Each time one of the two processes connects, the cluster disconnects the other process. To slow
+ * this cycle down, the delay doubles after each such disconnect. The delay resets once a session
+ * has lasted for `duplicateIDResetAfter`.
  */
 const duplicateIDMinBackoff = 1000;
 const duplicateIDMaxBackoff = 60_000;
@@ -40,7 +40,10 @@ export class ReconnectBackoff {
 	#everWelcomed = false;
 	/** The number of consecutive nodes that redirected the agent without accepting it. */
 	#rejections = 0;
-	/** The number of recent connections that were replaced by another process with the same ID. */
+	/**
+	 * How many times the agent was disconnected recently because another process connected with the
+	 * same agent ID.
+	 */
 	#duplicates = 0;
 
 	constructor(
@@ -54,12 +57,12 @@ export class ReconnectBackoff {
 	 */
 	async wait({ addr, welcomed, reason, duration }: SessionEnd, lifetime: AbortSignal): Promise<void> {
 		this.#everWelcomed ||= welcomed;
-		// A rejection normally stops the agent. This way, a problem such as bad credentials is
+		// A rejection normally stops the agent, so that a problem such as bad credentials is
 		// reported immediately on startup.
 		//
-		// There is one exception: the agent was accepted earlier, but this connection was rejected
-		// before the welcome message. The likely cause is that a node is being reinstalled. Keep
-		// retrying in that case, to preserve the running jobs.
+		// However, if an agent that has connected before is rejected while reconnecting, the likely
+		// cause is that the node is being reinstalled. In that case, keep retrying so that the
+		// running jobs are not lost.
 		if (reason instanceof RejectedError && (!this.#everWelcomed || welcomed)) {
 			throw reason;
 		}
@@ -78,9 +81,9 @@ export class ReconnectBackoff {
 			}
 			this.#rejections = welcomed || !redirected ? 0 : this.#rejections + 1;
 			const others = this.nodes.count - 1;
-			// After a stable session or a redirect, try the next node without a backoff. The
-			// exception is when every node in turn has redirected the agent without accepting it.
-			// Backing off in that case keeps the nodes from redirecting the agent in a tight loop.
+			// Try the next node immediately if the session had been stable, or if the node
+			// redirected the agent (TryOtherNodeError). Once all nodes in a row have redirected the
+			// agent without accepting it, back off instead, to avoid a tight loop.
 			if (others > 0 && (stable || (redirected && this.#rejections <= others))) {
 				this.logger.info(`${reason.message}; connecting to another node`);
 				return;

@@ -75,11 +75,12 @@ export class SendQueue {
 	/** The number of control messages sent so far. */
 	#controlSent = 0;
 	/**
-	 * The queued results.
+	 * The results that are waiting to be sent.
 	 *
-	 * A job's result must not overtake the job's output, because the node accepts no output after
-	 * the result. Output is sent as control messages. Each result is therefore held back until
-	 * `#controlSent` reaches the result's `after` value.
+	 * A result must be sent after the job's output, because the node accepts no output after the
+	 * result. Output is queued in `#control`. So each entry's `after` field stores the value that
+	 * `#controlSent` will have once all earlier control messages are sent. The result is not sent
+	 * until then.
 	 */
 	#results: { attempt: Attempt; after: number }[] = [];
 	readonly #pendingLogs = new Set<Attempt>();

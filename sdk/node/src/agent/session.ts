@@ -117,8 +117,9 @@ export class Session implements FrameWriter {
 	}
 
 	/**
-	 * Sends the hello, calls `onWelcome` when the welcome arrives, and then calls `onMessage` for
-	 * each later message. When the connection ends, it resolves with the reason.
+	 * Sends the hello message and reads from the connection until it ends. It calls `onWelcome` for
+	 * the first welcome message, and `onMessage` for each message after that. The promise resolves
+	 * with an error that describes why the connection ended.
 	 */
 	run(hello: string, onWelcome: (w: Welcome) => void, onMessage: (m: Message) => void): Promise<Error> {
 		return new Promise((resolve) => {

@@ -7,9 +7,9 @@ import { encodeAttemptMessage, type AttemptRef, type Message } from "./protocol.
  */
 export const chunkOverhead = 64;
 /**
- * The flow control window, in bytes. On each new connection, an attempt starts with this much
- * credit for sending output. For the input of a call, the agent grants the caller this much credit
- * at a time.
+ * The flow control window, in bytes. It applies in both directions:
+ *   - On each new connection, an attempt may send this much output before it needs more credit.
+ *   - When a call's handler needs more input, the agent lets the caller send this much more.
  */
 const creditWindow = 256 << 10;
 
