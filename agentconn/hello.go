@@ -77,14 +77,14 @@ func describeHelloError(h *wire.Hello) string {
 		}
 	}
 	if n := helloIdentityBytes(h); n > maxHelloIdentityBytes {
-		return fmt.Sprintf("id, name, group, labels, capabilities and queues total %d bytes; the limit is %d; "+
+		return fmt.Sprintf("the fields id, name, group, labels, capabilities and queues total %d bytes; the limit is %d; "+
 			"use fewer or shorter values", n, maxHelloIdentityBytes)
 	}
 	if !isValidVersion(h.AgentVersion) || !isValidVersion(h.SDKVersion) {
 		return fmt.Sprintf("version and sdk must be at most %d printable bytes", maxVersionBytes)
 	}
 	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
-		return "held and outbox must include a job and a fence in each entry"
+		return "each entry in the held and outbox fields must include a job ID and a fencing token"
 	}
 	return ""
 }

@@ -54,7 +54,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		logLinesDropped:        counter("log_lines_dropped_total", "Job log lines that were dropped because an attempt exceeded the log rate limit."),
 		callsSent:              counter("calls_total", "Calls sent to agents."),
 		unknownCallMessages:    counter("unknown_calls_total", "Messages from agents that were ignored because they referred to a finished or unknown call."),
-		throttlePauses:         counter("read_throttles_total", "Times that the node paused reading from an agent, or delayed its connection, after too many useless messages or protocol errors."),
+		throttlePauses:         counter("read_throttles_total", "Times that an agent was throttled for too many useless messages or protocol errors. The node throttles an agent by pausing reads or by delaying the agent's connection."),
 		userMessagesDropped:    counter("listener_messages_dropped_total", "Messages from agents that were dropped because a listener read too slowly."),
 		subscriberLinesDropped: counter("subscriber_lines_dropped_total", "Job log lines that were dropped because a live subscriber read too slowly."),
 	}

@@ -15,7 +15,7 @@ func (s *session) handleMessages(msgs []wire.Message) *closeReason {
 		return r
 	}
 	if !s.trackAttempts(forLeader) {
-		return protocolViolation("too_many_attempts", "the agent reported more attempts than one agent can hold", websocket.StatusPolicyViolation, true)
+		return protocolViolation("too_many_attempts", "the agent reported more attempts than can be assigned to one agent", websocket.StatusPolicyViolation, true)
 	}
 	if forSubscribers {
 		s.publishToLogSubscribers(forLeader)

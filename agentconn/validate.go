@@ -100,7 +100,7 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 func (s *session) validateHeartbeat(h *wire.Heartbeat) *closeReason {
 	sanitizeGauges(h)
 	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
-		return protocolViolation("invalid_message", "heartbeat.held and heartbeat.outbox must include a job and a fence in each entry", websocket.StatusPolicyViolation, true)
+		return protocolViolation("invalid_message", "each entry in heartbeat.held and heartbeat.outbox must include a job ID and a fencing token", websocket.StatusPolicyViolation, true)
 	}
 	if h.HighestDispatchSeq == 0 && s.usesDispatchNumbers() {
 		return protocolViolation("invalid_message", "heartbeat.last_dispatch_seq must be the highest dispatch_seq that the agent has received; "+
@@ -162,7 +162,7 @@ func (s *session) recordTwinVersion(version uint64) {
 // failure. It returns the error kind of that failure, or "" if the result was valid.
 func sanitizeResult(r *wire.Result) string {
 	if w := r.StepWait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || model.ValidateStepName(w.Step) != "" || w.Signal != "" && job.ValidateName(w.Signal) != "") {
-		replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid wait; a wait requires the outcome snoozed and valid step and signal names")
+		replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid wait field; if this field is set, the outcome must be snoozed, and the step and signal names must be valid")
 		r.StepWait = nil
 		return errorKindResultInvalid
 	}

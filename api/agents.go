@@ -10,7 +10,7 @@ import (
 type Agent struct {
 	job.Agent
 	State         string         `json:"state" doc:"The agent's current state." enum:"ready,draining,cordoned,disconnected,lost,left"`
-	OutdatedTypes []OutdatedType `json:"outdated_types,omitempty" doc:"The job types for which another connected agent has a newer handler version."`
+	OutdatedTypes []OutdatedType `json:"outdated_types,omitempty" doc:"The job types whose handler is outdated on this agent. A handler is outdated if another connected agent has a newer version."`
 	Load          *AgentLoad     `json:"load,omitempty" doc:"The agent's current load. Absent while the agent is disconnected or the cluster has no leader."`
 }
 
@@ -84,7 +84,7 @@ type AgentGroups struct {
 	Total             int           `json:"total" doc:"The number of agents that match the selector."`
 	Groups            []*AgentGroup `json:"groups" doc:"The 50 largest groups, ordered by name."`
 	OmittedGroupCount int           `json:"omitted_groups,omitempty" doc:"The number of groups that are not listed."`
-	Max               float64       `json:"max" doc:"The highest number in any agent's value field (a gauge reading or slot utilization), or 0 if none is positive."`
+	Max               float64       `json:"max" doc:"The highest gauge reading of any agent, or the highest slot utilization if no gauge was requested. It is 0 if no agent has a positive value."`
 	Labels            []string      `json:"labels" doc:"The label keys of the agents, up to 500."`
 	Gauges            []string      `json:"gauges" doc:"The names of the gauges that the agents report, up to 500."`
 	Types             []string      `json:"types" doc:"The job types that the agents handle, up to 500."`
@@ -95,8 +95,8 @@ type AgentGroup struct {
 	Name         string       `json:"name" doc:"The label or attribute value that the group's agents share. Empty for the group of agents that lack the label or attribute."`
 	Count        int          `json:"count" doc:"The number of agents in the group."`
 	OfflineCount int          `json:"offline" doc:"The number of agents in the group that are not connected."`
-	Mean         float64      `json:"mean" doc:"The mean of the value field (a gauge reading or slot utilization) across the group's agents. Agents with no value are ignored."`
-	Agents       []AgentValue `json:"agents" doc:"The first agents of the group, ordered by ID. All groups together list at most 1,000 agents."`
+	Mean         float64      `json:"mean" doc:"The mean gauge reading of the group's agents, or their mean slot utilization if no gauge was requested. Agents with no value are ignored."`
+	Agents       []AgentValue `json:"agents" doc:"The group's agents, ordered by ID. The list may be truncated, because a response includes at most 1,000 agents across all groups."`
 }
 
 // AgentValue is one agent in an AgentGroup.
@@ -132,7 +132,7 @@ type TwinSummary struct {
 	Agent           string   `json:"agent" doc:"The agent's ID."`
 	DesiredVersion  uint64   `json:"desired_version,omitempty" doc:"The version of the desired state. Absent if no desired state is set."`
 	ReportedVersion uint64   `json:"reported_version,omitempty" doc:"The version of the reported state. Absent if the agent has not reported a state."`
-	ObservedVersion uint64   `json:"observed_version,omitempty" doc:"The desired state version that the agent had received at the time of its last report."`
+	ObservedVersion uint64   `json:"observed_version,omitempty" doc:"The version of the desired state that the agent had when it last reported its own state."`
 	Differs         bool     `json:"differs" doc:"True if the reported state does not match all of the desired state."`
 	Error           string   `json:"error,omitempty" doc:"The reason why the agent could not apply the desired state."`
 	UpdatedAt       job.Time `json:"updated_at" doc:"When the desired or reported state last changed."`

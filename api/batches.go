@@ -11,7 +11,7 @@ type BatchDefinition struct {
 	Parent      job.ID            `json:"parent,omitempty" doc:"The ID of the parent batch. The parent does not finish until this batch has finished. If the parent is closed, the from_job parameter must identify a running job in the parent."`
 	Open        bool              `json:"open,omitempty" doc:"Keep the batch open so that you can add jobs later. An open batch does not finish until you call POST /v1/batches/{id}/close."`
 	Jobs        []Submission      `json:"jobs,omitempty" doc:"The initial jobs. If any job is rejected, neither the batch nor its other jobs are created." maxItems:"10000"`
-	OnSuccess   *ScheduleTemplate `json:"on_success,omitzero" doc:"A callback job to submit once every job in the batch has completed, even if failed jobs had to be retried first. The callback's delay and expires_in fields count from the time it is submitted."`
+	OnSuccess   *ScheduleTemplate `json:"on_success,omitzero" doc:"A callback job to submit once every job in the batch has completed. This includes jobs that failed and then completed after a retry. The callback's delay and expires_in durations start when the callback is submitted."`
 	OnFailure   *ScheduleTemplate `json:"on_failure,omitzero" doc:"A job to submit if the batch finishes and not every job has completed."`
 	OnComplete  *ScheduleTemplate `json:"on_complete,omitzero" doc:"A job to submit when the batch finishes, whatever the outcome."`
 }

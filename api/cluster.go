@@ -139,7 +139,7 @@ type JoinRequest struct {
 // RemoveRequest is the body of POST /v1/cluster/remove.
 type RemoveRequest struct {
 	ID    string `json:"id" doc:"The ID of the node to remove." example:"n-k3xq7w2abc"`
-	Force bool   `json:"force,omitempty" doc:"Remove the node even if too few of the other nodes are reachable to form a quorum. The removal takes effect once enough of them are reachable."`
+	Force bool   `json:"force,omitempty" doc:"Remove the node even if the remaining nodes cannot form a quorum right now. The removal takes effect once enough nodes are reachable."`
 }
 
 // DrainRequest is the body of POST /v1/cluster/drain.

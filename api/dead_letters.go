@@ -46,5 +46,5 @@ type DeadLetterResult struct {
 	Matched   int64      `json:"matched" doc:"The number of dead letters that matched."`
 	Changed   int64      `json:"changed" doc:"The number of jobs that were redriven or purged. It is 0 in a dry run."`
 	IDs       []job.ID   `json:"ids" doc:"The IDs of the first 100 matching jobs."`
-	Operation *Operation `json:"operation,omitempty" doc:"The bulk operation that processes the jobs in the background when many jobs match. In that case, the changed field is 0 and the ids field is empty."`
+	Operation *Operation `json:"operation,omitempty" doc:"The bulk operation that processes the jobs in the background. Present only if many jobs match. When it is present, the changed field is 0 and the ids field is empty."`
 }

@@ -6,7 +6,7 @@ import "github.com/orrery-io/orrery/api/job"
 type EventList struct {
 	Events    []job.Event `json:"events"`
 	NextAfter string      `json:"next_after" doc:"Pass this value as the after parameter to get the next page." example:"1234.0"`
-	More      bool        `json:"more,omitempty" doc:"True if the page is full, so more events may follow. A page is full when it reaches the limit parameter, or when the data of its custom events reaches 1 MiB."`
+	More      bool        `json:"more,omitempty" doc:"True if the page is full, so more events may follow. A page is full when it contains the maximum number of events (the limit parameter) or 1 MiB of custom event data."`
 }
 
 // EventRequest is the body of a request to emit a custom event.
@@ -24,9 +24,9 @@ type EmittedEvent struct {
 // ChangeSummary summarizes the events since the previous message of GET /v1/changes.
 type ChangeSummary struct {
 	At             job.Time            `json:"at" doc:"The node's current time."`
-	Index          uint64              `json:"index" doc:"The log index up to which the summary is complete."`
+	Index          uint64              `json:"index" doc:"The Raft log index that the summary has reached. The summary is complete up to this index."`
 	Leader         string              `json:"leader" doc:"The ID of the leader. Empty while there is no leader."`
 	Events         map[string]int64    `json:"events" doc:"The number of events of each built-in type. Custom events are counted together, under the key custom."`
 	Changed        map[string][]string `json:"changed" doc:"The names or IDs of the changed resources, by resource kind. The most recent change is last."`
-	TruncatedKinds []string            `json:"partial,omitempty" doc:"The resource kinds whose lists in the changed field are incomplete."`
+	TruncatedKinds []string            `json:"partial,omitempty" doc:"The resource kinds for which the 'changed' field lists only some of the changed resources."`
 }

@@ -10,7 +10,7 @@ import (
 type JobTypeDefinition struct {
 	Description string           `json:"description,omitempty" doc:"A human-readable description." maxLength:"1000"`
 	Schema      PayloadSchema    `json:"schema,omitzero" doc:"The JSON Schema for payloads (draft 4 to 2020-12), up to 64 KiB. External references are not allowed. Jobs whose payload does not match are rejected."`
-	Defaults    *TypeDefaults    `json:"defaults,omitzero" doc:"Default values for fields that a submission of this type omits."`
+	Defaults    *TypeDefaults    `json:"defaults,omitzero" doc:"Default values for jobs of this type. A default applies when a submission omits the field."`
 	ErrorRules  []ErrorRule      `json:"error_rules,omitempty" doc:"Rules that select how particular failures are handled. The first matching rule applies." maxItems:"50"`
 	Retention   *RetentionPolicy `json:"retention,omitzero" doc:"How long finished jobs of this type are kept."`
 }

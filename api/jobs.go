@@ -59,8 +59,8 @@ type JobLog struct {
 	Attempt   int       `json:"attempt" doc:"The number of the attempt that logged the lines, or 0 if the job has no attempts yet."`
 	State     job.State `json:"state" doc:"The job's current state."`
 	Lines     []LogLine `json:"lines" doc:"The log lines, in order."`
-	Gap       *LogGap   `json:"gap,omitempty" doc:"A summary of the log lines that are missing from this page. Its lines and bytes fields are totals for all gaps, and its after field locates the first gap. To find each gap, look for log lines that have a dropped_lines field."`
-	NextAfter int64     `json:"next_after,omitempty" doc:"Set if there are more lines. Pass it as the after parameter, together with the attempt parameter, to get the next page."`
+	Gap       *LogGap   `json:"gap,omitempty" doc:"A summary of the log lines that are missing from this page. The gap.lines and gap.bytes fields are totals for all gaps, and gap.after is the position of the first gap. To find each gap, look for log lines that have a dropped_lines field."`
+	NextAfter int64     `json:"next_after,omitempty" doc:"Present if there are more lines. To get the next page, pass this value as the 'after' parameter, and also set the 'attempt' parameter."`
 }
 
 // LogLine is one line of a job's log.

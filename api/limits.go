@@ -5,16 +5,16 @@ import "github.com/orrery-io/orrery/api/job"
 // LimitRequest is the body of PUT /v1/limits/{key}.
 type LimitRequest struct {
 	Description string         `json:"description,omitempty" doc:"A human-readable description." maxLength:"1000"`
-	Concurrency int            `json:"concurrency,omitempty" doc:"The maximum number of units that jobs with this key may use at the same time. A job uses one unit by default. If omitted, the limit set on the jobs applies." minimum:"1"`
-	Rate        *job.RateLimit `json:"rate,omitempty" doc:"The maximum rate at which jobs with this key may start, measured in units. A job uses one unit by default. If omitted, the rate set on the jobs applies."`
+	Concurrency int            `json:"concurrency,omitempty" doc:"The maximum number of units that jobs with this key may use at the same time. A job uses one unit by default. If you omit this field, the limit that the jobs were submitted with applies." minimum:"1"`
+	Rate        *job.RateLimit `json:"rate,omitempty" doc:"The maximum rate at which jobs with this key may start, in units per period. A job uses one unit by default. If you omit this field, the rate limit that the jobs were submitted with applies."`
 	Weight      int            `json:"weight,omitempty" doc:"The fair-queue weight of the tenant with this fairness key, relative to the default weight of 1." minimum:"1" maximum:"1000"`
 }
 
 // Limit is the declaration and current usage of a concurrency, rate or fairness key.
 type Limit struct {
 	job.Limit
-	Declared bool      `json:"declared" doc:"True if this exact key or pattern was declared. Otherwise the key is listed because jobs use it."`
-	Usage    *KeyUsage `json:"usage,omitempty" doc:"The key's current usage, as reported by the leader. Absent for a pattern, for a key that no job currently uses, and while there is no leader."`
+	Declared bool      `json:"declared" doc:"True if a limit was declared for this exact key or pattern. False if the key is listed only because jobs use it."`
+	Usage    *KeyUsage `json:"usage,omitempty" doc:"The key's current usage, as reported by the leader. Absent if the key is a pattern, if no job currently uses the key, or if the cluster has no leader."`
 }
 
 // LimitList lists declared limits and the keys that jobs currently use.

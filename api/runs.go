@@ -5,7 +5,7 @@ import "github.com/orrery-io/orrery/api/job"
 // RunRequest is the body of a request to start a workflow run.
 type RunRequest struct {
 	Input   any      `json:"input,omitempty" doc:"The run's input, as declared by the workflow. Omitted fields get their declared defaults."`
-	Version int      `json:"version,omitempty" doc:"The workflow version to run. The default is the latest version. An older version returns 409 old_version_not_allowed, unless the latest definition sets allow_old_versions." minimum:"1"`
+	Version int      `json:"version,omitempty" doc:"The workflow version to run. The default is the latest version. You can run an older version only if the latest definition sets allow_old_versions. Otherwise the request returns 409 old_version_not_allowed." minimum:"1"`
 	Tags    []string `json:"tags,omitempty" doc:"Tags for finding the run." maxItems:"32"`
 
 	IdempotencyKey string `json:"idempotency_key,omitempty" doc:"Repeating a request with the same key and body returns the original run, for as long as that run is retained. You can also send the key in the Idempotency-Key header." maxLength:"256"`
@@ -33,7 +33,7 @@ type Run struct {
 // WaitingStep is a step that is waiting for an approval or a signal.
 type WaitingStep struct {
 	Step      string   `json:"step" doc:"The step's ID."`
-	Run       job.ID   `json:"run" doc:"The ID of the run to send the vote or signal to. For an approval inside a loop, this is the iteration."`
+	Run       job.ID   `json:"run" doc:"The ID of the run to send the vote or signal to. For an approval inside a loop, this is the ID of the run that executes the iteration."`
 	Loop      string   `json:"loop,omitempty" doc:"The ID of the innermost loop step that contains the step. Omitted if the step is not in a loop."`
 	Iteration int64    `json:"iteration,omitempty" doc:"The number of the loop's iteration, starting at 1."`
 	Signal    string   `json:"signal,omitempty" doc:"The name of the signal. Omitted if the step is waiting for approval."`

@@ -17,7 +17,7 @@ type ScheduleDefinition struct {
 	Exclude     []string          `json:"exclude,omitempty" doc:"Dates and weekly time windows in which the schedule does not fire." maxItems:"200" example:"12-24..12-26"`
 	Jitter      time.Duration     `json:"jitter,omitzero" doc:"The upper bound of a pseudorandom delay added to each tick, at most 24h. A given tick always gets the same delay."`
 	CatchUp     CatchUpConfig     `json:"catch_up,omitzero" doc:"How to handle ticks that could not fire on time. You can pass just the policy name as a string."`
-	Overlap     job.OverlapPolicy `json:"overlap,omitempty" doc:"How to handle a tick while earlier jobs of the schedule are unfinished. allow (the default) submits another job, skip skips the tick, queue_one lets one tick wait for the jobs to finish, and cancel_running cancels the jobs and then fires."`
+	Overlap     job.OverlapPolicy `json:"overlap,omitempty" doc:"How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires."`
 	Template    ScheduleTemplate  `json:"template,omitzero" doc:"The job that each tick submits. It accepts the same fields as POST /v1/jobs, except run_at, expires_at, idempotency_key, debounce, collect, depends_on and batch. Required unless the workflow field is set."`
 	Workflow    string            `json:"workflow,omitempty" doc:"The workflow that each tick runs, instead of submitting a job."`
 	Input       job.JSON          `json:"input,omitempty" doc:"The input for the workflow runs."`

@@ -4,7 +4,7 @@ import "github.com/orrery-io/orrery/api/job"
 
 // Settings are the cluster-wide settings.
 type Settings struct {
-	Revision  uint64    `json:"revision" doc:"A number that increases with each change, or 0 if no setting was ever changed. The response's ETag header starts with this number."`
+	Revision  uint64    `json:"revision" doc:"The revision of the settings. It starts at 0 and increases with each change. The response's ETag header starts with this number."`
 	UpdatedAt job.Time  `json:"updated_at,omitempty,omitzero" doc:"When a setting was last set or reset."`
 	UpdatedBy string    `json:"updated_by,omitempty" doc:"The name of the token that made the last change. Absent if no token was used."`
 	Settings  []Setting `json:"settings" doc:"All settings, ordered by name."`

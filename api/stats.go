@@ -9,7 +9,7 @@ type Stats struct {
 	Queues           int         `json:"queues" doc:"The number of queues."`
 	Types            []TypeStats `json:"types" doc:"Statistics for up to 100 job types, starting with the type that has the most waiting and running jobs."`
 	OmittedTypeCount int         `json:"omitted_types,omitempty" doc:"The number of job types that are not listed."`
-	Uncounted        int64       `json:"uncounted,omitempty" doc:"The number of jobs that are included in the top-level counts field but not in the per-type statistics. These jobs predate per-type counting, or belong to types beyond the first 20,000."`
+	Uncounted        int64       `json:"uncounted,omitempty" doc:"The number of jobs that are included in the top-level counts field but not in the per-type statistics. Either these jobs were created before Orrery counted jobs by type, or their types are over the limit of 20,000 counted types."`
 }
 
 // TypeStats counts the jobs of one type.
@@ -21,7 +21,7 @@ type TypeStats struct {
 
 // QueueActivity reports the recent throughput, and when the oldest pending job started waiting.
 type QueueActivity struct {
-	OldestWaitingAt     job.Time `json:"oldest_waiting_at,omitempty,omitzero" doc:"When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long lists, because one request looks up at most 200 of these times."`
+	OldestWaitingAt     job.Time `json:"oldest_waiting_at,omitempty,omitzero" doc:"When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long lists, because a request looks up this timestamp for at most 200 entries."`
 	CompletedLastMinute int64    `json:"completed_last_minute" doc:"The number of jobs that completed in the last minute. The one-minute window can lag by up to ten seconds."`
 	FailedLastMinute    int64    `json:"failed_last_minute" doc:"The number of attempts that failed or timed out in the last minute. The one-minute window can lag by up to ten seconds."`
 }
@@ -29,7 +29,7 @@ type QueueActivity struct {
 // Overview summarizes a namespace's activity in the last hour, and lists the problems that need an
 // operator's attention.
 type Overview struct {
-	Minutes   []MinuteStats   `json:"minutes" doc:"Statistics for each minute of the last hour that this node has observed. The last entry is the current, incomplete minute."`
+	Minutes   []MinuteStats   `json:"minutes" doc:"Per-minute statistics for the last hour. Only the minutes that this node has observed are included. The last entry is the current, incomplete minute."`
 	Agents    AgentTotals     `json:"agents"`
 	Attention []AttentionItem `json:"attention" doc:"Up to 100 problems that need an operator's attention."`
 }
@@ -41,8 +41,8 @@ type MinuteStats struct {
 	Completed int64        `json:"completed" doc:"The number of jobs completed."`
 	Failed    int64        `json:"failed" doc:"The number of attempts that failed or timed out."`
 	Started   int64        `json:"started" doc:"The number of attempts dispatched to an agent."`
-	MeanWait  job.Duration `json:"mean_wait,omitempty" doc:"The mean time from becoming ready to being dispatched, for jobs dispatched in this minute."`
-	MaxWait   job.Duration `json:"max_wait,omitempty" doc:"The longest time from becoming ready to being dispatched, for jobs dispatched in this minute."`
+	MeanWait  job.Duration `json:"mean_wait,omitempty" doc:"The mean wait of the jobs dispatched in this minute. A job's wait starts when it becomes ready and ends when it is dispatched."`
+	MaxWait   job.Duration `json:"max_wait,omitempty" doc:"The longest wait of any job dispatched in this minute. A job's wait starts when it becomes ready and ends when it is dispatched."`
 }
 
 // AgentTotals counts the agents of a namespace by state.

@@ -30,7 +30,7 @@ type Submission struct {
 	Priority        *int              `json:"priority,omitempty" doc:"Jobs with a higher priority run first. Jobs with the same priority run in order of arrival." minimum:"0" maximum:"9" default:"4"`
 	RunAt           time.Time         `json:"run_at,omitzero" doc:"The earliest time at which the job may run." template:"-"`
 	Delay           time.Duration     `json:"delay,omitempty" doc:"How long from now until the job may run. Use it instead of run_at." template:"How long after its tick the job may run."`
-	MaxAttempts     int               `json:"max_attempts,omitempty" doc:"The maximum number of attempts that may fail or time out. With 1, the job runs at most once." minimum:"1" maximum:"100" default:"5"`
+	MaxAttempts     int               `json:"max_attempts,omitempty" doc:"The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once." minimum:"1" maximum:"100" default:"5"`
 	Retry           RetryPolicy       `json:"retry,omitzero" doc:"The errors to retry and the delay between attempts."`
 	Timeout         time.Duration     `json:"timeout,omitempty" doc:"The time limit for each attempt. By default, there is no limit."`
 	Lease           time.Duration     `json:"lease,omitempty" doc:"How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s."`
@@ -49,7 +49,7 @@ type Submission struct {
 	Requires        string            `json:"requires,omitempty" doc:"A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents." maxLength:"2000" example:"env=prod,gpu_utilization<50"`
 	Placement       string            `json:"placement,omitempty" doc:"How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY." maxLength:"200" default:"least_loaded" example:"lowest gpu_utilization"`
 	Unique          *UniquePolicy     `json:"unique,omitempty" doc:"Prevents duplicate jobs. Pass true to deduplicate against unfinished jobs with the same type and payload." template:"Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not submit it."`
-	Debounce        *DebouncePolicy   `json:"debounce,omitempty" doc:"Delays the job until no submission with the same debounce key has arrived for the duration in debounce.wait. Only the last submission runs." template:"-"`
+	Debounce        *DebouncePolicy   `json:"debounce,omitempty" doc:"Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs." template:"-"`
 	Collect         *CollectPolicy    `json:"collect,omitempty" doc:"Merges submissions into one job whose payload is the list of their payloads. The other fields come from the first submission." template:"-"`
 	DependsOn       *job.DependsOn    `json:"depends_on,omitempty" doc:"Makes the job wait for other jobs to finish. You can pass just a list of job IDs." template:"-"`
 	Batch           job.ID            `json:"batch,omitempty" doc:"The ID of the batch that the job belongs to. The batch must be open when the job is submitted." template:"-"`
@@ -102,9 +102,9 @@ type RetryPolicy struct {
 // UniquePolicy prevents duplicate jobs. With the zero value, a submission is a duplicate if an
 // unfinished job has the same type and payload.
 type UniquePolicy struct {
-	By         []string       `json:"by,omitempty" doc:"The fields that must match, in addition to the type, for two jobs to be duplicates: payload (the default), queue, tags, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'." maxItems:"16"`
+	By         []string       `json:"by,omitempty" doc:"The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'." maxItems:"16"`
 	States     []job.State    `json:"states,omitempty" doc:"The states in which the job blocks duplicates. The default is all unfinished states. A finished job blocks duplicates only if its state is listed."`
-	Period     time.Duration  `json:"period,omitzero" doc:"How long after its submission the job blocks duplicates, regardless of its state. The job is retained for at least this long. Use it instead of the states field."`
+	Period     time.Duration  `json:"period,omitzero" doc:"How long the job blocks duplicates, counted from its submission and regardless of its state. The job is retained for at least this long. Use this field instead of the states field."`
 	OnConflict job.OnConflict `json:"on_conflict,omitempty" doc:"How to handle a duplicate submission. With 'return' (the default), the existing job is returned. With 'reject', the response is 409 with the code not_unique and the existing job's ID. With 'replace', the existing job is updated if it is still waiting. If that job has already been dispatched, 'replace' creates a new job that runs afterward." enum:"return,reject,replace"`
 }
 
@@ -137,7 +137,7 @@ type BatchItem struct {
 	ID           job.ID           `json:"id,omitempty"`
 	Existing     bool             `json:"existing,omitempty" doc:"True if no new job was created, because the idempotency key was used before or the submission was deduplicated."`
 	DedupOutcome job.DedupOutcome `json:"deduplication,omitempty" doc:"How the submission was merged into an existing job." enum:"returned,replaced,debounced,collected"`
-	Job          *job.Job         `json:"job,omitempty" doc:"The job. Present if the request had the header Prefer: return=representation, unless the jobs are too large."`
+	Job          *job.Job         `json:"job,omitempty" doc:"The job. Present only if the request had the header 'Prefer: return=representation'. Omitted if the jobs are too large to return."`
 	Problem      *Problem         `json:"problem,omitempty" doc:"The error, if the submission was rejected."`
 }
 

@@ -102,8 +102,8 @@ func newAgentCmd(a *app) *cobra.Command {
 	flags.Var(flagtypes.KeyValues(&cfg.Labels), "label", "agent label as `key=value`; may be repeated")
 	drain = 30 * time.Second
 	flags.Var(flagtypes.Duration(&drain), "drain-timeout", "`duration` to wait for running jobs to finish on exit")
-	flags.Var(flagtypes.ByteSize(&cfg.OutboxSize, 4<<10), "outbox-size", "maximum disk space (`size`) for unreported local schedule ticks in the outbox directory (default 64MiB)")
-	flags.StringVar(&cfg.Outbox, "outbox", "", "`directory` that stores local schedules and undelivered results across restarts; requires --id")
+	flags.Var(flagtypes.ByteSize(&cfg.OutboxSize, 4<<10), "outbox-size", "maximum `size` of the local schedule ticks that the agent keeps in --outbox until it can report them (default 64MiB)")
+	flags.StringVar(&cfg.Outbox, "outbox", "", "`directory` in which the agent saves its local schedules and undelivered results, so that they survive a restart; requires --id")
 	logs.register(cmd, "info")
 	cmd.AddCommand(newAgentConformanceCmd(a))
 	return cmd

@@ -30,7 +30,7 @@ type builtinHandlerFlags struct {
 func (b *builtinHandlerFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.BoolVar(&b.enableExec, "exec", false, "allow jobs to run commands on this machine")
-	flags.StringSliceVar(&b.execConfig.Users, "exec-user", nil, "`users` that commands may run as; the first user is the default, and the agent must run as root")
+	flags.StringSliceVar(&b.execConfig.Users, "exec-user", nil, "`users` that commands may run as; the first user is the default; requires the agent to run as root")
 	flags.StringSliceVar(&b.execConfig.Env, "exec-env", nil, "additional environment `variables` to pass from the agent to commands, such as HTTP_PROXY,JAVA_*")
 	flags.Var(flagtypes.KeyValues(&b.execLimits), "exec-limit", "resource limit for each command, such as memory=1GiB, cpus=2, processes=200, cpu_time=10m, "+
 		"open_files=1000 or file_size=1GiB; may be repeated")

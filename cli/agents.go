@@ -220,7 +220,7 @@ func agentThrottleText(ag api.Agent, now time.Time) string {
 	if h.Until != 0 {
 		return text + fmt.Sprintf("next dispatch at %s", output.FormatTimestampWithAge(h.Until, now))
 	}
-	return text + fmt.Sprintf("limited to %d in flight, in addition to its running jobs", h.Window)
+	return text + fmt.Sprintf("dispatches in flight are limited to %d, not counting running jobs", h.Window)
 }
 
 func capabilityNames(ag api.Agent) []string {

@@ -221,8 +221,8 @@ func newAgentsRmCmd(a *app) *cobra.Command {
 		Short: "Delete offline agents",
 		Long: `Delete the records of offline agents, including their server labels and cordons.
 
-Offline agents that no operator has configured are deleted automatically after the
-period in the agent_retention setting.`,
+An offline agent is deleted automatically unless an operator has configured it. The
+agent_retention setting controls how long the agent is kept.`,
 		Example: `  orrery agents rm web-1 web-2`,
 		Args:    requireArgCount(1, -1, "one or more agent IDs"),
 		RunE:    a.runEForEachName("agent %s deleted\n", (*client.Client).DeleteAgent),

@@ -48,7 +48,7 @@ func (a *app) warnBackupDivergence(ctx context.Context, c *client.Client) bool {
 	for _, m := range cl.Members {
 		if m.Divergence != "" {
 			a.out.StderrPrintf("warning: this backup may contain incorrect data, because %s reports diverged replicas: %s\n"+
-				"do not restore it unless you know that it came from a correct node, because a restore overwrites every replica; see %s\n",
+				"a restore overwrites every replica, so restore this backup only if you know that it came from a node with correct data; see %s\n",
 				m.ID, m.Divergence, noMajorityDocs)
 			return true
 		}
@@ -124,7 +124,7 @@ To restore into a new cluster, start the cluster empty and run this command.`,
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&opts.PauseSchedules, "pause-schedules", false, "pause all restored schedules")
-	cmd.Flags().BoolVar(&opts.AllowDiverged, "allow-diverged", false, "accept a backup that was taken while its node reported diverged replicas")
+	cmd.Flags().BoolVar(&opts.AllowDiverged, "allow-diverged", false, "restore the backup even if the node that created it reported diverged replicas at the time")
 	return cmd
 }
 
@@ -134,7 +134,7 @@ func (a *app) restoreBackup(ctx context.Context, c *client.Client, path string, 
 	case err != nil:
 		return exit.Failuref("", "%s", err)
 	case !info.Mode().IsRegular():
-		return exit.Usagef("%s is not a regular file; write a compressed or piped backup to an uncompressed file first", path)
+		return exit.Usagef("%s is not a regular file; if the backup is compressed or piped, save it as an uncompressed file first", path)
 	case info.Size() == 0:
 		return exit.Failuref("", "%s is empty", path)
 	}

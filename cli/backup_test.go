@@ -81,7 +81,7 @@ func TestBackupWarnsAboutDivergence(t *testing.T) {
 		f.stubResponse("GET /v1/cluster", 200, `{"node":"n2","members":[{"id":"n1"},{"id":"n2","divergence":"`+alarm+`"}]}`)
 		for _, args := range [][]string{{"backup", path}, {"backup", "-"}, {"backup", path, "--json"}} {
 			code, out, errs := f.runCLI(args...)
-			warned := strings.Contains(errs, "n2 reports diverged replicas: rows differ\ndo not restore it")
+			warned := strings.Contains(errs, "n2 reports diverged replicas: rows differ\na restore overwrites every replica")
 			if code != 0 || warned != (alarm != "") || !warned && errs != "" || strings.Contains(out, "warning") {
 				t.Errorf("%v with alarm %q: got exit code %d and unexpected output:\n%s%s", args, alarm, code, out, errs)
 			}

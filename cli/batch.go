@@ -212,8 +212,8 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 	}
 	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, textutil.Plural(b.Progress.Total, "job"))}
 	if b.State == job.BatchFailed && bad > 0 {
-		e.Hint = fmt.Sprintf("list them with `orrery job ls --batch %d --state failed,timed_out,cancelled,expired`; "+
-			"the batch succeeds if you retry them and they complete", id)
+		e.Hint = fmt.Sprintf("list these jobs with `orrery job ls --batch %d --state failed,timed_out,cancelled,expired`; "+
+			"if you retry them and they all complete, the batch succeeds", id)
 	}
 	return e
 }

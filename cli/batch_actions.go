@@ -220,7 +220,7 @@ from an exec job, pass --from-job and --fence as in the last example.`,
 func newBatchCloseCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "close ID...",
-		Short:   "Close open batches so that they finish with their last job",
+		Short:   "Close open batches so that they finish when all their jobs have finished",
 		Example: `  orrery batch close 42`,
 		Args:    requireArgCount(1, -1, "one or more batch IDs"),
 		RunE: func(cmd *cobra.Command, args []string) error {

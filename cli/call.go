@@ -30,7 +30,7 @@ func (f *callFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.opts.Agent, "on", "", "ID of the `agent` to call, or a selector such as env=prod or id=a|b to call all matching agents")
 	flags.StringVar(&f.opts.Selector, "selector", "", selectorFlagHelp)
-	flags.StringVar(&f.opts.Target, "target", "", "how many matching agents to call, chosen at random: a `number`, a percentage such as 20%, or all (default 1)")
+	flags.StringVar(&f.opts.Target, "target", "", "how many of the matching agents to call: a `number`, a percentage such as 20%, or all; agents are chosen at random (default 1)")
 	flags.BoolVar(&f.allAgents, "all", false, "call all matching agents (same as --target all)")
 	flags.IntVar(&f.opts.MaxReplies, "max-replies", 0, "end the call after this `number` of replies (default: wait for all)")
 	flags.StringVar(&f.stopOnValueJSON, "sentinel", "", "end the call when an agent sends or returns this `JSON` value")

@@ -231,7 +231,7 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 			warnf("%s: %s", m.ID, m.DiskProblem)
 		}
 		if m.Stuck != "" {
-			warnf("the write path of %s is stuck: %s; see its log, and restart it if it does not recover", m.ID, m.Stuck)
+			warnf("the write path of %s is stuck: %s; check the node's log, and restart the node if it does not recover", m.ID, m.Stuck)
 		}
 		if m.Divergence != "" {
 			warnf("%s reports diverged replicas without a majority: %s; keep all data directories, start any voters that are down, and see %s", m.ID, m.Divergence, noMajorityDocs)

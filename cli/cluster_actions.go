@@ -172,7 +172,7 @@ func (a *app) warnAboutConflicts(ctx context.Context, c *client.Client) {
 	}
 	for _, m := range cl.Members {
 		for _, conflict := range m.Conflicts {
-			a.out.StderrPrintf("warning: only the leader's members were compared, and %s reports: %s\n", m.ID, conflict)
+			a.out.StderrPrintf("warning: only the nodes that the leader lists as members were compared, and %s reports: %s\n", m.ID, conflict)
 		}
 	}
 }
@@ -225,17 +225,17 @@ const noMajorityDocs = "/docs/operations/troubleshooting#if-no-majority-agrees"
 func verificationError(v *api.Verification) error {
 	switch {
 	case len(v.Resyncing) > 0:
-		return exit.Failuref("check the disk, keep db/quarantine-* in the data directory for a bug report, and verify again when the node is ready",
+		return exit.Failuref("check the disk, keep db/quarantine-* in the data directory for a bug report, and run `orrery cluster verify` again when the node is ready",
 			"diverged from the majority and now resynchronizing: %s", strings.Join(v.Resyncing, ", "))
 	case len(v.Inconsistencies) > 0 && len(v.Hashes) == 0:
 		return exit.Failuref("leave the data directories unchanged, check the disks, and restore an earlier backup; please report this as a bug",
 			"every node that responded has an inconsistent database")
 	case len(v.Inconsistencies) > 0:
-		return exit.Failuref("if a majority of the nodes is healthy and agrees, stop each affected node, check its disk, "+
+		return exit.Failuref("if a majority of the nodes are healthy and have identical data, stop each affected node, check its disk, "+
 			"move its db directory aside and restart it to fetch a snapshot from the leader",
 			"the database is inconsistent on %s", textutil.Plural(len(v.Inconsistencies), "node"))
 	case !v.Equal:
-		return exit.Failuref("no majority agrees, so nothing was changed; keep all data directories, start any voters that are down, and verify again; "+
+		return exit.Failuref("no copy of the data is shared by a majority of the voters, so nothing was changed; keep all data directories, start any voters that are down, and verify again; "+
 			"if the nodes still differ, see "+noMajorityDocs,
 			"the nodes have different data")
 	case len(v.Missing) > 0:

@@ -21,7 +21,7 @@ func newClusterRecoverCmd(a *app) *cobra.Command {
 	var logs logFlags
 	cmd := &cobra.Command{
 		Use:   "recover --data DIR",
-		Short: "Recover a cluster from one node's data after losing quorum or the log",
+		Short: "Recover a cluster from one node's data after losing quorum or the Raft log",
 		Long: `Create a new cluster from the data directory of one stopped node. Use this command when a
 majority of the nodes is permanently lost, or when no node can start because its log is
 missing or damaged. It also works for a single node and for "orrery dev".
@@ -34,8 +34,9 @@ renamed to NAME.aside-N in the data directory.
      their old data.
   2  Run this command with --dry-run on each remaining node. Choose the node with
      the highest term, and among those the highest index. Copy its data directory.
-     If a node has exited with committed changes that the leader lacks, follow the
-     advice in that error instead: the node to recover may have a lower term.
+     Exception: if a node exited with the error "this node has committed changes that
+     the current leader lacks", follow the advice in that error, even if it means
+     recovering a node with a lower term.
      The command also lists rescue files (orrery-rescue-*), which nodes save when
      they lose their files. Check every machine, and rank these files in the same
      way. If one from this incident is more recent than every node, do not recover.
@@ -125,8 +126,8 @@ func recoveryText(r *recovery.Recovery) string {
 	if r.UnusableLogReason != "" {
 		fmt.Fprintf(&b, "The log cannot be used: %s.\n", r.UnusableLogReason)
 		fmt.Fprintf(&b, "Changes after index %d may be missing, even if they were acknowledged. "+
-			"A node that was stopped cleanly has written all applied changes to its database; "+
-			"after a crash, the last few seconds of changes were only in the log.\n", r.LastUsableIndex)
+			"If the node was stopped cleanly, its database contains all applied changes. "+
+			"If it crashed, the last few seconds of changes were only in the log.\n", r.LastUsableIndex)
 	}
 	for _, warning := range r.Warnings {
 		b.WriteString(warning + "\n")
@@ -136,12 +137,12 @@ func recoveryText(r *recovery.Recovery) string {
 		return b.String()
 	}
 	fmt.Fprintf(&b, "It will become the only member of a new cluster, without %s.\n", joinServerIDsAndAddrs(r.OtherServers))
-	b.WriteString("Any change that those nodes acknowledged and this node does not have is lost: " +
+	b.WriteString("Changes that only those nodes have will be lost, even if they were acknowledged: " +
 		"jobs may be missing, and finished jobs may run again.\n")
 	b.WriteString("Compare the nodes with --dry-run and recover the one with the highest term, then the highest index.\n")
 	b.WriteString("Check every machine for rescue files (orrery-rescue-*), which may be more recent than any node.\n")
-	b.WriteString("If a node has exited with committed changes that the leader lacks, follow the advice in that error instead: the node to recover may have a lower term.\n")
-	b.WriteString("The others must never start again with their old data.\n")
+	b.WriteString("Exception: if a node exited because it has committed changes that the leader lacks, follow the advice in that node's error message, even if it means recovering a node with a lower term.\n")
+	b.WriteString("The other nodes must never start again with their old data.\n")
 	return b.String()
 }
 

@@ -191,7 +191,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	}
 	all := done
 	if sel.Payload != nil {
-		all += ", and all of their payloads replaced with the new one"
+		all += ", and all of their payloads replaced with the new payload"
 	}
 	if len(f.bulk.filterExprs) > 0 {
 		if len(ids) > 0 || filtered || f.selectAll {

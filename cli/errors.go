@@ -58,7 +58,7 @@ func clientErrorHint(e *client.Error) string {
 	switch e.Code {
 	case job.ErrJobNotFound.Code:
 		return "jobs are deleted some time after they finish, and a restore or recovery can discard them; " +
-			"`orrery job ls` lists the existing ones"
+			"`orrery job ls` lists the jobs that still exist"
 	case job.ErrAgentNotFound.Code:
 		return "run `orrery agents` to list the agents"
 	case job.ErrQueueNotFound.Code:
@@ -72,7 +72,7 @@ func clientErrorHint(e *client.Error) string {
 	case "namespace_not_found":
 		return "list the namespaces with `orrery namespace ls`, or create one with `orrery namespace create NAME`"
 	case client.CodeEventsTrimmed:
-		return "run the command again, without --after if you used it"
+		return "run the command again; if you passed --after, omit it"
 	}
 	return e.Hint
 }

@@ -61,7 +61,7 @@ The following flags take comma-separated options. For details, see
 			}
 			if len(args) == 2 && s.Unique != nil && strings.Contains(args[1], "=") {
 				return exit.Usagef("`%s` takes one job type; unexpected argument %q", cmd.CommandPath(), output.CollapseAndTruncate(args[1], 40)).
-					WithHint("attach the options of --unique with an equals sign: --unique=" + output.CollapseAndTruncate(args[1], 40))
+					WithHint("put an equals sign between --unique and its options: --unique=" + output.CollapseAndTruncate(args[1], 40))
 			}
 			if len(args) == 2 && strings.IndexAny(args[1], `{["@`) == 0 {
 				return exit.Usagef("`%s` takes one job type; unexpected argument %q", cmd.CommandPath(), output.CollapseAndTruncate(args[1], 40)).

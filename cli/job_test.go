@@ -199,7 +199,7 @@ func TestJobShow(t *testing.T) {
 	if code, out, _ := f.runCLI("job", "show", "7", "--json"); code != 0 || !json.Valid([]byte(out)) {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
 	}
-	if code, _, errs := f.runCLI("job", "show", "9"); code != exit.Failure || errs != "orrery: there is no job 9\nhint: jobs are deleted some time after they finish, and a restore or recovery can discard them; `orrery job ls` lists the existing ones\n" {
+	if code, _, errs := f.runCLI("job", "show", "9"); code != exit.Failure || errs != "orrery: there is no job 9\nhint: jobs are deleted some time after they finish, and a restore or recovery can discard them; `orrery job ls` lists the jobs that still exist\n" {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, errs)
 	}
 }

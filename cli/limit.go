@@ -147,8 +147,8 @@ were submitted with applies.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.Var(flagtypes.PositiveIntOrNone(&change.Concurrency, job.MaxLimitUnits), "concurrency", "maximum number of units that running jobs may use at the same time (1 unit per job by default), or none to remove the limit")
-	flags.Var(flagtypes.RateLimit(&change.Rate), "rate", "rate at which jobs may start, in units per period (1 unit per job by default), such as 100/1m or 100/1m,burst=10, or none to remove the limit")
+	flags.Var(flagtypes.PositiveIntOrNone(&change.Concurrency, job.MaxLimitUnits), "concurrency", "concurrency limit in units, or none to remove the limit; each running job uses 1 unit by default")
+	flags.Var(flagtypes.RateLimit(&change.Rate), "rate", "rate limit in units per period, such as 100/1m or 100/1m,burst=10, or none to remove the limit; starting a job uses 1 unit by default")
 	flags.Var(flagtypes.PositiveIntOrNone(&change.Weight, job.MaxFairnessWeight), "weight", "fair queue weight of the tenant with this key, or none to restore the default weight of 1")
 	flags.StringVar(&description, "description", "", "description of the limit")
 	return cmd
@@ -167,7 +167,7 @@ func newLimitShowCmd(a *app) *cobra.Command {
 func (a *app) showLimit(l *api.Limit, now time.Time) error {
 	declared, running, waiting, next := l.Summary(), "", "", ""
 	if !l.Declared {
-		declared = "no; the limits come from the jobs or from a pattern"
+		declared = "no; the limits are set by the jobs themselves or by a key pattern"
 	}
 	concurrency, rate := effectiveLimitTexts(l)
 	var queues []string

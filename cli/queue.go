@@ -137,7 +137,7 @@ func (a *app) removeQueue(ctx context.Context, c *client.Client, name string) er
 	a.out.PrintfUnlessJSON("queue %s deleted\n", name)
 	for s, err := range c.Schedules(ctx, client.ScheduleOptions{Queues: []string{name}, States: []string{"active", "paused"}}) {
 		if err != nil {
-			return fmt.Errorf("the queue was deleted, but checking for schedules that use it failed: %w", err)
+			return fmt.Errorf("the queue was deleted, but this command could not check whether any schedule still uses the queue: %w", err)
 		}
 		a.out.StderrPrintf("warning: schedule %s will recreate the queue with its next job\n", s.Name)
 	}

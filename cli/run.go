@@ -227,7 +227,7 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 		e.Message += ": " + runErrorText(r.Error)
 	}
 	if r.LoopStep != "" {
-		return e.WithHint(fmt.Sprintf("it is an iteration of a loop; see its parent with `orrery run show %d`", r.Parent.Run))
+		return e.WithHint(fmt.Sprintf("this run is an iteration of a loop; see the parent run with `orrery run show %d`", r.Parent.Run))
 	}
 	if isRolledBack(r) {
 		return e.WithHint("its steps were rolled back, so it cannot be retried; start a new run with the same input")

@@ -190,7 +190,7 @@ func stepStatusText(s *job.RunStep, winner string, now time.Time) string {
 	case s.Error != nil:
 		parts = append(parts, runErrorMessage(s.Error))
 	case s.CaughtError != nil:
-		parts = append(parts, fmt.Sprintf("catch %d caught %s: %s", s.Catch, s.CaughtError.Kind, runErrorMessage(s.CaughtError)))
+		parts = append(parts, fmt.Sprintf("catch handler %d caught %s: %s", s.Catch, s.CaughtError.Kind, runErrorMessage(s.CaughtError)))
 	case s.Signal != "" && s.State == job.StepWaiting:
 		parts = append(parts, "waiting for signal "+s.Signal)
 	case s.Reason != "" && s.State != job.StepCompleted:

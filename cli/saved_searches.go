@@ -102,7 +102,7 @@ func (a *app) expandAndJoinFilters(parts []string) (string, error) {
 		// either value.
 		for _, name := range slices.Sorted(maps.Keys(query)) {
 			if other, duplicate := from[name]; duplicate {
-				return "", exit.Usagef("%s is set in both %q and %q; set it once, and separate alternatives with commas", name, output.CollapseAndTruncate(other, 40), output.CollapseAndTruncate(part, 40))
+				return "", exit.Usagef("%s is set in both %q and %q; set the parameter only once; to match any of several values, separate them with commas", name, output.CollapseAndTruncate(other, 40), output.CollapseAndTruncate(part, 40))
 			}
 			from[name] = part
 		}

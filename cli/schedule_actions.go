@@ -19,7 +19,7 @@ func newScheduleRunCmd(a *app) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:   "run NAME",
-		Short: "Submit a schedule's job or start its workflow now, in addition to its planned ticks",
+		Short: "Run a schedule's job or workflow now; planned ticks still fire as usual",
 		Example: `  orrery schedule run nightly --follow
   orrery schedule run nightly --wait --reason 'the data arrived late'`,
 		Args: requireArgCount(1, 1, "a schedule name"),
@@ -194,5 +194,5 @@ func backfillRangeText(b *api.BackfillResult) string {
 	case 1:
 		return " for " + b.First.String()
 	}
-	return fmt.Sprintf(" for %s to %s", b.First, b.Last)
+	return fmt.Sprintf(" for the ticks from %s to %s", b.First, b.Last)
 }

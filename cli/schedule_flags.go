@@ -58,7 +58,7 @@ func (f *scheduleFlags) register(cmd *cobra.Command, d *api.ScheduleDefinition) 
 	flags.Var(flagtypes.Duration(&d.CatchUp.Window), "catch-up-window", "do not fire ticks that are late by more than this `duration` (default 24h)")
 	flags.IntVar(&d.CatchUp.Max, "catch-up-max", 0, "with --catch-up all, maximum number of missed ticks to fire (default 100)")
 	flagtypes.RestrictRange(cmd, "catch-up-max", &d.CatchUp.Max, 1, job.MaxCatchUpTicks, strconv.Itoa)
-	flags.Var(flagtypes.Text(&d.Overlap), "overlap", "`policy` to apply when a tick is due and the schedule's earlier jobs have not finished: allow, skip, queue_one or cancel_running "+
+	flags.Var(flagtypes.Text(&d.Overlap), "overlap", "`policy` for a tick that is due while the schedule's earlier jobs are unfinished: allow, skip, queue_one or cancel_running "+
 		"(default \"allow\")")
 	flags.StringVar(&d.Agent, "agent", "", "`id` of an agent that stores the schedule locally and runs it even while disconnected")
 	flags.StringVar(&d.Description, "description", "", "description of the schedule")

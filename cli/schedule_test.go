@@ -251,10 +251,10 @@ func TestScheduleBackfill(t *testing.T) {
 		out  string
 		n    int // expected number of requests
 	}{
-		"prompt confirmed": {nil, "y\n", 0, "2 jobs submitted for 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 2},
+		"prompt confirmed": {nil, "y\n", 0, "2 jobs submitted for the ticks from 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 2},
 		"prompt declined":  {nil, "n\n", exit.Failure, "", 1},
-		"prompt skipped":   {[]string{"--yes"}, "", 0, "2 jobs submitted for 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 1},
-		"dry run":          {[]string{"--dry-run"}, "", 0, "2 jobs would be submitted for 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 1},
+		"prompt skipped":   {[]string{"--yes"}, "", 0, "2 jobs submitted for the ticks from 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 1},
+		"dry run":          {[]string{"--dry-run"}, "", 0, "2 jobs would be submitted for the ticks from 2027-01-01T00:00:00.000Z to 2027-01-02T00:00:00.000Z\n", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)

@@ -106,17 +106,17 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.StringVar(&cfg.HTTPAdvertise, "http-advertise", "", "`URL` that clients and agents use to reach this node's HTTP API (default: derived from the node's addresses)")
 	flags.StringSliceVar(&cfg.Join, "join", nil, "comma-separated cluster `addresses` of other nodes; at least one address must be reachable; may be repeated")
 	flags.IntVar(&cfg.BootstrapExpect, "bootstrap-expect", 0, "bootstrap a new cluster with this `number` of new nodes, including this node; "+
-		"if the number is 1, replace this flag with --join after the first start")
+		"if you set this flag to 1, use it only for the first start, and use --join instead afterward")
 	flags.StringVar(&cfg.ClusterKeyFile, "cluster-key-file", "", "`file` with the cluster key, which must be the same on every node; see \"orrery cluster key\"")
 	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", 500*time.Millisecond, "how long a follower waits without contact from the leader before it starts an election")
 	flags.Var(flagtypes.ByteSize(&cfg.Memory, memory.MinBudgetBytes), "memory", "memory limit as a `size` such as 512MB; new jobs are rejected near the limit "+
 		"(default: the cgroup limit, or 75% of the machine's memory)")
-	flags.Var(flagtypes.ByteSize(&cfg.DiskReserve, 8<<20), "disk-reserve", "disk space reserved for work already accepted, as a `size` such as 2GB; new work is rejected when "+
+	flags.Var(flagtypes.ByteSize(&cfg.DiskReserve, 8<<20), "disk-reserve", "disk space to reserve for finishing accepted work, as a `size` such as 2GB; new work is rejected when "+
 		"free space falls below this reserve plus the database size (default: 25% of the disk, at most 512MiB)")
-	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "maximum number of client and agent connections, lowered to fit the open file limit "+
+	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "maximum number of client and agent connections; the node lowers this number if the open file limit is too low "+
 		"(default: as many as fit in 1/16 of --memory, from 256 to 65536)")
-	flags.IntVar(&cfg.MetricsLabelLimit, "metrics-label-limit", 100, "maximum number of queues that get their own series in /metrics, and the same maximum for job types; "+
-		"the rest are summed as _other (all of them if the limit is 0)")
+	flags.IntVar(&cfg.MetricsLabelLimit, "metrics-label-limit", 100, "maximum number of queues that get their own series in /metrics; job types have a separate limit of the same size; "+
+		"the rest are summed under the label value _other; set 0 to sum them all")
 	flags.Var(flagtypes.ByteSize(&cfg.SnapshotThreshold, minSnapshotThreshold), "snapshot-threshold", "Raft log `size` at which the node takes a snapshot and compacts the log (default 64MiB)")
 	flags.Var(flagtypes.DurationOrOff(&cfg.BackupEvery, time.Minute), "backup-every", "interval between automatic backups to the data directory, or off (default 1d)")
 	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "number of automatic backups to keep")

@@ -209,7 +209,7 @@ func setNestedField(in map[string]any, path []string, value string) error {
 	}
 	last := path[len(path)-1]
 	if _, duplicate := in[last]; duplicate || slices.Contains(path, "") {
-		return exit.Usagef("field %s is specified more than once or contains an empty name", strings.Join(path, "."))
+		return exit.Usagef("field %s is specified more than once or has an empty segment in its path", strings.Join(path, "."))
 	}
 	in[last] = value
 	if text := job.JSON(value); text.Valid() {

@@ -347,7 +347,7 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&input, "input", "", "input as `JSON`, @FILE to read a file, or - for stdin")
 	flags.Var(flagtypes.KeyValues(&values), "set", "set one input field as `name=value`; may be repeated")
-	flags.IntVar(&opts.Version, "version", 0, "workflow `version` to run; an old version requires allow_old_versions in the latest definition (default: the latest)")
+	flags.IntVar(&opts.Version, "version", 0, "workflow `version` to run; you can run an older version only if the latest definition sets allow_old_versions (default: the latest)")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "comma-separated `tags` for the run")
 	flags.StringVar(&opts.IdempotencyKey, "idempotency-key", "", "idempotency `key`; repeating the command with this key returns the original run")
 	flags.BoolVar(&dryRun, "dry-run", false, "show which steps would run without starting the run")

@@ -35,7 +35,7 @@ var errMemoryFull = job.Errorf(job.Overloaded, "memory_full", "the leader is tem
 	WithHint("try again in a second; --memory sets the node's memory limit")
 
 // errResidentRowsFull rejects commands that would add to the rows that are always kept in memory.
-var errResidentRowsFull = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have used their share of the node's memory").
+var errResidentRowsFull = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have filled the part of the node's memory that is reserved for them").
 	WithHint("delete unused schedules, job types and agent labels, use fewer distinct queues, or raise --memory on all nodes")
 
 const (

@@ -14,7 +14,7 @@ import (
 
 // errDiskLow rejects new work while the cluster's disk level is not OK.
 var errDiskLow = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and is not accepting new work").
-	WithHint("cancel and delete runs, delete finished jobs, shorten retention or add disk space; `orrery cluster status` names the nodes")
+	WithHint("cancel and delete runs, delete finished jobs, shorten retention or add disk space; `orrery cluster status` shows the affected nodes")
 
 // errWriteBurstExceedsDisk rejects a write that might not fit on the disk together with the other
 // writes in flight.
@@ -28,7 +28,7 @@ var errRequestExceedsDisk = job.Errorf(job.Overloaded, "disk_low", "the cluster 
 // errCleanupAllowanceUsed rejects a command that configures cleanup, such as a retention change, if
 // the command does not fit in the remaining cleanupAllowanceBytes.
 var errCleanupAllowanceUsed = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and cannot store more settings, retention changes or bulk deletions").
-	WithHint("delete jobs and runs by ID, or add disk space; `orrery cluster status` names the nodes")
+	WithHint("delete jobs and runs by ID, or add disk space; `orrery cluster status` shows the affected nodes")
 
 const (
 	// cleanupAllowanceBytes limits the total size of the commands that configure cleanup, such as

@@ -367,7 +367,7 @@ func (d *divergenceDetector) raiseAlarm(alarm *string, reason string) {
 	if *alarm == "" {
 		*alarm = reason
 		d.cfg.Machine.SetDivergenceAlarm(true)
-		d.log.Error("replicas have diverged and no majority agrees; all databases are kept", obs.Reason(reason))
+		d.log.Error("replicas have diverged and no copy of the data is shared by a majority of the voters; all databases are kept", obs.Reason(reason))
 	}
 }
 
@@ -375,7 +375,7 @@ func (d *divergenceDetector) clearAlarm(alarm *string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if *alarm != "" {
-		d.log.Info("the divergence alarm is cleared because a majority agrees with this node", obs.PreviousValue(*alarm))
+		d.log.Info("the divergence alarm is cleared because a majority of the voters have the same data as this node", obs.PreviousValue(*alarm))
 		*alarm = ""
 		d.cfg.Machine.SetDivergenceAlarm(d.digestAlarm != "" || d.verifyAlarm != "")
 	}

@@ -41,7 +41,7 @@ func (e *electionTimeoutTuner) observeStableWrite(took time.Duration) {
 	timeout := max(n.cfg.ElectionTimeout, electionTimeoutWriteFactor*write)
 	slow := timeout > n.cfg.ElectionTimeout
 	if slow && !e.slowDiskWarningLogged {
-		n.log.Warn("the disk is too slow for --election-timeout, so this node waits longer for votes; if elections still fail, raise the flag on all nodes or use a faster disk",
+		n.log.Warn("the disk is too slow for --election-timeout, so this node waits longer for votes; if elections still fail, increase --election-timeout on all nodes or use a faster disk",
 			slog.Duration("vote_write", write), slog.Duration("configured", n.cfg.ElectionTimeout), slog.Duration("suggested", timeout.Round(time.Millisecond)))
 	}
 	e.slowDiskWarningLogged = slow

@@ -174,7 +174,7 @@ func (g *guardedTransport) candidateBelowVoteFloor(from raft.RPCHeader, candidat
 	if floor == nil || !candidate.Before(*floor) {
 		return false
 	}
-	g.node.log.Warn("denied a vote to a candidate that lacks entries that this node had before it lost its database",
+	g.node.log.Warn("denied a vote to a candidate because its log is behind the log that this node had before losing its database",
 		obs.PeerNode(string(from.ID)), obs.Term(candidate.Term), obs.LogIndex(candidate.Index))
 	return true
 }
@@ -260,7 +260,7 @@ func (n *Node) stopAndResyncOnRestart(p logstore.Position) {
 	if err := n.logStore.SetUint64(logstore.KeyDiscardDatabase, 1); err != nil {
 		return // a failed write already stops the node
 	}
-	n.lifecycle.fail(fmt.Errorf("this node's state at log index %d was never committed, because a backup that it restored did not reach the other nodes; %w", p.Index, ErrRestartToResync))
+	n.lifecycle.fail(fmt.Errorf("this node's state at log index %d was never committed, because this node restored a backup that did not reach the other nodes; %w", p.Index, ErrRestartToResync))
 }
 
 // Raft limits the number of entries in a request, but not their size. An entry can be several

@@ -175,7 +175,7 @@ func (n *Node) statusReport() membership.StatusReport {
 		rep.DiskProblem = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete finished jobs, shorten retention or add space", rep.DiskFreeBytes>>20)
 	}
 	if rep.DiskLevel == disk.Full {
-		rep.DiskProblem = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be waiting; delete finished jobs and runs or add space", rep.DiskFreeBytes>>20)
+		rep.DiskProblem = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be blocked until space is freed; delete finished jobs and runs or add space", rep.DiskFreeBytes>>20)
 	}
 	if shortage := n.snapshotStore.DiskShortageMessage(); shortage != "" {
 		rep.DiskProblem = shortage

@@ -42,7 +42,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			"Commands that this node rejected as the leader because of overload, low memory or low disk space."),
 	}
 	metric.GaugeFunc(reg, "orrery_cluster_divergence_alarm",
-		"1 while this node's state differs from another node's and neither state is shared by a majority of the nodes.",
+		"1 while this node and another node have different data, and neither copy matches a majority of the nodes.",
 		func() float64 { return boolToFloat(n.divergenceDetector.alarmReason() != "") })
 	metric.GaugeFunc(reg, "orrery_cluster_write_path_stuck", "1 while a stage of this node's write path makes no progress.",
 		func() float64 { return boolToFloat(n.lifecycle.stallDetector.currentStallCause() != "") })

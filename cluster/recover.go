@@ -104,7 +104,7 @@ func (n *Node) inspectLog(in *RecoveryInspection) error {
 		in.Warnings = append(in.Warnings, "This node found its database damaged or different from the majority's. Run `orrery cluster verify` after the recovery.")
 	}
 	if st.voteFloor != (logstore.Position{}) {
-		in.Warnings = append(in.Warnings, fmt.Sprintf("This node was fetching a new database from the leader. Before that, it had entry %d of term %d.", st.voteFloor.Index, st.voteFloor.Term))
+		in.Warnings = append(in.Warnings, fmt.Sprintf("This node was fetching a new database from the leader. Before the fetch started, this node had data up to entry %d of term %d.", st.voteFloor.Index, st.voteFloor.Term))
 	}
 	p, err := n.startupChecker.makePlan()
 	if err != nil {
@@ -189,7 +189,7 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 	if err := errors.Join(n.logStore.Set(logstore.KeyRemovedFromCluster, nil), n.logStore.SetUint64(logstore.KeyDiscardDatabase, 0), n.logStore.SetVoteFloor(logstore.Position{})); err != nil {
 		return rec, err
 	}
-	n.log.WarnContext(ctx, "recovered this node as a single-node cluster; changes that other nodes committed after its last entry are lost",
+	n.log.WarnContext(ctx, "recovered this node as a single-node cluster; any changes that were committed after this node's last log entry are lost",
 		obs.LogIndex(rec.LastIndex), slog.Time("recorded", rec.LastEntryTime.Time()), obs.Count(len(rec.RemovedServers)))
 	return rec, nil
 }

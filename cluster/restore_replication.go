@@ -45,7 +45,7 @@ func (re *restorer) checkDiskSpaceOnAllNodes(size int64) error {
 		return nil
 	}
 	return job.Errorf(job.Unavailable, "disk_full", "nothing was restored, because there is no disk space for another copy of the %d MiB backup: %s", disk.CeilMiB(size), strings.Join(full, ", ")).
-		WithHint("add disk space on these nodes, or restore into a new, empty cluster whose disks hold two copies of the backup and the disk reserve")
+		WithHint("add disk space on these nodes, or restore into a new, empty cluster in which each disk has room for two copies of the backup plus --disk-reserve")
 }
 
 // The leader abandons a restore if the followers make no progress for too long. The limit is

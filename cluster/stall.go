@@ -93,15 +93,15 @@ func (d *stallDetector) currentStallCause() string {
 // first. The first stuck stage in the list is therefore the root cause.
 func (d *stallDetector) stages() []writeStage {
 	return []writeStage{
-		{stallMessage: "applying a log entry is not finishing", sampleProgress: func() (uint64, bool) {
+		{stallMessage: "applying a log entry is taking too long", sampleProgress: func() (uint64, bool) {
 			batches, busy := d.applyActivity.sample()
 			applied, _ := d.cfg.Machine.AppliedPosition() // shows progress even while one long Apply call is running
 			return batches + applied, busy
 		}},
-		{stallMessage: "preparing a log entry is not finishing", sampleProgress: d.prepareActivity.sample},
-		{stallMessage: "processing the results of a log entry is not finishing", sampleProgress: d.resultCallbackActivity.sample},
-		{stallMessage: "the leader services of the previous term do not stop", sampleProgress: d.termShutdownActivity.sample},
-		{stallMessage: "the proposer does not take queued commands", sampleProgress: func() (uint64, bool) {
+		{stallMessage: "preparing a log entry is taking too long", sampleProgress: d.prepareActivity.sample},
+		{stallMessage: "processing the results of a log entry is taking too long", sampleProgress: d.resultCallbackActivity.sample},
+		{stallMessage: "the leader services of the previous term have not stopped", sampleProgress: d.termShutdownActivity.sample},
+		{stallMessage: "the proposer is not processing queued commands", sampleProgress: func() (uint64, bool) {
 			entries, _ := d.prepareActivity.sample()
 			return entries, d.node.proposer.QueuedItemCount() > 0 && d.node.proposer.InFlightEntryCount() == 0
 		}},

@@ -188,7 +188,7 @@ func TestIdleProposerWithQueuedCommandsIsStuck(t *testing.T) {
 		expect("with an empty queue", "")
 
 		go n.proposer.Propose(t.Context(), []command.Item{newSubmitItem("1"), newSubmitItem("2")})
-		expect("before the proposer runs", "the proposer does not take queued commands")
+		expect("before the proposer runs", "the proposer is not processing queued commands")
 
 		// The second command stays queued behind an entry that waits for followers.
 		go n.proposer.Run()

@@ -215,7 +215,7 @@ func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, er
 	case s.cfg.recovering && replayable:
 		return s.compareLogAndDatabaseTerms(st, false)
 	case s.cfg.recovering:
-		return startupPlan{}, unusableLogErrorf("the log in %s does not continue from entry %d, where the database ends; this node once had entry %d",
+		return startupPlan{}, unusableLogErrorf("the log in %s does not continue from entry %d, where the database ends; this node previously had data up to entry %d",
 			s.cfg.LogDir, st.appliedIndex, max(st.highestMarkerIndex, st.lastLogIndex, st.appliedIndex))
 	}
 	others, err := s.node.otherServers()
@@ -238,7 +238,7 @@ func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, er
 	case st.appliedIndex == 0:
 		return startupPlan{}, fmt.Errorf("%s; if you cannot put the db directory back, %s", problem, remedy.RestoreAdvice)
 	}
-	return startupPlan{}, fmt.Errorf("%s; if you have neither the current db directory nor a newer backup, run %s to continue without the later entries", problem, command)
+	return startupPlan{}, fmt.Errorf("%s; if the up-to-date db directory is lost and you have no newer backup, run %s to continue without the later entries", problem, command)
 }
 
 func (s *startupChecker) lostLogError(st persistedState) error {

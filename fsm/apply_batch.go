@@ -119,12 +119,12 @@ func (a *entryApplier) requireAcceptingBatch(id job.ID, from *command.Attempt) (
 		return nil, reject(job.Errorf(job.Conflict, "batch_cancelled", "cannot add to batch %d because it was cancelled", id))
 	case from == nil:
 		return nil, reject(job.Errorf(job.Conflict, "batch_closed", "batch %d is closed", id).
-			WithHint("add jobs before closing the batch; afterward, only a running job in the batch can add more, " +
-				"by passing its ID as from_job"))
+			WithHint("add jobs before closing the batch; after it is closed, only a running job in the batch can add jobs, " +
+				"and that job must pass its own ID as from_job"))
 	}
 	j, err := a.requireCallerAttempt(from)
 	if err == nil && j.Batch != id {
-		err = reject(job.Errorf(job.Conflict, "batch_closed", "batch %d is closed, and job %d cannot add to it because it is not in the batch", id, j.ID).
+		err = reject(job.Errorf(job.Conflict, "batch_closed", "batch %d is closed, and job %d cannot add to it because the job is not in the batch", id, j.ID).
 			WithHint("set from_job to a running job in the batch"))
 	}
 	return b, err

@@ -33,7 +33,7 @@ func (a *entryApplier) checkUniqueConflict(s *model.Spec) error {
 	case j.State.Terminal():
 		return errNotUnique(id, "cannot be replaced because it has already finished (state: %s)", j.State)
 	case j.State == job.Pending && model.ConstraintKeyOf(j.Spec) != model.ConstraintKeyOf(s):
-		return errNotUnique(id, "is pending under different limits; a replacement must specify the same limits")
+		return errNotUnique(id, "is pending with different limits; to replace that job, submit the new job with the same limits")
 	}
 	return nil
 }

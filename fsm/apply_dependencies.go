@@ -208,7 +208,7 @@ func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool, 
 	switch statusOfDependency(done, old.Spec) {
 	case dependencyPending:
 		waits = true
-		text += "; waiting for it to be retried and complete"
+		text += "; waiting until that job is retried and completes"
 	case dependencyFailed:
 		a.failByDependency(j, done)
 		event = job.JobFailed
@@ -415,7 +415,7 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 	}
 	for _, i := range d.Items {
 		if i < 0 || i >= itemIndex {
-			return reject(job.Errorf(job.Invalid, "unknown_dependency", "depends_on.items contains index %d, which is not an earlier job in the same atomic batch", i))
+			return reject(job.Errorf(job.Invalid, "unknown_dependency", "depends_on.items contains index %d, which does not refer to an earlier job in the same atomic batch", i))
 		}
 	}
 	for _, id := range d.Jobs {
@@ -432,7 +432,7 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 					"finished jobs are deleted after their retention period"))
 		case j.Relations != nil && len(j.Relations.Dependents)+len(j.Relations.DependentsAwaitingRetry) >= job.MaxDependents:
 			return reject(job.Errorf(job.Overloaded, "too_many_dependents", "the limit of %d dependents has been reached for job %d", job.MaxDependents, id).
-				WithHint("add one intermediate job that depends on it, and make the other jobs depend on the intermediate job"))
+				WithHint("add one intermediate job that depends on this job, and make the other jobs depend on the intermediate job"))
 		}
 	}
 	return nil

@@ -139,6 +139,6 @@ func samePayload(a, b job.JSON) bool {
 
 // errCannotRetryUnvalidatedJob rejects a retry of a job whose input came from an agent. See job.Job.UnvalidatedInput.
 func errCannotRetryUnvalidatedJob(j *model.Job) error {
-	return reject(job.Errorf(job.Conflict, "schedule_mismatch", "job %d cannot be retried: its agent reported a type or payload that differs from schedule %s", j.ID, j.Schedule).
+	return reject(job.Errorf(job.Conflict, "schedule_mismatch", "job %d cannot be retried: the job type or payload that its agent reported does not match schedule %s", j.ID, j.Schedule).
 		WithHint("run the current definition with `orrery schedule run %s`, or submit a new job", j.Schedule))
 }

@@ -70,9 +70,9 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 	case c.totals.Runs >= job.MaxChainRuns:
 		return nil, exceeds(job.MaxChainRuns, "runs; divide the work among several runs, or lower the `retention` of a workflow that repeats")
 	case c.totals.OpenRuns >= job.MaxChainOpenRuns:
-		return nil, exceeds(job.MaxChainOpenRuns, "open runs; lower the `limit` of its loops")
+		return nil, exceeds(job.MaxChainOpenRuns, "unfinished runs; lower the `limit` field of the workflow's loops")
 	case c.totals.OpenSteps+spec.StepCount > job.MaxChainOpenSteps:
-		return nil, exceeds(job.MaxChainOpenSteps, "steps in open runs; lower the `limit` of its loops, or use fewer steps in them")
+		return nil, exceeds(job.MaxChainOpenSteps, "steps in unfinished runs; lower the `limit` field of the workflow's loops, or use fewer steps in the loops")
 	}
 	c.totals.Runs++
 	c.totals.OpenRuns++ // affects only later calls to admit; storeRun updates the stored count in the root's row

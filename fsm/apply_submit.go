@@ -45,7 +45,7 @@ func (a *entryApplier) checkDedupAndDependencies(c *command.Submit, itemIndex in
 	}
 	if s := &c.Spec; s.Batch != 0 && s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict != job.ConflictReject) {
 		return reject(job.Errorf(job.Invalid, "deduplication_in_batch", "a job in a batch cannot be merged into an existing job, because the batch would not wait for that job").
-			WithHint("remove debounce and collect, and set unique.on_conflict to reject if you use unique"))
+			WithHint("remove the debounce and collect fields; if you use the unique field, set unique.on_conflict to reject"))
 	}
 	if err := a.checkUniqueConflict(&c.Spec); err != nil {
 		return err

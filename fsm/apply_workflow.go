@@ -94,11 +94,11 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	}
 	if n := old.Runs.Open() + old.OpenChildRunCount; n > 0 {
 		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s has %s", c.Name, textutil.Plural(n, "unfinished run")).
-			WithHint("cancel each unfinished run or wait until it finishes; the count includes child runs of other runs"))
+			WithHint("cancel each unfinished run or wait until it finishes; the count includes runs that were started as children of other runs"))
 	}
 	if n := old.RetainingRunCount; n > 0 {
-		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s ran as a child of %s that may still need it for a rollback", c.Name, textutil.Plural(n, "unfinished run")).
-			WithHint("cancel the unfinished runs of the workflows that use it, or wait until they finish"))
+		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s ran as a child of %s that may still need this workflow's definition for a rollback", c.Name, textutil.Plural(n, "unfinished run")).
+			WithHint("cancel the unfinished runs of its parent workflows, or wait until those runs finish"))
 	}
 	for v := old.Version; v > 0; v = old.VersionBefore(v) {
 		a.tables.WorkflowVersions.Remove(model.VersionKey(old.Key(), v))

@@ -33,7 +33,7 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 		appliedEntries:        counter("orrery_fsm_applied_entries_total", "Log entries applied."),
 		alreadyAppliedEntries: counter("orrery_fsm_skipped_entries_total", "Log entries skipped because they had already been applied."),
 		appliedCommands:       counter("orrery_fsm_applied_commands_total", "Commands applied."),
-		backpressureFlushes:   counter("orrery_fsm_apply_waits_total", "Times that applying the log blocked on a flush because too many changes were unflushed."),
+		backpressureFlushes:   counter("orrery_fsm_apply_waits_total", "Times that the node paused applying log entries because too many changes were waiting to be flushed to SQLite."),
 		flushDuration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "orrery_fsm_flush_duration_seconds",
 			Help:    "Time taken to flush changes to SQLite.",
@@ -48,7 +48,7 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 		gauge("orrery_fsm_feed_bytes", "Size of the stored event feed.", func() float64 { return float64(m.feed.SizeOnDisk()) }),
 		gauge("orrery_fsm_database_bytes", "Size of the SQLite database, including its write-ahead log.", func() float64 { main, wal := m.databaseAndWALSizes(); return float64(main + wal) }),
 		gauge("orrery_fsm_wal_bytes", "Size of the SQLite write-ahead log.", func() float64 { _, wal := m.databaseAndWALSizes(); return float64(wal) }),
-		gauge("orrery_fsm_request_cache_entries", "Responses stored for deduplication by request ID. A batch counts as one.", func() float64 { return float64(m.RequestStats().ResultCount) }),
+		gauge("orrery_fsm_request_cache_entries", "Responses stored for deduplication by request ID. A batch counts as one response.", func() float64 { return float64(m.RequestStats().ResultCount) }),
 		gauge("orrery_fsm_request_cache_bytes", "Size of the stored responses in the database. New request IDs are rejected when it reaches 768 MiB.", func() float64 { return float64(m.RequestStats().Bytes) }),
 		gauge("orrery_fsm_request_cache_oldest_age_seconds", "Age of the oldest stored response, relative to the last applied log entry.", func() float64 { return m.RequestStats().OldestResultAge.Duration().Seconds() }),
 		sum("orrery_fsm_requests_rejected_total", "Commands rejected because the storage for request IDs was full.", func() float64 { return float64(m.RequestStats().RejectedWhenFull) }),

@@ -11,10 +11,10 @@ func SystemLimits() []job.SystemLimit {
 	return []job.SystemLimit{
 		{Name: "namespaces", Value: maxNamespaces, Unit: job.UnitCount, Description: "Namespaces in addition to the default namespace."},
 		{Name: "limits", Value: maxDeclaredLimits, Unit: job.UnitCount, Description: "Declared limits, across all namespaces."},
-		{Name: "related_jobs", Value: cost.MaxRelatedBytes, Unit: job.UnitSize, Description: "Total size of the existing jobs that one request's jobs depend on, replace or are collected into. " +
+		{Name: "related_jobs", Value: cost.MaxRelatedBytes, Unit: job.UnitSize, Description: "Total size of the existing jobs that one request refers to: dependencies, jobs that it replaces, and jobs that collect its payloads. " +
 			"Completed dependencies do not count."},
-		{Name: "types_counted", Value: tables.MaxCountedTypes, Unit: job.UnitCount, Description: "Combinations of queue and job type that have their own job counts."},
-		{Name: "error_groups", Value: tables.MaxErrorGroups, Unit: job.UnitCount, Description: "Error groups in the dead-letter queue. Once half of this limit is reached, " +
-			"new groups are distinguished only by job type and error kind."},
+		{Name: "types_counted", Value: tables.MaxCountedTypes, Unit: job.UnitCount, Description: "Number of (queue, job type) pairs for which jobs are counted separately."},
+		{Name: "error_groups", Value: tables.MaxErrorGroups, Unit: job.UnitCount, Description: "Error groups in the dead-letter queue. After the number of groups reaches half of this limit, " +
+			"new errors are grouped only by job type and error kind."},
 	}
 }

@@ -279,7 +279,7 @@ func TestReadiness(t *testing.T) {
 	a.get("/readyz").wantProblem(503, "no_leader")
 	a.node.status = healthy
 
-	a.node.status.StallCause = "applying a log entry is not finishing"
+	a.node.status.StallCause = "applying a log entry is taking too long"
 	a.get("/readyz").wantProblem(503, "write_path_stuck")
 	a.node.status = healthy
 	draining = true

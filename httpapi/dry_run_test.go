@@ -33,7 +33,7 @@ func TestSubmissionDryRun(t *testing.T) {
 		{"duplicate, replaced", `{"type":"u","payload":1,"unique":{"on_conflict":"replace"}}`, "deduplicate", "is a duplicate and would be updated with this submission", 200},
 		{"duplicate, rejected", `{"type":"r","payload":1,"unique":{"on_conflict":"reject"}}`, "reject", "has the same unique key and blocks this submission", 409},
 		{"debounced", `{"type":"d","debounce":{"wait":"1h"}}`, "deduplicate", "and postponed", 200},
-		{"first debounced job", `{"type":"d2","debounce":{"wait":"1h"}}`, "wait", "the job is debounced until no job of the same type has been submitted for 1h", 201},
+		{"first debounced job", `{"type":"d2","debounce":{"wait":"1h"}}`, "wait", "the job is debounced: it waits until no job of the same type has been submitted for 1h", 201},
 		{"collected", `{"type":"c","payload":2,"collect":{"wait":"1h"}}`, "deduplicate", "this payload would be added to it", 200},
 		{"repeated", `{"type":"k","idempotency_key":"k"}`, "deduplicate", "the idempotency key was already used with the same body", 200},
 		{"idempotency key reused", `{"type":"k","payload":1,"idempotency_key":"k"}`, "reject", "was already used with a different request body", 422},
@@ -95,7 +95,7 @@ func TestSubmissionDryRunUsesScheduler(t *testing.T) {
 	if r := dryRun(`{"type":"x"}`); r.Outcome != "wait" || !r.Stuck || r.Reasons[0] != "no agent handles x" || !strings.HasPrefix(r.Suggestions[0], "start an agent") {
 		t.Errorf("%+v", r)
 	}
-	if r := dryRun(`{"type":"x","delay":"1h"}`); len(r.Reasons) != 2 || !strings.HasSuffix(r.Reasons[1], "the job could not start under current conditions: no agent handles x") {
+	if r := dryRun(`{"type":"x","delay":"1h"}`); len(r.Reasons) != 2 || !strings.HasSuffix(r.Reasons[1], "even if the job were ready now, it could not start: no agent handles x") {
 		t.Errorf("%+v", r)
 	}
 	// The result includes the defaults of the job type.

@@ -26,7 +26,7 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *rest.Que
 	name, given := q.String("namespace")
 	for _, header := range r.Header.Values(job.NamespaceHeader) {
 		if given && header != name {
-			return "", rest.InvalidHeader(job.NamespaceHeader, "conflicts with another namespace in the request; specify only one namespace")
+			return "", rest.InvalidHeader(job.NamespaceHeader, "conflicts with another namespace in the request's query string or headers; specify only one namespace")
 		}
 		name, given = header, true
 	}

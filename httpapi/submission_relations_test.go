@@ -53,7 +53,7 @@ func TestJobRelationsRejectBadInput(t *testing.T) {
 		{`"unique":{"states":["scheduled","pending"],"period":"1h"}`, "/unique/period", "cannot be combined with states"},
 		{`"unique":{"on_conflict":"ignore"}`, "/unique/on_conflict", "it must be return, reject or replace"},
 		{`"unique":{"while":"1h"}`, "/unique/while", "is not a known field"},
-		{`"unique":{"on_conflict":"replace"},"depends_on":[1]`, "/unique/on_conflict", "cannot be replace when depends_on is set"},
+		{`"unique":{"on_conflict":"replace"},"depends_on":[1]`, "/unique/on_conflict", "cannot be set to replace when depends_on is set"},
 		{`"unique":true,"debounce":{"wait":"1s"}`, "/debounce", "cannot be combined with unique"},
 		{`"debounce":{}`, "/debounce/wait", "is required"},
 		{`"debounce":{"wait":"10s","max_wait":"1s"}`, "/debounce/max_wait", "shorter than wait"},

@@ -83,7 +83,7 @@ func (t *leaderTerm) auditAndLowerLeaseLoop(ctx context.Context) error {
 		}
 		before = now
 		if err := t.lowerLongestLease(ctx); err != nil && ctx.Err() == nil {
-			t.log.ErrorContext(ctx, "cannot lower the longest lease", obs.Err(err))
+			t.log.ErrorContext(ctx, "cannot lower the recorded maximum lease duration", obs.Err(err))
 		}
 	}
 	return nil

@@ -60,6 +60,6 @@ func (reg *agentRegistry) checkClassMemoryLimit(key model.Key, b classMemoryCost
 		return nil
 	}
 	return &wire.Error{Code: "memory_full", Message: fmt.Sprintf(
-		"the leader has no memory for another distinct set of %d combinations of queue and job type; "+
-			"give the agent fewer queues or types, or the same ones as a connected agent, or raise --memory", b.groupLinkCount)}
+		"the leader does not have enough memory for this agent's %d combinations of queue and job type; "+
+			"give the agent fewer queues or types, use the same queues and types as a connected agent, or raise --memory", b.groupLinkCount)}
 }

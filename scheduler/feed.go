@@ -78,7 +78,7 @@ func (t *leaderTerm) loadMissingJobRows(ctx context.Context, events []model.Even
 			continue // the job has since been deleted
 		}
 		if err != nil {
-			t.log.WarnContext(ctx, "cannot read job of feed event", obs.JobID(events[i].Job), obs.Err(err))
+			t.log.WarnContext(ctx, "cannot read the job that an event refers to", obs.JobID(events[i].Job), obs.Err(err))
 			continue
 		}
 		if row.State == events[i].State {

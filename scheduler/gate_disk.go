@@ -63,7 +63,7 @@ func (t *leaderTerm) deferResultForDiskSpace(att *attempt, fx *deferredEffects) 
 	case att.cancelRequested:
 		t.cancelAndDiscardResult(att, fx)
 	case att.agent.leaseExpired:
-		t.finishAsLost(att, "the agent left while its result was waiting for disk space", fx)
+		t.finishAsLost(att, "the agent left while the cluster had no disk space to store the result", fx)
 	}
 }
 
@@ -72,7 +72,7 @@ func (t *leaderTerm) deferResultForDiskSpace(att *attempt, fx *deferredEffects) 
 func (t *leaderTerm) cancelAndDiscardResult(att *attempt, fx *deferredEffects) {
 	t.proposeFinish(att, &command.Finish{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled,
-		Error: &job.Failure{Kind: "cancelled", Message: "the job was cancelled while its result was waiting for disk space"},
+		Error: &job.Failure{Kind: "cancelled", Message: "the job was cancelled while the cluster had no disk space to store its result"},
 	}, fx, nil)
 }
 

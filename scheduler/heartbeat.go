@@ -25,7 +25,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	}
 	t.sequencer.skipPastSeenSeq(a, hb.HighestDispatchSeq)
 	if a.observeSeenAndCheckStalled(hb.HighestDispatchSeq, now) {
-		fx.closeSession(env, &wire.Error{Code: "stalled", Message: "the agent has not confirmed any new message for a whole lease; " +
+		fx.closeSession(env, &wire.Error{Code: "stalled", Message: "the agent has not confirmed any new message for a full lease period; " +
 			"last_dispatch_seq in its heartbeats must be the highest dispatch_seq that it has received"})
 		t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		return

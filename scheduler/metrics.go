@@ -73,7 +73,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	gauge("agents_connected", "Number of connected agents.", func(t *leaderTerm) int {
 		return t.agents.countMatching(func(a *agent) bool { return a.connected })
 	})
-	gauge("agents_in_backoff", "Number of connected agents that receive fewer jobs than they have slots "+
+	gauge("agents_in_backoff", "Number of connected agents that are limited to fewer jobs than their slot count "+
 		"because they repeatedly failed to accept jobs.", func(t *leaderTerm) int {
 		return t.agents.countMatching(func(a *agent) bool { return a.connected && a.breaker.tripped() })
 	})

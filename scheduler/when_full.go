@@ -108,7 +108,7 @@ func (wf *whenFullEnforcer) proposeCancel(g *readyGroup, id job.ID, reason strin
 		item: command.Item{Namespace: namespace, Command: &command.Cancel{Job: id, Reason: reason}},
 		onResult: func(_ command.Result, err error, _ *deferredEffects) {
 			if err != nil {
-				wf.log.Warn("cannot cancel job for its when_full policy", obs.JobID(id), obs.Err(err))
+				wf.log.Warn("cannot cancel a job as required by the when_full policy", obs.JobID(id), obs.Err(err))
 			}
 		},
 	})

@@ -357,7 +357,7 @@ func TestLowMemoryResidentRows(t *testing.T) {
 type onAgentRejectedWriter func()
 
 func (rejected onAgentRejectedWriter) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("used their share")) {
+	if bytes.Contains(line, []byte("have filled the part")) {
 		rejected()
 	}
 	return len(line), nil

@@ -199,7 +199,7 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.stop(in.nodes...)
 			in.must(os.Remove(in.nodes[0].testCluster.keyFile))
 			return in.startExpectingError(in.nodes[0])
-		}, "does not exist", suggestion{"if no node has one, create it with `orrery cluster key --out (\\S+)` and copy it to every node", func(in *incident, m []string) {
+		}, "does not exist", suggestion{"if no node has a key file, create the file with `orrery cluster key --out (\\S+)` and copy it to every node", func(in *incident, m []string) {
 			writeFile(in.t, m[1], keyring.GenerateKey())
 			in.start(in.nodes...)
 		}}},
@@ -219,7 +219,7 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.stop(n)
 			return n.stderr.String()
 		}, "different cluster key", suggestRestartWithEnv(`all nodes need the same key file`)},
-		{"second cluster kept", 3, true, provokeSecondCluster, "this node has started a new cluster", suggestion{`to keep the new cluster, stop the other one`, func(in *incident, _ []string) {
+		{"second cluster kept", 3, true, provokeSecondCluster, "this node has started a new cluster", suggestion{`to keep the new cluster, stop the old cluster`, func(in *incident, _ []string) {
 			in.stop(in.nodes[1:]...)
 			in.nodes = in.nodes[:1]
 			in.nodes[0].testCluster.eventually("ready", in.nodes[0].probeReadyz)

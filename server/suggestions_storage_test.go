@@ -22,7 +22,7 @@ const stateDatabasePath = "db/gen-1/state.db"
 // restore commands.
 func TestSuggestionsForStorage(t *testing.T) {
 	t.Parallel()
-	const owner, forUser = `make the user that runs Orrery the owner`, `readable (and writable )?for the user that runs this node`
+	const owner, forUser = `change the owner of the directory and its contents to the user that runs Orrery`, `readable (and writable )?for the user that runs this node`
 	goodBackup := func(pattern string) suggestion {
 		return suggestion{pattern, func(in *incident, _ []string) {
 			in.checkJobs() // the rejected restore changed nothing
@@ -41,7 +41,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.nodes[0].dataDir = filepath.Join(in.t.TempDir(), "data")
 			in.must(os.Mkdir(in.nodes[0].dataDir, 0o700))
 			return damageFirstNode(makeRootOwned("."))(in)
-		}, "no permission", suggestion{`for a new node, choose another directory with --data DIR`, func(in *incident, _ []string) {
+		}, "no permission", suggestion{`for a new node, you can instead choose another directory with --data DIR`, func(in *incident, _ []string) {
 			n := in.nodes[0]
 			n.dataDir += "-other"
 			in.runCommand("install", "-d", "-o", "65534", "-m", "700", n.dataDir)
@@ -56,8 +56,8 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{"no permission for db", 1, true, provokeRootOwnedFile("db"), "permission denied", suggestUndoAndRestart(forUser)},
 		{"no permission for CURRENT", 1, true, provokeRootOwnedFile("db/CURRENT"), "permission denied", suggestUndoAndRestart(forUser)},
 		{"no permission for the database", 1, true, provokeRootOwnedFile(stateDatabasePath), "permission denied", suggestUndoAndRestart(forUser)},
-		{"no permission for the log", 1, true, provokeRootOwnedFile("raft/raft.db"), "permission denied", suggestUndoAndRestart(`let the user that runs Orrery own the data directory`)},
-		{"no permission for the journal", 1, true, provokeRootOwnedFile("raft/journal-0"), "permission denied", suggestUndoAndRestart(`let the user that runs Orrery own the data directory`)},
+		{"no permission for the log", 1, true, provokeRootOwnedFile("raft/raft.db"), "permission denied", suggestUndoAndRestart(`make sure that the data directory and all its files are owned by the user that runs Orrery`)},
+		{"no permission for the journal", 1, true, provokeRootOwnedFile("raft/journal-0"), "permission denied", suggestUndoAndRestart(`make sure that the data directory and all its files are owned by the user that runs Orrery`)},
 		{"no permission for the write-ahead log", 1, true, provokeAfterKill(provokeRootOwnedFile(stateDatabasePath + "-wal")), "permission denied", suggestUndoAndRestart(forUser)},
 		{"database not writable", 1, true, func(in *incident) string {
 			provokeRootOwnedFile(stateDatabasePath)(in)
@@ -88,7 +88,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{"read-only disk, remounted", 1, true, provokeReadOnlyDisk, "is read-only", suggestUndoAndRestart(`remount it read-write`)},
 		{
 			"read-only disk, copied", 1, true, provokeReadOnlyDisk, "is read-only",
-			suggestion{`copy the data directory to a writable file system and name the copy with --data DIR`, func(in *incident, _ []string) {
+			suggestion{`copy the data directory to a writable file system and pass the copy's path with --data DIR`, func(in *incident, _ []string) {
 				in.switchToDataCopy(newDataDir(in.t))
 				in.start(in.nodes[0])
 			}},
@@ -184,11 +184,11 @@ func TestSuggestionsForStorage(t *testing.T) {
 		},
 		{
 			"database moved at run time on a majority, the other node lagging", 3, true, provokeLostDatabasesWithLaggingNode, "no usable database",
-			suggestion{`if this incident left rescue files \(.*\), restore the one with the highest term, then the highest index`, restoreMostRecentRescueFile},
+			suggestion{`if this incident left rescue files \(.*\), restore a rescue file instead: choose the one with the highest term, then the highest index`, restoreMostRecentRescueFile},
 		},
 		{
 			"log moved at run time, one other node left", 3, true, provokeMovedLogDir, "can no longer keep its data",
-			suggestion{"If only a minority do, run `orrery cluster recover` on the one with the most recent data", func(in *incident, _ []string) {
+			suggestion{"If only a minority still have their data, run `orrery cluster recover` on the node with the most recent data", func(in *incident, _ []string) {
 				in.stop(in.nodes...)
 				in.recoverNode(in.nodes[1])
 			}},

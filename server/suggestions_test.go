@@ -23,16 +23,16 @@ type suggestion struct {
 var (
 	suggestRecoverStandalone = suggestion{"run `orrery cluster recover --data (\\S+)` to (?:continue from the database|replay them)", (*incident).recoverDirNamedInAdvice}
 	suggestRecoverAnyNode    = suggestion{"otherwise keep the directory, which may be the last copy: stop all nodes and run `orrery cluster recover --data \\S+` " +
-		`on the one with the most recent data \(compare them with --dry-run\)`, (*incident).recoverMostRecent}
+		`on the node with the most recent data \(compare the nodes with --dry-run\)`, (*incident).recoverMostRecent}
 	suggestRecoverQuarantined = suggestion{"if a majority of the nodes have lost their databases and no leader is elected, keep the data directories: stop all nodes and run `orrery cluster recover` " +
-		`on the one with the most recent data \(compare them with --dry-run\)`, (*incident).recoverMostRecent}
+		`on the node with the most recent data \(compare the nodes with --dry-run\)`, (*incident).recoverMostRecent}
 	suggestRejoin = suggestion{
 		`if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join`,
 		func(in *incident, _ []string) { in.rejoin(in.nodes[0], in.nodes[1]) },
 	}
 	suggestRestoreBackup = suggestion{"move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
 		`\(automatic backups are in backups/ in the old directories\)`, (*incident).restoreOntoEmptyNodes}
-	suggestWriteCurrentFile = suggestion{`write (gen-\d+) into (\S+) and try again`, func(in *incident, m []string) {
+	suggestWriteCurrentFile = suggestion{`write the text (gen-\d+) into the file (\S+) and try again`, func(in *incident, m []string) {
 		writeFile(in.t, m[2], m[1])
 		in.start(in.nodes...)
 	}}
@@ -66,7 +66,7 @@ func TestSuggestions(t *testing.T) {
 		{"single node, database outdated", 1, true, provokeOutdatedDatabase(false), "older than the log", suggestRecoverStandalone},
 		{
 			"single node, database outdated and log compacted", 1, true, provokeOutdatedDatabase(true), "older than the log",
-			suggestion{"if you have neither the current db directory nor a newer backup, run `orrery cluster recover --data (\\S+)`", (*incident).recoverDirNamedInAdvice},
+			suggestion{"if the up-to-date db directory is lost and you have no newer backup, run `orrery cluster recover --data (\\S+)`", (*incident).recoverDirNamedInAdvice},
 		},
 		{"single node, database damaged", 1, false, damageAllNodes(truncateFile("db/gen-1/state.db")), "is damaged", suggestRestoreBackup},
 		{"single node, database behind its own snapshot", 1, true, damageAllNodes(func(in *incident, dir string) {
@@ -172,7 +172,7 @@ func TestSuggestions(t *testing.T) {
 			in.recoverNode(in.nodes[0])
 		}}},
 		{"member replaced by a copy that ran separately", 3, true, provokeCopyWithOwnHistory, "committed changes that the current leader lacks", suggestion{
-			`if the copy is this node and the others have a leader, move this directory aside and start the node again with --join`, suggestRejoin.followAdvice,
+			`if this node was started from the copy and the other nodes have a leader, move this directory aside and start the node again with --join`, suggestRejoin.followAdvice,
 		}},
 		{"member started without the key", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])

@@ -174,7 +174,7 @@ func TestMismatchedExpectIsLogged(t *testing.T) {
 		s.start("n-c", 5)
 		s.start("n-d", 0)
 		time.Sleep(time.Minute)
-		want := "found 2: n-a (this node), n-b at n-b:7701; start the others with --bootstrap-expect 3 --join n-a:7701; n-c at n-c:7701 was started with --bootstrap-expect 5, but this node with 3: start all of them with the same number"
+		want := "found 2: n-a (this node), n-b at n-b:7701; start the others with --bootstrap-expect 3 --join n-a:7701; n-c at n-c:7701 was started with --bootstrap-expect 5, but this node was started with 3: start all of them with the same number"
 		if text := s.logOf("n-a"); !strings.Contains(text, want) {
 			t.Errorf("log of n-a does not report the mismatch:\n%s", text)
 		}

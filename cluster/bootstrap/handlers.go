@@ -109,7 +109,7 @@ func (b *Bootstrapper) handleReady(from string, r readyRequest) (voteReply, erro
 	}
 	switch {
 	case b.cfg.ExpectedNodes != r.ExpectedNodes:
-		return rejectionReply(fmt.Sprintf("it was started with --bootstrap-expect %d, but %s with %d: start all of them with the same number", b.cfg.ExpectedNodes, from, r.ExpectedNodes)), nil
+		return rejectionReply(fmt.Sprintf("it was started with --bootstrap-expect %d, but %s was started with %d: start all of them with the same number", b.cfg.ExpectedNodes, from, r.ExpectedNodes)), nil
 	case len(v.existingClusterIDs) > 0:
 		return rejectionReply("it has found an existing cluster"), nil
 	case hold != "":

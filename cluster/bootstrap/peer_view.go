@@ -49,7 +49,7 @@ func (v peerView) waitReason(cfg Config) string {
 		text := fmt.Sprintf("waiting for %d nodes to form the cluster, found %d: %s; start the others with --bootstrap-expect %d --join %s",
 			cfg.ExpectedNodes, len(v.newNodes), v.describeNewNodes(cfg.NodeID), cfg.ExpectedNodes, cfg.Address)
 		if len(v.expectMismatchMessages) > 0 {
-			text += fmt.Sprintf("; %s, but this node with %d: start all of them with the same number", strings.Join(v.expectMismatchMessages, ", "), cfg.ExpectedNodes)
+			text += fmt.Sprintf("; %s, but this node was started with %d: start all of them with the same number", strings.Join(v.expectMismatchMessages, ", "), cfg.ExpectedNodes)
 		}
 		return text
 	case v.initialVoters[0].ID != cfg.NodeID:

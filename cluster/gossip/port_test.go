@@ -66,7 +66,7 @@ func TestOverTheClusterPort(t *testing.T) {
 	})
 	t.Run("foreign cluster is logged", func(t *testing.T) {
 		c := startOnPort(t, "n-c", newRing(t, one), nodeOptions{meta: Meta{ClusterID: "d"}, seedAddresses: []string{a.addr()}})
-		c.awaitLog("belongs to another cluster (c) than this one (d)")
+		c.awaitLog("belongs to another cluster (c), not to this node's cluster (d)")
 		a.awaitAlive("n-b")
 	})
 	t.Run("key is rotated while nodes run", func(t *testing.T) {

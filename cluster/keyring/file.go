@@ -53,7 +53,7 @@ func readFile(path string) ([]*clusterKey, error) {
 	f, err := os.Open(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("the cluster key file %s does not exist; copy it from another node; if no node has one, create it with `orrery cluster key --out %s` and copy it to every node", path, path)
+		return nil, fmt.Errorf("the cluster key file %s does not exist; copy it from another node; if no node has a key file, create the file with `orrery cluster key --out %s` and copy it to every node", path, path)
 	case err != nil:
 		return nil, fmt.Errorf("cannot read the cluster key file: %w", err)
 	}

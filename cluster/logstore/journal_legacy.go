@@ -19,7 +19,7 @@ const (
 	legacyMinSequenceMagic = "orrf"
 )
 
-var errLegacyJournal = errors.New("the journal was written by an older version that did not shut down cleanly, and it holds entries that are not in the log yet; " +
+var errLegacyJournal = errors.New("an older version of Orrery did not shut down cleanly, and its journal contains entries that are not in the log yet; " +
 	"start that version once, stop it with SIGTERM, then start this version again")
 
 // checkLegacyJournal returns errLegacyJournal if the files hold legacy records with entries after

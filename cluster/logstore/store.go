@@ -171,7 +171,7 @@ func withStorageHint(err error) error {
 		return fmt.Errorf("the disk is full; free some space and start the node again (%w)", err)
 	}
 	if errors.Is(err, syscall.EACCES) {
-		return fmt.Errorf("%w; let the user that runs Orrery own the data directory and all its files", err)
+		return fmt.Errorf("%w; make sure that the data directory and all its files are owned by the user that runs Orrery", err)
 	}
 	return err
 }
@@ -331,9 +331,9 @@ func (s *Store) DeleteRange(low, high uint64) error {
 
 // ErrLostCommits means that the leader's log contradicts entries that are already committed on this
 // node.
-var ErrLostCommits = errors.New("this node has committed changes that the current leader lacks, probably because it or another node was started from an old copy of its data directory; " +
-	"keep this directory, which may be the only one with those changes; if the copy is another node, take a backup of the cluster if it has a leader, stop all nodes and run " + remedy.RecoverCommand("DIR") +
-	" on this node, even if another has a higher term; if the copy is this node and the others have a leader, move this directory aside and start the node again with --join; " +
+var ErrLostCommits = errors.New("this node has committed changes that the current leader lacks, probably because this node or another node was started from an old copy of its data directory; " +
+	"keep this directory, which may be the only one with those changes; if another node was started from the copy, take a backup of the cluster if it has a leader, stop all nodes and run " + remedy.RecoverCommand("DIR") +
+	" on this node, even if another node has a higher term; if this node was started from the copy and the other nodes have a leader, move this directory aside and start the node again with --join; " +
 	"also stop any nodes that joined the copy and move their directories aside, or they keep running as a second cluster")
 
 // MarkSnapshotInstalled records that a snapshot has replaced the state. If the log is not empty,

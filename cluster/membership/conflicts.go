@@ -45,14 +45,14 @@ func NewConflicts(log *slog.Logger) *Conflicts {
 // RecordForeignNode records contact with a node of another cluster.
 func (c *Conflicts) RecordForeignNode(node, address, cluster string) {
 	c.add("node " + node + " at " + address + " has the same cluster key but belongs to another cluster (" + cluster + "), with different jobs; " +
-		"if they should be one cluster, stop the nodes of the unwanted one, move their data directories aside and start them with --join and without --bootstrap-expect; " +
+		"if you want only one cluster, stop the nodes of the unwanted cluster, move their data directories aside and start them with --join and without --bootstrap-expect; " +
 		"otherwise correct --join and give each cluster its own key")
 }
 
 // RecordDuplicateID records that the processes at two addresses use the same node ID.
 func (c *Conflicts) RecordDuplicateID(node, address, other string) {
 	c.add("duplicate node ID " + node + " at " + min(address, other) + " and " + max(address, other) + ": one data directory is a copy of the other; " +
-		"one of the processes may exit by itself; if both keep running, check the copy for jobs that only it has accepted (`orrery job ls`), then stop it and move its data directory aside")
+		"one of the processes may exit by itself; if both keep running, check whether the copy has accepted any jobs of its own (`orrery job ls`), then stop the copy and move its data directory aside")
 }
 
 // RecordUnknownMember records that a node claims to be a member although the leader has no record

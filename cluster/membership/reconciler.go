@@ -227,7 +227,7 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 	case s.lastReport.Leader != self || s.lastReport.SinceLeaderContact > LivenessTimeout:
 		return "it is not in contact with the leader"
 	case s.respondingSince.IsZero() || time.Since(s.respondingSince) < promotionStablePeriod:
-		return "it has not been responding for long enough"
+		return "it started responding only recently"
 	}
 	return ""
 }

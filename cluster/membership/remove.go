@@ -28,8 +28,8 @@ const (
 var ErrRemoved = errors.New("this node was removed from its cluster; if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join")
 
 // ErrDuplicateID is returned by a node that was started while another process was running with its ID.
-var ErrDuplicateID = errors.New("this data directory is a copy, or a copy of it has taken its place: another process was running with the same node ID; " +
-	"if the other process is a member of a healthy cluster (`orrery cluster status`), leave it running even if it is the copy, move this directory aside and start the node again with --join to add it as a new node; " +
+var ErrDuplicateID = errors.New("another process was running with the same node ID, so this data directory is a copy, or a copy has replaced this node; " +
+	"if the other process is a member of a healthy cluster (`orrery cluster status`), leave it running even if it is the copy; then move this directory aside and start this node again with --join, so that it joins as a new node; " +
 	"if this directory has accepted jobs of its own, `orrery cluster recover` turns it into a separate cluster")
 
 // removalReasonDuplicateID is the value of logstore.KeyRemovedFromCluster on a node that stopped

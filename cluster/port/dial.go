@@ -120,7 +120,7 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	if err == nil && (conn.SetDeadline(time.Time{}) != nil || !p.trackConn(c)) {
 		err = net.ErrClosed
 		if !p.isClosed() {
-			err = dialError(addr, ErrWrongKey, nil, "the cluster key for the connection to %s was dropped during the handshake", addr)
+			err = dialError(addr, ErrWrongKey, nil, "the connection to %s used a cluster key that was removed from the key file during the handshake", addr)
 		}
 	}
 	if err != nil {
@@ -175,7 +175,7 @@ func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wan
 	case incompatibilityReason(local, h) != "":
 		return nil, dialError(addr, ErrIncompatibleVersion, nil, "incompatible version at %s: %s", addr, incompatibilityReason(local, h))
 	case h.RejectReason == rejectForeignCluster, IsForeignCluster(local.ClusterID, h.ClusterID):
-		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s) than this one (%s); check --join; if a node is in the wrong cluster, first check that the right cluster is healthy, then move that node's data directory aside",
+		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s), not to this node's cluster (%s); check --join; if a node is in the wrong cluster, make sure that the cluster you want to keep is healthy, then move that node's data directory aside",
 			identity.NodeID, addr, h.ClusterID, local.ClusterID)
 	case !p.allowsPeer(local, h):
 		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is not a known member of this cluster", identity.NodeID, addr)

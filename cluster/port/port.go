@@ -206,7 +206,7 @@ func (p *Port) closeRevokedConns(ctx context.Context) {
 			p.metrics.revokedConns.Inc()
 		}
 		if len(dropped) > 0 {
-			p.log.InfoContext(ctx, "closed connections that used a dropped cluster key", obs.Count(len(dropped)))
+			p.log.InfoContext(ctx, "closed connections whose cluster key was removed from the key file", obs.Count(len(dropped)))
 		}
 		select {
 		case <-ctx.Done():

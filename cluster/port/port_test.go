@@ -250,7 +250,7 @@ func TestDial_errors(t *testing.T) {
 		{name: "wrong key", addr: target.Addr(), keys: []string{other}, kind: ErrWrongKey, text: "has a different cluster key"},
 		{name: "only the server rejects the key", addr: target.Addr(), keys: []string{other, key}, kind: ErrWrongKey, text: "has a different cluster key"},
 		{name: "only the client rejects the key", addr: half.Addr(), kind: ErrWrongKey, text: "has a different cluster key"},
-		{name: "foreign cluster", addr: target.Addr(), change: in("c2"), kind: ErrForeignCluster, text: "belongs to another cluster (c1) than this one (c2)"},
+		{name: "foreign cluster", addr: target.Addr(), change: in("c2"), kind: ErrForeignCluster, text: "belongs to another cluster (c1), not to this node's cluster (c2)"},
 		{name: "wrong node", addr: target.Addr(), node: "n7", kind: ErrWrongNode, text: "is n2, not n7"},
 		{name: "unreachable", addr: gone.Addr(), node: "n5", kind: ErrUnreachable, text: "cannot reach node n5 at " + gone.Addr() + ": connection refused"},
 		{name: "no such host", addr: "nowhere.invalid:7701", kind: ErrUnreachable, text: "cannot reach"},

@@ -47,7 +47,7 @@ func (e *Estimator) CheckTriggerMemory(it *command.Item) *job.Error {
 	return job.Errorf(job.TooLarge, "resident_memory_full",
 		"workflow %s needs %d KiB of memory for its event triggers, but only %d KiB of the leader's %d MiB are available",
 		c.Name, c.TriggerMemoryBytes>>10, max(left, 0)>>10, e.maxTriggerBytes>>20).
-		WithHint("move its steps to a child workflow, delete other workflows with event triggers, or raise --memory on all nodes")
+		WithHint("move this workflow's steps to a child workflow, delete other workflows with event triggers, or raise --memory on all nodes")
 }
 
 // GrowsResidentMemory reports whether a command would increase the memory used by resident rows,

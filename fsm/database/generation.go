@@ -88,7 +88,7 @@ func FindCurrentGeneration(dir string) (Generation, error) {
 func (g Generation) adviceForBadCurrentFile(found []int) string {
 	for _, g.Number = range slices.Backward(found) {
 		if _, err := os.Stat(g.DatabasePath()); err == nil {
-			return fmt.Sprintf("write %s into %s and try again", g.DirName(), filepath.Join(g.DataDir, CurrentFileName))
+			return fmt.Sprintf("write the text %s into the file %s and try again", g.DirName(), filepath.Join(g.DataDir, CurrentFileName))
 		}
 	}
 	return remedy.LostDatabaseAdvice

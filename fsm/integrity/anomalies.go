@@ -52,7 +52,7 @@ func (f *Findings) reportByID(kind, remove, namespace string, id job.ID, problem
 		flag = " --namespace " + namespace
 	}
 	f.reportAnomaly(describeInNamespace(fmt.Sprintf("%s %d", kind, id), namespace), problem,
-		fmt.Sprintf("if it has not finished, wait or run `orrery %s cancel %d%s`; then run `orrery %[1]s %[4]s %[2]d%[3]s`", kind, id, flag, remove))
+		fmt.Sprintf("if it is unfinished, wait for it to finish or run `orrery %s cancel %d%s`; then run `orrery %[1]s %[4]s %[2]d%[3]s`", kind, id, flag, remove))
 }
 
 func describeInNamespace(resource, namespace string) string {

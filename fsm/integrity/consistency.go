@@ -139,7 +139,7 @@ func (c *checker) reconcileAll() error {
 		}
 	}
 	if c.dependencyBalance != (multisetHash{}) {
-		c.reportAnomaly("job dependencies", "are not recorded on both jobs, so a job may wait forever",
+		c.reportAnomaly("job dependencies", "are recorded on only one of the two jobs involved, so a job may wait forever",
 			"find waiting jobs with `orrery job ls --state scheduled`, and promote or cancel those whose dependencies have finished")
 	}
 	c.reconcileCounters()

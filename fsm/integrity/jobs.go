@@ -57,7 +57,7 @@ func jobAnomaly(j *model.Job) string {
 	case !allTimesInRange(j.RunAt, j.ExpiresAt, j.CreatedAt, j.ReadyAt, j.StartedAt, j.FinishedAt, j.Tick):
 		return problemBadTimestamp
 	case j.Collected != nil && (j.State != job.Scheduled || j.Collect == nil):
-		return "holds collected payloads but is not collecting"
+		return "has collected payloads, but is not waiting to collect more"
 	case len(j.Attempts) > job.MaxAttemptsKept || len(j.EventIndexes) > job.MaxEventIndexes:
 		return "has more history than is normally kept"
 	case j.State == job.Scheduled && j.ReadyAt == 0 && len(j.WaitingFor) == 0 && !j.Steps.Waiting():

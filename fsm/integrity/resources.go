@@ -44,7 +44,7 @@ func (c *checker) checkOperations(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("operation %.40q has an invalid action, state, job list or change", key)
 		}
 		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(model.ValidateJobEdit(&o.Set)), problemIf(!allTimesInRange(o.CreatedAt, o.FinishedAt), problemBadTimestamp))
-		c.reportByKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
+		c.reportByKey("operation", key, problem, "if the operation is running, cancel it with `orrery operation cancel`; an operation is deleted automatically a week after it finishes")
 		return nil
 	})
 }

@@ -110,7 +110,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		case i.StepRef != ref || i.State != state:
 			return fmt.Errorf("the columns of item %d in run %d do not match its document", ref.Item, ref.Run)
 		case ref.Item < model.ItemListRunItemNumber || i.Job > c.lastID || i.Child > c.lastID || !allTimesInRange(i.FinishedAt):
-			c.reportByID("run", "rm", "", ref.Run, fmt.Sprintf("has an ID or timestamp that is out of range in item %d of step %.200q", ref.Item, ref.Step))
+			c.reportByID("run", "rm", "", ref.Run, fmt.Sprintf("has an out-of-range ID or timestamp in item %d of step %.200q", ref.Item, ref.Step))
 		}
 		return nil
 	})

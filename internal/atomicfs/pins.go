@@ -68,7 +68,7 @@ func (p trackedFile) check() error {
 	info, err := os.Stat(p.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%s was deleted or moved, or its volume was unmounted or mounted over", p.path)
+		return fmt.Errorf("%s was deleted or moved, or its volume was unmounted or hidden by another mount", p.path)
 	case err != nil:
 		return fmt.Errorf("a file is no longer accessible: %w", err)
 	case !os.SameFile(info, p.originalInfo):

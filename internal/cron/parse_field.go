@@ -160,7 +160,7 @@ func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int
 		return f.minValue, f.maxValue, false, true
 	}
 	if t.text == "?" {
-		p.addError(t.offset, `"?" is allowed only as the entire day-of-month or day-of-week field; use "*" instead`)
+		p.addError(t.offset, `"?" is allowed only by itself, in the day-of-month or day-of-week field; use "*" instead`)
 		return 0, 0, false, false
 	}
 	if t.text[:min(1, len(t.text))] == "H" || t.text[:min(1, len(t.text))] == "h" {

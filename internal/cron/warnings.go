@@ -86,7 +86,7 @@ func (c *calendar) warnBothDayFields(text string) []string {
 	if c.dayOfMonth.wildcard || c.dayOfWeek.wildcard {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s restricts both the day of the month and the day of the week, so it fires when either matches: "+
+	return []string{fmt.Sprintf("%s restricts both the day of the month and the day of the week, so it fires when either field matches: "+
 		"on %s of the month, and also%s",
 		text, c.dayOfMonth.describe(), withOnPrefix(c.dayOfWeek.describe()))}
 }
@@ -120,7 +120,7 @@ func (c *calendar) warnSkippedMonths(text string, wall int64) (warnings []string
 	}
 	of := fmt.Sprintf("of the next %d months", lookaheadMonths)
 	if c.monthBits != allMonths {
-		of = fmt.Sprintf("of the next %d months that match its month field", lookaheadMonths)
+		of = fmt.Sprintf("of the next %d months that its month field allows", lookaheadMonths)
 	}
 	if empty > 0 {
 		return []string{fmt.Sprintf("%s skips %d %s because it fires only on %s", text, empty, of, c.describeMissingDays())}

@@ -41,7 +41,7 @@ func TestWarnings(t *testing.T) {
 		}},
 		{"range may include missing days", configOf("0 0 1-31/2 * *"), "2026-11-28T12:00:00Z", nil},
 		{"leap days", configOf("0 0 29 2 *"), "2026-11-28T12:00:00Z", []string{
-			`"0 0 29 2 *" skips 9 of the next 12 months that match its month field because it fires only on day 29; use L for the last day of the month`,
+			`"0 0 29 2 *" skips 9 of the next 12 months that its month field allows because it fires only on day 29; use L for the last day of the month`,
 		}},
 		{"nearest weekday", configOf("0 0 31W * *"), "2026-11-28T12:00:00Z", []string{
 			`"0 0 31W * *" skips 5 of the next 12 months because it fires only on the weekday nearest to day 31; use LW for the last weekday of the month`,
@@ -50,7 +50,7 @@ func TestWarnings(t *testing.T) {
 			`"0 0 * * FRI#5" skips 8 of the next 12 months because it fires only on the fifth Friday of the month; use 5L for the last Friday of the month`,
 		}},
 		{"both day fields", configOf("0 0 13 * FRI"), "2026-11-28T12:00:00Z", []string{
-			`"0 0 13 * FRI" restricts both the day of the month and the day of the week, so it fires when either matches: on day 13 of the month, and also on Friday`,
+			`"0 0 13 * FRI" restricts both the day of the month and the day of the week, so it fires when either field matches: on day 13 of the month, and also on Friday`,
 		}},
 
 		{"skipped and repeated time", berlin("30 2 * * *"), "2026-11-28T12:00:00Z", []string{

@@ -159,7 +159,7 @@ func New(cfg Config) (*Budget, error) {
 		}
 		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.freeBytes.Load)
 		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.ReserveBytes)
-		gauge("orrery_disk_needed_bytes", "Available space below which new work is rejected: the reserve plus room for a copy of the database.", b.requiredBytes.Load)
+		gauge("orrery_disk_needed_bytes", "Minimum available disk space required to accept new work. This is the disk reserve plus space for a copy of the database.", b.requiredBytes.Load)
 		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is critical, 3 if it is full.", func() int64 { return int64(b.Level()) })
 	}
 	return b, nil

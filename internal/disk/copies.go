@@ -20,7 +20,7 @@ type SpaceError struct {
 }
 
 func (e *SpaceError) Error() string {
-	return fmt.Sprintf("not enough disk space for a copy of the database: %s has %d MiB free and needs %d MiB, of which %d MiB must remain for the Raft log; add space",
+	return fmt.Sprintf("not enough disk space for a copy of the database: %s has %d MiB free and needs %d MiB, including %d MiB that must stay free for the Raft log; add disk space",
 		e.Dir, e.FreeBytes>>20, CeilMiB(e.WriteBytes+e.MinFreeBytes), e.MinFreeBytes>>20)
 }
 

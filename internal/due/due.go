@@ -91,12 +91,12 @@ func selectCatchUpTicks(row *model.Schedule, rule *cron.Rule, from, through, now
 func missedReason(c job.CatchUp) string {
 	switch c.Policy {
 	case job.CatchUpNone:
-		return "not processed on time, and catch_up is none"
+		return "not processed on time, and the catch_up policy is none"
 	case job.CatchUpAll:
-		return fmt.Sprintf("not processed on time, and catch_up fires only the %d most recent ticks within the last %s", c.Max, c.Window)
+		return fmt.Sprintf("not processed on time, and the catch_up policy fires only the %d most recent ticks within the last %s", c.Max, c.Window)
 	case job.CatchUpLast:
 	}
-	return fmt.Sprintf("not processed on time, and catch_up fires only the most recent tick within the last %s", c.Window)
+	return fmt.Sprintf("not processed on time, and the catch_up policy fires only the most recent tick within the last %s", c.Window)
 }
 
 // tickIterator is the part of a *cron.Rule that iterates over ticks.

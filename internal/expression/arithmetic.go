@@ -146,7 +146,7 @@ func fromRat(r *big.Rat) ref.Val {
 	}
 	f, _ := r.Float64()
 	if math.Abs(f) >= maxFraction {
-		return types.NewErr("the result, about %g, is too large to keep its fraction; use div(a, b) for integer division", f)
+		return types.NewErr("the result, about %g, is too large to represent with a fractional part; use div(a, b) for integer division", f)
 	}
 	return normalize(types.Double(f))
 }

@@ -351,7 +351,7 @@ func (e *Env) compilePattern(t *Tree, call ast.Expr, b *budget.Budget) *Error {
 		return t.ErrorAt(args[position], "the regular expression is invalid: "+err.Error())
 	}
 	if strings.HasPrefix(name, "regex.extract") && re.GroupCount() > 1 {
-		return t.ErrorAt(args[position], "the pattern passed to "+name+"() has more than one capturing group; write the others as (?:...)")
+		return t.ErrorAt(args[position], "the pattern passed to "+name+"() has more than one capturing group; keep one, and make the others non-capturing with (?:...)")
 	}
 	if t.regexpsByCallID == nil {
 		t.regexpsByCallID = make(map[int64]*compiledRegexp)

@@ -302,7 +302,7 @@ func checkMapKey(s *evalState, key ref.Val) ref.Val {
 	}
 	s.spendOrAbort(errorCost + byteLength(key)/bytesPerStep)
 	if isNumber(key) {
-		return types.NewErr("%s cannot be a key or index, because it is not a 64-bit integer; use div(a, b) to divide, or string(x) for a key", shortText(key))
+		return types.NewErr("%s cannot be a key or index, because it is not a 64-bit integer; use div(a, b) for integer division, or string(x) to convert the number to a string key", shortText(key))
 	}
 	return types.NewErr("a key or index must be a string, an integer or a boolean, not %s", key.Type().TypeName())
 }

@@ -46,7 +46,7 @@ func scanFormat(format string, literal func(string), clause func(formatClause) b
 		}
 		format = strings.TrimLeft(rest, "-.0123456789")
 		if format == "" {
-			return errors.New("the format string ends inside a clause; write %% for a percent sign")
+			return errors.New("the format string ends with an incomplete % clause; write %% for a percent sign")
 		}
 		_, size := utf8.DecodeRuneInString(format)
 		c, problem := parseFormatClause(rest[:len(rest)-len(format)], format[0])

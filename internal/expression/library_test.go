@@ -205,7 +205,7 @@ func TestFormat(t *testing.T) {
 
 func TestConstantFormatIsValidated(t *testing.T) {
 	for format, want := range map[string]string{
-		"%+d": "%+ is not supported", "%é": "%é is not supported", "100%": "ends inside a clause", "%1001s": "invalid width", "%1-2s": "invalid width",
+		"%+d": "%+ is not supported", "%é": "%é is not supported", "100%": "ends with an incomplete % clause", "%1001s": "invalid width", "%1-2s": "invalid width",
 		"%.2d": "cannot have a precision", "%.f": "invalid precision", "%.101f": "invalid precision", "%s %s": "more clauses",
 	} {
 		if _, err := testEnv().Parse("'"+format+"'.format([x])", nil); err == nil || !strings.Contains(err.Message, want) {

@@ -121,7 +121,7 @@ func celParseTime(c call) ref.Val {
 	// differs from Go's reference time in every field.
 	probe := time.Date(1987, 11, 28, 9, 48, 37, 123456789, time.UTC)
 	if want, _ := c.expandTimeFormat(c.text(1), func(d byte) string { return probe.Format(goLayouts[d]) }); probe.Format(layout) != want {
-		return types.NewErr("parseTime() cannot use the literal text in the format %q; remove that text from both arguments", shortText(c.args[1]))
+		return types.NewErr("parseTime() cannot use the literal text in the format %q; remove the literal text, such as digits or month names, from both the format and the time string", shortText(c.args[1]))
 	}
 	t, parseErr := time.ParseInLocation(layout, c.text(0), zone)
 	if parseErr != nil {

@@ -115,7 +115,7 @@ var settingDefinitions = [...]Setting{
 	},
 	{
 		Name: "max_lost", Unit: job.UnitCount, Default: 5, Min: 0, Max: 100,
-		Description:  "The number of lost attempts that a job may have. If another attempt is lost, the job fails instead of running again.",
+		Description:  "The maximum number of lost attempts per job. A job that exceeds this number fails instead of running again.",
 		fieldPointer: func(s *Settings) *int64 { return &s.MaxLostAttempts },
 	},
 	{

@@ -88,7 +88,7 @@ func ValidateSpec(s *Spec) []job.FieldError {
 		duration(fmt.Sprintf("/retry/delays/%d", i), d, 0)
 	}
 	if (s.Retry.Backoff == job.BackoffList) != (len(s.Retry.Delays) > 0) {
-		bad("/retry/delays", "is required with backoff \"list\" and not allowed with any other backoff")
+		bad("/retry/delays", "is required when backoff is \"list\", and must be omitted otherwise")
 	}
 	errs = append(errs, validateErrorPatterns("/retry/on", s.Retry.On)...)
 	errs = append(errs, validateErrorPatterns("/retry/except", s.Retry.Except)...)
@@ -225,7 +225,7 @@ func validateDeduplication(s *Spec) (errs []job.FieldError) {
 		validateUnique(s.Unique, bad)
 		switch {
 		case s.DependsOn != nil && s.Unique.OnConflict == job.ConflictReplace:
-			bad("/unique/on_conflict", "cannot be replace when depends_on is set, because a replaced job keeps its dependencies")
+			bad("/unique/on_conflict", "cannot be set to replace when depends_on is set, because a replaced job keeps its dependencies")
 		case s.Debounce != nil:
 			bad("/debounce", "cannot be combined with unique; set only one of them")
 		case s.Collect != nil:
@@ -253,7 +253,7 @@ func validateDeduplication(s *Spec) (errs []job.FieldError) {
 		case len(s.PayloadBytes) > 0:
 			bad("/payload_bytes", "cannot be combined with collect, which needs JSON payloads")
 		case len(s.Payload) > job.MaxPayloadBytes-2 || s.Payload.Depth() >= job.MaxJSONDepth:
-			bad("/payload", "cannot be collected, because a list that contains it would exceed the payload size or depth limit")
+			bad("/payload", "cannot be collected, because collect wraps it in a JSON array, which would exceed the payload size or depth limit")
 		}
 	}
 	if len(key) > job.MaxKeyBytes || !isPrintable(key) {

@@ -19,7 +19,7 @@ func ValidateLimitKey(s string) string {
 	case s == "." || s == "..", !utf8.ValidString(s), !isPrintable(s):
 		return "must be printable text other than \".\" or \"..\""
 	case strings.ContainsRune(s, '*'):
-		return "must not contain *, which is reserved for the patterns of declared limits"
+		return "must not contain *, which is reserved as a wildcard for declared limits"
 	}
 	return ""
 }

@@ -41,11 +41,11 @@ func validateCallback(t *Template, pointer string) []job.FieldError {
 		{t.RunAt != 0, "/run_at", "is not allowed in a callback, which is submitted when the batch finishes; use delay to run it later"},
 		{t.ExpiresAt != 0, "/expires_at", "is not allowed in a callback, because the batch's finish time is unknown; use expires_in"},
 		{t.IdempotencyKey != "", "/idempotency_key", "is not allowed in a callback, which is already submitted at most once"},
-		{t.Batch != 0, "/batch", "is not allowed in a callback, which joins its batch's parent if there is one"},
+		{t.Batch != 0, "/batch", "is not allowed in a callback, because a callback job automatically joins the parent batch, if there is one"},
 		{t.Unique != nil, "/unique", "is not allowed in a callback, which is submitted even if a duplicate exists"},
 		{t.Debounce != nil, "/debounce", "is not allowed in a callback, which is submitted only once"},
 		{t.Collect != nil, "/collect", "is not allowed in a callback, which is submitted only once"},
-		{t.DependsOn != nil, "/depends_on", "is not allowed in a callback; add those jobs to the batch instead"},
+		{t.DependsOn != nil, "/depends_on", "is not allowed in a callback; add the dependencies to the batch instead"},
 	} {
 		if x.set {
 			errs = append(errs, job.FieldError{Pointer: x.pointer, Detail: x.detail})
@@ -87,7 +87,7 @@ func ValidateTypeSpec(s *job.TypeSpec) []job.FieldError {
 	for i, p := range s.ErrorRules {
 		at := fmt.Sprintf("/error_rules/%d", i)
 		if p.Match == "" || len(p.Match) > job.MaxErrorMatchBytes || !isPrintable(p.Match) {
-			bad(at+"/match", "must be an error kind such as \"timeout\" or a pattern with *, in 1 to %d bytes of printable text", job.MaxErrorMatchBytes)
+			bad(at+"/match", "must be an error kind such as \"timeout\" or a pattern with *, and must be 1 to %d bytes of printable text", job.MaxErrorMatchBytes)
 		} else if problem := job.ValidateErrorPattern(p.Match); problem != "" {
 			bad(at+"/match", "%s", problem)
 		}

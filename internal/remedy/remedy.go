@@ -12,7 +12,7 @@ const RejoinAdvice = "if the other nodes are healthy and have a leader, move thi
 // usable database.
 const RestoreAdvice = "move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
 	"(automatic backups are in backups/ in the old directories); " +
-	"if this incident left rescue files (" + rescueFileLocation + "), restore the one with the highest term, then the highest index, instead"
+	"if this incident left rescue files (" + rescueFileLocation + "), restore a rescue file instead: choose the one with the highest term, then the highest index"
 
 const rescueFileLocation = "orrery-rescue-* next to a data directory or in the temporary directory"
 
@@ -27,7 +27,7 @@ const CompareCopiesAdvice = "the most recent copy has the highest term, then the
 // AwaitingDatabaseAdvice is the advice for a node that has lost its database and is waiting for a
 // copy from the leader.
 const AwaitingDatabaseAdvice = "start the other nodes; if a majority of the nodes have lost their databases and no leader is elected, keep the data directories: " +
-	"stop all nodes and run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run); " +
+	"stop all nodes and run `orrery cluster recover` on the node with the most recent data (compare the nodes with --dry-run); " +
 	"a node that still has its database may be behind; " + CompareCopiesAdvice
 
 // LostDatabaseAdvice is the advice for a node whose database is unusable.
@@ -50,5 +50,5 @@ func RecoverStandaloneAdvice(dataDir string) string {
 // Use it if the node may belong to a cluster.
 func RejoinOrRecoverAdvice(dataDir string) string {
 	return RejoinAdvice + "; otherwise keep the directory, which may be the last copy: stop all nodes and run " + RecoverCommand(dataDir) +
-		" on the one with the most recent data (compare them with --dry-run); " + CompareCopiesAdvice
+		" on the node with the most recent data (compare the nodes with --dry-run); " + CompareCopiesAdvice
 }

@@ -85,7 +85,7 @@ func (s *Schema) meterSubschemas() *FieldError {
 		}
 	}
 	if hasRefCycle(all) {
-		return &FieldError{"", "has a $ref cycle that never descends into a property or an item"}
+		return &FieldError{"", "has a $ref cycle that would loop forever; a schema may refer to itself only for a nested property or array item"}
 	}
 	replacements := make([]*meteredSchema, len(all))
 	for i, x := range all { // build all replacements before overwriting any subschema, because newMeteredSchema reads the originals

@@ -69,7 +69,7 @@ func TestNew(t *testing.T) {
 		`{"pattern": "(a{1,30}b{1,30}c{1,30}d{1,30}e{1,30}f{1,30}){1,30}"}`: " has the invalid pattern \"(a{1,30}b{1,30}c{1,30}d{1,30}e{1,30}f{1,30}){1,30}\": the pattern is too large; use smaller repetition counts and fewer Unicode classes",
 		`{"minimum": 1e99999}`:                                              "/minimum has too many digits, or an exponent of more than three digits, and cannot be validated",
 		`{"$dynamicRef": "#a", "$defs": {"a": {"$dynamicAnchor": "a"}}}`:    " uses $dynamicRef or $recursiveRef, which is not supported; use $ref",
-		`{"anyOf": [{"type": "string"}, {"$ref": "#"}]}`:                    " has a $ref cycle that never descends into a property or an item",
+		`{"anyOf": [{"type": "string"}, {"$ref": "#"}]}`:                    " has a $ref cycle that would loop forever; a schema may refer to itself only for a nested property or array item",
 		`{"$ref": "http://json-schema.org/draft-07/schema"}`:                " refers to http://json-schema.org/draft-07/schema#; only references within the schema, such as #/$defs/name, are allowed",
 		`{"allOf": [` + strings.Repeat("{},", 20_000) + `{}]}`:              " has 20002 objects and booleans; the limit is 2000",
 		`7`: " must be a boolean or an object, not a number",

@@ -99,7 +99,7 @@ func rejectComputedCollections(tree *expression.Tree) (err *expression.Error) {
 	computed := func(e ast.Expr) bool { return e.Kind() != ast.LiteralKind }
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if err == nil && (e.Kind() == ast.MapKind || e.Kind() == ast.ListKind && slices.ContainsFunc(e.AsList().Elements(), computed)) {
-			err = tree.ErrorAt(e, "a selector cannot build lists or maps, which rules out map() and filter(); "+
+			err = tree.ErrorAt(e, "a selector cannot build lists or maps, so map() and filter() are not allowed; "+
 				`use all(), exists() or a list of literals such as ["a", "b"]`)
 		}
 	}))

@@ -70,7 +70,7 @@ func prepareDelegatedCgroup() (string, error) {
 		n, err = unix.Getxattr(own, "trusted.delegate", flag)
 	}
 	if err != nil || string(flag[:n]) != "1" {
-		return "", errors.New("the agent's cgroup is not delegated to it; set Delegate=yes in its systemd unit")
+		return "", errors.New("the agent's cgroup is not delegated, so the agent cannot manage it; set Delegate=yes in the agent's systemd unit")
 	}
 	leaf := filepath.Join(own, "agent")
 	if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {

@@ -56,7 +56,7 @@ func (c Config) TLS() (*tls.Config, error) {
 		}
 		sum, err := base64.StdEncoding.DecodeString(encoded)
 		if err != nil || len(sum) != sha256.Size || !ok {
-			return nil, fmt.Errorf("invalid pin %q; use sha256/ followed by 44 base64 characters, as the node logs at startup", text)
+			return nil, fmt.Errorf("invalid pin %q; use sha256/ followed by 44 base64 characters; the node logs its pin in this format at startup", text)
 		}
 		pins = append(pins, sum)
 	}
@@ -98,7 +98,7 @@ func verifyPins(s tls.ConnectionState, pins [][]byte) error {
 			intermediates.AddCert(c)
 		}
 		if found && s.ServerName == "" {
-			return errors.New("a pinned CA can verify only host names, but the node's address is an IP address; " +
+			return errors.New("a pinned CA can verify only host names, but you are connecting to the node by IP address; " +
 				"use the node's host name, pass the CA certificate with --ca-file, or pin the node's own key")
 		}
 		if found {
@@ -178,7 +178,7 @@ func ExplainTLSError(addr string, err error) (text, hint string) {
 	case errors.As(err, &unknown):
 		text = fmt.Sprintf("the certificate of %s is signed by an unknown certificate authority", addr)
 		if unknown.Cert != nil {
-			return text, "pass the CA certificate with --ca-file, or check that this pin matches the one in the node's log " +
+			return text, "pass the CA certificate with --ca-file, or check that the following pin matches the pin in the node's log " +
 				"and pass --pin " + PublicKeyPin(unknown.Cert)
 		}
 		return text, "pass the CA certificate with --ca-file"

@@ -26,10 +26,12 @@ func (v *runView) engineActions() (actions []Action) {
 		return nil
 	}
 	if v.transitionBudget == nil {
-		// maxActionCost covers the templates, but not the rows that are read for them.
+		// Allow maxActionCost for evaluating the templates, and the same amount again for reading
+		// the rows that they refer to.
 		v.transitionBudget = budget.WithLimit(2 * maxActionCost)
 	}
-	// An Event keeps the view for as long as its step waits.
+	// Drop the view's caches and budget on return. An Event action keeps a pointer to the view for
+	// as long as its step waits, and would otherwise keep them in memory.
 	defer func() {
 		*v = runView{def: v.def, run: v.run, env: v.env, status: v.status, stepStates: v.stepStates, pending: v.pending}
 	}()

@@ -7,9 +7,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// StateVersion identifies the meaning of the state that the engine stores in a run. Increase it when
-// the engine would misinterpret the state that an earlier build stored. Advance records it in each
-// run, and callers must not pass in a run whose transitions recorded another version.
+// StateVersion is the version of the state that the engine stores in a run. Increase it if the
+// engine would misinterpret state that an earlier build stored. Advance records the version in each
+// run. Callers must not pass Advance a run that has a different version recorded.
 const StateVersion = 1
 
 // Advance computes the next transition of a run. Call it when the run starts, receives a message or
@@ -28,7 +28,9 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	ev := newEvaluator(d, r, w, w.Now(), starts)
 	defer ev.largeWork.close()
 	ev.status.StateVersion = StateVersion
-	// Inside the evaluator, State is the run's phase, and only PausedAt shows a pause.
+	// A paused run is stored with the state RunPaused, and its phase is saved in ResumeState.
+	// Restore the phase while computing the transition. The evaluator detects a pause by checking
+	// PausedAt.
 	if ev.status.State == job.RunPaused {
 		ev.status.State, ev.status.ResumeState = cmp.Or(ev.status.ResumeState, job.RunRunning), 0
 	}
@@ -60,9 +62,10 @@ func (ev *evaluator) consumeInbox() {
 			ev.transition.ConsumedMessageCount, ev.needsNextTransition = i, true
 			return
 		}
-		// A previous leader may have cancelled a step's jobs, for example after a timeout, without
-		// committing the transition that explains why. Make that decision again before handling the
-		// results. Otherwise the jobs would appear to have been cancelled by a user.
+		// Before handling the first cancelled result, fire the timers and work out which steps must
+		// stop. A previous leader may have cancelled a step's jobs, for example after a timeout,
+		// but failed to commit the transition that records the reason. Without that reason, the
+		// jobs would appear to have been cancelled by a user.
 		m := &ev.run.Inbox[i]
 		if !settled && m.State == job.StepCancelled {
 			ev.fireTimers()
@@ -83,8 +86,8 @@ func (ev *evaluator) startRun() {
 
 // advancePhase performs the work of the run's current phase, and may move the run to the next one.
 func (ev *evaluator) advancePhase() {
-	// First apply the consequences of all results, so that no step starts in one part of the run
-	// after a failure in another part.
+	// Propagate the results of finished steps before starting any step. Otherwise, a step could
+	// start in one part of the run although a failure in another part should prevent it.
 	ev.settle()
 	ev.startsEnabled = !ev.isPaused()
 	switch ev.status.State {
@@ -99,8 +102,8 @@ func (ev *evaluator) advancePhase() {
 	ev.startsEnabled = false
 }
 
-// isHeld reports whether a pause keeps the run from finishing. An iteration finishes during a pause,
-// as a group does.
+// isHeld reports whether the run must wait to be resumed before it can finish. It is false for a
+// loop iteration, because iterations, like groups, can finish during a pause.
 func (ev *evaluator) isHeld() bool { return ev.isPaused() && !ev.def.isLoopBody() }
 
 // settle advances the steps of the current phase as far as possible without starting anything.
@@ -130,7 +133,7 @@ func (ev *evaluator) advanceMainSteps() {
 	}
 	switch {
 	case status.Outcome != 0:
-	case list.stopped && list.exit == nil: // only an iteration can be stopped before its outcome is decided
+	case list.stopped && list.exit == nil: // a loop iteration was stopped; other runs already have an outcome here
 		status.Outcome = job.RunCancelled
 	case ev.mustYield(): // computing the output can take most of a transition's budget
 		ev.needsNextTransition = true
@@ -166,11 +169,14 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 		output, evalErr = ev.listOutput(&ev.def.mainSteps[0])
 	}
 	status.Outcome, status.OutputOmitted = job.RunCompleted, evalErr != nil || !isStorable(output)
-	// An iteration must distinguish null from no output, as a group does.
+	// A null output is normally not stored. A loop iteration does store it, because the enclosing
+	// list treats a null output differently from no output.
 	if !status.OutputOmitted && (ev.def.isLoopBody() || string(output) != "null") {
 		status.Output = output
 	}
-	// Every transition logs the run's status, so a large output waits in a row until the run ends.
+	// Move a large output to a separate row while the "finally" steps run. The run's status is
+	// written to the log in every transition, so it should stay small. advanceFinallySteps moves
+	// the output back.
 	if len(ev.def.finallySteps[0].steps) > 0 && (status.OutputOmitted || len(status.Output) > largeValueBytes) {
 		ev.putItem(runOutputRowStep, 0, model.RunItem{State: job.StepCompleted, Output: status.Output, OutputOmitted: status.OutputOmitted})
 		status.Output, status.OutputOmitted = nil, true
@@ -201,12 +207,13 @@ func (ev *evaluator) endRun(state job.RunState) {
 	status.State, status.Outcome, status.FinishedAt, status.Deadline = state, state, ev.now, 0
 	status.PausedAt, status.PausedBy, status.PausedByParent, status.StopLevel, status.StopReason = 0, "", false, 0, ""
 	status.Flags = status.Flags&^(model.HasUncompensatedWork|model.RolledBack) | ev.rollbackFlags()
-	// The flag is for the parent run. A retry examines this run's own steps again, because it may
-	// request their approvals a second time.
+	// Set PassedApproval only on a child run, to report the approval to its parent. A top-level run
+	// does not keep the flag for its own steps. A retry may request their approvals again, so the
+	// retry checks those steps itself.
 	if ev.run.Parent != nil && ev.hasPassedApproval() {
 		status.Flags |= model.PassedApproval
 	}
-	if state == job.RunCompleted { // any other run can be retried, and may then need its signals
+	if state == job.RunCompleted { // an unsuccessful run keeps its signals for a retry
 		status.Signals = nil
 	}
 	ev.transition.RunEnded = true

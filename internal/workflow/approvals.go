@@ -29,7 +29,7 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 	if a.formSchema != nil && m.Approve {
 		form = a.formSchema.applyDefaults(a.formOrEmptyObject(m))
 	}
-	if !ev.hasSpaceForForm(form) { // concurrent votes can each pass RouteVote but be too large together
+	if !ev.hasSpaceForForm(form) { // concurrent votes can each pass RouteVote's size check but be too large together
 		ev.failWait(s, job.StepFailed, "output_too_large", formTooLargeMessage)
 		return
 	}
@@ -42,7 +42,7 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 	}
 }
 
-const formTooLargeMessage = "the form is larger than 256 KiB, or would make the run exceed its size limit of 4 MiB"
+const formTooLargeMessage = "the form is larger than 256 KiB, or storing it would make the run exceed its size limit of 4 MiB"
 
 func (v *runView) hasSpaceForForm(form job.JSON) bool {
 	return len(form) <= alwaysInlineOutputBytes || len(form) <= maxFormBytes && v.runSizeBytes()+len(form) <= job.MaxRunSize
@@ -99,10 +99,12 @@ func (*approvalStep) formOrEmptyObject(m *model.RunMessage) job.JSON {
 // maxListedIterations limits the number of iterations in the error for an ambiguous vote.
 const maxListedIterations = 10
 
-// RouteVote returns the ID of the run that must receive the vote m: r itself, or the iteration of r
-// in which the step m.Step is waiting. It sets m.AttemptID, so that the vote cannot apply to a later
-// request for approval. It returns an error if the vote is invalid, or if the step is not waiting in
-// exactly one place.
+// RouteVote validates the vote m and returns the ID of the run that must receive it. That run is r
+// itself, or the loop iteration of r in which the step m.Step is waiting. RouteVote also sets
+// m.AttemptID, so that the vote cannot apply to a later request for approval.
+//
+// It returns an error if the vote is invalid, if the step is not waiting, or if the step is waiting
+// in more than one iteration.
 func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID, *job.Error) {
 	s := d.stepsByID[m.Step]
 	var waiting []*runView
@@ -141,8 +143,9 @@ func ambiguousVoteError(s *step, waiting []*runView) *job.Error {
 		WithHint("send the vote to one of them, as in `orrery run approve %d --step %s`", waiting[0].run.ID, s.id)
 }
 
-// eachRunOf calls f for v or its running iterations, whichever execute d, until f returns false. It
-// returns false if f did.
+// eachRunOf calls f for each run that executes the definition d. That is either v itself or, if d
+// is a loop body, the running iterations of that loop under v. If f returns false, eachRunOf stops
+// and returns false.
 func (v *runView) eachRunOf(d *Definition, f func(*runView) bool) bool {
 	if v.def == d {
 		return f(v)

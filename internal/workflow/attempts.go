@@ -11,7 +11,8 @@ import (
 // Kinds of errors that the engine reports.
 const (
 	expressionErrorKind = "expression"
-	// stoppedErrorKind marks a step that ended because of a stopRequest, which is not a failure.
+	// stoppedErrorKind marks a step that ended because of a stopRequest. Such a step does not count
+	// as failed.
 	stoppedErrorKind = "stopped"
 	timeoutErrorKind = "timeout"
 )
@@ -29,7 +30,8 @@ func (s *step) timeoutMessage() string {
 	return fmt.Sprintf("step %s exceeded its timeout of %s", s.id, s.timeout)
 }
 
-// runError converts e to an error of step s, which may be nil. The message starts with prefix.
+// runError converts e to a job.RunError whose message starts with prefix. If s is not nil, the
+// error names s as its step.
 func (e *evalError) runError(s *step, prefix string) *job.RunError {
 	runErr := &job.RunError{Kind: cmp.Or(e.kind, expressionErrorKind), Message: prefix + e.message}
 	if s != nil {
@@ -59,7 +61,9 @@ func (ev *evaluator) startAttempt(s *step) {
 		return
 	}
 	st := ev.beginAttempt(s)
-	// An execution that needs no compensation leaves its number to the next one.
+	// LastExecution is the number of the row that will record this execution. Use a new row only if
+	// the previous execution needs compensation; otherwise reuse its number. Retries of a call or
+	// request belong to the same execution, but each child run is a separate one.
 	isNewExecution := st.ConsecutiveFailures == 0 || s.startsRuns()
 	if s.recordsExecutions() && (st.LastExecution == 0 || isNewExecution && st.Flags.Has(compensationFlags)) {
 		st.LastExecution++
@@ -131,14 +135,14 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	case result.State == job.StepCompleted:
 		ev.completeRepetition(s, &result)
 	case m.State == job.StepCompleted: // the output does not match "returns"
-		ev.setOutput(s, result.Output, result.OutputOmitted) // for the compensation
+		ev.setOutput(s, result.Output, result.OutputOmitted) // the step's compensation can still read the output
 		ev.failStep(s, result.State, result.Error)
 	default:
 		ev.retryOrFail(s, result.State, result.Error)
 	}
 }
 
-// resultOf interprets the message that ends an attempt or item of s.
+// resultOf converts m, the message that ends an attempt or item of s, to a result.
 func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 	if s.compensatedStep != nil {
 		return ev.compensationResult(s, m)
@@ -195,7 +199,7 @@ func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 		ev.endStep(s, job.StepCompleted, nil)
 	case s.repeat.maxTimes == 0:
 		ev.repeatAfter(s, max(s.repeat.delay, ev.paceUnlimitedRepeat(st)))
-	case st.Repetitions%s.repeat.maxTimes == 0: // each retry of the run allows maxTimes more
+	case st.Repetitions%s.repeat.maxTimes == 0: // the limit is reached; retrying the run allows maxTimes more repetitions
 		text := fmt.Sprintf("the step ran %d times, but its until condition (%s) was never true", st.Repetitions, s.repeat.untilCondition.shortText())
 		ev.failStep(s, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: text})
 	default:
@@ -211,9 +215,12 @@ func (ev *evaluator) repeatAfter(s *step, delay job.Duration) {
 	}
 }
 
-// Validation cannot ensure that the steps of an unlimited repeat really wait. For example, they may
-// wait for an event that they cause themselves. A token bucket therefore limits the step's rate. At
-// that rate, the iterations of one day, which is the default retention, fit into job.MaxChainRuns.
+// These constants configure a token bucket that limits the rate of a repeat with "max: unlimited".
+// Validation cannot ensure that the repeated steps really wait. For example, they may wait for an
+// event that they cause themselves.
+//
+// The interval is long enough that one day of iterations stays below job.MaxChainRuns. One day is
+// the default retention period.
 const (
 	unlimitedRepeatInterval = 100 * job.Millisecond
 	unlimitedRepeatBurst    = 1000
@@ -222,12 +229,13 @@ const (
 // paceUnlimitedRepeat counts a repetition, and returns how long the next one must wait.
 func (ev *evaluator) paceUnlimitedRepeat(st *model.RunStep) job.Duration {
 	const burst = unlimitedRepeatBurst * unlimitedRepeatInterval
-	backlog := min(max(st.PacedUntil.Sub(ev.now), 0), burst) + unlimitedRepeatInterval // min, because the clock may jump back
+	backlog := min(max(st.PacedUntil.Sub(ev.now), 0), burst) + unlimitedRepeatInterval // capped at burst in case the clock jumps back
 	st.PacedUntil = ev.now.Add(backlog)
 	return max(backlog-burst, 0)
 }
 
-// applyOwnTimeout replaces the result of an unsuccessful attempt if the step's timeout has expired.
+// applyOwnTimeout returns a timed-out state and error if the step's own timeout has expired.
+// Otherwise, it returns the unsuccessful attempt's state and error unchanged.
 func applyOwnTimeout(s *step, st *model.RunStep, state job.RunStepState, e *job.RunError) (job.RunStepState, *job.RunError) {
 	if st.Stopping != job.StepTimedOut {
 		return state, e
@@ -235,8 +243,8 @@ func applyOwnTimeout(s *step, st *model.RunStep, state job.RunStepState, e *job.
 	return job.StepTimedOut, &job.RunError{Step: s.id, Kind: timeoutErrorKind, Message: s.timeoutMessage()}
 }
 
-// asFailure returns the parts of e that error patterns match. The message is truncated as it is when
-// the step stores it, so that "retry" and "catch" see the same text.
+// asFailure converts e to the form that error patterns are matched against. It truncates the
+// message to the length that a step stores, so that "retry" and "catch" match the same text.
 func asFailure(e *job.RunError) *job.Failure {
 	return &job.Failure{Kind: e.Kind, Message: truncateErrorTo(e, maxStepMessageBytes).Message, ExitCode: &e.ExitCode, HTTPStatus: e.HTTPStatus}
 }
@@ -301,7 +309,8 @@ func (ev *evaluator) findCatch(s *step, e *job.RunError) (int, *evalError) {
 	return 0, nil
 }
 
-// completeStep completes a step that the engine executes itself.
+// completeStep stores a step's output and completes the step. It is for steps that the engine
+// executes itself, such as "set" and "wait".
 func (ev *evaluator) completeStep(s *step, output job.JSON) {
 	ev.setOutput(s, output, false)
 	ev.endStep(s, job.StepCompleted, nil)
@@ -313,7 +322,8 @@ func (ev *evaluator) skipStep(s *step, reason string, e *job.RunError) {
 	ev.mutableStep(s).Reason = reason
 }
 
-// endStep moves a step to a terminal state, or on to its finally steps.
+// endStep ends a step in the given state. If the step has started and has finally steps, it stays
+// running instead, and the state is saved in Outcome until those steps have finished.
 func (ev *evaluator) endStep(s *step, state job.RunStepState, e *job.RunError) {
 	st := ev.mutableStep(s)
 	if s.kind != "approval" { // an approval keeps the message that the approvers saw

@@ -29,7 +29,8 @@ func TestGoBuilderHasEveryField(t *testing.T) {
 	}
 	top, steps := workflow.KnownFieldNames()
 	accepted := map[string][]string{"workflow": top, "steps": steps}
-	// The parser lists the valid fields of a nested object when it finds an unknown one, shown as ?.
+	// Each probe is a definition in which ? marks a nested object. validFields puts an unknown
+	// field there, which makes the parser list the object's valid fields in its error.
 	probes := map[string]string{
 		"concurrency": "concurrency: ?", "triggers": "triggers: [?]", "event": "triggers: [{event: ?}]", "webhook": "triggers: [{webhook: ?}]",
 		"catch": "steps: [{job: x, catch: [?]}]", "switch": "steps: [{switch: [?]}]", "retry": "steps: [{call: x, retry: ?}]",
@@ -53,7 +54,9 @@ func TestGoBuilderHasEveryField(t *testing.T) {
 	}
 }
 
-// validFields returns the fields that the parser suggests for the object ? in a definition.
+// validFields returns the valid fields of the object that ? marks in the definition text. It
+// replaces the ? with an object that has an unknown field, and reads the list from the parser's
+// error.
 func validFields(text string) []string {
 	_, problems := workflow.Parse([]byte(strings.Replace(text, "?", "{qqqqqqqq: 1}", 1)), workflow.Options{})
 	for _, p := range problems {
@@ -64,8 +67,8 @@ func validFields(text string) []string {
 	return nil
 }
 
-// collectFieldNames records the fields of each object in doc under the name of the field that
-// contains the object.
+// collectFieldNames adds the field names of every object in doc to the names map, keyed by the
+// field that contains the object. For {"retry": {"on": 1}}, it adds "on" to names["retry"].
 func collectFieldNames(doc any, parent string, names map[string][]string) {
 	switch doc := doc.(type) {
 	case []any:
@@ -80,8 +83,9 @@ func collectFieldNames(doc any, parent string, names map[string][]string) {
 	}
 }
 
-// singleFieldValues returns nonzero values of a type, one for each field at any depth. enclosing
-// lists the struct types that are already being expanded.
+// singleFieldValues returns one value of type t for each field of t, at any depth. Each value has
+// only that field set. The enclosing argument lists the struct types that are already being
+// expanded, which stops the recursion on recursive types.
 func singleFieldValues(t reflect.Type, enclosing []reflect.Type) (values []reflect.Value) {
 	add := func() reflect.Value {
 		values = append(values, reflect.New(t).Elem())

@@ -92,11 +92,12 @@ func (w *celWalker) isFunctionPrefix(name string) bool {
 	return i < len(all) && strings.HasPrefix(all[i], name+".") && !slices.Contains(w.boundNames, name)
 }
 
-// celTypeNames are the names with which an expression can compare the result of type().
+// celTypeNames are the type names that an expression can use, as in type(x) == string.
 var celTypeNames = []string{"bool", "bytes", "double", "int", "list", "map", "null_type", "string"}
 
-// walkSelectChain resolves a chain of field selections, such as steps.fetch.output.files. If the
-// chain is followed by an optional selection, such as .?name, the test argument is that field.
+// walkSelectChain resolves a chain of field selections, such as steps.fetch.output.files. If an
+// optional selection such as .?name follows the chain, the "test" argument is the name of the
+// optional field. Otherwise, that argument is "".
 func (w *celWalker) walkSelectChain(e ast.Expr, test string) {
 	var names []string
 	x := e

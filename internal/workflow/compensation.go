@@ -8,13 +8,15 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Whether an execution must be compensated is decided and recorded when the execution ends. It does
-// not depend on what happens to the step afterward. A rollback only reads these records.
+// An execution is one item, repetition or attempt of a step. When an execution ends, the engine
+// decides whether it needs compensation and records that decision. Later changes to the step do not
+// affect the decision, and a rollback only reads the records.
 
-// compensationFlags are the flags that make a rollback act on an execution.
+// compensationFlags are the flags that mark an execution as needing work during a rollback.
 const compensationFlags = model.NeedsCompensation | model.HasUncompensatedWork
 
-// executionFlags returns the flags to record for the execution of s that m reports.
+// executionFlags returns the flags to record for an execution of s. m is the message that reports
+// the execution's result.
 func (s *step) executionFlags(m *model.RunMessage) model.ResultFlags {
 	flags := m.Flags & model.SucceededEarly
 	if m.Run != 0 && m.State != job.StepCompleted && !m.Flags.Has(model.RolledBack) {
@@ -31,8 +33,10 @@ func (s *step) executionFlags(m *model.RunMessage) model.ResultFlags {
 	return flags
 }
 
-// recordsExecutions reports whether s stores the executions that need compensation in rows, because
-// there can be several of them. A loop stores its items in any case.
+// recordsExecutions reports whether s stores a separate row for each execution that needs
+// compensation. This applies to a step with a compensation that can execute several times, because
+// it repeats or because it retries a child run. It is false for a loop, which already has a row for
+// each item.
 func (s *step) recordsExecutions() bool {
 	return s.compensation != nil && s.loop == nil && (s.repeat != nil || s.maxAttempts > 1 && s.startsRuns())
 }
@@ -43,7 +47,8 @@ func (ev *evaluator) recordExecution(s *step, result *model.RunItem) {
 	if s.recordsExecutions() && result.Flags.Has(compensationFlags) && !ev.mayRollBack() {
 		result.Flags &^= compensationFlags // lets retention delete the execution's child run
 	}
-	// If the previous attempt needed compensation, this one may have to replace its row.
+	// Write a row if this attempt needs compensation. Also write one if the previous attempt did,
+	// because both attempts may share a row, which would then be out of date.
 	needsRow := (st.Flags | result.Flags).Has(compensationFlags)
 	if st.Flags = result.Flags; !s.recordsExecutions() {
 		st.CompensationCount = 0
@@ -80,7 +85,9 @@ func (ev *evaluator) recordedExecution(s *step, n int64) *model.RunItem {
 	return &model.RunItem{Child: st.Run, Flags: st.Flags, Output: output, OutputOmitted: evalErr != nil}
 }
 
-// rollbackFlags summarizes the progress of the run's rollback.
+// rollbackFlags summarizes the progress of the run's rollback. It returns HasUncompensatedWork if
+// any step still needs compensation, RolledBack if all compensations have completed, and zero if
+// there is nothing to compensate.
 func (v *runView) rollbackFlags() (flags model.ResultFlags) {
 	for _, s := range v.def.steps {
 		if st := v.state(s); st == nil || st.CompensationCount == 0 {
@@ -140,7 +147,8 @@ func (ev *evaluator) nextStepToCompensate() (next *step) {
 	return next
 }
 
-// lastExecution returns the highest number among the rows of a step's items or executions.
+// lastExecution returns the number of the last item that a loop step has started. For any other
+// step, it returns the number of the last execution.
 func lastExecution(st *model.RunStep) int64 {
 	if st.Loop != nil {
 		return st.Loop.NextItem - 1
@@ -180,7 +188,8 @@ func (ev *evaluator) advanceCompensationLoop(s *step) {
 		return
 	}
 	st := ev.mutableStep(u)
-	// CompensationCount is too high if an execution was recorded more than once.
+	// Correct the total. It was initialized from CompensationCount, which is too high if an
+	// execution was recorded more than once.
 	if st.Loop.Total = l.Completed + l.Failed; l.Failed > 0 {
 		ev.endStep(u, job.StepFailed, st.Error)
 	} else {
@@ -211,11 +220,12 @@ func (ev *evaluator) compensateItem(s *step, sc *scope) {
 	ev.startItem(u, sc)
 }
 
-// compensationResult interprets the message that ends the compensation step u, or one of its items.
+// compensationResult converts m to a result. m is the message that ends the compensation step u or
+// one of its items.
 func (ev *evaluator) compensationResult(u *step, m *model.RunMessage) model.RunItem {
 	succeeded := m.State == job.StepCompleted
 	if m.Run != 0 && m.Run == ev.recordedExecution(u.compensatedStep, m.Item).Child {
-		succeeded = !m.Flags.Has(model.HasUncompensatedWork) // the child run keeps its own result
+		succeeded = !m.Flags.Has(model.HasUncompensatedWork) // the child's state describes its own outcome, not its rollback
 	}
 	if succeeded {
 		return model.RunItem{State: job.StepCompleted, Job: m.Job, Child: m.Run}

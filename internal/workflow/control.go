@@ -47,8 +47,9 @@ func (ev *evaluator) handleMessage(m *model.RunMessage) {
 
 func (v *runView) isPaused() bool { return v.status.PausedAt != 0 }
 
-// timerAfter returns the time at which a timer of length d expires. During a pause, the timer
-// counts from the start of the pause, because resume adds the whole pause to it.
+// timerAfter returns the expiry time for a timer of length d. If the run is paused, the timer is
+// measured from the start of the pause, because the resume method later postpones every timer by
+// the full length of the pause.
 func (ev *evaluator) timerAfter(d job.Duration) job.Time {
 	return cmp.Or(ev.status.PausedAt, ev.now).Add(d)
 }
@@ -73,7 +74,7 @@ func (ev *evaluator) resume() {
 	status := ev.status
 	length := ev.now.Sub(status.PausedAt)
 	status.Deadline, status.PausedAt, status.PausedBy, status.PausedByParent = status.Deadline.Add(length), 0, "", false
-	if status.StopLevel == 0 && status.Outcome != job.RunCancelled { // otherwise Reason belongs to a cancellation
+	if status.StopLevel == 0 && status.Outcome != job.RunCancelled { // keep Reason if it describes a cancellation
 		status.Reason = ""
 	}
 	for _, s := range ev.def.steps {
@@ -83,7 +84,8 @@ func (ev *evaluator) resume() {
 	}
 }
 
-// forwardPause passes a pause or its end on to the run's child runs.
+// forwardPause pauses or resumes the run's child runs if this transition has paused or resumed the
+// run.
 func (ev *evaluator) forwardPause() {
 	if ev.isPaused() == (ev.run.PausedAt != 0) {
 		return
@@ -112,9 +114,10 @@ func (ev *evaluator) cancel(m *model.RunMessage) {
 		status.Reason = m.Text
 		ev.endRun(job.RunCancelled)
 	case ev.def.isLoopBody():
-		// As for a group, the outcome of an iteration depends on how its steps end.
+		// Only stop the iteration's steps, and leave its outcome undecided. Like a group, an
+		// iteration gets its outcome from how its steps end.
 		reason := m.Text
-		if m.Run == 0 { // the text comes from a user; see stopRequest.reason
+		if m.Run == 0 { // stopRequest.reason must not contain a user's text
 			reason = fmt.Sprintf("run %d was cancelled", ev.run.ID)
 		}
 		if ev.requestStop(model.StopCancel, reason) {
@@ -136,8 +139,9 @@ func (ev *evaluator) requestStop(level model.StopLevel, reason string) bool {
 	return true
 }
 
-// fireTimers handles the run's deadline and the timers of its steps, in the order of their expiry.
-// It leaves out retries and repetitions, which advanceAttempt starts.
+// fireTimers handles the run's deadline if it has passed, and then the expired step timers,
+// earliest first. It does not start the retries and repetitions that are due; advanceAttempt does
+// that.
 func (ev *evaluator) fireTimers() {
 	status := ev.status
 	if ev.isPaused() || status.State.Ended() {

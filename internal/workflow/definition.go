@@ -24,7 +24,7 @@ type Definition struct {
 	concurrencyKeyTemplate *template
 	onFailure              failurePolicy
 	// mainSteps and finallySteps each hold one list: the top-level "steps" or "finally". They are
-	// slices because the evaluator works on several lists at a time.
+	// slices because advanceLists takes a slice of lists.
 	mainSteps, finallySteps []branch
 	// The steps field lists the steps of a run, followed by their compensation steps.
 	steps []*step

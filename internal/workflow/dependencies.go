@@ -69,8 +69,8 @@ func (p *parser) explainBadNeed(b *branch, s *step, id string) string {
 			return "step \"" + id + "\" is nested inside \"" + in.id + "\"; list that enclosing step in needs instead"
 		}
 	}
-	return "step \"" + id + "\" is in a different list; needs can only name steps in the same list, " +
-		"and a nested step already waits for the dependencies of its enclosing step"
+	return "step \"" + id + "\" is in a different list; the needs field can only name steps in the same list " +
+		"(a nested step already waits for the dependencies of its enclosing step)"
 }
 
 // enclosingStep returns the group or loop step that contains s, or nil.
@@ -174,8 +174,10 @@ func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
 	case at.step == s && !at.inCatch && !at.hasOutput:
 		return "a step cannot refer to itself here"
 	}
-	// reached is the stage of own in which the expression is evaluated. The expression can read the
-	// steps of earlier stages. Once own has done its work, the expression can also read own.
+	// Walk outward from the step that contains the expression. In each round, "own" is that step or
+	// one of its enclosing steps, and "reached" is the stage that it is in when the expression is
+	// evaluated. The expression can read the steps nested in earlier stages. After the work stage,
+	// it can also read the step "own" itself.
 	reached := workStage
 	if at.inCatch || at.hasOutput {
 		reached = catchStage
@@ -194,7 +196,7 @@ func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
 			case own == other && own == at.step:
 				return "step \"" + s.id + "\" is nested inside this step, so it has not started when this expression is evaluated"
 			case own == other:
-				return "step \"" + s.id + "\" is in another list of \"" + own.id + "\" and may not have finished when this expression is evaluated"
+				return "step \"" + s.id + "\" is in another branch or step list of \"" + own.id + "\" and may not have finished when this expression is evaluated"
 			case own.containingList == nil || own.containingList != other.containingList:
 			case own.dependsOn(other, b):
 				return ""
@@ -208,8 +210,10 @@ func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
 	return "step \"" + s.id + "\" is a finally step that runs later, so its result is not available yet"
 }
 
-// foreachHidingFrom returns the outermost foreach step whose body contains s but not reader, or nil.
-// reader is nil for the workflow's "output".
+// foreachHidingFrom returns the foreach step that hides s from expressions in the given reader
+// step, or nil if there is none. A foreach step hides the steps in its body from all steps outside
+// that body. If several loops hide s, the result is the outermost one. The reader is nil for the
+// workflow's "output" field.
 func (s *step) foreachHidingFrom(reader *step) (loop *step) {
 	for d := s.definition; d.isLoopBody() && (reader == nil || !reader.definition.isWithin(d)); d = d.enclosingLoopStep.definition {
 		if d.enclosingLoopStep.loop != nil {
@@ -219,7 +223,8 @@ func (s *step) foreachHidingFrom(reader *step) (loop *step) {
 	return loop
 }
 
-// stage returns the part of the enclosing step that s is directly in.
+// stage returns the stage of the enclosing step in which s runs: its work, a catch handler or its
+// finally steps.
 func (s *step) stage() stage {
 	if s.containingList == nil {
 		return workStage
@@ -227,7 +232,8 @@ func (s *step) stage() stage {
 	return s.containingList.stage
 }
 
-// isWithin reports whether d is outer or a loop body nested in outer.
+// isWithin reports whether d is the given outer definition, or a loop body nested in it at any
+// depth.
 func (d *Definition) isWithin(outer *Definition) bool {
 	for d != outer && d.isLoopBody() {
 		d = d.enclosingLoopStep.definition

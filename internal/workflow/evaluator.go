@@ -38,8 +38,8 @@ type evaluator struct {
 type stepChange struct {
 	// copied is set once the stored state has been copied, so that the copy may be modified.
 	copied bool
-	// startedWork is set if the transition starts a job or child run for the step. Its ID is not
-	// known until the transition has been committed.
+	// startedWork is set if the transition starts a job or child run for the step. The ID of that
+	// job or run is not known until the transition has been committed.
 	startedWork bool
 }
 
@@ -106,14 +106,14 @@ func (ev *evaluator) clearStep(s *step) {
 	}
 }
 
-// nextSequence returns a number that is higher than all that the run has used before.
+// nextSequence increments the run's sequence counter and returns the new value.
 func (ev *evaluator) nextSequence() int {
 	ev.status.LastSequence++
 	return ev.status.LastSequence
 }
 
-// scopeFor returns the scope for the fields of s that are outside its own loop, such as "if". s is
-// nil for the workflow's "output".
+// scopeFor returns the scope for the fields of s that are not evaluated per item or repetition,
+// such as "if". s is nil for the workflow's "output".
 func (ev *evaluator) scopeFor(s *step) *scope {
 	return &scope{runView: ev.runView, step: s, now: ev.now}
 }

@@ -7,10 +7,13 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// A step that waits for an event must also see the events that the work before it caused. Each step
-// therefore passes a position in the event feed on to the steps that follow it. A step that does
-// work passes the position at which it started. A step that waits passes the position at which it
-// finished. Any other step passes on the position that it received.
+// A step that waits for an event must also see the events that earlier steps caused, even if they
+// occurred before the wait started. Each step therefore passes a cursor, a position in the event
+// feed, to the steps that follow it. A wait step searches the feed from the cursor that it
+// receives.
+//   - A step that does work, such as a job, passes the position at which it started.
+//   - A step that waits passes the position at which it finished.
+//   - Any other step passes on the cursor that it received.
 
 // EventEnv is an Env in which events reach waiting steps asynchronously.
 type EventEnv interface {
@@ -29,7 +32,8 @@ func (s *step) waitsForEvent() bool {
 	return ok && a.event != nil
 }
 
-// causesEvents reports whether s passes on the position at which it started.
+// causesEvents reports whether s does work that can cause events. If so, a following wait step
+// searches the feed from the position at which s started.
 func (s *step) causesEvents() bool {
 	if body := s.body(); body != nil {
 		return s.loop != nil && !body.waitsForEvents
@@ -58,7 +62,9 @@ func earlierCursor(a, b *model.EventCursor) *model.EventCursor {
 	return a
 }
 
-// eventCursorBefore returns the position that a step receives when it starts.
+// eventCursorBefore returns the event cursor that s receives when it starts. This is the earliest
+// cursor among its dependencies. A step without dependencies gets the cursor of its enclosing group
+// or iteration, or else the current end of the feed.
 func (ev *evaluator) eventCursorBefore(s *step) (cursor *model.EventCursor) {
 	for _, need := range s.needs {
 		cursor = earlierCursor(cursor, ev.state(need).EventCursor)
@@ -74,8 +80,9 @@ func (ev *evaluator) eventCursorBefore(s *step) (cursor *model.EventCursor) {
 	return ev.currentEventCursor()
 }
 
-// eventCursorAfter returns the position that finished lists pass on: the earliest position among
-// their last steps. If no step has started, the result is the position that the lists received.
+// eventCursorAfter returns the event cursor to pass on after the lists have finished. This is the
+// earliest cursor among their last steps, which are the started steps that no other started step
+// depends on. If no step has started, it returns the "received" argument.
 func (ev *evaluator) eventCursorAfter(lists []branch, received *model.EventCursor) (cursor *model.EventCursor) {
 	if !ev.def.root.waitsForEvents {
 		return nil

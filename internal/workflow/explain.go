@@ -50,7 +50,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 		addLine("More steps are in progress.")
 	}
 	if open == 0 && r.State != job.RunPaused {
-		addLine("The run is waiting for the leader to process its next transition.")
+		addLine("The run is waiting for the leader to process its next state change.")
 	}
 	if r.Deadline > 0 && r.State != job.RunPaused {
 		addLine("The run times out at %s.", r.Deadline)
@@ -58,15 +58,16 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 	return lines
 }
 
-// explainOpenSteps appends a sentence for each unfinished step of v and of its iterations, starting
-// each with prefix. It counts the steps in *open, and returns false once there are too many.
+// explainOpenSteps appends a sentence to *lines for each unfinished step of v and of its
+// iterations. The sentences for v's own steps start with prefix. It counts the steps in *open, and
+// returns false once the count exceeds maxExplainedSteps.
 func (v *runView) explainOpenSteps(prefix string, lines *[]string, open *int) bool {
 	for i := range v.run.Steps {
 		st := &v.run.Steps[i]
 		s := v.def.ownStep(st.ID)
 		if s != nil && s.hasFailed(st) && s.parentGroup != nil && v.state(s.parentGroup).State == job.StepRunning && !v.state(s.parentGroup).InHandler() && *open < maxExplainedSteps {
 			*open++
-			*lines = append(*lines, fmt.Sprintf("%sStep %q failed, so %q is waiting for its other steps to finish.", prefix, s.id, s.parentGroup.id))
+			*lines = append(*lines, fmt.Sprintf("%sStep %q failed, so the enclosing step %q is waiting for its other steps to finish.", prefix, s.id, s.parentGroup.id))
 		}
 		if s == nil || st.State.Ended() || st.Outcome == 0 && (len(s.branches) > 0 || st.Catch > 0) {
 			continue
@@ -154,7 +155,7 @@ func (v *runView) explainOpenStep(s *step, st *model.RunStep) string {
 	case st.Run != 0:
 		return fmt.Sprintf("%swaiting for child run %d. For details, use `orrery run explain %[2]d`.%s", name, st.Run, stopping)
 	}
-	return name + "running on the leader, or queued there because the leader has reached its limit of call and notify steps (see --memory)." + stopping
+	return name + "running on the leader, or queued if the leader is already running its maximum number of call and notify steps (see --memory)." + stopping
 }
 
 // describeFirstRunningItem returns a sentence that identifies the job or child workflow of the first

@@ -22,7 +22,7 @@ import (
 // evaluated as CEL.
 type expression struct {
 	text string
-	// ordinal numbers the expressions of a definition.
+	// ordinal is the index of the expression among all expressions of the definition.
 	ordinal    int
 	resultType *cel.Type
 	// pathRoot and pathSegments are set for a simple path expression, and nil for CEL.
@@ -344,7 +344,8 @@ func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 	return out, nil
 }
 
-// pathRootJSON returns the variable at which the path starts, or a part of it that contains the path.
+// pathRootJSON returns the value of the variable at which the path starts. For a large step output,
+// it may return an object with only the field that the path selects first.
 func (e *expression) pathRootJSON(sc *scope) (job.JSON, *evalError) {
 	if len(e.pathSegments) > 0 && e.pathSegments[0].index < 0 && e.pathRoot.fieldName == "" {
 		if raw := sc.selectSmallFields(e.pathRoot, e.pathSegments[0].name); raw != nil {

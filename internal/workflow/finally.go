@@ -6,9 +6,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// A step with a "finally" field stays in the running state until those steps have finished, and
-// keeps its own result in RunStep.Outcome meanwhile. Everything that waits for the step therefore
-// also waits for its finally steps: later steps, enclosing steps, races and the rollback.
+// A step with a "finally" field stays in the running state until its finally steps have finished.
+// In the meantime, its own result is kept in RunStep.Outcome. As a result, anything that waits for
+// the step also waits for its finally steps. This includes later steps, enclosing steps, races and
+// the rollback.
 
 // readStepFinally parses the finally field of a step.
 func (p *parser) readStepFinally(s *step, n *yaml.Node, path string) {
@@ -16,11 +17,12 @@ func (p *parser) readStepFinally(s *step, n *yaml.Node, path string) {
 	s.finallySteps = []branch{p.readStepList(n, path, s.id+"_finally")}
 	p.inFinally = s.inFinally
 	list := &s.finallySteps[0]
-	list.name, list.stage = "finally steps", finallyStage // the name of a parallel branch has no spaces
+	list.name, list.stage = "finally steps", finallyStage // the space avoids a clash with a parallel branch's name
 	p.linkStepsAndNeeds(list, s, 0, n)
 }
 
-// visibleState returns the state of a step for expressions. The step's finally steps see its outcome.
+// visibleState returns the state of a step as expressions see it. While the step's finally steps
+// run, this is the step's saved outcome instead of "running".
 func visibleState(st *model.RunStep) job.RunStepState {
 	if st.State == job.StepRunning && st.Outcome != 0 {
 		return st.Outcome
@@ -28,8 +30,8 @@ func visibleState(st *model.RunStep) job.RunStepState {
 	return st.State
 }
 
-// advanceStepFinally advances the finally steps of s, and ends s after them. It passes no stop
-// request on to them.
+// advanceStepFinally advances the finally steps of s, and ends s when they have finished. Stop
+// requests do not apply to finally steps.
 func (ev *evaluator) advanceStepFinally(s *step) {
 	list := ev.advanceLists(s.finallySteps, stopRequest{})
 	if list.open {
@@ -39,12 +41,13 @@ func (ev *evaluator) advanceStepFinally(s *step) {
 	st.State, st.FinishedAt, st.EndOrder = st.Outcome, ev.now, list.lastEndOrder
 	if list.failure != nil && st.State == job.StepCompleted {
 		st.State, st.Error = job.StepFailed, list.failure.Error
-		ev.decodedValues = nil // the step's output can no longer be read
+		ev.decodedValues = nil // drop the cached output, which is unreadable now that the step has failed
 	}
 }
 
 // reopenStepFinally prepares the finally steps of the unsuccessful step s to run again when its run
-// is retried. It returns true if the rest of s had completed, and so must not run again.
+// is retried. It returns true if s itself had completed and only its finally steps failed. In that
+// case, only the finally steps must run again.
 func (ev *evaluator) reopenStepFinally(s *step) (onlyFinally bool) {
 	ev.clearLists(s.finallySteps)
 	if ev.state(s).Outcome == job.StepCompleted {

@@ -46,7 +46,7 @@ func (ev *evaluator) putItem(step string, number int64, it model.RunItem) {
 	it.StepRef = job.StepRef{Run: ev.run.ID, Step: step, Item: number}
 	it.Error = truncateErrorTo(it.Error, maxStepMessageBytes)
 	ev.startBytesLeft -= model.RunErrorSize(it.Error)
-	if number == 0 { // the size of the other outputs is limited by the inbox that they come from
+	if number == 0 { // outputs in other rows are already bounded by the size of the inbox
 		ev.startBytesLeft -= len(it.Output)
 	}
 	p := ev.pending
@@ -76,7 +76,8 @@ func (v *runView) item(step string, number int64) *model.RunItem {
 // scanItemCost is the work of reading one row during a search.
 const scanItemCost = 400
 
-// scanItem is like item, but charges for the read, so that a long search spans several transitions.
+// scanItem is like item, but charges the read to the transition's budget. This splits a long scan
+// across several transitions.
 func (v *runView) scanItem(step string, number int64) *model.RunItem {
 	it := v.item(step, number)
 	if v.transitionBudget.Spend(scanItemCost); it != nil {
@@ -85,12 +86,13 @@ func (v *runView) scanItem(step string, number int64) *model.RunItem {
 	return it
 }
 
-// maxSingleItemReads is the number of rows up to which reading them one by one is faster than a
-// query. A query must first flush the node's recent changes to its database.
+// maxSingleItemReads is the largest number of rows that eachItem reads individually. For more rows,
+// it uses one query. A query is slower for a few rows, because it must first flush the node's
+// recent changes to the database.
 const maxSingleItemReads = 64
 
-// eachItem calls f for the items 1 to last of a step, until f returns false. The argument is nil
-// for an item without a row.
+// eachItem calls f for each item of a step, from number 1 through the given last number, until f
+// returns false. For an item that has no row, f receives nil.
 func (v *runView) eachItem(step string, last int64, f func(*model.RunItem) bool) {
 	next, more := int64(1), true
 	visit := func(stored *model.RunItem) {
@@ -119,8 +121,8 @@ func (v *runView) eachItem(step string, last int64, f func(*model.RunItem) bool)
 	}
 }
 
-// eachIteration calls f for the running iterations of a step with a loop body, until f returns
-// false. It returns false if f did.
+// eachIteration calls f for each running iteration of s, a step with a loop body. If f returns
+// false, eachIteration stops and returns false.
 func (v *runView) eachIteration(s *step, f func(*runView) bool) bool {
 	visit := func(id job.ID) bool {
 		r, w := v.env.Run(id)

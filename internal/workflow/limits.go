@@ -27,8 +27,9 @@ const (
 	// steps and items to the next transition.
 	yieldAfterCost = 1_000_000
 	// maxTransitionCost limits the work of computing one transition. Once the limit has been
-	// reached, every further expression fails. A step that starts just before the transition would
-	// yield can still read a loop's outputs, and use them in its condition and in one value.
+	// reached, every further expression fails. The limit leaves room for a step that starts just
+	// before yieldAfterCost is reached. That step can still assemble a loop's outputs and evaluate
+	// two large expressions: its condition and one value.
 	maxTransitionCost = yieldAfterCost + combineItemCost*maxCombinedItems + 2*maxLargeExpressionCost
 	// maxPlanCost limits the work of computing one plan.
 	maxPlanCost = 3_000_000
@@ -87,8 +88,9 @@ func (sc *scope) withBudget(steps int) *scope {
 	return &s
 }
 
-// largeWorkPermit is a transition's slot in budget.LargeExpressions. An expression that uses all of
-// maxLargeExpressionCost can allocate about 150 MB, so few transitions may do that concurrently.
+// largeWorkPermit is a transition's slot in the budget.LargeExpressions semaphore. An expression
+// that uses all of maxLargeExpressionCost can allocate about 150 MB, so only a few transitions may
+// evaluate such expressions at the same time.
 type largeWorkPermit struct{ release func() }
 
 func (p *largeWorkPermit) close() {
@@ -97,8 +99,8 @@ func (p *largeWorkPermit) close() {
 	}
 }
 
-// raiseLimitIfLarge raises the scope's limit to maxLargeExpressionCost if a value of the given
-// size is large. It may wait for another transition to finish.
+// raiseLimitIfLarge raises the scope's work limit to maxLargeExpressionCost if size exceeds
+// largeValueBytes. It may block until another transition releases its largeWorkPermit.
 func (sc *scope) raiseLimitIfLarge(size int) {
 	if size <= largeValueBytes || !sc.mayRaiseLimit || !budget.HeapFitsLargeExpressions() {
 		return
@@ -114,7 +116,7 @@ func (sc *scope) raiseLimitIfLarge(size int) {
 func (e *expression) overBudgetError(sc *scope) *evalError {
 	problem := "the expression exceeds"
 	if sc.runView != nil && sc.transitionBudget.Err() != nil {
-		problem = "the expressions in this transition together exceed"
+		problem = "the expressions evaluated in this update of the run together exceed"
 	}
 	problem += " the work limit; use fewer loops or smaller values, or move the work to a job"
 	if !budget.HeapFitsLargeExpressions() {

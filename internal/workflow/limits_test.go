@@ -169,7 +169,7 @@ func TestApprovalFormsCountTowardTheRunSize(t *testing.T) {
 			rejected++
 		}
 		s.Send(id, vote)
-		if i%8 == 7 { // the votes in between are concurrent: each is checked against the same state
+		if i%8 == 7 { // apply the votes in batches of eight, so that each batch is checked against the same state
 			s.RunUntil(s.Now())
 		}
 	}

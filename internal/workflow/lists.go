@@ -5,11 +5,11 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// The functions in this file walk the tree of steps. The same walk advances a whole run, a group
-// and one iteration of a loop, which is why a step behaves the same at any depth.
+// The functions in this file walk the tree of steps. The same code advances a whole run, a group
+// and one iteration of a loop, so a step behaves the same at any depth.
 //
-// A request to stop is not stored with the steps that it affects. Each transition derives it again
-// from the stored results, and passes it down the tree.
+// A stop request is not stored with the steps that it affects. Instead, each transition derives it
+// again from the stored results and passes it down the tree.
 
 // stopRequest tells a list or step to stop. The zero value means that it should continue.
 type stopRequest struct {
@@ -19,7 +19,8 @@ type stopRequest struct {
 	reason string
 }
 
-// atLeast returns the stronger of two requests.
+// atLeast returns a request with the given level and reason if that level is higher than r's.
+// Otherwise, it returns r.
 func (r stopRequest) atLeast(level model.StopLevel, reason string) stopRequest {
 	if level > r.level {
 		return stopRequest{level, reason}
@@ -27,7 +28,9 @@ func (r stopRequest) atLeast(level model.StopLevel, reason string) stopRequest {
 	return r
 }
 
-// after returns the request that applies to a list, given the state of its step s.
+// after returns r, escalated if the result of step s stops the list that contains s. If s ended the
+// run through a succeed step, the list is cancelled. If s failed, the list may have to drain. st is
+// the state of s.
 func (r stopRequest) after(s *step, st *model.RunStep) stopRequest {
 	switch {
 	case st == nil:
@@ -44,7 +47,8 @@ func (s *step) hasFailed(st *model.RunStep) bool {
 	return st.State.Unsuccessful() && !wasStopped(st.State, st.Error) && !s.continueOnError
 }
 
-// failureDrains reports whether a failure of s, or of its items, stops the steps around it.
+// failureDrains reports whether a failure of s drains the list that contains s. The same result
+// determines whether a failed loop drains its running iterations.
 func (s *step) failureDrains() bool {
 	return !s.inFinally && s.definition.root.onFailure != continueOnFailure
 }
@@ -59,7 +63,8 @@ type listStatus struct {
 	open bool
 	// stopped is set if a step was stopped or has not started.
 	stopped bool
-	// failure is the step that failed first. exit is the first step in which a succeed step ran.
+	// failure is the step that failed first. exit is the first step that ended the run early,
+	// because it is or contains a succeed step.
 	failure *model.RunStep
 	exit    *step
 	// lastEndOrder is the EndOrder of the step that finished last.
@@ -74,7 +79,8 @@ func (ev *evaluator) advanceLists(lists []branch, stop stopRequest) listStatus {
 			stop = stop.after(s, ev.state(s))
 		}
 	}
-	// If a step makes the lists stop, repeat the pass, so that the earlier steps stop too.
+	// If a step's result stops the lists, make another pass, so that the steps visited before it
+	// stop too.
 	for again := true; again; {
 		level := stop.level
 		for i := range lists {
@@ -127,8 +133,9 @@ func (ev *evaluator) advanceStep(s *step, stop stopRequest) {
 	}
 }
 
-// noteStop marks a running step that is being cancelled. It returns the request that applies to the
-// step's work, which includes the step's own timeout.
+// noteStop returns the stop request that applies to the work of s. If the step's own timeout has
+// expired, the result is a cancellation. Otherwise, it is the given request. If that request
+// cancels a running step, noteStop also records this in the step's state and clears its timeout.
 func (ev *evaluator) noteStop(s *step, stop stopRequest) stopRequest {
 	switch st := ev.state(s); {
 	case st.Stopping == job.StepTimedOut:
@@ -209,7 +216,8 @@ func (ev *evaluator) advanceAttempt(s *step, stop stopRequest) {
 	}
 }
 
-// selectedBranches returns the branch that s has selected, or all branches if it selects none.
+// selectedBranches returns the one branch that s has selected, such as the case of a switch or the
+// winner of a race. If s has not selected a branch, it returns all branches.
 func (s *step) selectedBranches(st *model.RunStep) []branch {
 	if st.Branch > 0 {
 		return s.branches[st.Branch-1 : st.Branch]
@@ -241,7 +249,7 @@ func (ev *evaluator) advanceRace(s *step, stop stopRequest) {
 	result := ev.statusOf(winner, lost)
 	for i := range s.branches {
 		status := ev.advanceLists(s.branches[i:i+1], lost)
-		// The winner decides the result, but the race finishes with the last branch that stops.
+		// The winner decides the result, but the race stays open until every branch has stopped.
 		open, result.lastEndOrder = open || status.open, max(result.lastEndOrder, status.lastEndOrder)
 	}
 	if !open {
@@ -283,7 +291,9 @@ func (ev *evaluator) endGroup(s *step, lists []branch, status listStatus, stop s
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
-	// A group that only a cancellation has ended finishes now, not with its last step.
+	// A group normally takes the EndOrder of its last step. The exception is a group that was cut
+	// short only by a cancellation from outside, and not by its own failure or succeed step. Such a
+	// group keeps the EndOrder that it has just been assigned.
 	stoppedItself := status.exit != nil || status.failure != nil && s.failureDrains()
 	interrupted := stop.level == model.StopCancel && status.stopped && !stoppedItself
 	if st.State.Ended() && status.lastEndOrder > 0 && !interrupted {
@@ -297,12 +307,13 @@ func (ev *evaluator) stopWork(s *step, stop stopRequest) {
 	switch {
 	case stop.level <= st.StopSent, stop.level == model.StopDrain && s.body() == nil:
 	case s.runsOnLeader():
-		// A call or request cannot be cancelled. Its result matters only for a compensation.
+		// A call or HTTP request cannot be cancelled. If the step has a compensation, wait for the
+		// result, which determines whether the compensation runs. Otherwise, end the step now.
 		if s.compensation == nil {
 			ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 		}
 	case ev.stepChanges[s.indexInDefinition].startedWork:
-		ev.needsNextTransition = true // the next transition knows the IDs of the new jobs and runs
+		ev.needsNextTransition = true // wait for the next transition, when the new jobs and runs have IDs
 	case s.loop == nil && st.Job == 0 && st.Run == 0: // nothing was started, and the step's result is in the inbox
 	default:
 		kind := model.RunCancel

@@ -16,7 +16,7 @@ type LoopCache struct {
 	itemListsByStep map[string]cachedList
 }
 
-// cachedList is the list of one attempt of a step.
+// cachedList is the parsed item list for one attempt of a loop step.
 type cachedList struct {
 	*jsonArray
 	attemptID int
@@ -58,11 +58,13 @@ func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 	return nil
 }
 
-// sourceLoop returns the loop whose outputs are the items of s, and the view of its run. It returns
-// nil unless the "foreach" field of s is exactly the outputs of a loop that has started.
+// sourceLoop detects a step that iterates directly over another loop's outputs, as in foreach: ${{
+// steps.a.outputs }}. It returns that other loop step and the view of its run. It returns nil if
+// the "foreach" field has any other form, or if the other loop has not started.
 //
-// Such a list is not copied, and therefore has no size limit. It cannot change while s uses it,
-// because a retry that runs the source again also discards the steps that follow the source.
+// In this case, s reads its items from the source loop's rows instead of copying the list, so the
+// list has no size limit. The rows cannot change while s uses them, because a retry that runs the
+// source loop again also discards the steps that follow it.
 func (ev *evaluator) sourceLoop(s *step) (*step, *runView) {
 	if s.loop == nil || s.loop.items == nil || len(s.loop.items.parts) != 1 {
 		return nil, nil
@@ -106,9 +108,10 @@ func (ev *evaluator) selectAgents(s *step) (job.JSON, *evalError) {
 	return raw, nil
 }
 
-// loopItems returns the items of a step as they were when the step started. The result is empty for
-// a step with a sourceLoop. It is also empty if the list cannot be read. The Env then makes its
-// caller discard the transition.
+// loopItems returns the items of a step as they were when the step started. The result is empty in
+// two cases:
+//   - The step reads its items from another loop; see sourceLoop.
+//   - The list cannot be read. The Env then makes its caller discard the transition.
 func (ev *evaluator) loopItems(s *step) *jsonArray {
 	if source, _ := ev.sourceLoop(s); source != nil {
 		return new(jsonArray)
@@ -128,8 +131,8 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 		}
 	}
 	a, ok := parseArray(raw)
-	// Cache only a committed attempt. If this transition is discarded, the next one can use the same
-	// attempt ID for a different list.
+	// Cache the list only if its attempt has been committed. An uncommitted transition may be
+	// discarded, and the next transition could then use the same attempt ID for a different list.
 	if stored := ev.run.Step(s.id); ok && stored != nil && stored.AttemptID == st.AttemptID {
 		if c.itemListsByStep == nil {
 			c.itemListsByStep = make(map[string]cachedList)
@@ -166,7 +169,9 @@ func (s *step) tooManyFailures(l *model.LoopProgress) bool {
 	return l.Failed > s.loop.toleratedFailures.floorOf(l.Total)
 }
 
-// wantsMoreItems reports whether a loop has items left, and nothing has happened that ends it.
+// wantsMoreItems reports whether a loop should start more items. It is false if no items are left,
+// if an item ran a succeed step, or if too many items have failed. Inside "finally", failed items
+// do not stop the loop.
 func (s *step) wantsMoreItems(st *model.RunStep) bool {
 	return st.Loop.Unstarted() > 0 && !st.Flags.Has(model.SucceededEarly) && (s.inFinally || !s.tooManyFailures(st.Loop))
 }
@@ -180,7 +185,7 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 	st := ev.state(s)
 	l, lastItemOrder := st.Loop, st.EndOrder
 	failed, exited := s.tooManyFailures(l), st.Flags.Has(model.SucceededEarly)
-	interrupted := stop.level == model.StopCancel && s.wantsMoreItems(st) // see endGroup
+	interrupted := stop.level == model.StopCancel && s.wantsMoreItems(st) // affects EndOrder, as in endGroup
 	switch {
 	case l.Running > 0:
 		if exited {

@@ -11,19 +11,20 @@ import (
 )
 
 const (
-	// maxInlineOutputBytes is the size above which an output is stored in its own row instead of in
-	// the run. Every transition rewrites the run. An output of up to alwaysInlineOutputBytes is
-	// stored in the run even if the run has reached job.MaxRunSize.
+	// maxInlineOutputBytes is the largest output that is stored in the run itself. A larger output
+	// gets its own row, because every transition rewrites the run. An output of up to
+	// alwaysInlineOutputBytes is stored in the run even if the run has reached job.MaxRunSize.
 	maxInlineOutputBytes    = 256 << 10
 	alwaysInlineOutputBytes = 1 << 10
-	// maxCombinedOutputBytes limits the output of a loop or parallel step, and maxCombinedItems
-	// limits the items of such a loop. These outputs are assembled when they are read.
+	// The output of a loop or parallel step is combined from its items or branches when it is read.
+	// maxCombinedOutputBytes limits the size of a combined output. maxCombinedItems limits the
+	// number of items that can be combined.
 	maxCombinedOutputBytes = 16 << 20
 	maxCombinedItems       = 200_000
 	// combineItemCost is the work of reading one item's row for a combined output.
 	combineItemCost = 10
-	// maxSmallFieldBytes limits one field in the result of smallFieldsOf, and maxSmallFieldsBytes
-	// limits all of them.
+	// These constants limit the object that smallFieldsOf returns. maxSmallFieldBytes limits the
+	// size of each field, and maxSmallFieldsBytes limits their total size.
 	maxSmallFieldBytes  = 2 << 10
 	maxSmallFieldsBytes = 8 << 10
 )
@@ -47,7 +48,7 @@ func outputTooLarge(s *step) *evalError {
 		"the output of step %q is too large or too deeply nested to read; store large data elsewhere and return a reference to it", s.id)}
 }
 
-// outputRowStep returns the step name of the row that holds a large output of s.
+// outputRowStep returns the Step key of the row that holds a large output of s.
 func (s *step) outputRowStep() string { return s.id + ".output" }
 
 // setOutput stores the output of a step. omitted is true if the output was already discarded.
@@ -69,14 +70,15 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	}
 }
 
-// hasSmallFieldsRow reports whether setOutput has stored a copy of the output's small fields. With
-// that copy, the items of a loop can read one field without reading the whole output.
+// hasSmallFieldsRow reports whether setOutput has stored an extra row with a copy of the output's
+// small fields. It does so for a large output, so that an expression can read a small field without
+// reading the whole output. This matters if every item of a loop reads the field.
 func hasSmallFieldsRow(st *model.RunStep) bool {
 	return st.OutputOmitted || len(st.Output) > largeValueBytes
 }
 
-// smallFieldsOf returns an object with the small fields of a large object. It returns nil for any
-// other value, and if the budget is exhausted.
+// smallFieldsOf returns a copy of a large JSON object that has only its small fields. It returns
+// nil if the output is not a large object, or if the budget is exhausted.
 func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
 	if len(output) <= largeValueBytes || jsonKind(output) != '{' || !b.Spend(len(output)/copiedBytesPerCostUnit) {
 		return nil
@@ -84,7 +86,7 @@ func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
 	fields, size := make(map[string]job.JSON), 0
 	eachField(output, func(escaped []byte, value job.JSON) {
 		name, n := unescapeJSONString(escaped), len(escaped)+len(value)+len(`"":,`)
-		delete(fields, name) // the last field with a name wins, even if it is not small
+		delete(fields, name) // for a duplicate name, the last value wins, even if it is too large to copy
 		if n <= maxSmallFieldBytes && size+n <= maxSmallFieldsBytes {
 			fields[name], size = value, size+n
 		}
@@ -96,7 +98,8 @@ func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
 	return object
 }
 
-// appendField adds a field to a JSON object that has at least one field, or to nil.
+// appendField adds a field to a JSON object and returns the result. The object must have at least
+// one field, or be nil to start a new object.
 func appendField(object []byte, name string, value job.JSON) []byte {
 	if object == nil {
 		object = []byte{'{'}
@@ -106,8 +109,9 @@ func appendField(object []byte, name string, value job.JSON) []byte {
 	return append(append(append(appendQuoted(object, name), ':'), value...), '}')
 }
 
-// selectSmallFields returns an object with only the named fields of a variable. It returns nil
-// unless the variable is a large output and all of the fields are small.
+// selectSmallFields reads the named fields of a large step output from the copy of its small
+// fields, and returns them as an object. It returns nil if v is not a large step output, or if any
+// of the fields is not in the copy.
 func (sc *scope) selectSmallFields(v *variable, names ...string) (object job.JSON) {
 	if v.root != stepRoot || v.stepField != "output" || len(names) == 0 {
 		return nil
@@ -174,8 +178,9 @@ func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
 	return orNull(output), evalErr
 }
 
-// succeedingStep returns the step that stores the value with which s ended the run. That is s
-// itself, unless a nested step of the same run ended it.
+// succeedingStep returns the step that stores the run's output, given a step s that ended the run
+// early. If s is a group or ran a catch handler, the result is found among its nested steps.
+// Otherwise, s stores the value itself. This includes a loop whose iteration ran the succeed step.
 func (v *runView) succeedingStep(s *step) *step {
 	st := v.state(s)
 	lists := s.selectedBranches(st)
@@ -188,7 +193,8 @@ func (v *runView) succeedingStep(s *step) *step {
 	return s
 }
 
-// listOutput returns the output of the last step of a list that has one, or nil.
+// listOutput returns the output of a list, which comes from the last step that has an output. It
+// returns nil if no step has one.
 func (v *runView) listOutput(list *branch) (job.JSON, *evalError) {
 	for _, s := range slices.Backward(list.steps) {
 		if output, evalErr := v.outputOf(s); output != nil || evalErr != nil {
@@ -245,7 +251,8 @@ func (v *runView) itemOutputs(s *step) (job.JSON, *evalError) {
 	return list, nil
 }
 
-// itemOutput returns the element of the outputs of s that corresponds to a row, which may be nil.
+// itemOutput returns an item's entry in the "outputs" list of the loop step s. The entry is null if
+// the item's row is nil or the item did not complete.
 func itemOutput(s *step, it *model.RunItem) (job.JSON, *evalError) {
 	switch {
 	case it == nil || it.State != job.StepCompleted:
@@ -271,7 +278,7 @@ func (ev *evaluator) checkOutputSchema(s *step, output job.JSON) string {
 		return ""
 	}
 	if len(output) > job.MaxPayloadBytes { // validation would exceed its memory limit
-		return fmt.Sprintf(`the output is %d bytes, but "returns" can validate at most %d; remove the field or return less data`, len(output), job.MaxPayloadBytes)
+		return fmt.Sprintf(`the output is %d bytes, but "returns" can validate at most %d; remove "returns" from the step, or return less data`, len(output), job.MaxPayloadBytes)
 	}
 	check := s.outputSchema.schema.CheckWithin
 	if inlineBudget(ev.env) != nil {

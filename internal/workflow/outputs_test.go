@@ -97,8 +97,9 @@ steps:
 	}
 }
 
-// A transition yields after at most 70 reads of the whole output, so the number of transitions shows
-// whether each item reads it.
+// The test detects reads of the whole output by counting transitions. A transition has the budget
+// for at most 70 such reads. If each of the 500 items read the whole output, the run would need
+// more than 5 transitions.
 func TestItemsReadSmallFieldsWithoutTheWholeOutput(t *testing.T) {
 	t.Parallel()
 	results := map[string]string{"big": `{"dir":"d","data":` + largeString + `}`}
@@ -123,7 +124,8 @@ func TestItemsReadSmallFieldsFromFinallyAndFromTheLatestIteration(t *testing.T) 
 	}
 }
 
-// The outputs are larger than 4 MiB together, so the second loop cannot use a copy of them.
+// The first loop's outputs total more than 4 MiB, which is too large to copy. The second loop must
+// therefore read its items directly from the first loop's rows.
 func TestLoopOverOutputsFromFinallyAndFromTheLatestIteration(t *testing.T) {
 	t.Parallel()
 	const (

@@ -38,7 +38,7 @@ type parser struct {
 	jobDefaults      *yaml.Node
 	stepNestingDepth int
 	// loopBodies are the bodies of loop and repeat steps, outermost first. inFinally and
-	// inRunFinally are the values for the steps that are being parsed.
+	// inRunFinally are copied to the step fields of the same names as each step is parsed.
 	loopBodies              []*Definition
 	inFinally, inRunFinally bool
 	deferredChecks          []func() // checks that run after all steps have been parsed
@@ -105,9 +105,9 @@ func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, p
 	return d, nil
 }
 
-// finish derives the properties of d and its steps, and appends the compensation steps to d.steps.
-// Call it on each loop body before calling it on the enclosing definition, whose properties depend
-// on those of its bodies.
+// finish computes the derived fields of d and its steps, and appends the compensation steps to
+// d.steps. Call it on a loop body before calling it on the enclosing definition, because the
+// enclosing definition's fields depend on the body's.
 func (d *Definition) finish() {
 	for _, s := range d.steps {
 		switch a := s.handler.(type) {

@@ -93,9 +93,9 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 	return nil
 }
 
-// readStepList parses a list of steps. If a step has no ID, readStepList generates one from the
-// step's type, the "at" argument (unless it is empty) and the step's 1-based position, joined by
-// underscores.
+// readStepList parses a list of steps. If a step has no ID, readStepList generates one of the form
+// TYPE_AT_N. TYPE is the step's type, AT is the "at" argument and N is the step's 1-based position.
+// An empty AT is left out.
 func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 	b := branch{sequential: true}
 	if n.Kind != yaml.SequenceNode || len(n.Content) == 0 {
@@ -315,7 +315,7 @@ func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
 	return r
 }
 
-// readMaxRepetitions returns zero for "unlimited".
+// readMaxRepetitions parses the "max" field of a repeat. It returns zero for "unlimited".
 func (p *parser) readMaxRepetitions(n *yaml.Node, path string) int {
 	const highest = 100_000
 	if n.Value == "unlimited" {
@@ -328,7 +328,9 @@ func (p *parser) readMaxRepetitions(n *yaml.Node, path string) int {
 	return 1
 }
 
-// checkUnlimitedRepeat rejects an unlimited loop that could not be cancelled, or that never waits.
+// checkUnlimitedRepeat validates a repeat with "max: unlimited". It rejects the step if it is
+// inside "finally", where it could not be cancelled. It also requires either a delay of at least
+// one second or a nested step that waits.
 func (p *parser) checkUnlimitedRepeat(s *step, n *yaml.Node, path string) {
 	if s.inFinally {
 		p.errorf(n, path, "a step in finally cannot have max: unlimited, because it cannot be cancelled; set max to a number")

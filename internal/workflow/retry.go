@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// CheckRetry returns an error if the run cannot be retried as the model.RunRetry message m
-// requests. Any input in m must already have its defaults applied.
+// CheckRetry returns an error if the run cannot be retried with the options in m, a model.RunRetry
+// message. Any input in m must already have its defaults applied.
 func (d *Definition) CheckRetry(r *model.Run, m *model.RunMessage) *job.Error {
 	if !r.State.Ended() || r.State == job.RunCompleted {
 		return job.Errorf(job.Conflict, "run_not_retryable", "the run's state is %s; only a run that failed, was cancelled or timed out can be retried", r.State)
@@ -27,7 +27,8 @@ func (ev *evaluator) handleRetry(m *model.RunMessage) {
 		_ = ev.reopenForRetry(m)
 		return
 	}
-	// Report the result again, for a parent that waits for it or to release the concurrency slot.
+	// The retry was rejected, so report the end of the run again. A parent may be waiting for the
+	// result, or the retry may hold a concurrency slot that must be released.
 	ev.transition.RunEnded = ev.transition.RunEnded || ev.run.Parent != nil || ev.run.ConcurrencyKey != ""
 }
 
@@ -71,8 +72,9 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	return nil
 }
 
-// hasPassedApproval reports whether a change of input could bypass an approval. That includes an
-// approval that the run skipped, because the new input might have required it.
+// hasPassedApproval reports whether the run has reached an approval, so that changing its input
+// could bypass that approval. A skipped approval counts too, because the new input might have
+// required it.
 func (v *runView) hasPassedApproval() bool {
 	return v.status.Flags.Has(model.PassedApproval) ||
 		slices.ContainsFunc(v.def.mainSteps[0].steps, func(s *step) bool { return s.containsApproval && v.state(s) != nil })
@@ -172,7 +174,7 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 	}
 	for i := range ev.run.Steps {
 		if old := &ev.run.Steps[i]; old.CompensationCount > 0 && ev.state(ev.def.stepsByID[old.ID]) == nil {
-			return job.Errorf(job.Conflict, "needs_compensation", "step %s cannot run again, because a rollback would need its earlier result", old.ID).
+			return job.Errorf(job.Conflict, "needs_compensation", "step %s cannot run again, because that would discard its earlier result, which a rollback would need", old.ID).
 				WithHint("retry from a later step, or start a new run")
 		}
 	}
@@ -192,7 +194,7 @@ func (ev *evaluator) stepToRewindTo(id string) (*step, *job.Error) {
 		}
 		return nil, invalid("the workflow has no such step" + textutil.DidYouMean(id, ids))
 	case s.inFinally:
-		return nil, invalid("it is a finally step").WithHint("retry from the step that it cleans up after, or without naming a step")
+		return nil, invalid("it is a finally step").WithHint("retry from the step that this finally step belongs to, or retry the run without naming a step")
 	case s.definition != ev.def:
 		for s.definition != ev.def && s.definition.isLoopBody() {
 			s = s.definition.enclosingLoopStep

@@ -86,7 +86,8 @@ func (v *runView) parentView() *runView {
 	return v.parent
 }
 
-// relatedView returns a view of another run that has the same lifetime and budget as v.
+// relatedView returns a view of another run, such as v's parent. The new view has the same lifetime
+// and budget as v.
 func (v *runView) relatedView(d *Definition, r *model.Run, w Env) *runView {
 	if v.conditionCache != nil {
 		return v.conditionCache.sharedView(d, r, w)
@@ -96,9 +97,10 @@ func (v *runView) relatedView(d *Definition, r *model.Run, w Env) *runView {
 	return related
 }
 
-// latestIteration returns the view of the latest iteration of s, a group with "repeat" or "retry".
-// If s has no iteration, no step in the view has started. The result is nil if the iteration no
-// longer exists. Reading the iteration is charged to b.
+// latestIteration returns the view of the latest iteration of s, which is a group with "repeat" or
+// "retry". If s has not started an iteration, the result is an empty view in which no step has
+// started. The result is nil if the iteration no longer exists. The cost of reading the iteration
+// is charged to b.
 func (v *runView) latestIteration(s *step, b *budget.Budget) *runView {
 	var id job.ID
 	if st := v.state(s); st != nil {
@@ -145,15 +147,17 @@ func (v *runView) rootView() *runView {
 // are specific to one step, loop item or trigger.
 type scope struct {
 	*runView
-	// step is the step that contains the expression, or nil. now is the result of the now function,
-	// or zero if it is not available.
+	// step is the step that contains the expression, or nil. The now field is the value that now()
+	// returns, or zero if that function is not available.
 	step *step
 	now  job.Time
-	// inOwnLoop is set if the scope belongs to one item or repetition of the step itself. loopIndex
-	// is then its position, starting at 0. Otherwise, expressions use the enclosing loops.
+	// inOwnLoop is set if the scope belongs to one item or repetition of the step itself. In that
+	// case, loopIndex is the 0-based index of the item or repetition. Otherwise, variables such as
+	// "index" come from the enclosing loops.
 	inOwnLoop bool
 	loopIndex int64
-	// itemNumber is the number of the item's row, or zero if it has none. loopItem is the item.
+	// itemNumber is the number of the loop item's row, or zero if there is no row. loopItem is the
+	// value of the "item" variable.
 	itemNumber int64
 	loopItem   job.JSON
 	// loopItemErr is set if the item cannot be read.
@@ -187,8 +191,10 @@ func (sc *scope) viewFor(of *variable) *runView {
 	return sc.viewOf(of.step.definition)
 }
 
-// viewOf returns the view of the run that executes d: the scope's own run, one of its ancestors, or
-// the latest iteration of a group in one of those. It returns nil if that run no longer exists.
+// viewOf returns the view of the run that executes the definition d, or nil if that run no longer
+// exists. The run is usually the scope's own run or one of its ancestors. If d is the body of a
+// repeated or retried group that does not enclose the scope, the run is that group's latest
+// iteration.
 func (sc *scope) viewOf(d *Definition) *runView {
 	if !sc.def.isWithin(d) {
 		if outer := sc.viewOf(d.enclosingLoopStep.definition); outer != nil {
@@ -260,7 +266,7 @@ func (sc *scope) readStepField(at *runView, v *variable) (job.JSON, *evalError) 
 			return raw, nil
 		}
 	}
-	if at.transitionBudget == nil { // an event condition has no transition to pay for the rows
+	if at.transitionBudget == nil { // an event condition has no transition budget, so charge the expression's
 		at.transitionBudget = sc.expressionBudget
 		defer func() { at.transitionBudget = nil }()
 	}
@@ -312,9 +318,9 @@ func (sc *scope) currentTime() (job.Time, *evalError) {
 	return sc.now, nil
 }
 
-// uuid returns the result of a call of the uuid function in e. The call argument counts the earlier
-// calls in the same evaluation. The result is derived from the run's random seed, so that evaluating
-// the expression again for the same step, item or repetition gives the same result.
+// uuid returns the value for a call of uuid() in e. The "call" argument is the number of earlier
+// uuid() calls in the same evaluation. The value is derived from the run's random seed. Evaluating
+// the expression again for the same step, item or repetition therefore gives the same value.
 func (sc *scope) uuid(e *expression, call int) (string, *evalError) {
 	if sc.runView != nil && sc.status.Seed == nil && sc.pending != nil {
 		sc.status.Seed = sc.env.NewSeed()
@@ -453,8 +459,8 @@ func errorJSON(e *job.RunError) job.JSON {
 // stepField returns a field of a step, such as its output or state. If the field name is empty, it
 // returns the object that has(steps.ID.FIELD) inspects.
 func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
-	// An expression can refer only to steps that come before it. If such a step has not started, it
-	// never will.
+	// Treat a step that has not started as skipped. An expression can refer only to steps that come
+	// before it, so such a step will never start.
 	st := cmp.Or(v.state(s), &model.RunStep{State: job.StepSkipped})
 	switch state := visibleState(st); {
 	case field == "state":

@@ -247,7 +247,7 @@ func (s *scriptRunner) stepEndedMessage(id job.ID, words []string) model.RunMess
 	}
 	if words[0] == "fail" {
 		m.State, m.Payload, m.Error = job.StepFailed, nil, &job.RunError{Kind: "error", Message: words[2]}
-		_ = json.Unmarshal([]byte(words[2]), m.Error) // a plain message is not JSON, and changes nothing
+		_ = json.Unmarshal([]byte(words[2]), m.Error) // if the argument is not JSON, keep the plain message
 	}
 	if words[0] == "huge" {
 		m.Payload = job.JSON(strconv.Quote(strings.Repeat("x", job.MaxStepOutputBytes)))

@@ -11,20 +11,21 @@ import (
 // maxCommandDepth limits how deeply commandChecker follows scripts inside scripts.
 const maxCommandDepth = 16
 
-// commandChecker finds the expressions that a command would execute as code. In all of its strings,
-// placeholders stand for the expressions; see exprMark.
+// commandChecker finds the expressions whose values a command would execute as code. In the strings
+// that it analyzes, each expression has been replaced by a placeholder; see exprMark.
 type commandChecker struct {
 	stdin string
 	files map[string]string
-	// quoted reports whether an expression is a call to quote(), report records an expression as
-	// unsafe, and spend charges the parser's budget.
+	// The quoted function reports whether an expression is a call to quote(). The report function
+	// records an expression as unsafe. The spend function charges the parser's budget.
 	quoted func(index int) bool
 	report func(index int)
 	spend  func(cost int)
-	// oneWord reports whether a call to quote() is known to return one word. A list becomes several.
+	// oneWord reports whether a call to quote() is known to return a single shell word. Quoting a
+	// list returns several words.
 	oneWord func(index int) bool
-	// quotesRemoved is set for a command inside a script, whose shell has already removed the quotes
-	// that quote() added.
+	// quotesRemoved is set while checking a command inside a script. The script's shell removes the
+	// quotes that quote() added before the command receives its arguments.
 	quotesRemoved bool
 	depth         int
 }
@@ -77,20 +78,21 @@ func programName(word string) string {
 
 var (
 	posixShells = strings.Fields("sh bash rbash dash ash hush ksh mksh pdksh oksh zsh yash posh")
-	// wrappers run the command that their later arguments name.
+	// wrappers are programs that run another command given in their arguments.
 	wrappers = strings.Fields(`env sudo doas pkexec nohup timeout busybox toybox nice ionice chrt taskset setsid stdbuf
 		time exec chroot nsenter unshare setpriv gosu su-exec runuser flock xargs find strace tini dumb-init systemd-run
 		sshpass docker podman nerdctl kubectl oc lxc uv poetry pipenv conda bundle npx wsl`)
 )
 
-// interpreter describes the options of a program that executes code in a language other than the
-// POSIX shell's.
+// interpreter describes the command-line options of a program, such as python, that executes code
+// but is not a POSIX shell.
 type interpreter struct {
-	// code lists the short options whose value is code, and valued lists the other short options that
-	// take a value. longCode lists the long options whose value is code.
+	// The code field lists the short options whose value is code, such as "c" for python -c. The
+	// valued field lists the other short options that take a value. longCode lists the long options
+	// whose value is code.
 	code, valued string
 	longCode     []string
-	// If lastOption is set, the arguments after the code are not options.
+	// lastOption is set if the program stops parsing options after the option that supplies code.
 	lastOption bool
 }
 
@@ -128,7 +130,9 @@ func (c *commandChecker) checkCommand(argv []string) {
 	if c.checkProgram(name, argv[1:]) || name == "echo" || name == "printf" {
 		return
 	}
-	// Any program may be a wrapper, but only a shell's name is distinctive enough to assume that.
+	// Look for a nested command among the arguments. For a known wrapper, any argument may name a
+	// program. An unknown program may be a wrapper too, but there only the names of shells are
+	// considered, because other program names could be ordinary arguments.
 	for i := 1; i < len(argv); i++ {
 		c.spend(2 + len(argv[i])/4)
 		inner := programName(argv[i])
@@ -138,7 +142,8 @@ func (c *commandChecker) checkCommand(argv []string) {
 		if !slices.Contains(wrappers, name) && !slices.Contains(posixShells, inner) {
 			continue
 		}
-		// The value of an option can look like a program, as in "sudo -u node sh -c".
+		// Keep looking if the match follows an option, because it may be that option's value. In
+		// "sudo -u node sh -c", node is a user name.
 		if c.checkProgram(inner, argv[i+1:]) && !strings.HasPrefix(argv[i-1], "-") {
 			return
 		}
@@ -163,12 +168,12 @@ func (c *commandChecker) checkSource(code string, posix bool) {
 		return
 	}
 	inner := *c
-	inner.stdin = "" // the script may itself be the input
+	inner.stdin = "" // stdin may be this script, so avoid checking it recursively
 	inner.checkScript(code)
 }
 
-// checkScriptOperand checks the script that an interpreter reads when it has no inline code.
-// operands starts with the script's path.
+// checkScriptOperand checks the script that an interpreter reads from a file or from stdin. The
+// first operand is the script's path. If there are no operands, the script comes from stdin.
 func (c *commandChecker) checkScriptOperand(operands []string, posix bool) {
 	if len(operands) == 0 || operands[0] == "-" || operands[0] == "/dev/stdin" {
 		c.checkSource(c.stdin, posix)
@@ -257,7 +262,7 @@ func (c *commandChecker) checkShell(args []string) {
 	for len(args) > 0 {
 		arg := args[0]
 		if strings.HasPrefix(arg, exprMark) && !inline && len(args) > 1 {
-			inline, args = true, args[1:] // the value could be "-c"
+			inline, args = true, args[1:] // the expression could evaluate to "-c"
 			continue
 		}
 		if !strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "+") {
@@ -353,7 +358,7 @@ func (c *commandChecker) checkSSH(args []string) {
 				args = args[1:]
 			}
 			if arg[at] == 'o' && (strings.HasPrefix(args[0], exprMark) || strings.Contains(strings.ToLower(args[0]), "command")) {
-				c.reject(args[0]) // such as ProxyCommand
+				c.reject(args[0]) // an option such as ProxyCommand runs its value
 			}
 		}
 	}
@@ -380,8 +385,8 @@ func (c *commandChecker) checkAwk(args []string) {
 	}
 }
 
-// checkPowerShell checks the arguments of PowerShell, which joins them into a script unless they
-// follow -File.
+// checkPowerShell checks the arguments of PowerShell. PowerShell joins its arguments into a script,
+// except for those after -File.
 func (c *commandChecker) checkPowerShell(args []string) {
 	for i, arg := range args {
 		switch option := strings.ToLower(arg); {

@@ -25,8 +25,8 @@ type commandPayload struct {
 }
 
 // queueShellCheck queues the payload of a job or call for checkShellExpressions. n is the step or
-// its compensation. The handler's type is ignored, because it can be computed and because an agent
-// can register the exec handler under another name.
+// its compensation. Payloads are queued for every job or call type, not only "exec". The type can
+// be computed at run time, and an agent can register the exec handler under another name.
 func (p *parser) queueShellCheck(n *yaml.Node, path string) {
 	if v := mappingValue(n, allowShellField); v != nil && p.readBool(v, joinPath(path, allowShellField)) {
 		return
@@ -64,7 +64,7 @@ func (m *payloadMarker) check(payload commandPayload) {
 	var argv, code []string
 	for pair := range slices.Chunk(payload.node.Content, 2) {
 		v, at := pair[1], joinPath(payload.path, pair[0].Value)
-		switch is := func(name string) bool { return strings.EqualFold(pair[0].Value, name) }; { // as in encoding/json
+		switch is := func(name string) bool { return strings.EqualFold(pair[0].Value, name) }; { // case-insensitive, as in encoding/json
 		case is("argv") && v.Kind == yaml.SequenceNode:
 			argv = nil
 			for i, word := range v.Content {
@@ -76,7 +76,7 @@ func (m *payloadMarker) check(payload commandPayload) {
 			for file := range slices.Chunk(v.Content, 2) {
 				content := m.mark(file[1], joinPath(at, file[0].Value))
 				if encoded := mappingValue(file[1], "base64"); encoded != nil {
-					content = "'" + m.mark(encoded, joinPath(at, file[0].Value)) + "'" // quote() cannot protect it
+					content = "'" + m.mark(encoded, joinPath(at, file[0].Value)) + "'" // the quotes make the checker reject even quote()
 				}
 				c.files[path.Clean(file[0].Value)] = content
 			}
@@ -94,9 +94,10 @@ func (m *payloadMarker) check(payload commandPayload) {
 	}
 }
 
-// mark returns the text of a scalar with a placeholder for each expression. An expression that
-// returns a number or a boolean cannot contain code, so it becomes a digit instead. So does an
-// invalid expression, which has already been reported.
+// mark returns the text of a scalar with each expression replaced by a placeholder. Two kinds of
+// expression are replaced by "0" instead, so that they are not checked:
+//   - An expression that returns a number or a boolean, which cannot contain code.
+//   - An invalid expression, which has already been reported.
 func (m *payloadMarker) mark(n *yaml.Node, path string) string {
 	m.parser.spendOrAbort(2 + len(n.Value)/4)
 	var text strings.Builder
@@ -145,7 +146,7 @@ func (m *payloadMarker) quotesString(index int) bool {
 func (m *payloadMarker) report(index int) {
 	e := m.expressions[index]
 	m.parser.errorAt(e, 0, 0, "the value of %s would be executed as part of a script, which allows command injection; "+
-		`pass it in env and read the variable, as in "$NAME", or, in a POSIX shell script, use quote() outside `+
+		`pass it in env and read the variable, as in "$NAME"; in a POSIX shell script, you can also use quote() outside `+
 		"quotes, backticks, comments, here-documents and nested scripts (in an assignment, use quote(string(x))); "+
 		"if you trust the value, set %s: true on the step",
 		e.shortText(), allowShellField)

@@ -9,9 +9,10 @@ import (
 // placeholder is exprMark, the decimal index of the expression, and exprMark again.
 const exprMark = "\x00"
 
-// scriptScanner finds the places in a POSIX shell script where single quotes do not protect a
-// value. It is not a complete parser. After a construct that it cannot follow, it treats the whole
-// rest of the script as unprotected.
+// scriptScanner finds the places in a POSIX shell script where an expression is unsafe, including
+// those where the single quotes from quote() do not protect its value. It is not a complete parser.
+// If it finds a construct that it cannot parse, it rejects every expression in the rest of the
+// script.
 type scriptScanner struct {
 	*commandChecker
 	rest string
@@ -38,7 +39,8 @@ func (s *scriptScanner) at(prefix string) bool { return strings.HasPrefix(s.rest
 
 func (s *scriptScanner) giveUp() { s.reject(s.take(-1)) }
 
-// scanCommands scans to the end of the script or, if nested is set, to the closing parenthesis.
+// scanCommands scans to the end of the script. If the "nested" argument is true, it stops after the
+// closing parenthesis instead.
 func (s *scriptScanner) scanCommands(nested bool) {
 	if s.depth++; s.depth > maxCommandDepth {
 		s.giveUp()
@@ -82,7 +84,7 @@ func (s *scriptScanner) scanCommands(nested bool) {
 			}
 		default:
 			words = append(words, s.scanWord())
-			if nested && words[len(words)-1] == "case" { // its patterns have unbalanced parentheses
+			if nested && words[len(words)-1] == "case" { // case patterns have unbalanced parentheses
 				s.giveUp()
 			}
 		}
@@ -119,7 +121,7 @@ func (s *scriptScanner) scanWord() string {
 			s.take(2)
 			s.scanCommands(true)
 		case s.at("$'") && !inDoubleQuotes:
-			if strings.Contains(s.skipEscapedUntil(2, '\''), `\'`) { // shells disagree on where it ends
+			if strings.Contains(s.skipEscapedUntil(2, '\''), `\'`) { // shells disagree on where such a string ends
 				s.giveUp()
 			}
 		case s.at("'") && !inDoubleQuotes:
@@ -135,8 +137,9 @@ func (s *scriptScanner) scanWord() string {
 	return word.String()
 }
 
-// skipEscapedUntil consumes and returns an opening delimiter of the given length and the text up to
-// the first closing delimiter that has no backslash before it.
+// skipEscapedUntil consumes and returns a delimited string, including both delimiters, and rejects
+// the expressions in it. The "opening" argument is the length of the opening delimiter. The string
+// ends at the first "closing" byte that is not escaped with a backslash.
 func (s *scriptScanner) skipEscapedUntil(opening int, closing byte) string {
 	i := opening
 	for ; i < len(s.rest) && s.rest[i] != closing; i++ {
@@ -194,18 +197,20 @@ func (s *scriptScanner) skipHeredocBodies() {
 var (
 	// evaluatingBuiltins are shell builtins that evaluate their arguments as code or arithmetic.
 	evaluatingBuiltins = []string{"eval", "trap", "let", "alias"}
-	// arithmeticTests evaluate their operands inside [[ ]], including command substitutions.
+	// arithmeticTests are the comparison operators that evaluate their operands inside [[ ]]. This
+	// also runs any command substitutions in the operands.
 	arithmeticTests = []string{"-eq", "-ne", "-lt", "-le", "-gt", "-ge"}
 	// commandPrefixes are words that can precede the name of a command.
 	commandPrefixes = []string{"!", "{", "if", "then", "elif", "else", "while", "until", "do", "builtin", "command"}
 )
 
-// checkScriptCommand checks one command of a script. The shell has removed one level of quotes from
-// its words, so quote() no longer protects a word that the command evaluates again.
+// checkScriptCommand checks one command of a script. The shell removes one level of quotes before
+// it runs the command. If the command evaluates an argument as code, as eval does, quote()
+// therefore does not protect that argument.
 func (s *scriptScanner) checkScriptCommand(words, piped []string) {
 	for len(words) > 0 && (slices.Contains(commandPrefixes, words[0]) || strings.Contains(words[0], "=")) {
 		for _, index := range placeholders(words[0]) {
-			if !s.oneWord(index) { // in NAME='a' 'b', the second word is a command
+			if !s.oneWord(index) { // a quoted list gives NAME='a' 'b', which runs b as a command
 				s.report(index)
 			}
 		}

@@ -13,14 +13,14 @@ const maxStaleWaiters = 200
 func signalQueueStep(name string) string { return "?" + name }
 
 // signalQueue lists the steps in loop iterations that wait for one signal name, oldest first. It is
-// a linked list of rows that starts at row 0. An empty queue has no rows, so that a run that waits
-// for signals forever does not grow.
+// stored as a linked list of rows, with row 0 as its head. An empty queue has no rows at all, so
+// that old queues do not accumulate in a long-lived run.
 type signalQueue struct {
 	ev   *evaluator
 	name string
 }
 
-// row returns a copy of a row, which is zero if the row does not exist.
+// row returns a copy of row n, or the zero value if the row does not exist.
 func (q signalQueue) row(n int64) model.RunItem {
 	return *cmp.Or(q.ev.scanItem(signalQueueStep(q.name), n), new(model.RunItem))
 }
@@ -67,9 +67,10 @@ func (q signalQueue) removeAfter(n int64) {
 	})
 }
 
-// pruneSignalQueue is called each time that an entry of a queue becomes outdated. It continues a
-// cyclic scan that removes such entries. Each call passes two entries that are still waiting, so the
-// length of the queue stays proportional to the number of waiting steps.
+// pruneSignalQueue removes queue entries whose steps are no longer waiting. It is called each time
+// an entry becomes outdated. It scans the queue incrementally: each call continues where the last
+// one stopped, wraps around at the end, and stops after it has seen two entries that are still
+// waiting. This keeps the queue's length proportional to the number of waiting steps.
 func (ev *evaluator) pruneSignalQueue(name string) {
 	q := signalQueue{ev, name}
 	cursor := q.row(0).QueueCursor

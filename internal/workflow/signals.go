@@ -10,11 +10,12 @@ import (
 // A run holds the signals for all of its steps, including the steps in loop iterations. This file
 // calls that run the owner. When a step in an iteration starts to wait, the iteration joins the
 // owner's queue for that signal name. The owner passes each signal to the step that has waited
-// longest. If an iteration no longer needs a signal when it arrives, the iteration sends it back.
-// A signal is therefore always in exactly one place, and is consumed at most once.
+// longest. If that step has stopped waiting by the time the signal arrives, the iteration sends the
+// signal back to the owner. A signal is therefore always in exactly one place, and is consumed at
+// most once.
 
-// awaitSignal completes the wait step s if its signal is available, and otherwise arranges for the
-// signal's delivery.
+// awaitSignal starts the wait of step s for the named signal. In a loop iteration, it requests the
+// signal from the owner. In the owner, it completes s immediately if the signal is already stored.
 func (ev *evaluator) awaitSignal(s *step, name string) {
 	if ev.def.isLoopBody() {
 		ev.send(ev.rootView().run.ID, model.RunMessage{Kind: model.RunAwaitSignal, Run: ev.run.ID, Name: name, AttemptID: ev.state(s).AttemptID})
@@ -48,7 +49,8 @@ func (ev *evaluator) handleAwaitSignal(m *model.RunMessage) {
 	signalQueue{ev, m.Name}.push(model.RunItem{Child: m.Run, AttemptID: m.AttemptID})
 }
 
-// abandonSignal notifies the owner if s is in one of its queues and is about to stop waiting.
+// abandonSignal must be called just before s stops waiting without a signal. If s is a signal wait
+// in a loop iteration, it notifies the owner, which then prunes its queue.
 func (ev *evaluator) abandonSignal(s *step) {
 	if name := ev.state(s).Signal; name != "" && ev.def.isLoopBody() {
 		ev.send(ev.rootView().run.ID, model.RunMessage{Kind: model.RunAbandonSignal, Run: ev.run.ID, Name: name})
@@ -70,14 +72,15 @@ func (ev *evaluator) handleSignal(signal job.Signal) {
 	case ev.status.State != job.RunCompleted:
 		stored := ev.status.Signals
 		i := len(stored)
-		for i > 0 && stored[i-1].At > signal.At { // a signal that comes back keeps its place
+		for i > 0 && stored[i-1].At > signal.At { // sort by time, so that a returned signal keeps its place
 			i--
 		}
 		ev.status.Signals = slices.Concat(stored[:i], []job.Signal{signal}, stored[i:])
 	}
 }
 
-// longestWaiter returns the run's own step that has waited longest for a signal, or nil.
+// longestWaiter returns the step that has waited longest for the named signal, or nil. It ignores
+// the steps in the run's loop iterations.
 func (v *runView) longestWaiter(name string) (first *step) {
 	for _, s := range v.def.steps {
 		if v.isWaiting(s) && v.state(s).Signal == name && (first == nil || v.state(s).AttemptID < v.state(first).AttemptID) {
@@ -87,8 +90,9 @@ func (v *runView) longestWaiter(name string) (first *step) {
 	return first
 }
 
-// passToIteration sends a signal to the first iteration in its queue. It returns false if the queue
-// is empty, or if the owner's step own, which may be nil, has waited longer.
+// passToIteration sends a signal to the iteration that has waited longest for it. The "own"
+// argument is the owner's longest-waiting step for that signal, or nil. passToIteration returns
+// false if that step has waited longer, or if no iteration is waiting.
 func (ev *evaluator) passToIteration(signal job.Signal, own *step) bool {
 	q := signalQueue{ev, signal.Name}
 	for range maxStaleWaiters {
@@ -105,12 +109,14 @@ func (ev *evaluator) passToIteration(signal job.Signal, own *step) bool {
 			return true
 		}
 	}
-	ev.sendSignal(ev.run.ID, signal) // continue in a later transition
+	ev.sendSignal(ev.run.ID, signal) // too many outdated entries; requeue the signal for a later transition
 	return true
 }
 
-// handleSignalTimeout returns the message to the iteration if this run is the owner. In the
-// iteration, it ends the wait.
+// handleSignalTimeout handles the timeout of a signal wait in a loop iteration. The iteration sends
+// the message to the owner, which sends it back. When the message returns, the iteration times the
+// step out if it is still waiting. The round trip lets a signal that is already in flight arrive
+// first.
 func (ev *evaluator) handleSignalTimeout(m *model.RunMessage) {
 	if !ev.def.isLoopBody() {
 		ev.send(m.Run, *m)

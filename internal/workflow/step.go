@@ -15,8 +15,9 @@ type step struct {
 	definition        *Definition
 	indexInDefinition int
 	// containingList is the list of steps that contains this step, and listIndex is the step's
-	// position in it. The list is element branchIndex of parentGroup.branches,
-	// parentGroup.catches or parentGroup.finallySteps. For a top-level step, parentGroup is nil.
+	// position in it. parentGroup is the step that owns the list, or nil for a top-level list.
+	// branchIndex is the list's index in parentGroup.branches, parentGroup.catches or
+	// parentGroup.finallySteps.
 	containingList *branch
 	listIndex      int
 	parentGroup    *step
@@ -53,7 +54,7 @@ type step struct {
 	// The compensation field is the step that compensates this step. If this step is itself a
 	// compensation, compensatedStep is the step that it compensates. Either field may be nil.
 	compensation, compensatedStep *step
-	// compensateAlways is set if the step is compensated even if it does not complete.
+	// compensateAlways is set if the step is also compensated when it started but did not complete.
 	compensateAlways bool
 	// inFinally is set if the step is in any "finally" list, at any depth. inRunFinally is set if it
 	// is in the workflow's own "finally" list.
@@ -84,7 +85,8 @@ func (s *step) isWaitStep() bool {
 	return ok
 }
 
-// alwaysHasOutput reports whether a missing result of the step counts as the output null.
+// alwaysHasOutput reports whether the step's output is null when it returns no result. Other steps
+// have no output in that case.
 func (s *step) alwaysHasOutput() bool {
 	return s.kind == "job" || s.kind == "wait" || s.runsOnLeader() || s.kind == "workflow" && s.startsRuns()
 }
@@ -94,7 +96,8 @@ type branch struct {
 	name string
 	// condition selects a switch branch or catch handler. Nil counts as true.
 	condition *expression
-	// stage is the part of the enclosing step that the list belongs to.
+	// stage is the part of the enclosing step's execution in which the list runs: its work, a catch
+	// handler or its finally steps.
 	stage stage
 	// errorPatterns is the "on" field of a catch handler.
 	errorPatterns []string

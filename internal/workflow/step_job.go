@@ -37,7 +37,7 @@ func (j *jobStep) start(e *evaluator, s *step, sc *scope, st *model.RunStep) *ev
 		}
 		e.transitionBudget.Spend(estimateSubmissionCost(raw))
 		if inlineBudget(e.env).Err() != nil {
-			return evalErrorf("the job exceeds the work limit")
+			return evalErrorf("the job exceeds the work limit for validation; make the job's payload and other fields smaller")
 		}
 		var fieldErrs []job.FieldError
 		if tmpl, fieldErrs = j.parseSubmission(raw); len(fieldErrs) > 0 {

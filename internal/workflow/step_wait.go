@@ -118,7 +118,8 @@ func (w *waitStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *
 	return nil
 }
 
-// The expire method ends the wait, unless its event or signal may still be on its way to the run.
+// The expire method times the wait out, unless its event or signal may still be in flight. For an
+// event, the Env decides; see EventEnv. For a signal in a loop iteration, see handleSignalTimeout.
 func (w *waitStep) expire(ev *evaluator, s *step) {
 	eventEnv, isAsync := ev.env.(EventEnv)
 	switch {

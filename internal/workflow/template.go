@@ -49,7 +49,8 @@ func (t *template) render(sc *scope) (job.JSON, *evalError) {
 	return t.renderUpTo(sc, job.MaxPayloadBytes)
 }
 
-// renderLarge is like render, for an output or a loop's list.
+// renderLarge is like render, but allows a result of up to job.MaxStepOutputBytes. Use it for an
+// output or a loop's item list.
 func (t *template) renderLarge(sc *scope) (job.JSON, *evalError) {
 	return t.renderUpTo(sc, job.MaxStepOutputBytes)
 }
@@ -80,7 +81,7 @@ func (t *template) renderUpTo(sc *scope, maxBytes int) (job.JSON, *evalError) {
 			}
 		}
 		if len(out)+len(v) > maxBytes {
-			return nil, evalErrorf("%s: the result makes the value larger than %d MiB", p.expr.shortText(), maxBytes>>20)
+			return nil, evalErrorf("%s: inserting this expression's result makes the value larger than %d MiB", p.expr.shortText(), maxBytes>>20)
 		}
 		if !sc.expressionBudget.Spend((len(p.literalJSON) + len(v)) / copiedBytesPerCostUnit) {
 			return nil, p.expr.overBudgetError(sc)

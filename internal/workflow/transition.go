@@ -10,13 +10,13 @@ import (
 type Env interface {
 	// Now returns the leader's current time.
 	Now() job.Time
-	// Run returns another run and its Env, or nil if there is no such run. It is called only for the
-	// parent of a loop iteration, and for the iterations of a run.
+	// Run returns another run and its Env, or nil if there is no such run. Advance uses it only to
+	// move between a run and its loop iterations, in either direction.
 	Run(id job.ID) (*model.Run, Env)
 	// Item returns one of the run's model.RunItem rows, or nil if there is no such row.
 	Item(step string, item int64) *model.RunItem
-	// EachItem calls f for the rows of a step that have numbers above zero, in ascending order, until
-	// f returns false. If state is not zero, it visits only the rows in that state.
+	// EachItem calls f for each row of a step, in ascending order of item number, until f returns
+	// false. It skips row 0. If state is not zero, it visits only the rows in that state.
 	EachItem(step string, state job.RunStepState, f func(*model.RunItem) bool)
 	// LastEvent returns the ID of the latest event in the feed.
 	LastEvent() job.EventID
@@ -85,8 +85,8 @@ type ChildRun struct {
 	LoopBodyStepID string
 	Workflow       string
 	Version        int
-	// BodyStepCount, LoopIndex and EventCursor are the StepCount, LoopIndex and EventCursor for the
-	// model.RunSpec of an iteration.
+	// These fields are copied to the model.RunSpec of an iteration. BodyStepCount becomes its
+	// StepCount.
 	BodyStepCount, LoopIndex int64
 	EventCursor              *model.EventCursor
 	// Input has not yet been validated against the child workflow's schema. If the child cannot
@@ -110,7 +110,8 @@ type ReopenedRun struct {
 // the job or run has stopped.
 type Cancellation struct {
 	Step string
-	// MessageKind is model.RunCancel, or model.RunDrain for a step that has only loop iterations.
+	// MessageKind is model.RunCancel or model.RunDrain. RunDrain is used only for a step whose
+	// child runs are loop iterations.
 	MessageKind model.RunMessageKind
 	// Job or Run identifies the target. If both are zero, all running items of the step are
 	// cancelled.
@@ -119,9 +120,9 @@ type Cancellation struct {
 	Reason string
 }
 
-// Action is either work that the leader performs for an unfinished step, or a request to watch for
-// an event that the step waits for. The leader reports the result of the work with a
-// model.RunStepEnded message, and reports the event with a model.RunEvent message.
+// Action is a task that the leader performs for an unfinished step, such as calling an agent or
+// watching for an event. The leader reports the result of a call or request with a
+// model.RunStepEnded message. It reports a matching event with a model.RunEvent message.
 type Action struct {
 	Step string
 	// Attempt identifies the attempt of the step. Each attempt is executed at most once. If an

@@ -163,7 +163,7 @@ func (p *parser) dropDeletionEventTypes(e *Event, n *yaml.Node, path string) {
 	e.Types = slices.DeleteFunc(e.Types, func(typ string) bool {
 		deletion := typ == job.JobDeleted.String() || typ == job.RunDeleted.String()
 		if deletion && !p.options.AlreadyStored {
-			p.errorf(n, path, "%s cannot trigger a workflow, because retention deletes the triggered runs too; use an event such as %s or %s", typ, job.JobCompleted, job.RunEnded)
+			p.errorf(n, path, "%s cannot trigger a workflow, because deleting the triggered runs and their jobs could trigger the workflow again in an endless loop; use an event such as %s or %s", typ, job.JobCompleted, job.RunEnded)
 		}
 		return deletion
 	})

@@ -135,8 +135,8 @@ func (s *step) definesVariable(root variableRoot) bool {
 	return s.loop != nil && root != previousRoot || s.repeat != nil && root != itemRoot
 }
 
-// enclosingBodyFor returns the innermost loop body around d, or d itself, whose loop provides the
-// given variable. It returns nil if there is none.
+// enclosingBodyFor returns the innermost loop body whose loop provides the given variable. It
+// searches outward, starting with d itself, and returns nil if there is none.
 func (d *Definition) enclosingBodyFor(root variableRoot) *Definition {
 	for ; d.isLoopBody(); d = d.enclosingLoopStep.definition {
 		if d.enclosingLoopStep.definesVariable(root) {
@@ -146,7 +146,8 @@ func (d *Definition) enclosingBodyFor(root variableRoot) *Definition {
 	return nil
 }
 
-// caughtStep returns the step whose catch handler contains s most closely, or nil.
+// caughtStep finds the innermost catch handler that contains s, and returns the step that the
+// handler belongs to. It returns nil if s is not in a catch handler.
 func caughtStep(s *step) *step {
 	for ; s != nil; s = s.enclosingStep() {
 		if s.stage() == catchStage {

@@ -10,7 +10,8 @@ import (
 
 // Limits of WaitingSteps. The documentation of api.Run.Waiting repeats them.
 const (
-	// maxWaitingSteps applies separately to approvals and signals, so that neither hides the other.
+	// maxWaitingSteps limits approvals and signal waits separately, so that many steps of one kind
+	// cannot crowd out the other kind.
 	maxWaitingSteps       = 20
 	maxSearchedIterations = 1000
 )

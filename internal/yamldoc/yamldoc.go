@@ -49,7 +49,7 @@ func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
 	case longestIndentationRun(text)*bytes.Count(text, []byte("#")) > 50*limits.MaxValues:
 		// Reject YAML that has both many comments and deep indentation. It is slow to parse,
 		// because the parser rescans the preceding comments each time a block ends.
-		return nil, errors.New("the YAML has too many comments for its depth of indentation; remove comments or reduce the nesting")
+		return nil, errors.New("the YAML has too many comments combined with deep indentation, which is too slow to parse; remove comments or reduce the nesting")
 	case len(largeExponentPattern.FindAllIndex(text, maxLargeExponents+1)) > maxLargeExponents:
 		return nil, fmt.Errorf("the YAML has more than %d numbers with an exponent of three digits or more; pass such data as input", maxLargeExponents)
 	}

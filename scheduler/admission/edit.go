@@ -74,7 +74,7 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 	if stored.Unique != nil {
 		old, _ := uniqueDigest(&before)
 		if digest, _ := uniqueDigest(&after); digest != old {
-			return changes("a value that the job is deduplicated by")
+			return changes("a value that is used to detect duplicates of the job")
 		}
 	}
 	if stored.Collect != nil { // the keys are computed from the first collected payload

@@ -19,7 +19,7 @@ const (
 var (
 	errTransitionPanicked = errors.New("internal error while computing the run's next step; the leader's log has the details")
 	errTransitionTooLarge = job.Errorf(job.TooLarge, "transition_too_large",
-		"the run would record more than %d MiB in one transition; store large values elsewhere and pass references", maxTransitionBytes>>20)
+		"the run would record more than %d MiB in a single update; store large values elsewhere and pass references", maxTransitionBytes>>20)
 )
 
 // isPermanentTransitionError reports whether computing a transition again would return the same error.

@@ -227,7 +227,7 @@ func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction) {
 	case !fits:
 		failed = &job.RunError{
 			Kind:    "memory_full",
-			Message: "the payloads of call and notify steps in flight have reached the leader's limit; retry the step, send less data, or raise --memory",
+			Message: "the leader has reached its memory limit for the payloads of running call and notify steps; retry the step, send less data, or raise --memory",
 		}
 	case a.spec.AgentTargets != nil:
 		t.watchTargetAgents(ctx, a)

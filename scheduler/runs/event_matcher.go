@@ -258,7 +258,7 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 // processed the trimmed events. Such a wait is exempt until this matcher reaches the end of the
 // feed for the first time.
 func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher, types []job.EventType, first job.EventID) {
-	t.log.WarnContext(ctx, "events were trimmed before this leader matched them with waiting steps", obs.Workflow(string(m.workflow)), obs.LogIndex(first.Index))
+	t.log.WarnContext(ctx, "events were trimmed from the feed before this leader could check whether any step was waiting for them", obs.Workflow(string(m.workflow)), obs.LogIndex(first.Index))
 	for _, typ := range types {
 		for _, w := range t.eventWaits.waitsForEventType(m, typ) {
 			// The wait has missed nothing if it started after the gap, or if it was already

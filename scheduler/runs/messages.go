@@ -47,7 +47,7 @@ func (d *Definitions) iterationError(ctx context.Context, r *model.Run) error {
 			return err
 		}
 	}
-	return job.Errorf(job.Conflict, "run_is_iteration", "run %d is one iteration of step %s in run %d, and accepts only votes and cancellation", r.ID, r.LoopStep, owner.ID).
+	return job.Errorf(job.Conflict, "run_is_iteration", "run %d is one iteration of step %s in run %d; you can only approve, reject or cancel an iteration", r.ID, r.LoopStep, owner.ID).
 		WithHint("send the request to run %d instead", owner.ID)
 }
 
@@ -86,7 +86,7 @@ func (d *Definitions) checkSignalBuffer(ctx context.Context, r *model.Run, m *mo
 	if def, err := d.ForRun(ctx, r); err == nil && def.AwaitsSignal(r, d.readOnlyEnv(ctx, r), m.Name) {
 		return nil
 	}
-	return wrongState(r, fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), size>>10),
+	return wrongState(r, fmt.Sprintf("cannot store another signal, because it already holds %d signals (%d KiB) that no step has consumed", len(r.Signals), size>>10),
 		"send the signal when a step is waiting for it")
 }
 

@@ -26,7 +26,7 @@ const (
 	triggerReservePeriod = 5 * job.Second
 )
 
-var errTriggerWorkLimit = errors.New("the workflow's triggers exceed their work limit, so this trigger and those after it skipped the event; " +
+var errTriggerWorkLimit = errors.New("the workflow's triggers exceed their work limit, so this trigger and all later triggers skipped the event; " +
 	"simplify their conditions and inputs, or listen to fewer events")
 
 const waitWorkLimitMessage = "the conditions of the workflow's waiting steps exceed their work limit; " +

@@ -72,7 +72,7 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 			t.log.ErrorContext(ctx, "failed to load the triggers of a workflow", obs.Workflow(w.Name), obs.Err(err))
 			// Record the error, but do not emit an event for it. Triggers are reloaded whenever any
 			// workflow changes, and each reload would emit the same event again.
-			triggerErr := command.TriggerError{Workflow: w.Key(), Text: fmt.Sprintf("the workflow's triggers cannot be loaded and skip all events: %.1000s", err), SuppressEvent: true}
+			triggerErr := command.TriggerError{Workflow: w.Key(), Text: fmt.Sprintf("the workflow's triggers cannot be loaded, so they skip all events: %.1000s", err), SuppressEvent: true}
 			t.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Errors: []command.TriggerError{triggerErr}}})
 			continue
 		}

@@ -263,7 +263,7 @@ func (t *leaderTerm) recordTickOutcomes(ctx context.Context, b *tickBatch, resul
 			// The rejection is temporary. Either the schedule or its jobs changed after the tick
 			// was decided, or the cluster is overloaded. A later pass will decide the tick again.
 			overloaded = overloaded || err.Kind == job.Overloaded
-			t.log.DebugContext(ctx, "tick was rejected and will be decided again", obs.Schedule(c.Schedule), obs.Err(err))
+			t.log.DebugContext(ctx, "tick was rejected and will be reevaluated", obs.Schedule(c.Schedule), obs.Err(err))
 			continue
 		}
 		t.metrics.ticksByAction[c.Action].Add(float64(c.Count))

@@ -46,13 +46,13 @@ func (c *CountCheck) describeMismatch(complete bool) string {
 	case total < c.AckedJobs:
 		return fmt.Sprintf("the cluster acknowledged %d jobs but has %d", c.AckedJobs, total)
 	case total > c.AckedJobs+c.UnknownOutcomeJobs:
-		return fmt.Sprintf("the cluster has %d jobs but acknowledged only %d (and %d with an unknown outcome)", total, c.AckedJobs, c.UnknownOutcomeJobs)
+		return fmt.Sprintf("the cluster has %d jobs but acknowledged only %d (the outcome of %d more submissions is unknown)", total, c.AckedJobs, c.UnknownOutcomeJobs)
 	case c.RecordedResults > done:
 		return fmt.Sprintf("the cluster acknowledged %d results but has only %d completed jobs", c.RecordedResults, done)
 	case complete && done != total:
 		return fmt.Sprintf("the cluster has %d jobs, of which only %d are completed", total, done)
 	case complete && c.RecordedResults+c.DroppedResults < done:
-		return fmt.Sprintf("the cluster has %d completed jobs but acknowledged only %d results and asked agents to discard %d", done, c.RecordedResults, c.DroppedResults)
+		return fmt.Sprintf("the cluster has %d completed jobs, but fewer results are accounted for: it acknowledged only %d results and asked agents to discard %d more", done, c.RecordedResults, c.DroppedResults)
 	}
 	return ""
 }

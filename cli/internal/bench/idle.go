@@ -89,7 +89,7 @@ func (b *benchmark) checkConnectionLimits() error {
 		s := n.samples[len(n.samples)-1]
 		n.mu.Unlock()
 		if s.maxFDs > 0 && int64(each) > s.maxFDs-s.OpenFDs {
-			return fmt.Errorf("%s has a limit of %d open files and is using %d, which is not enough for %d more connections; "+
+			return fmt.Errorf("%s has a limit of %d open files and is using %d, so it cannot accept %d more connections; "+
 				"raise the node's limit (LimitNOFILE= in systemd, or `ulimit -n`) or use fewer connections",
 				n.target.baseURL, s.maxFDs, s.OpenFDs, each)
 		}

@@ -143,7 +143,7 @@ func (d *demo) run(ctx context.Context, out *output.Printer, found *fileScanResu
 		d.printf("\nstopped\n")
 	}
 	if !rep.succeeded() {
-		return exit.Failuref("", "the demo failed: %d of %d results are wrong and %d jobs were retried; expected no wrong results and at least one retry", rep.MismatchCount, rep.FileCount, len(rep.RescuedJobs))
+		return exit.Failuref("", "the demo failed: %d of %d results are wrong and %d jobs were retried; the demo succeeds only if all results are correct and at least one job is retried", rep.MismatchCount, rep.FileCount, len(rep.RescuedJobs))
 	}
 	return nil
 }

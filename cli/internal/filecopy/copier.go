@@ -59,7 +59,7 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 		from, name, remote := splitRemotePath(s)
 		switch {
 		case up == remote:
-			return exit.Usagef("either the source or the destination, but not both, must be AGENT:PATH, " +
+			return exit.Usagef("either the source or the destination must be AGENT:PATH and the other must be a local path, " +
 				"as in `orrery cp notes.txt web-1:notes.txt`")
 		case remote && i > 0 && from != agent:
 			return exit.Usagef("all sources must be on the same agent")

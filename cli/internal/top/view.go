@@ -182,9 +182,9 @@ func attentionText(i api.AttentionItem) string {
 	case "no_agent":
 		return fmt.Sprintf("no agent handles type %s in queue %s: %s waiting", i.Type, i.Queue, jobs)
 	case "queue_paused":
-		return fmt.Sprintf("queue %s is paused with %s: `orrery queue resume %[1]s`", i.Queue, jobs)
+		return fmt.Sprintf("queue %s is paused and has %s waiting: `orrery queue resume %[1]s`", i.Queue, jobs)
 	case "type_paused":
-		return fmt.Sprintf("type %s is paused with %s: `orrery type resume %[1]s`", i.Type, jobs)
+		return fmt.Sprintf("type %s is paused and has %s waiting: `orrery type resume %[1]s`", i.Type, jobs)
 	}
 	return fmt.Sprintf("%s: %d", strings.ReplaceAll(i.Kind, "_", " "), i.Count) // a newer node may report a kind that this CLI does not know
 }

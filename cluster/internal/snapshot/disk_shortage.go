@@ -46,7 +46,7 @@ func (s *Store) recordCopyResult(err error) {
 // were stored before the error.
 func (s *Store) recordReceiveError(err error, written int64) {
 	if e, ok := errors.AsType[*disk.SpaceError](err); ok {
-		s.recordShortage(fmt.Sprintf("this node cannot catch up, because it has no disk space for the leader's snapshot (only %d MiB of it fit)",
+		s.recordShortage(fmt.Sprintf("this node cannot catch up, because it has no disk space for the leader's snapshot (there was room for only %d MiB)",
 			max(written+e.FreeBytes-e.MinFreeBytes, 0)>>20))
 	}
 }

@@ -100,7 +100,7 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		Method: http.MethodDelete, Path: "/v1/agents/{id}", OperationID: "deleteAgent", Tag: "agents", Permission: access.Operate,
 		Summary: "Delete an offline agent",
 		Description: "Deletes the agent, including its server labels and cordon. Returns 409 if the agent is connected. " +
-			"An offline agent that no operator has configured is deleted automatically. The agent_retention setting controls how long it is kept.",
+			"An offline agent is deleted automatically unless an operator has configured it. The agent_retention setting controls how long the agent is kept.",
 		Params:           []rest.Param{rest.RequestIDParam()},
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The agent was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 		CurlExample: `-X DELETE $ORRERY/v1/agents/laptop`,

@@ -52,7 +52,7 @@ func (h *Handler) Resource() rest.Resource {
 				"waiting":   "The number of assigned jobs that were queued on the agent at its last heartbeat.",
 				"credit": "The number of additional jobs that can be dispatched to the agent now. " +
 					"An agent that runs short jobs prefetches extra jobs, so its credit can exceed its slots.",
-				"backoff":        "Explains why the agent receives fewer jobs than it has slots. Omitted unless dispatch is backing off.",
+				"backoff":        "Why the agent receives too few jobs to fill its slots. Present only while dispatch to the agent is backing off.",
 				"last_heartbeat": "The time of the last heartbeat, according to the leader's clock.",
 				"gauges":         "The gauge values that the agent reported in its last heartbeat.",
 			},

@@ -28,7 +28,7 @@ func (h *Handler) agentGroupsRoute() rest.Route {
 		Summary: "Summarize agents by group or label",
 		Params: append(backend.ConsistencyParams(), SelectorParam,
 			rest.Param{Name: "by", Kind: "string", DefaultValue: "group", Doc: "The attribute to group by: group, node, version, status or a label key."},
-			rest.Param{Name: "gauge", Kind: "string", Doc: "The gauge to report as each agent's value. Defaults to the number of assigned jobs divided by the number of slots."}),
+			rest.Param{Name: "gauge", Kind: "string", Doc: "The gauge to report as each agent's value. By default, the value is the agent's slot utilization (assigned jobs divided by slots)."}),
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The 50 largest groups, sorted by name.", JSONBodyType: reflect.TypeFor[api.AgentGroups]()}},
 		CurlExample:      `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
 		Handle:           h.groupAgents,

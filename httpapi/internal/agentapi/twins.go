@@ -43,7 +43,7 @@ func (h *Handler) TwinResource() rest.Resource {
 				"desired":          "The state that the agent should reach.",
 				"reported":         "The state that the agent last reported.",
 				"observed_version": "The desired-state version that the agent had when it sent its last report.",
-				"error":            "Why the agent could not apply the desired state that observed_version identifies. Omitted if there was no error.",
+				"error":            "Why the agent could not apply its desired state (the version in the observed_version field). Omitted if there was no error.",
 			},
 			"TwinState": {
 				"version": "Increases with every change and is never reused. Send it in If-Match to make an update conditional. " +

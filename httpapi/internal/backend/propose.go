@@ -105,7 +105,7 @@ func (b *Backend) CheckRelatedJobsSize(items ...command.Item) error {
 	if size <= cost.MaxRelatedBytes {
 		return nil
 	}
-	return job.Errorf(job.TooLarge, "too_large", "the related jobs (dependencies, and jobs to replace or collect into) have a total size of %d bytes; the limit is %d", size, cost.MaxRelatedBytes).
+	return job.Errorf(job.TooLarge, "too_large", "the existing jobs that this request depends on, replaces or adds payloads to have a total size of %d bytes; the limit is %d", size, cost.MaxRelatedBytes).
 		WithHint("nothing was created; submit fewer jobs per request, or put the large jobs in a batch and use its callback instead of depends_on " +
 			"(completed dependencies do not count toward the limit)")
 }

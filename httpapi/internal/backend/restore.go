@@ -28,7 +28,7 @@ func (b *Backend) CutRestoreIndexSuffix(id string) (string, error) {
 	suffix := b.RestoreIndexSuffix()
 	position, ok := strings.CutSuffix(id, suffix)
 	if !ok {
-		return "", job.Errorf(job.NotFound, "events_trimmed", "cannot resume the stream after %q because the cluster has since been restored or recovered", textutil.Excerpt(id)).
+		return "", job.Errorf(job.NotFound, "events_trimmed", "cannot resume the stream from event ID %q, because the cluster was restored or recovered after that ID was issued", textutil.Excerpt(id)).
 			WithHint("read the stream again without Last-Event-ID")
 	}
 	return position, nil

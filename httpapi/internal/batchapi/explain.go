@@ -60,7 +60,7 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, e *batchExplainer,
 		e.addNextStep("POST /v1/batches/%d/close closes the batch", b.ID)
 		e.Stuck = b.Unfinished() == 0
 	case job.BatchCancelling:
-		e.addReason("the batch's jobs are being cancelled, except for callbacks of nested batches")
+		e.addReason("the batch's jobs are being cancelled; the callback jobs of its nested batches are not cancelled")
 	default:
 	}
 	for _, s := range job.States {
@@ -88,7 +88,7 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, e *batchExplainer,
 		return err
 	}
 	if j := jobs[0]; b.State == job.BatchCancelling && j.CallbackOf != 0 {
-		e.addReason("job %d is a callback of batch %d and must finish first, because it may have to clean up", j.ID, j.CallbackOf)
+		e.addReason("job %d is a callback of batch %d and must finish first, because callbacks may perform cleanup", j.ID, j.CallbackOf)
 		e.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
 	}
 	one := &jobapi.Explainer{}

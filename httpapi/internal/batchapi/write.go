@@ -80,7 +80,7 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 			Method: http.MethodDelete, Path: "/v1/batches/{id}", OperationID: "deleteBatch", Tag: "batches", Permission: access.Operate,
 			Summary: "Delete a finished batch",
 			Description: "The batch's jobs are not deleted and follow their own retention. " +
-				"A finished batch is also deleted automatically. Each terminal job state has a retention period, and the batch is kept for the longest period among the states of its jobs.",
+				"Finished batches are also deleted automatically. Each terminal job state has a retention period. If a batch's jobs finished in different states, the longest of those periods applies to the batch.",
 			Params:           []rest.Param{rest.RequestIDParam()},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The batch was deleted."}}, ErrorStatuses: errorStatuses,
 			CurlExample: `-X DELETE $ORRERY/v1/batches/42`,

@@ -36,7 +36,7 @@ func (h *Handler) messageRoutes() []rest.Route {
 		{
 			Method: http.MethodGet, Path: "/v1/agents/{id}/messages", OperationID: "listenToAgent", Tag: "calls", Permission: access.View,
 			Summary: "Stream an agent's messages",
-			Description: "Streams the messages that the agent sends from now on, and follows the agent when it moves to another node. " +
+			Description: "Streams the messages that the agent sends from now on. The stream continues if the agent reconnects to another node. " +
 				"Messages are lost if no client is listening or if the agent is moving between nodes.",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A stream of the agent's messages.", DocsByMediaType: map[string]string{
 				rest.MediaNDJSON: "One AgentMessage per line.",

@@ -60,7 +60,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 				"Verify the download against the Repr-Digest (SHA-256) and Content-Length headers, because a truncated file is not a valid backup. " +
 				"The Orrery-Anomalies header is the number of database rows that are intact but fail a validation check. " +
 				"Use POST /v1/cluster/verify to list them with suggested repairs. " +
-				"The header `Orrery-Diverged: true` means that the node reports diverged replicas, so the backup may contain incorrect data. " +
+				"The header `Orrery-Diverged: true` means that the node has detected a data mismatch between nodes, so the backup may contain incorrect data. " +
 				"Returns 409 if the node is already creating a backup and 507 if it lacks disk space. " +
 				"The node closes the connection if the download rate stays below 1 MiB/s.",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The backup file.", DocsByMediaType: map[string]string{rest.MediaBinary: "An SQLite database."}}},
@@ -75,9 +75,9 @@ func (h *Handler) backupRoutes() []rest.Route {
 				"All changes made since the backup was created are lost, so back up the current state first.",
 			Params: []rest.Param{
 				{Name: "confirm", Kind: "boolean", Doc: "Must be true, to confirm that all data in the cluster will be replaced."},
-				{Name: "pause_schedules", Kind: "boolean", Doc: "Pause all restored schedules so that they do not fire the ticks that came due after the backup was created. " +
+				{Name: "pause_schedules", Kind: "boolean", Doc: "Pause all restored schedules so that they do not catch up on the ticks missed since the backup was created. " +
 					"Resume each schedule when it is safe to do so. Defaults to false."},
-				{Name: "allow_diverged", Kind: "boolean", Doc: "Accept a backup that was created while its node reported diverged replicas. Such a backup may contain incorrect data. Defaults to false."},
+				{Name: "allow_diverged", Kind: "boolean", Doc: "Accept a backup even if the node that created it had detected a data mismatch between nodes. Such a backup may contain incorrect data. Defaults to false."},
 				digest,
 			},
 			RequestBodyType: reflect.TypeFor[backupFileSchema](), RequestMediaTypes: []string{rest.MediaBinary},
@@ -325,8 +325,8 @@ func (h *Handler) copyRestoreBody(response *rest.Response, r *http.Request, to i
 }
 
 const (
-	backupSpaceHint  = "add disk space, or send the request to a node that has more; deleting runs and finished jobs makes a backup smaller"
-	restoreSpaceHint = "add disk space, or restore into a new, empty cluster whose disks hold two copies of the backup and the disk reserve"
+	backupSpaceHint  = "add disk space, or send the request to a node that has more free space; deleting runs and finished jobs makes a backup smaller"
+	restoreSpaceHint = "add disk space, or restore into a new, empty cluster in which each node has free space for twice the backup's size plus the disk reserve"
 )
 
 func (h *Handler) tempDirOrDefault() string { return cmp.Or(h.TempDir, os.TempDir()) }

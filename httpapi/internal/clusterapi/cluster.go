@@ -123,9 +123,9 @@ func (h *Handler) Resource() rest.Resource {
 				"lag":          "The number of log entries by which the node is behind the leader.",
 				"installing":   "The progress of the snapshot that the node is receiving. Omitted if it is not receiving a snapshot.",
 				"disk_problem": "A description of a problem with the node's disk. Omitted if there is no known problem.",
-				"divergence":   "A description of a data mismatch between this node and another node, with the log index and each node's checksum. Present only while no majority of nodes confirms either copy of the data.",
+				"divergence":   "A description of a data mismatch between this node and another node, with the log index and each node's checksum. Present only while the mismatch is unresolved, which means that neither node's data matches a majority of the nodes.",
 				"stuck":        "The reason that writes are stalled on the node. Omitted if writes are not stalled.",
-				"conflicts":    "Misconfigured nodes that this node has seen in the last two minutes: nodes that use the same cluster key but belong to another cluster, duplicate node IDs, and members unknown to the leader. Each entry includes the fix.",
+				"conflicts":    "Misconfigured nodes that this node has seen in the last two minutes. A node is listed if it has the same cluster key but belongs to another cluster, if it duplicates a node ID, or if it is a member that the leader has no record of. Each entry includes the fix.",
 				"stale":        "True if no leader was available, so this entry reflects only the responding node's view.",
 				"draining":     "Whether the node is moving its agents to other nodes and rejecting new agents.",
 				"state": "The node's state: ready, joining, installing (receiving a snapshot), restoring, draining, degraded, " +
@@ -145,13 +145,13 @@ func (h *Handler) Resource() rest.Resource {
 				"repair":   "How to remove the anomaly.",
 			},
 			"Verification": {
-				"anomalies":       "Rows that are intact but fail a validation check. They do not affect the equal field, backups or restores. Absent if there are none.",
+				"anomalies":       "Rows that are intact but fail a validation check. These rows do not affect backups, restores or the `equal` field. Omitted if there are no such rows.",
 				"index":           "The log index at which the nodes were compared.",
 				"equal":           "Whether all nodes that responded have identical data.",
 				"hashes":          "The hash of each node's data, by node ID.",
 				"missing":         "The nodes that did not respond.",
 				"inconsistencies": "Contradictions within a node's data, by node ID. A node listed here has no hash, and the equal field is false.",
-				"resyncing":       "The nodes that differ from a majority of the voters. Each quarantines its database and fetches the state from the leader.",
+				"resyncing":       "The nodes whose data differs from the data on a majority of the voters. Each of these nodes quarantines its database and downloads a new copy from the leader.",
 			},
 		},
 	}

@@ -67,7 +67,7 @@ func (h *Handler) eventRoutes() []rest.Route {
 		Method: http.MethodGet, Path: "/v1/events", OperationID: "listEvents", Tag: "events", Permission: access.View,
 		Summary: "List or stream events",
 		Description: "Events have the same order and IDs on every node, so you can resume on any node. To get a stream, send " +
-			"Accept: text/event-stream or application/x-ndjson. If you omit the after parameter, a request that follows the feed starts at the next new event, " +
+			"Accept: text/event-stream or application/x-ndjson. Without the `after` parameter, a request with follow enabled starts at the next new event, " +
 			"and any other request starts at the oldest retained event.",
 		Params: slices.Concat([]rest.Param{
 			{Name: "after", Kind: "string", Doc: "Start after the event with this ID. Use the keyword oldest to start at the oldest retained event, or latest to start at the next new event.", Example: "1234.0"},
@@ -188,7 +188,7 @@ func (h *Handler) rejectFutureEventID(ctx context.Context, after job.EventID) er
 		return err
 	}
 	if applied, _ := h.Machine.AppliedPosition(); after.Index > applied {
-		return job.Errorf(job.NotFound, "events_trimmed", "event %s is not from this cluster, whose log ends at index %d", feed.FormatCursor(after), applied).
+		return job.Errorf(job.NotFound, "events_trimmed", "event %s is not from this cluster: the event ID is past the end of the cluster's log (index %d)", feed.FormatCursor(after), applied).
 			WithHint("read the current state, then start again with after=oldest or after=latest")
 	}
 	return nil

@@ -25,7 +25,7 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 				"You cannot change the payload or queue of a job that executes a workflow step (409, job_owned_by_run). " +
 				"To change the payload or queue of a job in the dead-letter queue, redrive it. A job that moves to another queue keeps its age, so it does not go to the back of the new queue. " +
 				"A new payload must match the schema of the job's type (400, invalid_payload). " +
-				"An update must not change a value that makes the job unique, or a key that was computed from an expression (400, key_changed).",
+				"An update is rejected if it would change a value used to detect duplicates of the job, or a key that was computed from an expression (400, key_changed).",
 			Params:          []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
 			RequestBodyType: reflect.TypeFor[api.JobPatch](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The updated job.", JSONBodyType: reflect.TypeFor[job.Job]()}},

@@ -32,10 +32,10 @@ func (h *Handler) explainDependencies(ctx context.Context, e *Explainer, j *mode
 			e.AddReason("the job is waiting for job %d", id)
 			e.Stuck = false
 		case on.State.Terminal() && !on.NotifyingDependents():
-			e.AddReason("the job is waiting for job %d, which finished with state %s and must complete first", id, on.State)
+			e.AddReason("the job is waiting for job %d, which finished with state %s; that job must be retried and complete successfully", id, on.State)
 			e.addNextStep("POST /v1/jobs/%d/retry retries the dependency", id)
 		case on.State.Terminal():
-			e.AddReason("the job is waiting for job %d, which has finished and is about to release its dependents", id)
+			e.AddReason("the job is waiting for job %d, which has finished; the jobs that depend on it are about to be updated", id)
 			e.Stuck = false
 		default:
 			e.AddReason("the job is waiting for job %d, which is %s", id, on.State)
@@ -58,13 +58,13 @@ func explainDebounceOrCollect(e *Explainer, j *model.Job, now job.Time) {
 		return `with the key "` + strings.ToValidUTF8(key, "?") + `"`
 	}
 	if d := j.Debounce; d != nil {
-		e.AddReason("the job is debounced until no job %s has been submitted for %s; it will be ready at %s (in %s)", key(d.Key), d.Wait, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+		e.AddReason("the job is debounced: it waits until no job %s has been submitted for %s; it will be ready at %s (in %s)", key(d.Key), d.Wait, j.ReadyAt, j.ReadyAt.Sub(now).Short())
 		if d.MaxWait != 0 {
 			e.AddReason("later submissions can postpone the job until %s at the latest", j.CreatedAt.Add(d.MaxWait))
 		}
 	}
 	if c := j.Collect; c != nil && j.Collected != nil {
-		e.AddReason("the job is collecting submissions %s and has %d of %d; it will be ready at %s (in %s)", key(c.Key), len(j.Collected.Payloads), c.Max, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+		e.AddReason("the job is collecting submissions %s and has %d of %d payloads; it will be ready at %s (in %s)", key(c.Key), len(j.Collected.Payloads), c.Max, j.ReadyAt, j.ReadyAt.Sub(now).Short())
 	}
 	e.suggestJobAction(j, "promote", "runs the job now")
 }

@@ -79,7 +79,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 		{
 			Method: http.MethodGet, Path: "/v1/jobs/{id}", OperationID: "getJob", Tag: "jobs", Permission: access.View,
 			Summary: "Get a job",
-			Description: "Set the wait parameter to delay the response until the job finishes. If you also set min_index, the response is sent when the job " +
+			Description: "Set the wait parameter to delay the response until the job finishes. To also return when the job changes, set min_index. The response is then sent when the job " +
 				"changes at or after that log index, or when it finishes. If the wait times out, the response has the job's current state.",
 			Params: slices.Concat([]rest.Param{
 				{Name: "wait", Kind: "duration", Doc: "How long to wait, up to 10m. By default, the request does not wait.", Example: "30s"},

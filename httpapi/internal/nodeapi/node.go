@@ -125,7 +125,7 @@ func (h *Handler) serveReadiness(response *rest.Response, r *http.Request, _ *re
 	switch {
 	case st.StallCause != "":
 		return job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", st.StallCause).
-			WithHint("use another node; this node's log has goroutine stack traces; restart the node if it does not recover")
+			WithHint("use another node, and restart this node if it does not recover; to find the cause, see the goroutine stack traces in its log")
 	case st.SnapshotProgress != nil, st.Leader == "" && st.AwaitingLostDatabase, st.Leader == "" && st.ClusterID == "":
 		return h.noDatabaseError(&st)
 	case st.Leader == "":

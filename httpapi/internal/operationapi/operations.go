@@ -48,7 +48,7 @@ func (h *Handler) Resource() rest.Resource {
 				"created_at":           "The time at which the operation was started.",
 				"created_by":           "The name of the token that started the operation.",
 				"finished_at":          "The time at which the operation finished.",
-				"max_job_id":           "The highest job ID when the operation started. Newer jobs are not affected.",
+				"max_job_id":           "The highest job ID at the time the operation started. The operation ignores jobs with a higher ID.",
 				"position":             "The ID of the last job that the operation has examined.",
 				"total":                "The number of jobs that matched the filter when the operation started.",
 				"total_is_lower_bound": "True if counting stopped early, so more jobs may have matched than the total field reports.",

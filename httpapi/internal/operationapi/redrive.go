@@ -176,7 +176,7 @@ func (h *Handler) updateDeadLetters(response *rest.Response, r *http.Request, re
 			continue
 		}
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind == job.Overloaded && u.response.Changed > 0 {
-			return job.Errorf(e.Kind, e.Code, "only %s changed: %s", textutil.Plural(u.response.Changed, "job"), e.Message)
+			return job.Errorf(e.Kind, e.Code, "the request stopped after only %s changed: %s", textutil.Plural(u.response.Changed, "job"), e.Message)
 		}
 		if err != nil {
 			return err

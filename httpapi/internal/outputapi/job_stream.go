@@ -42,7 +42,7 @@ func (h *Handler) jobStreamRoute() rest.Route {
 		Method: http.MethodGet, Path: "/v1/jobs/{id}/stream", OperationID: "streamJob", Tag: "jobs", Permission: access.View,
 		Summary: "Stream a job's state, log and output",
 		Description: "Streams state changes, log lines, progress and output until the job finishes. Each output chunk follows the lines " +
-			"that were logged before it. Logs are stored, but output is not: the agent's node buffers the last 1 MiB until a minute after " +
+			"that were logged before it. Logs are stored, but output is not. The node that the agent is connected to buffers the last 1 MiB of output, and discards it one minute after " +
 			"the attempt finishes. A slow client slows down the handler's output. A client that stops reading blocks the output for up to 10 seconds.",
 		Params: []rest.Param{
 			{Name: "attempt", Kind: "integer", Doc: "The attempt to start with. Defaults to the latest attempt."},
@@ -86,7 +86,7 @@ func (h *Handler) streamJob(response *rest.Response, r *http.Request, q *rest.Qu
 		return backend.WrapJobNotFound(id, err)
 	}
 	if s.logTailer.currentAttempt > j.LatestAttemptNumber() {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; its attempt count is %d", id, s.logTailer.currentAttempt, j.LatestAttemptNumber())
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", id, s.logTailer.currentAttempt, j.LatestAttemptNumber())
 	}
 	ctx, stop, err := response.RegisterStream(r, rest.LogStreamMemoryBytes)
 	if err != nil {

@@ -60,8 +60,8 @@ func (h *Handler) logRoutes() []rest.Route {
 			SuccessResponses: []rest.ResponseSpec{{
 				Status: http.StatusOK, Doc: "The log lines.", JSONBodyType: reflect.TypeFor[api.JobLog](),
 				DocsByMediaType: map[string]string{
-					rest.MediaSSE:    "A log event for each line, a gap event where lines were dropped, progress events, and a final end event with the job's ID and state.",
-					rest.MediaNDJSON: "One JSON object per log line. The first line after a gap has dropped_lines and dropped_bytes.",
+					rest.MediaSSE:    "Server-sent events of four types: `log` for each line, `gap` where lines were dropped, `progress` for progress reports, and a final `end` with the job's ID and state.",
+					rest.MediaNDJSON: "One JSON object per log line. If lines were dropped, the next object has the fields dropped_lines and dropped_bytes.",
 					rest.MediaText:   "The time, level and text of each log line. A line that starts with … marks a gap. A line that ends with … continues on the next line.",
 				},
 			}},
@@ -147,7 +147,7 @@ func (h *Handler) getLogs(response *rest.Response, r *http.Request, q *rest.Quer
 			return err
 		}
 		if req.singleAttempt && attempt != req.attempt {
-			return rest.InvalidHeader("Last-Event-ID", "belongs to a different attempt than the attempt parameter")
+			return rest.InvalidHeader("Last-Event-ID", "belongs to a different attempt than the one in the \"attempt\" query parameter; omit the header or the parameter")
 		}
 		req.attempt, req.afterSeq, req.tailLineCount = attempt, after, 0
 	}
@@ -162,7 +162,7 @@ func (h *Handler) getLogs(response *rest.Response, r *http.Request, q *rest.Quer
 		return backend.WrapJobNotFound(id, err)
 	}
 	if req.attempt > j.LatestAttemptNumber() {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; its attempt count is %d", id, req.attempt, j.LatestAttemptNumber())
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", id, req.attempt, j.LatestAttemptNumber())
 	}
 	if follow {
 		return h.followLog(response, r, format, req)

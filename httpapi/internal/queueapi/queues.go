@@ -47,7 +47,7 @@ func (h *Handler) Resource() rest.Resource {
 			"weight":                 "The tenant's share of dispatches, relative to the default weight of 1.",
 			"running":                "The number of the tenant's jobs that are dispatched or running.",
 			"waiting":                "The number of the tenant's jobs that are ready to run.",
-			"waiting_is_lower_bound": "Whether more jobs are waiting than were counted.",
+			"waiting_is_lower_bound": "True if counting stopped early, so more jobs may be waiting than the `waiting` field reports.",
 		}},
 	}
 }

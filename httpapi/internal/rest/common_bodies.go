@@ -48,7 +48,7 @@ func (SignalPayloadSchema) Schema(huma.Registry) *huma.Schema {
 // RetentionDoc describes the routes that set a retention policy.
 const RetentionDoc = "The policy applies to jobs that do not set their own retention, including jobs that have already finished. " +
 	"The most specific policy takes precedence, in this order: job, job type, queue, namespace, cluster " +
-	"(retention_completed and the related settings). States that you omit are reset and inherit their retention."
+	"(retention_completed and the related settings). If you omit a state, its retention period is cleared and the next policy in this order applies."
 
 // TerminalStates lists the states for which a retention period can be set.
 var TerminalStates = []job.State{job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired}

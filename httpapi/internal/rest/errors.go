@@ -310,7 +310,7 @@ func errorAfterCommit(method string, err error) error {
 		e.Message = "some or all of the request took effect before it failed: " + p.Detail
 		return &e
 	case p.Status == http.StatusNotFound && method != http.MethodDelete: // a delete command also succeeds if it finds nothing
-		return job.Errorf(job.NotFound, p.Code, "%s", p.Detail).WithHint("the request took effect, but the resource no longer exists; do not send it again")
+		return job.Errorf(job.NotFound, p.Code, "%s", p.Detail).WithHint("the request took effect, but the resource no longer exists; do not repeat the request")
 	}
 	return err
 }

@@ -76,7 +76,7 @@ func (q *Query) ParseNameCursor(scope string) (after string) {
 
 // addInvalidCursorError records that the cursor does not belong to this list.
 func (q *Query) addInvalidCursorError() {
-	q.AddErrorf("invalid_cursor", "cursor", "is not valid for this list and these parameters; omit it to start from the first page")
+	q.AddErrorf("invalid_cursor", "cursor", "is not valid for this list and these parameters; use the same parameters as for the previous page, or omit the cursor to start from the first page")
 }
 
 // LinkNextPage sets the Link header to the URL of the next page, and returns the cursor for that

@@ -56,10 +56,10 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Method: http.MethodPost, Path: "/v1/runs/{id}/retry", OperationID: "retryRun", Tag: "runs", Permission: access.Submit,
 			Summary: "Retry a run",
 			Description: "Resumes the run from the point of failure. Completed steps and loop items keep their results and do not run again, " +
-				"unless from names such a step or an earlier one. If the run has been rolled back, a retry repeats only the compensations that failed. " +
+				"unless you set the `from` field to restart at or before a completed step. If the run has been rolled back, a retry repeats only the compensations that failed. " +
 				"Returns 404 (parent_deleted) if the run's parent or another ancestor has been deleted. " +
-				"Returns 409 if no compensation is left to repeat (compensated), if a rollback could need the results that from would discard (needs_compensation), " +
-				"or if the input would change after an approval (input_approved). " + iterationNote,
+				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +
+				"Returns 409 (input_approved) if the request changes the input after an approval. " + iterationNote,
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
 			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/runs/42/retry`,
@@ -83,8 +83,8 @@ func (h *Handler) runControlRoutes() []rest.Route {
 func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.Route {
 	return rest.Route{
 		Method: http.MethodPost, Path: "/v1/runs/{id}/steps/{step}/" + verb, OperationID: verb + "Step", Tag: "runs", Permission: access.Submit,
-		Description: "If the step is inside a loop, the vote goes to the iteration in which it is waiting. " +
-			"Returns 409 (ambiguous_approval) if it is waiting in several iterations; send the vote to one of those runs instead.",
+		Description: "If the step is inside a loop, the vote goes to the iteration that is waiting for approval. " +
+			"Returns 409 (ambiguous_approval) if several iterations are waiting. Each iteration is a separate run, so send the vote to that iteration's run ID instead.",
 		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,
 		SuccessResponses: runResponses(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		CurlExample: `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,

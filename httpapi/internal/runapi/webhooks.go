@@ -30,13 +30,13 @@ func (h *Handler) webhookRoute() rest.Route {
 		Summary: "Start a run from a webhook",
 		Description: "Starts the workflow that has a trigger for this webhook, and passes it the request body. " +
 			"If the webhook has a secret, sign the request with the scheme that the trigger specifies: github, stripe, standard or svix. Otherwise, an API token is required. " +
-			"Repeated deliveries start only one run. They are recognized by their body (github), by the id field of the body (stripe), or by the signed ID header (standard and svix). " +
-			"Without a secret, they are recognized by webhook-id, svix-id, X-GitHub-Delivery or Idempotency-Key. " +
+			"Repeated deliveries start only one run. To detect them, the github scheme compares the body, the stripe scheme compares the body's id field, and the standard and svix schemes compare the signed ID header. " +
+			"Without a secret, repeated deliveries are detected by the webhook-id, svix-id, X-GitHub-Delivery or Idempotency-Key header. " +
 			"With the github scheme, the JSON can also be sent in a form field named payload.",
 		Params: []rest.Param{
 			{Name: "X-Hub-Signature-256", In: "header", Kind: "string", Doc: "For the github scheme: the prefix `sha256=` followed by the hex-encoded HMAC-SHA256 of the body."},
 			{Name: "Stripe-Signature", In: "header", Kind: "string", Doc: "For the stripe scheme: `t=TIMESTAMP,v1=SIGNATURE`, where the signature is the hex-encoded HMAC-SHA256 of `timestamp.body`. The timestamp must be within five minutes of the server's clock."},
-			{Name: "webhook-id", In: "header", Kind: "string", Doc: "For the standard and svix schemes: the unique ID of the delivery. The three webhook- headers can have the prefix svix- instead."},
+			{Name: "webhook-id", In: "header", Kind: "string", Doc: "For the standard and svix schemes: the unique ID of the delivery. You can send svix-id, svix-timestamp and svix-signature instead of the corresponding webhook-* headers."},
 			{Name: "webhook-timestamp", In: "header", Kind: "string", Doc: "The signing time, in seconds since the Unix epoch. It must be within five minutes of the server's clock."},
 			{Name: "webhook-signature", In: "header", Kind: "string", Doc: "The prefix `v1,` followed by the base64-encoded HMAC-SHA256 of `id.timestamp.body`."},
 		},

@@ -48,7 +48,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/pause", OperationID: "pauseSchedule", Tag: "schedules", Permission: access.Operate,
 			Summary: "Pause a schedule",
 			Description: "A paused schedule does not fire until you resume it or the pause expires. " +
-				"Ticks that fall within the pause are not caught up, but they are counted in the tick history. " +
+				"Ticks that are due during the pause never fire, even after the schedule resumes, but the tick history counts them. " +
 				"Pausing a schedule again replaces the reason and the expiration time.",
 			Params:          []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
 			RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,

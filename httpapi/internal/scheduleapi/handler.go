@@ -95,7 +95,7 @@ func (h *Handler) Resource() rest.Resource {
 				"count_is_lower_bound": "True if counting stopped early, so the entry may cover more ticks than the count field reports.",
 				"at":                   "The time at which the entry was recorded.",
 				"action": "The outcome: fired (on time), caught_up (fired late), missed (too late for the catch-up policy), " +
-					"skipped or queued (by the overlap policy), paused, changed (due when the schedule's times were edited), " +
+					"skipped or queued (by the overlap policy), paused, changed (the schedule's times were edited before the due tick fired), " +
 					"manual or backfilled. A queued tick gets a second entry when it fires.",
 				"reason": "A human-readable explanation of the outcome.",
 				"job":    "The ID of the job that was created. For a backfill, this is the first job.",

@@ -36,7 +36,7 @@ func replaceableFields() []string {
 func replaceParam() rest.Param {
 	return rest.Param{
 		Name: "replace", Kind: "list", Enum: replaceableFields(), Example: "template.payload",
-		Doc: "Fields whose value in the patch replaces the old value, instead of being merged with it. Nulls inside such a value are kept.",
+		Doc: "The fields to replace completely instead of merging. For these fields, the value in the patch is stored unchanged, including any nulls inside it.",
 	}
 }
 

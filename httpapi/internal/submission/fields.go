@@ -173,5 +173,5 @@ func FieldDocs(template bool, overrides map[string]string) map[string]string {
 }
 
 // KeyFromDoc is the OpenAPI description of the key_from field.
-const KeyFromDoc = "A CEL expression that computes the key field when the request is received, such as \"tenant:\" + payload.tenant. " +
-	"It can use type, queue, priority, payload, tags and metadata. The stored job has only the computed key."
+const KeyFromDoc = "A CEL expression that computes the `key` field, such as \"tenant:\" + payload.tenant. It is evaluated when the request is received. " +
+	"It can use the variables type, queue, priority, payload, tags and metadata. The job stores the computed key, not the expression."

@@ -98,7 +98,7 @@ func (h *Handler) explainPredictedJob(ctx context.Context, run *api.SubmissionDr
 	if j.State == job.Failed {
 		run.Outcome = "fail"
 		run.Reasons = append(run.Reasons, j.Error.Message)
-		run.Suggestions = append(run.Suggestions, "set depends_on.on_failure to wait or continue to keep the job from failing")
+		run.Suggestions = append(run.Suggestions, "to keep the job from failing, set depends_on.on_failure to wait or continue")
 		return
 	}
 	explainer := &jobapi.Explainer{Reasons: run.Reasons, Suggestions: run.Suggestions}
@@ -115,7 +115,7 @@ func (h *Handler) explainPredictedJob(ctx context.Context, run *api.SubmissionDr
 		h.JobHandler.ExplainJobState(ctx, explainer, j, now)
 		for _, r := range prediction.Reasons {
 			if r.IsPersistent() {
-				explainer.AddReason("even when ready, the job could not start under current conditions: %s", r.Text)
+				explainer.AddReason("even if the job were ready now, it could not start: %s", r.Text)
 			}
 		}
 	}

@@ -130,7 +130,7 @@ func (e *ExpansionBudget) chargeItem(size int, rejection error) error {
 	case err != nil:
 		return err
 	case e.selectorMatchCount > MaxSelectorMatches:
-		return e.tooLargeError(fmt.Sprintf("%d matches of agents and distinct selectors for one request", MaxSelectorMatches), "use fewer distinct selectors")
+		return e.tooLargeError(fmt.Sprintf("%d selector checks (agents times distinct selectors) for one request", MaxSelectorMatches), "use fewer distinct selectors")
 	case e.usedBytes > e.maxBytes:
 		return e.tooLargeError(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.maxBytes>>20), "make the defaults smaller")
 	case e.usedBytes > rest.UnmeteredBodyBytes && !e.response.TryReserveBodyMemory(e.usedBytes):

@@ -58,7 +58,7 @@ func (h *Handler) submitRoutes() []rest.Route {
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/batch", OperationID: "submitBatch", Tag: "jobs", Permission: access.Submit,
 			Summary:     "Submit jobs in bulk",
-			Description: "Send up to 10,000 jobs and 16 MiB, as an array or as NDJSON. Each job is accepted or rejected independently, and the response lists the results in request order. With atomic=true the limit is 4 MiB, and one rejected job rejects them all. After job type defaults are applied, the jobs can total up to twice these size limits. The whole request is rejected with 413 if evaluating its schemas, key expressions and selectors exceeds the per-request work limit.",
+			Description: "Send up to 10,000 jobs and 16 MiB, as an array or as NDJSON. Each job is accepted or rejected independently, and the response lists the results in request order. With atomic=true the limit is 4 MiB, and one rejected job rejects them all. Job type defaults may increase the total size to at most twice the size limit. The whole request is rejected with 413 if its schemas, key expressions and selectors are too expensive to evaluate.",
 			Params: []rest.Param{
 				{Name: "atomic", Kind: "boolean", DefaultValue: false, Doc: "If true, either all jobs are created or none are."},
 				{Name: "Prefer", In: "header", Kind: "string", Doc: "Send return=representation to include the jobs in the response.", Example: "return=representation"},

@@ -89,7 +89,7 @@ func (h *Handler) typeRoutes() []rest.Route {
 			Method: http.MethodPut, Path: "/v1/types/{name}", OperationID: "putType", Tag: "types", Permission: access.Operate,
 			Summary: "Create or replace a job type",
 			Description: "Omitted fields are cleared, but a pause remains in effect. The schema and defaults apply to new jobs, " +
-				"including future jobs of existing schedules. The error rules and retention policy also apply to existing jobs.",
+				"including jobs that existing schedules create from now on. The error rules and retention policy also apply to existing jobs.",
 			Params: []rest.Param{
 				typeIfMatchParam(),
 				{Name: "If-None-Match", In: "header", Kind: "string", Doc: "Set to * to create the type only if it does not exist. Returns 412 if it exists.", Enum: []string{"*"}},

@@ -75,7 +75,7 @@ func (h *Handler) Resource() rest.Resource {
 			"WorkflowVersion": {
 				"namespace":  "The workflow's namespace. Omitted for the default namespace.",
 				"name":       "The workflow's name.",
-				"version":    "The version number. Versions start at 1 and skip ahead after a restore or recovery.",
+				"version":    "The version number. Versions start at 1. After a restore or recovery, some version numbers are skipped.",
 				"created_at": "The time at which the version was saved.",
 				"created_by": "The name of the token that saved the version. Omitted if no token was used.",
 			},
@@ -100,7 +100,7 @@ func (h *Handler) Resource() rest.Resource {
 				"branch":           "The branch of the parent step that contains this step.",
 				"loop":             "Whether the step runs once for each item in a list.",
 				"has_compensation": "Whether the step has a compensation that rolls it back.",
-				"finally":          "Whether the step is in the finally list of the workflow or of an enclosing step, at any depth. A run cannot be retried from such a step.",
+				"finally":          "Whether the step is in a `finally` list, either directly or nested inside another step. The list can belong to the workflow or to a step. You cannot retry a run from a step in a `finally` list.",
 				"signal":           "The name of the signal that the step waits for.",
 				"approval":         "The approval that the step requires.",
 			},
@@ -188,7 +188,7 @@ func (h *Handler) workflowWriteRoutes() []rest.Route {
 			Summary: "Delete a workflow",
 			Description: "Deletes the workflow and all of its versions. Finished runs are kept. " +
 				"Returns 409 if the workflow has active runs, including runs that were started as child runs. " +
-				"Also returns 409 while an unfinished run may need to roll back a finished child run of this workflow.",
+				"Also returns 409 if a finished run of this workflow has an unfinished parent run that may still need to roll it back.",
 			Params:           []rest.Param{match, rest.RequestIDParam()},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The workflow was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed},
 			CurlExample: `-X DELETE $ORRERY/v1/workflows/deploy-app`,

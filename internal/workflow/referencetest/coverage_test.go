@@ -7,7 +7,7 @@ import (
 )
 
 var (
-	// enclosingConstructs can contain steps, and otherConstructs cannot.
+	// enclosingConstructs are the constructs that can contain steps. otherConstructs are the rest.
 	enclosingConstructs = []string{
 		"steps", "else", "switch", "parallel", "race", "needs", "foreach steps", "repeat steps", "retry steps", "catch", "on_error", "timeout",
 		"child stop", "child continue", "child compensate", "foreach workflow", "repeat workflow", "retry workflow", "finally", "step finally",
@@ -38,10 +38,12 @@ func constructs(s *Step) []string {
 	return names
 }
 
-// nesting records which constructs occur directly inside which.
+// nesting is a set of {outer, inner} pairs. Each pair records that the inner construct occurs
+// directly inside the outer one.
 type nesting map[[2]string]bool
 
-// add records the steps of a list, and returns the number of levels of steps that they contain.
+// add records the nesting of the constructs in a list of steps, at any depth. It returns how many
+// levels of steps are nested below the list.
 func (n nesting) add(list []*Step, enclosing ...string) (depth int) {
 	for _, s := range list {
 		names := constructs(s)

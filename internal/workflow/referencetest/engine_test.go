@@ -25,9 +25,11 @@ var (
 )
 
 const (
-	// searchTries limits the search for an order of simultaneous events that explains a trace.
+	// searchTries is how many orders of simultaneous events the test tries in order to reproduce
+	// the engine's trace.
 	searchTries = 5000
-	// shrinkTries is lower, because the search runs once for every simplification.
+	// shrinkTries replaces searchTries while a program is being shrunk. It is lower because the
+	// search runs again for every simplification.
 	shrinkTries = 300
 )
 
@@ -41,7 +43,8 @@ func TestEngineAgreesWithReference(t *testing.T) {
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for reports.Load() < *maxReports {
-				// A discarded program does not count, so another one takes its place.
+				// A program with an Undecided verdict may be discarded. Generate one extra program
+				// for each discarded one.
 				n := next.Add(1) - 1
 				if n >= *programCount+discarded.Load() {
 					next.Add(^uint64(0))

@@ -46,7 +46,7 @@ func concat(a, b *Expr) *Expr {
 	return &Expr{a.cel + " + string(" + b.cel + ")", func(at position) any { return fmt.Sprint(a.eval(at), b.eval(at)) }}
 }
 
-// below reports whether a is a string that sorts before limit.
+// below returns an expression that tests whether the string a sorts before the given limit.
 func below(a *Expr, limit string) *Expr {
 	return &Expr{fmt.Sprintf("%s < '%s'", a.cel, limit), func(at position) any { return a.eval(at).(string) < limit }}
 }
@@ -78,7 +78,8 @@ func errorKindOf(s *Step) *Expr {
 	}}
 }
 
-// outputOf reads the output of s, and fails if s did not complete.
+// outputOf returns an expression that reads the output of s. The expression fails if s did not
+// complete.
 func outputOf(s *Step) *Expr {
 	return &Expr{"steps." + s.ID + ".output", func(at position) any {
 		if r := at.frame.read(s.ID); r.state == completed {
@@ -88,7 +89,7 @@ func outputOf(s *Step) *Expr {
 	}}
 }
 
-// outputOrNull reads the output of s, or null if it has none.
+// outputOrNull returns an expression that reads the output of s, or yields null if s has none.
 func outputOrNull(s *Step) *Expr {
 	if s.Foreach != nil {
 		cel := fmt.Sprintf("%s ? dyn(steps.%s.outputs) : null", equal(stateOf(s), completed).cel, s.ID)

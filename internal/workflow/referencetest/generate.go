@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// Depth is the number of levels of steps that enclose the deepest step of every generated program.
+// Depth is the nesting depth of every generated program. The deepest step has this many enclosing
+// steps.
 const Depth = 4
 
 // Generate returns the random program for a seed.
@@ -19,12 +20,14 @@ func Generate(seed uint64) *Program {
 }
 
 // GenerateUntimed returns a random program whose jobs and result do not depend on timing, so that
-// it can run on a real cluster. It has no races, calls or timeouts that compete with other work, and
-// a failure never stops concurrent steps. Its commands are signals, which can arrive at any time,
-// and then a retry and a cancellation that come after the run has finished.
+// it can run on a real cluster. The program has no races, no calls and no timeouts that compete
+// with other work. A failure never stops concurrent steps.
 //
-// Every payload contains a step ID of the form "sSEED_N". The payload of a compensation starts
-// with [Ordered] if its place in the rollback is fixed.
+// The program's commands start with signals, which can arrive at any time. A retry and a
+// cancellation follow after the run has finished.
+//
+// Every payload contains a step ID of the form "sSEED_N". The payload of a compensation starts with
+// [Ordered] if its place in the rollback is fixed.
 func GenerateUntimed(seed uint64) *Program {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), untimed: true, stepPrefix: fmt.Sprintf("s%d_", seed)}
 	p := g.program(seed)
@@ -38,10 +41,11 @@ func GenerateUntimed(seed uint64) *Program {
 // UntimedSignals is the number of signals named "go" that an untimed program receives.
 const UntimedSignals = 20
 
-// Ordered is the first element in the payload of a compensation that has no concurrent steps.
+// Ordered marks a compensation whose place in the rollback is fixed, because its step never runs
+// concurrently with other steps. It is the first element of the compensation's payload.
 const Ordered = "undo in order"
 
-// phase is the time between retries, which is enough for almost every run to finish.
+// phase is the time between retries of a run. It is long enough for almost every run to finish.
 const phase = 10_000_000
 
 type generator struct {
@@ -52,18 +56,21 @@ type generator struct {
 	names int
 }
 
-// site describes the place for which a step is generated.
+// site describes the place in a program where a step is being generated.
 type site struct {
 	depth int
-	// deepen is set if the step must contain steps down to [Depth].
+	// deepen is set if the step must have nested steps that reach the nesting depth [Depth].
 	deepen bool
-	// readable holds the steps that expressions can read, and variables their other inputs.
+	// readable lists the steps that an expression can read here. variables lists the other values
+	// that it can read, such as the loop index.
 	readable  []*Step
 	variables []*Expr
-	// path is a string that differs between concurrent executions of the step.
+	// path is a string expression that has a different value in each concurrent execution of the
+	// step.
 	path *Expr
-	// inFinally and inChild refer to the step's own workflow. concurrent is set if other steps of
-	// any workflow can run at the same time.
+	// inFinally is set inside a "finally" list of the step's own workflow. inChild is set if that
+	// workflow is a child workflow. concurrent is set if other steps of any workflow can run at the
+	// same time.
 	inFinally, inChild, concurrent bool
 }
 
@@ -76,8 +83,8 @@ func (g *generator) chance(percent int) bool { return g.IntN(100) < percent }
 
 func pick[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choices))] }
 
-// duration returns a time of up to the given number of seconds. In an untimed program, the time is
-// short enough to wait for.
+// duration returns a random duration in milliseconds, up to the given number of seconds. For an
+// untimed program, which runs in real time, it returns at most 20 ms.
 func (g *generator) duration(seconds int64) int64 {
 	if g.untimed {
 		return 1 + g.Int64N(20)
@@ -105,7 +112,8 @@ func (g *generator) workflow(prefix string, at site) *Workflow {
 	at.deepen = at.deepen && !cleanup.deepen
 	w.Steps = g.list(w, at)
 	if !at.inChild && w.OnFailure == "compensate" && g.chance(40) {
-		// A late failure leaves the most to roll back.
+		// Add a step that fails after all other steps, so that the rollback has as much as possible
+		// to compensate.
 		last := &Step{ID: g.name(g.stepPrefix), Kind: "fail", ErrorKind: "late"}
 		for _, s := range w.Steps {
 			last.Needs = append(last.Needs, s.ID)
@@ -123,7 +131,8 @@ func (g *generator) workflow(prefix string, at site) *Workflow {
 	return w
 }
 
-// list returns steps that run in sequence or, sometimes, as a graph.
+// list generates a list of steps. They usually run in sequence, but sometimes have explicit "needs"
+// fields.
 func (g *generator) list(w *Workflow, at site) (steps []*Step) {
 	n := pick(g, 1, 1, 2, 2, 3)
 	if at.depth == 0 && !at.inFinally {
@@ -156,7 +165,8 @@ func (g *generator) list(w *Workflow, at site) (steps []*Step) {
 	return steps
 }
 
-// exposed returns the steps and those of their nested steps that later steps can read.
+// exposed returns the given steps, plus their nested steps that later steps can read. It leaves out
+// the body of a foreach step.
 func exposed(steps ...*Step) (all []*Step) {
 	for _, s := range steps {
 		lists := s.nested()
@@ -168,7 +178,9 @@ func exposed(steps ...*Step) (all []*Step) {
 	return all
 }
 
-// value returns a list that identifies an execution and reveals some of the state that it can read.
+// value returns a list expression for use as a payload or output. The list identifies the
+// execution, and includes some randomly chosen variables and step results so that their values are
+// compared too.
 func (g *generator) value(label string, at site, more ...*Expr) *Expr {
 	elements := append([]*Expr{literal(label), at.path}, more...)
 	if len(at.variables) > 0 {
@@ -203,8 +215,8 @@ func (g *generator) condition(at site) *Expr {
 	return pick(g, choices...)
 }
 
-// commands returns up to three phases of commands. Each phase ends with a cancellation, in case the
-// run is still waiting, and the next one starts with a retry.
+// commands generates the commands for a run, in up to three phases. Each phase ends with a
+// cancellation, in case the run is still waiting. Each phase after the first starts with a retry.
 func (g *generator) commands(w *Workflow) (all []Command) {
 	steps := allSteps(w.Steps, w.Finally)
 	for n := range int64(pick(g, 1, 2, 2, 3)) {
@@ -243,7 +255,8 @@ func (g *generator) retry(w *Workflow) (c Command) {
 	if g.chance(30) {
 		c.Name = pick(g, allSteps(w.Steps, w.Finally)...).ID
 	}
-	// An approval can forbid a new input, which the interpreter does not model.
+	// Change the input only if the program has no approval. The engine may reject a new input after
+	// an approval, and the interpreter does not model that rule.
 	hasApproval := slices.ContainsFunc(w.Family(), func(w *Workflow) bool {
 		return slices.ContainsFunc(allSteps(w.Steps, w.Finally), func(s *Step) bool { return s.Kind == "approval" })
 	})

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// The kinds are repeated according to their weight.
+// The generator picks from these lists at random. Repeating a kind makes it more likely.
 var (
 	leafKinds = []string{
 		"job", "job", "job", "job", "job", "job", "job", "job", "job", "job", "job", "job", "call", "call",
@@ -15,7 +15,7 @@ var (
 	errorPatterns  = []string{"red", "blue", "timeout", "repeat", "rejected", "exit:75", "http:503", "http:5xx", "http:4xx"}
 )
 
-// step fills in s, which has an ID.
+// step generates the fields of s. The ID must already be set.
 func (g *generator) step(w *Workflow, s *Step, at site) {
 	deepHandler := at.deepen && at.depth < Depth && g.chance(12)
 	deepFinally := at.deepen && !deepHandler && at.depth < Depth && g.chance(10)
@@ -58,7 +58,8 @@ func (g *generator) kind(at site) string {
 	}
 }
 
-// loop may add foreach, repeat and retry to s. It returns the site of the step's own fields.
+// loop may add foreach, repeat and retry to s. It returns the site for the step's other fields,
+// which includes the variables of the new loop.
 func (g *generator) loop(s *Step, at site) site {
 	percent := map[string]int{"job": 12, "call": 15, "workflow": 20, "steps": 35}[s.Kind]
 	switch n := g.IntN(100); {
@@ -80,7 +81,8 @@ func (g *generator) loop(s *Step, at site) site {
 		}
 		at = at.with(indexExpr, previousExpr)
 	}
-	// The retries of a job are not the workflow engine's concern.
+	// Do not give a job step a retry policy, because the workflow engine does not handle the
+	// retries of jobs.
 	if percent > 0 && s.Kind != "job" && g.chance(30) {
 		s.Retry = &Retry{Attempts: pick(g, 2, 3), Delay: g.duration(3), On: g.patterns(25), Except: g.patterns(25)}
 	}
@@ -121,7 +123,8 @@ func (g *generator) body(w *Workflow, s *Step, at site) {
 }
 
 func (g *generator) wait(s *Step, at site) {
-	// No command reaches a child run, and nothing cancels the finally steps.
+	// Add a timeout wherever the step could otherwise wait forever. Commands are not sent to child
+	// runs, finally steps cannot be cancelled, and an untimed program sends no votes.
 	needsTimeout := at.inChild || at.inFinally || g.untimed && s.Kind == "approval"
 	if needsTimeout || !g.untimed && g.chance(60) {
 		s.Timeout, s.OnTimeout = g.duration(30), pick(g, "fail", "continue", "continue")

@@ -21,7 +21,7 @@ func (at position) foreach(s *Step, rec *record) result {
 		}
 	}
 	for _, x := range rec.executions {
-		at.noteExit(x.result) // from before a retry
+		at.noteExit(x.result) // an item may have run a succeed step before the run was retried
 	}
 	var firstErr *Error
 	running, failures, ended := 0, 0, 0
@@ -113,7 +113,8 @@ func (r *Retry) allows(attempts int, err *Error) bool {
 	return r != nil && attempts < r.Attempts && (r.On == nil || err.matches(r.On)) && !err.matches(r.Except)
 }
 
-// current returns the execution to run or resume, which it creates if necessary.
+// current returns the execution to run or resume. It creates a new one if there is none or the last
+// one is superseded.
 func (r *record) current() *execution {
 	if n := len(r.executions); n == 0 || r.executions[n-1].superseded {
 		r.executions = append(r.executions, &execution{})

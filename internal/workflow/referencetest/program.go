@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// Program is a workflow together with everything that happens to one run of it. All times and
-// durations in this package are in milliseconds.
+// Program is a test case: a workflow, the commands sent to one run of it, and the settings that
+// determine its job results. All times and durations in this package are in milliseconds.
 type Program struct {
 	Workflow *Workflow
 	// Commands are sent to the run in order.
@@ -52,14 +52,16 @@ type Step struct {
 	If    *Expr
 	// Continue is "on_error: continue".
 	Continue bool
-	// Value is the payload, the child's input.p, the signal's name, or the value of set or succeed.
+	// Value depends on the step's kind. It is the payload of a job or call, the input.p of a child
+	// workflow, the signal name of a wait, or the value of set or succeed.
 	Value *Expr
 	// Lists holds a group's steps and its else list, or the branches of a switch or parallel step.
 	Lists [][]*Step
-	// Cases holds the conditions of a switch. A list without a condition is the else branch.
+	// Cases holds the conditions of a switch, one for each entry in Lists. If Lists has an extra
+	// entry, that is the else branch.
 	Cases []*Expr
 	Child *Workflow
-	// ErrorKind is the kind of a fail step.
+	// ErrorKind is the kind of the error that a fail step raises.
 	ErrorKind      string
 	Delay, Timeout int64
 	OnTimeout      string
@@ -170,9 +172,9 @@ type Outcome struct {
 
 var workErrors = []Error{{Kind: "red"}, {Kind: "blue"}, {Kind: "exit", ExitCode: 75}, {Kind: "http", HTTPStatus: 503}}
 
-// Perform returns the outcome of the nth job or call with the given payload, which must be in the
-// form that [Canonical] returns. Work that runs concurrently never has equal payloads, so the outcome
-// does not depend on the order in which an implementation starts it.
+// Perform returns the outcome of the nth job or call with the given payload. The payload must be in
+// the form that [Canonical] returns. Concurrent jobs and calls always have different payloads, so
+// their outcomes do not depend on the order in which they start.
 func (p *Program) Perform(payload string, n int) Outcome {
 	sum := sha256.Sum256(fmt.Append(nil, p.Seed, payload, n))
 	draw := func(i, limit int) int { return int(binary.BigEndian.Uint32(sum[4*i:]) % uint32(limit)) }

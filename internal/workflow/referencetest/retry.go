@@ -21,7 +21,8 @@ func (r *run) reopen(c Command) bool {
 	return true
 }
 
-// reset makes the next call of execute resume the main steps, unless they are being rolled back.
+// reset prepares the run for a retry. The next call of execute resumes the main steps or, if a
+// rollback has started, continues the rollback.
 func (r *run) reset() {
 	r.scope = &scope{}
 	if !r.rollbackStarted {
@@ -29,7 +30,8 @@ func (r *run) reset() {
 	}
 }
 
-// rewind discards the results of a step and of the steps that follow it, if that is allowed.
+// rewind discards the results of a step and of the steps that follow it. It returns false, and
+// changes nothing, if the run cannot be retried from that step.
 func (r *run) rewind(id string) bool {
 	discarded, enclosing := following(r.workflow.Steps, id)
 	if rec := r.frame.find(id); discarded == nil || rec == nil || rec.state == "" {
@@ -56,8 +58,8 @@ func containsStep(list []*Step, id string) bool {
 	return slices.ContainsFunc(allSteps(list), func(s *Step) bool { return s.ID == id })
 }
 
-// following returns the step with the given ID and all steps that follow it, and separately the steps
-// that enclose it.
+// following returns two lists. The first has the step with the given ID and all steps that follow
+// it. The second has the steps that enclose it.
 func following(list []*Step, id string) (steps, enclosing []*Step) {
 	affected := make(map[string]bool)
 	for i, s := range list {
@@ -70,7 +72,7 @@ func following(list []*Step, id string) (steps, enclosing []*Step) {
 			if inner, outer := following(nested, id); inner != nil {
 				affected[s.ID] = true
 				steps, enclosing = inner, append(outer, s)
-				if n < len(s.Lists) { // The handlers follow the steps whose failure they catch.
+				if n < len(s.Lists) { // The step's catch handlers and finally steps also follow it.
 					steps = append(steps, allSteps(s.nested()[len(s.Lists):]...)...)
 				}
 			}

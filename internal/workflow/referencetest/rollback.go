@@ -7,7 +7,8 @@ func (x *execution) ownCompensation(s *Step) bool {
 	return s.Compensate != nil && (x.state == completed || s.Compensate.Always && x.started)
 }
 
-// nested returns the steps to compensate if x has no compensation of its own.
+// nested returns the frame of the execution's child run or body, or nil. A rollback compensates
+// that frame's steps if x has no compensation of its own.
 func (x *execution) nested() *frame {
 	if x.child != nil && !x.child.rolledBack {
 		return x.child.frame
@@ -15,7 +16,9 @@ func (x *execution) nested() *frame {
 	return x.body
 }
 
-// position returns the order of the step's last execution that needs compensation, or zero.
+// position returns the step's place in the order of completion, for sorting a rollback. This is the
+// order field of its last execution that needs compensation. It is zero if there is nothing to
+// compensate.
 func (r *record) position() (last int) {
 	if r.inFinally {
 		return 0

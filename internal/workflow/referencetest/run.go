@@ -47,7 +47,7 @@ type interpreter struct {
 	trace   Trace
 	// performed counts the jobs and calls by payload.
 	performed map[string]int
-	// endedExecutions numbers the executions in order of completion.
+	// endedExecutions counts the executions that have ended. It supplies execution.order.
 	endedExecutions int
 }
 
@@ -59,11 +59,11 @@ type run struct {
 	frame    *frame
 	// scope contains the run's main steps.
 	scope *scope
-	// decided is the result of the main steps, and has no state until it is known. result also
-	// reflects the rollback and the finally steps.
+	// decided is the result of the main steps. Its state is "" until that result is known. The
+	// result field is the run's final result, which a failed rollback or finally step can change.
 	decided, result result
-	// rollbackStarted is set if the run started to compensate steps because of its own result, and
-	// rolledBack if all of those compensations have succeeded.
+	// rollbackStarted is set if the run has started its own rollback, as opposed to being rolled
+	// back by its parent. rolledBack is set if all compensations of that rollback have succeeded.
 	rollbackStarted, rolledBack bool
 	signals                     []Command
 	// waiting holds the wait and approval steps, longest waiting first.
@@ -76,7 +76,8 @@ type waiter struct {
 	received *Command
 }
 
-// interpret executes p. It returns the trace, and the times at which the order could matter.
+// interpret executes p with the given order of simultaneous events. It returns the trace, and the
+// times at which several tasks were ready, so that another order could change the trace.
 func interpret(p *Program, o order) (Trace, []int64) {
 	in := &interpreter{program: p, performed: make(map[string]int)}
 	in.order = o
@@ -112,8 +113,8 @@ func (r *run) start() (finished func() bool) {
 	})
 }
 
-// receive handles a command for the unfinished top-level run. Only that run is ever paused, and the
-// pause extends to its children, so one flag serves for all runs.
+// receive handles a command for the unfinished top-level run. All runs share one paused flag,
+// because only the top-level run receives pause commands and its pause extends to its children.
 func (r *run) receive(c Command) {
 	var waiting []*waiter
 	for _, w := range r.waiting {
@@ -140,7 +141,8 @@ func (r *run) receive(c Command) {
 	}
 }
 
-// interrupt cancels the main steps. The given result counts only if nothing decided it earlier.
+// interrupt cancels the main steps. The given result becomes the run's result, unless an earlier
+// failure, cancellation or timeout has already decided it.
 func (r *run) interrupt(with result) {
 	if draining := r.scope.err != nil && r.workflow.OnFailure != "continue"; r.decided.state == "" && !draining {
 		r.decided = with
@@ -148,8 +150,8 @@ func (r *run) interrupt(with result) {
 	r.scope.stop = cancel
 }
 
-// execute runs the main steps, the rollback and the finally steps. After a retry, it skips the parts
-// whose results stand.
+// execute runs the main steps, the rollback and the finally steps. When a run is retried after its
+// rollback has started, execute only continues the rollback.
 func (r *run) execute() {
 	at := position{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure}
 	if r.decided.state == "" {
@@ -208,7 +210,8 @@ func (at position) child(s *Step, x *execution) result {
 	})()
 	x.child.execute()
 	if at.yield(); x.child.result.stopped() && !at.scope.cancelled() {
-		// The child finished the rollback that an earlier cancellation had started.
+		// The child was cancelled before the retry, and has now only finished its rollback. Nothing
+		// is cancelling this step any longer, so the cancelled child counts as a failure.
 		return failure(cancelled, "cancelled", s)
 	}
 	return x.child.result

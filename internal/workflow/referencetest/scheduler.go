@@ -17,15 +17,16 @@ type scheduler struct {
 	timers  []*timer
 	turns   int
 
-	// order decides which task runs when several are ready. ties lists the times at which that
-	// happened.
+	// The order field decides which task runs first when several are ready. ties lists the times at
+	// which several tasks were ready.
 	order  order
 	random *rand.Rand
 	ties   []int64
 }
 
-// order maps a time to the seed that orders the tasks that are ready at that time. At a time without
-// a seed, tasks run depth first, until they yield.
+// order selects one ordering of simultaneous events. It maps a virtual time to a random seed, which
+// determines the order of the tasks that are ready at that time. A time without a seed uses the
+// default order, in which tasks run depth first until they yield.
 type order map[int64]uint64
 
 type task struct {
@@ -33,7 +34,8 @@ type task struct {
 	resume   func() (struct{}, bool)
 	suspend  func(struct{}) bool
 	priority float64
-	// depth is the number of the task's ancestors. turn orders the tasks that have yielded.
+	// depth is the number of the task's ancestors. turn increases when the task yields. Among tasks
+	// with equal priority, the one with the lowest turn runs first.
 	depth, turn int
 }
 
@@ -47,7 +49,7 @@ func always() bool { return true }
 // spawn starts a task, and returns a function that reports whether the task has finished.
 func (s *scheduler) spawn(body func()) (finished func() bool) { return s.when(always, body) }
 
-// when is like spawn, but the task starts only when ready returns true.
+// when is like spawn, but the task does not start until the given ready function returns true.
 func (s *scheduler) when(ready func() bool, body func()) (finished func() bool) {
 	t, done := &task{ready: ready}, false
 	t.resume, _ = iter.Pull(func(suspend func(struct{}) bool) {
@@ -67,15 +69,17 @@ func (s *scheduler) when(ready func() bool, body func()) (finished func() bool) 
 	return func() bool { return done }
 }
 
-// await suspends the current task until ready returns true. Other tasks may run first even if it
-// is true already, so each call is a point at which concurrent steps can interleave.
+// await suspends the current task until the given ready function returns true. Even if the function
+// already returns true, other tasks may run first. Each call is therefore a point at which
+// concurrent steps can interleave.
 func (s *scheduler) await(ready func() bool) {
 	s.current.ready = ready
 	s.current.suspend(struct{}{})
 }
 
-// yield lets the other ready tasks run first by default. It permits no new orders, but it makes the
-// default order the likely one at the points where an engine would send a message.
+// yield moves the current task behind the other ready tasks in the default order. Call it where the
+// engine would send a message, so that the default order is likely to match the engine's. It does
+// not add to the set of possible orders.
 func (s *scheduler) yield() {
 	s.turns++
 	s.current.turn = s.turns
@@ -89,7 +93,8 @@ func (s *scheduler) join(tasks []func() bool) {
 	})
 }
 
-// watch calls action if trigger becomes true before the returned function is called.
+// watch calls the action function once, when the trigger function returns true. Calling the
+// returned stop function cancels the watch.
 func (s *scheduler) watch(trigger func() bool, action func()) (stop func()) {
 	stopped := false
 	s.when(func() bool { return stopped || trigger() }, func() {
@@ -108,7 +113,7 @@ func (s *scheduler) after(ms int64, pausable bool) (due func() bool) {
 	return func() bool { return t.left <= 0 }
 }
 
-// timeout is like after for a pausable timer, except that zero means never.
+// timeout starts a pausable timer, like the after method. If ms is zero, the timer never expires.
 func (s *scheduler) timeout(ms int64) (due func() bool) {
 	if ms == 0 {
 		return func() bool { return false }
@@ -116,7 +121,7 @@ func (s *scheduler) timeout(ms int64) (due func() bool) {
 	return s.after(ms, true)
 }
 
-// runTasks returns when all tasks have finished.
+// runTasks runs the tasks until all of them have finished.
 func (s *scheduler) runTasks() {
 	for len(s.tasks) > 0 {
 		if s.current = s.pick(); s.current == nil {
@@ -127,8 +132,9 @@ func (s *scheduler) runTasks() {
 	}
 }
 
-// pick returns the ready task with the highest priority. Random priorities that seldom change reach
-// both kinds of order: those in which one task gets far ahead, and those in which tasks alternate.
+// pick returns the ready task with the highest priority, or nil if no task is ready. If the current
+// time has a seed, priorities are random and change only occasionally. This produces both orders in
+// which one task gets far ahead and orders in which tasks alternate.
 func (s *scheduler) pick() (best *task) {
 	for _, t := range s.tasks {
 		if !t.ready() {
@@ -150,8 +156,8 @@ func (s *scheduler) pick() (best *task) {
 	return best
 }
 
-// draw returns a random priority. With half of the seeds, most tasks get the same priority, so that
-// the order stays close to the default.
+// draw returns a random priority. If the current seed is even, most tasks get the same priority, so
+// that the order stays close to the default.
 func (s *scheduler) draw() float64 {
 	if s.order[s.now]%2 == 0 && s.random.IntN(8) > 0 {
 		return 0.5

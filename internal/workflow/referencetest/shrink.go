@@ -2,13 +2,13 @@ package referencetest
 
 import "slices"
 
-// Shrink simplifies p in place for as long as fails returns true. A simplification can leave an
-// expression that refers to a removed step or variable, so fails must return false for a program
-// that the engine rejects.
+// Shrink simplifies p in place. It keeps each simplification for which the fails function still
+// returns true. A simplification can leave an expression that refers to a removed step or variable,
+// so the function must return false for a program that the engine rejects.
 func Shrink(p *Program, fails func() bool) {
 	for sh := (&shrinker{fails: fails, progress: true}); sh.progress; {
 		sh.progress = false
-		// The last command is the cancellation that guarantees that the run finishes.
+		// Keep the last command. It is a cancellation, which guarantees that the run finishes.
 		for i := len(p.Commands) - 2; i >= 0; i-- {
 			try(sh, &p.Commands, slices.Delete(slices.Clone(p.Commands), i, i+1))
 		}
@@ -21,7 +21,8 @@ type shrinker struct {
 	progress bool
 }
 
-// try sets a field, and restores it unless the program still fails.
+// try sets a field to the given value, and reports whether the program still fails. If the program
+// no longer fails, try restores the old value.
 func try[T any](sh *shrinker, field *T, value T) bool {
 	old := *field
 	if *field = value; !sh.fails() {
@@ -50,7 +51,7 @@ func (sh *shrinker) list(list *[]*Step) {
 steps:
 	for i := range slices.Backward(*list) {
 		s := (*list)[i]
-		// Replace the step with nothing, or with one of its lists.
+		// Try to remove the step, or to replace it with one of its nested lists.
 		for _, replacement := range append([][]*Step{nil}, s.nested()...) {
 			if try(sh, list, slices.Concat((*list)[:i], replacement, (*list)[i+1:])) {
 				continue steps

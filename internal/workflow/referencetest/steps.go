@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// position is a place in a run: the variables that expressions can read there, and the scope that
-// can stop the steps there.
+// position is the context in which a step executes. It holds the variables that the step's
+// expressions can read, and the scope that can stop the step.
 type position struct {
 	*run
 	frame *frame
@@ -25,7 +25,7 @@ type scope struct {
 	stop   int
 	// err is the first error among the scope's own steps.
 	err *Error
-	// exit is the first result among those steps that comes from a succeed step.
+	// exit is the result of the first step in the scope that ended the run through a succeed step.
 	exit *result
 }
 
@@ -65,7 +65,7 @@ func (at position) mayStart() bool {
 	return !at.scope.stopped()
 }
 
-// sleep reports whether the given time passed before the scope was stopped.
+// sleep waits for the given time. It returns false if the scope is stopped first.
 func (at position) sleep(ms int64) bool {
 	due := at.after(ms, true)
 	at.await(func() bool { return due() || at.scope.stopped() })
@@ -78,16 +78,16 @@ type frame struct {
 	records []*record
 }
 
-// record is what a run remembers about a step.
+// record holds the stored state of one step.
 type record struct {
 	step      *Step
 	inFinally bool
 	result
-	// final is set if the result stands when the run is retried.
+	// final is set if a retry of the run keeps the result.
 	final bool
-	// beforeFinally is the step's result before its finally steps, once it is known.
+	// beforeFinally is the result that the step had when its finally steps started.
 	beforeFinally result
-	// These decisions stand if a retry resumes the step.
+	// These fields record the step's decisions, which are kept if a retry resumes the step.
 	branch  int
 	items   []any
 	handler *Handler
@@ -151,7 +151,8 @@ func (f *frame) findLatest(id string) *record {
 // list runs a list of steps in the current scope.
 func (at position) list(steps []*Step) result {
 	finished := make(map[string]bool)
-	// broken holds the steps that cause the steps that need them to be skipped.
+	// broken marks the steps that failed or were skipped because of a failure. Steps that need them
+	// are skipped.
 	broken := make(map[string]bool)
 	var tasks []func() bool
 	for i, s := range steps {
@@ -159,7 +160,7 @@ func (at position) list(steps []*Step) result {
 			at.frame.records = append(at.frame.records, &record{step: s, inFinally: at.onFailure == "finally"})
 		}
 		rec, needs := at.frame.find(s.ID), needs(steps, i)
-		at.noteExit(rec.result) // from before a retry
+		at.noteExit(rec.result) // a succeed step may have run before the run was retried
 		blocked := func() bool {
 			return slices.ContainsFunc(needs, func(id string) bool { return broken[id] }) && (at.onFailure != "finally" || s.Needs != nil)
 		}
@@ -212,14 +213,14 @@ func (at position) listResult(steps []*Step) result {
 	return out
 }
 
-// stepAndFinally runs a step and then its finally steps. After a retry, it runs only the latter if
-// the step itself had completed.
+// stepAndFinally runs a step and then its finally steps. If the step itself completed before the
+// run was retried, only the finally steps run.
 func (at position) stepAndFinally(s *Step, rec *record) result {
 	r := rec.beforeFinally
 	switch {
 	case r.state == completed:
 	case at.scope.stopped() && rec.handler == nil && (s.isolated() || s.Child != nil):
-		r = stoppedResult // The step was resumed, but cannot resume its iterations or child runs.
+		r = stoppedResult // The scope is already stopping, so the iterations or child runs are not resumed.
 	default:
 		r = at.step(s, rec)
 	}

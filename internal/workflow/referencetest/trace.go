@@ -10,8 +10,10 @@ import (
 	"strings"
 )
 
-// Event is an observable effect of a run. Text is the payload of a job, call or compensation that
-// started, the result of [RunEnded], or [RetryRejected].
+// Event is an observable effect of a run. Its Text is one of the following:
+//   - The payload of a job, call or compensation that started.
+//   - A string returned by [RunEnded].
+//   - [RetryRejected].
 type Event struct {
 	At   int64
 	Text string
@@ -37,7 +39,7 @@ type Trace []Event
 // Add appends an event.
 func (t *Trace) Add(at int64, text string) { *t = append(*t, Event{at, text}) }
 
-// Sorted returns the events by time, and simultaneous events by text.
+// Sorted returns the events sorted by time. Simultaneous events are sorted by text.
 func (t Trace) Sorted() Trace {
 	return slices.SortedFunc(slices.Values(t), func(a, b Event) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Text, b.Text)) })
 }
@@ -63,18 +65,21 @@ type Verdict int
 const (
 	// Legal means that the interpreter produced the same trace.
 	Legal Verdict = iota
-	// Illegal means that the trace has an event, or lacks one, that no order explains.
+	// Illegal means that the trace has an extra or missing event, and none of the orders tried
+	// accounts for that difference.
 	Illegal
-	// Undecided means that the search found no order that explains the trace, but the first
-	// difference depends on the order, so such an order may exist.
+	// Undecided means that the search found no order that reproduces the trace, but one may exist.
+	// The interpreter's event at the first difference changed when the order changed.
 	Undecided
 )
 
-// Check searches for an order of simultaneous events in which the interpreter produces the given
-// sorted trace. It tries at most the given number of orders, and also returns the closest trace.
+// Check searches for an order of simultaneous events that makes the interpreter produce the given
+// sorted trace. It tries at most the given number of orders. It returns the verdict and the closest
+// trace that the interpreter produced.
 //
-// Each try reorders the events of one or two instants before the first difference. The search keeps
-// the change unless it moves the first difference to an earlier event.
+// Each try picks one or two points in time, no later than the first difference between the traces,
+// and reorders their events. The search keeps the new order if the traces still match at least as
+// far as before.
 func Check(p *Program, got Trace, tries int) (Verdict, Trace) {
 	random := rand.New(rand.NewPCG(p.Seed, 1))
 	best := order{}
@@ -88,7 +93,7 @@ func Check(p *Program, got Trace, tries int) (Verdict, Trace) {
 		}
 		next := maps.Clone(best)
 		for range 1 + random.IntN(2) {
-			// Prefer the latest instants, which are the most likely causes.
+			// Prefer the times closest to the difference, because they most likely caused it.
 			back := random.IntN(1 + random.IntN(len(candidates)))
 			next[candidates[len(candidates)-1-back]] = random.Uint64()
 		}

@@ -159,7 +159,7 @@ func (c Config) validateWithDefaults() (Config, error) {
 		bad("Addrs is empty; specify at least one node, such as http://127.0.0.1:7700")
 	}
 	if c.Outbox != "" && c.ID == "" {
-		bad("Outbox requires an ID, because stored results can only be delivered under the same ID")
+		bad("Outbox requires an ID, because a restarted agent needs the same ID to deliver its stored results")
 	}
 	if c.OutboxSize < 0 {
 		bad("OutboxSize must not be negative")

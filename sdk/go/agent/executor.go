@@ -148,7 +148,7 @@ func (e *executor) claimNextAttempt() *attempt {
 		// The attempt missed its start deadline, for example because the agent or the node was
 		// paused. Other jobs may have used up the rate limit in the meantime, so starting the
 		// attempt now could exceed the limit. Reject it instead.
-		e.sendReject(at.id(), at.fence(), "the job could not start in time to respect its rate limit")
+		e.sendReject(at.id(), at.fence(), "the attempt missed the start deadline set by its rate limit")
 		e.revoke(at)
 		return e.claimNextAttempt()
 	}

@@ -181,7 +181,7 @@ func (e *executor) spoolResults() bool {
 		}
 		if err != nil {
 			at.spooled, ok = false, false // keep the result in memory and retry later
-			e.log.Warn("cannot write a result to disk; it will be lost if the agent exits before delivering it",
+			e.log.Warn("cannot write a result to disk; the result will be lost if the agent exits before delivering it",
 				"job_id", int64(at.id()), "error", err)
 		}
 		e.mu.Unlock()

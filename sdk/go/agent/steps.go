@@ -119,7 +119,7 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 			return out, nil
 		}
 		if err := json.Unmarshal(result, &out); err != nil {
-			return out, Permanent(fmt.Errorf("agent: the recorded result of step %s has a different type: %w", name, err))
+			return out, Permanent(fmt.Errorf("agent: the recorded result of step %s does not match the step's return type: %w", name, err))
 		}
 		return out, nil
 	}

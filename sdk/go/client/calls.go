@@ -83,7 +83,7 @@ func (r *jsonLinesReader) Read(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopped {
-		return 0, errors.New("the input belongs to a call that has ended")
+		return 0, errors.New("cannot read more input, because the call has ended")
 	}
 	if len(r.unread) == 0 {
 		one, ok := r.nextValue()

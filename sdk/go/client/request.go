@@ -84,7 +84,7 @@ func (c *Client) doAndDecode(ctx context.Context, r request, out any) error {
 	if err := decodeResponse(resp.Header.Get("Content-Type"), data, out); err != nil {
 		return &Error{
 			Status: resp.StatusCode, Code: CodeBadResponse, cause: err,
-			Detail: fmt.Sprintf("cannot decode the response from %s to %s %s: %v", responseNodeAddr(resp), r.method, r.path, err),
+			Detail: fmt.Sprintf("cannot decode the response from %s for the request %s %s: %v", responseNodeAddr(resp), r.method, r.path, err),
 			Hint:   "check that the address points to an Orrery node with a compatible version",
 		}
 	}

@@ -250,11 +250,11 @@ func (d *Dir) Close() error {
 func explainPathError(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("the data directory cannot be used: no permission for %s; make the user that runs Orrery the owner of the directory and its contents, or, for a new node, choose another directory with --data DIR", path)
+		return fmt.Errorf("the data directory cannot be used: no permission for %s; change the owner of the directory and its contents to the user that runs Orrery; for a new node, you can instead choose another directory with --data DIR", path)
 	case errors.Is(err, syscall.ENOSPC):
-		return fmt.Errorf("the disk that holds %s is full; free some space and start again, nothing was damaged", path)
+		return fmt.Errorf("the disk that holds %s is full; nothing was damaged, so free some space and start the node again", path)
 	case errors.Is(err, syscall.EROFS):
-		return fmt.Errorf("the file system of %s is read-only; remount it read-write, or copy the data directory to a writable file system and name the copy with --data DIR", path)
+		return fmt.Errorf("the file system of %s is read-only; remount it read-write, or copy the data directory to a writable file system and pass the copy's path with --data DIR", path)
 	case errors.Is(err, syscall.EIO):
 		return fmt.Errorf("the data directory cannot be used: %w; check the disk and its mount, then start the node again", err)
 	case errors.Is(err, syscall.ENOTDIR):

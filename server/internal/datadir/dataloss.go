@@ -90,9 +90,9 @@ func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, clusterID s
 		advice += fmt.Sprintf(". Otherwise use another node's data or a backup, because the open database could not be saved (%v)", err)
 	case !standalone: // rely on the caller's flag, because the peer list in node.json can be outdated
 		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside and let the node join again, provided that a majority of the nodes still have their data. "+
-			"If only a minority do, run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run), unless a rescue file is more recent. "+
+			"If only a minority still have their data, run `orrery cluster recover` on the node with the most recent data (compare the nodes with --dry-run), unless a rescue file is more recent. "+
 			"The most recent copy has the highest term, then the highest index. "+
-			"In that case, or if no node has its data, start a new cluster and run `orrery restore` with the most recent rescue file. Do not choose by file time. "+
+			"If a rescue file is the most recent copy, or if no node has its data, start a new cluster and run `orrery restore` with the most recent rescue file. Do not choose by file time. "+
 			"This node's rescue file has term %d, index %d and was saved to %s", term, index, path)
 	default:
 		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside, start the node, and run `orrery restore %s`; that backup was just saved from the open database", path)

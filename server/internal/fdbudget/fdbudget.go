@@ -82,7 +82,7 @@ func Compute(ctx context.Context, b *memory.Budget, requested int, log *slog.Log
 		log.WarnContext(ctx, "--max-connections was lowered to fit the limit on open files; raise that limit with `ulimit -n` or LimitNOFILE=",
 			append(attrs, slog.Int("requested", desired))...)
 	case l.MaxClientConns < desired:
-		log.InfoContext(ctx, "the limit on open files determines the number of connections; raise it with `ulimit -n` or LimitNOFILE= to allow more", attrs...)
+		log.InfoContext(ctx, "the limit on open files determines the number of connections; to allow more connections, raise that limit with `ulimit -n` or LimitNOFILE=", attrs...)
 	}
 	return l, nil
 }

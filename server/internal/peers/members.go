@@ -73,7 +73,7 @@ func (n *Network) SyncMembersLoop(ctx context.Context) error {
 		n.cfg.OnMembersSynced()
 		if len(nodes) > 0 && n.cfg.BootstrapExpect == 1 && !warned {
 			warned = true
-			n.cfg.Log.WarnContext(ctx, "replace --bootstrap-expect 1 with --join now that the cluster has other nodes; if this node loses its data while they are unreachable, it starts a second cluster")
+			n.cfg.Log.WarnContext(ctx, "replace --bootstrap-expect 1 with --join now that the cluster has other nodes; otherwise, this node will start a second cluster if it loses its data while the other nodes are unreachable")
 		}
 		if err := n.writeMembersToIdentityFile(nodes); isOutOfDescriptors(err) {
 			n.cfg.Log.WarnContext(ctx, "node.json could not be updated; retrying", obs.Err(err))

@@ -106,13 +106,13 @@ func (n *Network) admitPeerUnlessDataOutdated(node, address string) bool {
 // argument is the time since the node started looking for other nodes.
 func (n *Network) bootstrapDelayReason(waited time.Duration) string {
 	if peer, ok := n.addressClaim.recentClaimant(); ok {
-		return fmt.Sprintf("cluster %s has a member at this address; contacting node %s at %s to join it", peer.ClusterID, peer.NodeID, peer.Address)
+		return fmt.Sprintf("cluster %s lists this node's address as a member; contacting node %s at %s to join that cluster", peer.ClusterID, peer.NodeID, peer.Address)
 	}
 	switch {
 	case !n.gossip.TriedAllSeeds():
 		return "looking for an existing cluster at the --join addresses"
 	case n.cfg.BootstrapExpect == 1 && waited < soloBootstrapDelay:
-		return fmt.Sprintf("listening for an existing cluster for %s before starting a new one", soloBootstrapDelay)
+		return fmt.Sprintf("waiting %s for an existing cluster to contact this node before starting a new cluster", soloBootstrapDelay)
 	}
 	return ""
 }
@@ -150,5 +150,5 @@ func (n *Network) checkSecondCluster() error {
 	}
 	return job.Errorf(job.Unavailable, "second_cluster", "this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",
 		peer.NodeID, peer.Address, peer.ExpectedNodeID, peer.ClusterID).
-		WithHint("to rejoin that cluster, note this node's jobs (`orrery job ls`), stop it, move its data directory aside and start it with --join %s and without --bootstrap-expect 1; to keep the new cluster, stop the other one", peer.Address)
+		WithHint("to rejoin that cluster, save a list of this node's jobs (`orrery job ls`), stop the node, move its data directory aside and start it with --join %s instead of --bootstrap-expect 1; to keep the new cluster, stop the old cluster", peer.Address)
 }

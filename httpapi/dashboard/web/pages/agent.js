@@ -30,7 +30,7 @@ function AgentDetails({ agent: a }) {
     ${a.pending_stop && ` · ${a.pending_stop.action} requested, ${formatCount(a.load?.held ?? 0, "job")} remaining`}
     ${a.pending_stop?.deadline && html`, deadline <${Time} at=${a.pending_stop.deadline} />`}`;
   return html`<${PageHeader} title=${a.id} note=${note}><${Actions} of=${agentActions(a)} /></>
-    ${a.load?.backoff && html`<p class="card why waiting">${a.load.backoff.reason ?? "This agent is in dispatch backoff and receives fewer jobs than it has slots."}</p>`}
+    ${a.load?.backoff && html`<p class="card why waiting">${a.load.backoff.reason ?? "Dispatch to this agent is backing off, so some of its slots stay empty."}</p>`}
     <div class="beside even">
       <${Card} title="Status">
         <${DetailList}

@@ -35,7 +35,7 @@ function BatchDetails({ batch: b }) {
             needs: "submit",
             call: { method: "POST", path: at + "/close" },
             cli: ["batch", "close", b.id],
-            done: `${name} closed. It will finish when its last job does.`,
+            done: `${name} closed. It will finish when all of its jobs have finished.`,
           },
           open && {
             label: "Cancel",

@@ -29,7 +29,7 @@ export async function editLimit(limit) {
     : {
         key: {
           type: "string",
-          description: "The key that jobs use. End it with * to match every key with that prefix.",
+          description: "The limit key that jobs specify. To match every key that starts with a prefix, enter the prefix followed by *.",
           examples: ["database", "tenant-*"],
         },
         ...body.properties,

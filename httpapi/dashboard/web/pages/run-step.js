@@ -107,7 +107,7 @@ function missingStepText(run, id, graph) {
   for (let node = find(id); node?.parent; node = find(node.parent)) {
     const parent = run.steps.find((s) => s.id === node?.parent);
     if (parent && (parent.items || parent.run) && !node.branch)
-      return `This step runs once in each iteration of ${parent.id}. Select that step to see its iterations.`;
+      return `This step runs once in each iteration of ${parent.id}. Select that loop step to see its iterations.`;
   }
   const needs = find(id)?.needs;
   return `This step has not started${needs?.length ? `. It depends on ${needs.join(", ")}` : ""}.`;

@@ -146,7 +146,7 @@ func waitForPreviousAgent(a *agent.Agent, pool *supervise.Pool, log *slog.Logger
 	// agent connects, it reports that it has no attempts. The cluster then immediately dispatches
 	// the earlier agent's jobs again. The old programs must have exited by then.
 	if !pool.Claim(strings.Join(append(a.Addrs(), a.Namespace(), a.ID()), " "), previousAgentTimeout) {
-		log.Warn("another agent with this ID, or one of its programs, is still running on this machine; give each agent a unique ID", "agent", a.ID())
+		log.Warn("another agent with this ID is still running on this machine, or has left a program running; give each agent a unique ID", "agent", a.ID())
 	}
 }
 

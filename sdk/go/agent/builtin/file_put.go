@@ -115,7 +115,7 @@ func (p *filePutPayload) normalizeAndParseMode() (fs.FileMode, error) {
 	}
 	p.SHA256 = strings.ToLower(p.SHA256)
 	if p.Offset < 0 || p.Offset+int64(len(p.Data)) > *p.Size {
-		return 0, badPayloadError("has an offset or data outside the file's size")
+		return 0, badPayloadError("has a negative offset, or data that extends past the file size given in \"size\"")
 	}
 	mode := fs.FileMode(0)
 	for _, c := range p.Mode {

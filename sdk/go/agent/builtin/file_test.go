@@ -96,7 +96,7 @@ func TestFileChunkedTransfer(t *testing.T) {
 	if all, _ := os.ReadDir(filepath.Join(jail, "a")); len(all) != 1 {
 		t.Errorf("got directory entries %v, want only the uploaded file", all)
 	}
-	assertFailure(t, n.runJob("file.put", part(90, data)), "bad_payload", "outside the file's size")
+	assertFailure(t, n.runJob("file.put", part(90, data)), "bad_payload", "extends past the file size")
 	assertFailure(t, n.runJob("file.put", `{"path":"x","offset":5,"data":"y"}`), "bad_payload", "of the whole file")
 	assertFailure(t, n.runJob("file.put", `{"path":"x","data":"y","data_sha256":"00"}`), "checksum", "data_sha256")
 	assertFailure(t, n.runJob("file.put", `{"path":"x","data":"y","mode":"u+s"}`), "bad_payload", "644")

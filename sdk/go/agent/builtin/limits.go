@@ -46,7 +46,7 @@ func ParseLimits(values map[string]string) (Limits, error) {
 	var l Limits
 	b, err := json.Marshal(fields)
 	if err != nil {
-		return l, errors.New("the limits cpus, processes and open_files must be numbers")
+		return l, errors.New("the values of cpus, processes and open_files must be numbers")
 	}
 	if err = decodeStrict(b, &l); err == nil {
 		err = l.validate()

@@ -119,7 +119,7 @@ func (s *serviceHandler) run(ctx context.Context, j *agent.Job[job.JSON], action
 		return nil, systemdError(unit, err)
 	}
 	if result != "" && result != "done" {
-		return nil, newHandlerError("service", "%s of %s finished with result %q and the unit is %s (%s); "+
+		return nil, newHandlerError("service", "%s of %s finished with result %q, and the unit's state is %s (%s); "+
 			"run `journalctl -u %s` on the machine for details", action, unit, result, st.Active, st.Result, unit)
 	}
 	return st, nil

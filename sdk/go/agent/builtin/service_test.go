@@ -178,7 +178,7 @@ func TestService(t *testing.T) {
 		}
 	}
 	for _, tt := range []struct{ typ, unit, kind, words string }{
-		{"start", "broken", "service", `finished with result "failed" and the unit is failed (exit-code)`},
+		{"start", "broken", "service", `finished with result "failed", and the unit's state is failed (exit-code)`},
 		{"reload", "nginx", "not_allowed", "polkit"},
 		{"start", "bad", "not_found", "unit bad.service does not exist"},
 		{"status", "bad", "not_found", "unit bad.service does not exist"},

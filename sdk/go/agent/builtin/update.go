@@ -135,7 +135,7 @@ func (u *updateHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*updat
 		return r, nil
 	}
 	if fileHasContent(updater.RejectedVersionPath(path), program) {
-		return nil, agent.Permanent(newHandlerError("rolled_back", "this version was rolled back on this agent because it did not connect in time; "+
+		return nil, agent.Permanent(newHandlerError("rolled_back", "this version was rolled back on this agent because it did not connect to the cluster in time after the update; "+
 			"the rejected executable is at %s", updater.RejectedVersionPath(path)))
 	}
 	if err := writeExecutable(updater.NextVersionPath(path), program); err != nil {

@@ -60,7 +60,7 @@ func TestUpdate(t *testing.T) {
 	update := func(name string) jobOutcome { return n.runJob("agent.update", `{"url":"`+server.URL+`/`+name+`"}`) }
 	assertFailure(t, update("forged"), "signature", "does not match this agent's update key")
 	assertFailure(t, update("unsigned"), "status", "404")
-	assertFailure(t, update("v0"), "rolled_back", "did not connect in time")
+	assertFailure(t, update("v0"), "rolled_back", "did not connect to the cluster in time")
 	assertFailure(t, n.runJob("agent.update", `{}`), "bad_payload", "the URL of the new version")
 	assertFailure(t, n.runJob("agent.update", `{"url":"http://127.0.0.1:1/x"}`), "not_allowed", "public")
 	if !decodeResult[updateResult](t, update("v1")).Running {

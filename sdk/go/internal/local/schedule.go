@@ -60,7 +60,7 @@ func (s *schedule) nextFireTime() job.Time {
 
 // dueTicks returns the unprocessed ticks that are due at now.
 func (s *schedule) dueTicks(now job.Time) []model.Tick {
-	const reason = "the tick was due before the agent stored the schedule in its current outbox directory, so the agent has no record of whether it ran"
+	const reason = "the agent has no record of whether this tick ran, because the tick was due before the schedule was stored in the agent's current outbox directory"
 	if before := due.SummarizeSkippedTicks(s.cronRule, s.decidedThrough(), s.ReceivedAt, job.TickUnknown, reason); before != nil {
 		return before
 	}
@@ -79,7 +79,7 @@ func (s *schedule) dueTicks(now job.Time) []model.Tick {
 func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
 	for _, t := range s.dueTicks(now) {
 		if r.diskQuotaExceeded() {
-			return fmt.Errorf("unreported ticks have filled the outbox's limit of %d bytes", r.cfg.MaxTickBytes)
+			return fmt.Errorf("the outbox is full: ticks not yet reported to the cluster have reached the limit of %d bytes", r.cfg.MaxTickBytes)
 		}
 		if t.Action.Fires() && len(s.unfinishedTicks) > 0 {
 			r.applyOverlapPolicy(s, &t)

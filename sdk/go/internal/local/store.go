@@ -95,7 +95,7 @@ func (r *Runner) saveTick(e *tickEntry) error {
 // still report it to the cluster.
 func (r *Runner) saveTickOrWarn(e *tickEntry) {
 	if err := r.saveTick(e); err != nil {
-		r.cfg.Log.Warn("cannot write a tick's outcome to disk; it will be lost if the agent exits before reporting it",
+		r.cfg.Log.Warn("cannot write a tick's outcome to disk; the outcome will be lost if the agent exits before reporting it",
 			"schedule", e.schedule.Row.Name, "error", err)
 	}
 }
