@@ -55,6 +55,7 @@ func (at position) fail(err *Error) {
 // noteExit cancels the current scope if r comes from a succeed step.
 func (at position) noteExit(r result) {
 	if r.exit {
+		r.err = nil // an error that the step caught does not belong to the enclosing step
 		at.scope.exit, at.scope.stop = cmp.Or(at.scope.exit, &r), cancel
 	}
 }
