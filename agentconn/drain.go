@@ -19,6 +19,19 @@ func (h *Hub) SetDraining(on bool) {
 	}
 }
 
+// RejectAgentsOfSecondCluster is like SetDraining(true), but cannot be reversed. It is for a node
+// that runs as a second cluster, whose agents are needed by the original cluster. Agents receive
+// the reason, which must not be empty. Repeated calls have no effect.
+func (h *Hub) RejectAgentsOfSecondCluster(reason string) {
+	h.mu.Lock()
+	first := h.secondClusterReason == ""
+	h.secondClusterReason = reason
+	h.mu.Unlock()
+	if first {
+		h.disconnectAll("drain", "the node has started a second cluster")
+	}
+}
+
 // disconnectAll starts a graceful close of every session and asks the agents to reconnect to
 // another node.
 func (h *Hub) disconnectAll(code, reason string) {

@@ -130,6 +130,8 @@ type Hub struct {
 	mu        sync.RWMutex
 	runCalled bool
 	running   bool
+	// secondClusterReason is set by RejectAgentsOfSecondCluster.
+	secondClusterReason string
 	// draining is set while agents are redirected to other nodes. announcedNodeURLs are the URLs
 	// that BroadcastNodeURLsIfChanged last sent.
 	draining          bool
@@ -249,11 +251,11 @@ func (h *Hub) listSessions() []*session {
 }
 
 // startSession registers a new connection and starts its reader. It returns false if the hub is not
-// running or is draining.
+// running or is sending its agents to other nodes.
 func (h *Hub) startSession(ctx context.Context, s *session) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.running || h.draining {
+	if !h.running || h.draining || h.secondClusterReason != "" {
 		return false
 	}
 	h.sessions[s] = struct{}{}
@@ -289,6 +291,8 @@ func (h *Hub) upgradeRejectionReason() (code, reason string) {
 	switch {
 	case !h.running:
 		return "shutting_down", "this node is not accepting agents right now; use another node, or try again in a few seconds"
+	case h.secondClusterReason != "":
+		return "second_cluster", h.secondClusterReason + "; use another node"
 	case h.draining:
 		return "draining", "this node is being drained and is not accepting agents; use " + h.otherNodeHintText()
 	case len(h.sessions) >= h.cfg.MaxSessions:

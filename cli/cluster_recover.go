@@ -24,7 +24,8 @@ func newClusterRecoverCmd(a *app) *cobra.Command {
 		Short: "Recover a cluster from one node's data after losing quorum or the Raft log",
 		Long: `Create a new cluster from the data directory of one stopped node. Use this command when a
 majority of the nodes is permanently lost, or when no node can start because its log is
-missing or damaged. It also works for a single node and for "orrery dev".
+missing or damaged. It also works for a single node and for "orrery dev". On a node that
+reports second_cluster, it keeps that node's cluster and lets it accept writes again.
 
 If the lost nodes can come back, start them instead, and nothing is lost. Recovery loses
 any changes that this node does not have. It deletes no data: files that it cannot use are

@@ -43,8 +43,10 @@ transit. /docs/operations/security explains both, and how to terminate TLS at a 
 For high availability, run several nodes with --cluster and the same cluster key file. Three
 nodes tolerate one failure, and five tolerate two. Start the initial nodes with
 --bootstrap-expect set to the number of initial nodes, and list them all in --join. Start
-later nodes with --join but without --bootstrap-expect. You can keep both flags across
-restarts: a node with an empty data directory rejoins the cluster and replaces its old ID.
+later nodes with --join but without --bootstrap-expect. You can keep these flags
+permanently: a node with an empty data directory rejoins the cluster and replaces its old ID.
+The exception is --bootstrap-expect 1, which is only for the first start. Replace it with
+--join afterward, or the node may start a second cluster if it loses its data.
 To grow a single node into a cluster, restart it with --cluster and --join.
 
 You can also set each flag with an environment variable, such as ORRERY_HTTP_ADVERTISE for

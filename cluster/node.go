@@ -246,6 +246,8 @@ type Status struct {
 	// JoinPendingReason explains why this node has not finished joining the cluster. It is "" once
 	// the node has joined.
 	JoinPendingReason string `json:"joining,omitempty"`
+	// JoinRejection describes why this node's latest join request was rejected, or is "".
+	JoinRejection string `json:"join_rejection,omitempty"`
 }
 
 // Status returns the node's current status. Most fields are empty unless [Node.Run] is running.
@@ -283,6 +285,6 @@ func (n *Node) Status() Status {
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		st.Servers = append(st.Servers, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
-	st.JoinPendingReason = n.membership.JoinPendingReason(st.Servers)
+	st.JoinPendingReason, st.JoinRejection = n.membership.JoinPendingReason(st.Servers), n.membership.JoinRejection()
 	return st
 }

@@ -186,7 +186,8 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 		return rec, err
 	}
 	// Clear the state that refers to the former cluster.
-	if err := errors.Join(n.logStore.Set(logstore.KeyRemovedFromCluster, nil), n.logStore.SetUint64(logstore.KeyDiscardDatabase, 0), n.logStore.SetVoteFloor(logstore.Position{})); err != nil {
+	if err := errors.Join(n.logStore.Set(logstore.KeyRemovedFromCluster, nil), n.logStore.Set(logstore.KeyJoinPending, nil),
+		n.logStore.SetUint64(logstore.KeyDiscardDatabase, 0), n.logStore.SetVoteFloor(logstore.Position{})); err != nil {
 		return rec, err
 	}
 	n.log.WarnContext(ctx, "recovered this node as a single-node cluster; any changes that were committed after this node's last log entry are lost",

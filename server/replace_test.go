@@ -177,6 +177,16 @@ func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
 	n.clusterAddr = processtest.FreeAddr(t)
 	n.spawn(joinEnvFor(nodes[0]))
 	n.waitUntilUnready("orrery cluster remove " + old)
+
+	// A restart does not end the wait, but an established member becomes ready again.
+	for _, restarted := range []*testNode{n, nodes[0]} {
+		restarted.stop()
+		restarted.spawn(joinEnvFor(nodes[1]))
+		waitForNodesReady(t, restarted)
+	}
+	c.eventually("the established member is ready", nodes[0].probeReadyz)
+	n.waitUntilUnready("orrery cluster remove " + old)
+
 	if _, err := n.client.RemoveMember(timeoutContext(t), old, false); err != nil {
 		t.Fatal(err)
 	}
@@ -223,6 +233,7 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 	newcomer := c.addNodes(1)[0]
 	newcomer.spawn(joinEnvFor(bootstrapNode))
 	newcomer.waitForOutput("this node has started a new cluster")
+	newcomer.waitUntilUnready("rejected the join request and reported: this node has started a new cluster")
 	bootstrapNode.waitUntilUnready("second_cluster")
 	newcomer.Kill()
 
@@ -471,12 +482,30 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	first.waitForOutput("this data directory is a copy from before node")
 	<-first.Exited
 
+	// The copy must not run again, even if no other node is there to detect it.
+	for _, n := range nodes[1:] {
+		n.Kill()
+	}
+	first.spawn(joinEnvFor(nodes...))
+	first.waitForOutput("this data directory is a copy from before node")
+	<-first.Exited
+	for _, n := range nodes[1:] {
+		n.spawn(joinEnvFor(nodes...))
+	}
+
 	// Follow the advice in the message: wipe the node and let it join the cluster.
 	first.killAndWipeData()
 	first.spawn(joinEnvFor(nodes...))
 	c.eventually("ready", first.probeReadyz)
 	c.waitForAgreement(3, nodes...)
 	first.waitForJob(3)
+
+	// Follow the other advice: keep the copy as a separate cluster.
+	separate := c.addNodes(1)[0]
+	separate.dataDir = old
+	recoverDataDir(t, old)
+	separate.spawn()
+	c.eventually("the recovered copy is ready", separate.probeReadyz)
 }
 
 // A node that starts from an old copy of its data directory can run as a one-node cluster and admit

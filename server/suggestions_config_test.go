@@ -219,10 +219,10 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.stop(n)
 			return n.stderr.String()
 		}, "different cluster key", suggestRestartWithEnv(`all nodes need the same key file`)},
-		{"second cluster kept", 3, true, provokeSecondCluster, "this node has started a new cluster", suggestion{`to keep the new cluster, stop the old cluster`, func(in *incident, _ []string) {
-			in.stop(in.nodes[1:]...)
+		{"second cluster kept", 3, true, provokeSecondCluster, "this node has started a new cluster", suggestion{"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it and start it again", func(in *incident, _ []string) {
+			in.stop(in.nodes...)
 			in.nodes = in.nodes[:1]
-			in.nodes[0].testCluster.eventually("ready", in.nodes[0].probeReadyz)
+			in.recoverNode(in.nodes[0])
 		}}},
 		{"member of another cluster", 3, true, provokeForeignMember, "another cluster", suggestion{`then move that node's data directory aside`, func(in *incident, _ []string) {
 			in.rejoin(in.nodes[3], in.nodes[0])

@@ -60,10 +60,13 @@ func (s *Server) openDataDir(ctx context.Context) (err error) {
 		s.log.WarnContext(ctx, "found a rescue file, which may be more recent than every node's data; compare its term and index with those of the nodes before you recover or restore",
 			obs.Path(f.Path), obs.Term(f.Term), obs.LogIndex(f.Index))
 	}
-	if s.dataDir, err = datadir.Open(s.cfg.Data, s.cfg.Version); err == nil && s.dataDir.IsNew() {
+	if s.dataDir, err = datadir.Open(s.cfg.Data, s.cfg.Version); err != nil {
+		return err
+	}
+	if s.dataDir.IsNew() {
 		s.log.InfoContext(ctx, "the data directory is empty, so this is a new node; if it should have data, stop the node and check that its volume is mounted", obs.Path(s.dataDir.Path()))
 	}
-	return err
+	return peers.CheckDataDir(s.dataDir, s.isStandalone())
 }
 
 // openStateMachine opens the database and registers the runtime and process metrics.
@@ -142,7 +145,7 @@ func (s *Server) openPeerNetwork() (err error) {
 		HTTPURL:         func() string { return s.advertisedURL },
 		IsDraining:      s.draining.Load,
 		SetDraining:     s.setDraining,
-		OnMembersSynced: func() { s.agentHub.BroadcastNodeURLsIfChanged() },
+		OnMembersSynced: s.redirectAgents,
 		MaxHandshakes:   s.socketLimits.MaxClusterHandshakes,
 		Reloader:        s.configReloader,
 		Log:             s.log,
@@ -203,7 +206,24 @@ func (s *Server) openAgentHub(context.Context) error {
 		Registerer:  s.metricsRegistry,
 	}))
 	s.agentRelay.Bind(s.agentHub, s.scheduler)
+	s.rejectAgentsIfSecondCluster()
 	return nil
+}
+
+// redirectAgents sends agents the current node URLs, and disconnects the agents if they must use
+// another node.
+func (s *Server) redirectAgents() {
+	s.agentHub.BroadcastNodeURLsIfChanged()
+	s.rejectAgentsIfSecondCluster()
+}
+
+func (s *Server) rejectAgentsIfSecondCluster() {
+	if s.peerNetwork == nil {
+		return
+	}
+	if err := s.peerNetwork.CheckSecondCluster(); err != nil {
+		s.agentHub.RejectAgentsOfSecondCluster(err.Error())
+	}
 }
 
 // nodeURLsForAgents returns the API URLs of all nodes that accept agents, starting with this node's.

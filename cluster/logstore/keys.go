@@ -23,6 +23,9 @@ var (
 	KeyNodeID = []byte("OrreryNode")
 	// KeyWasMember is set when this node first appears in the cluster's configuration.
 	KeyWasMember = []byte("OrreryMember")
+	// KeyJoinPending holds the reason why this node has not finished joining its cluster. It is
+	// empty once the node has joined.
+	KeyJoinPending = []byte("OrreryJoinPending")
 	// KeyRemovedFromCluster holds the ID of the cluster that removed this node.
 	KeyRemovedFromCluster = []byte("OrreryRemoved")
 	// KeyHighestMarkerIndex holds the highest snapshot marker index that this node's database has

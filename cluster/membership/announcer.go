@@ -72,6 +72,11 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), ErrDuplicateID)
 	}
 	an.reportSecondGroup(ctx)
+	if s, member := FindServer(Servers(an.raft), an.manager.cfg.ID); member && !s.Voter && an.manager.storedJoinPendingReason.Load() == nil {
+		if err := an.manager.setJoinPendingReason(reasonNotVoter); err != nil {
+			return err
+		}
+	}
 	reason := an.announceReason()
 	if reason == "" {
 		if an.lastLogged.message != "" {
@@ -135,9 +140,6 @@ func (an *announcer) announceReason() string {
 		an.leaderLastSeenAt = time.Now()
 	}
 	s, member := FindServer(Servers(an.raft), m.cfg.ID)
-	if member && !s.Voter {
-		m.storedJoinPendingReason.CompareAndSwap(nil, new(reasonNotVoter))
-	}
 	switch {
 	case !member:
 		return "it is not a member yet"
@@ -163,18 +165,18 @@ func (an *announcer) announce(ctx context.Context, announceReason string) error 
 	reason := "no other node is known; specify one with --join"
 	for _, id := range an.nodesToAsk() {
 		timeoutCtx, cancel := context.WithTimeout(ctx, announceTimeout)
-		r, err := peers.CallJSON[JoinReply](timeoutCtx, m.cfg.Peers, id, MethodJoin, j)
+		r, err := an.sendJoinRequest(timeoutCtx, id, j)
 		cancel()
 		switch {
 		case err == nil:
-			an.handleJoinReply(ctx, r)
-			return nil
+			return an.handleJoinReply(ctx, r)
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // this node is shutting down
 		}
 		if fatal := an.fatalJoinError(j, err); fatal != nil {
 			return fatal
 		}
+		an.recordRejection(id, err)
 		reason = fmt.Sprintf("the request to node %s failed: %s", id, errorWithHint(err))
 	}
 	if an.shouldLog(announceReason + reason) {
@@ -183,24 +185,43 @@ func (an *announcer) announce(ctx context.Context, announceReason string) error 
 	return nil
 }
 
+// sendJoinRequest sends j to the node with the given ID, which may be this node.
+func (an *announcer) sendJoinRequest(ctx context.Context, id string, j JoinRequest) (JoinReply, error) {
+	m := an.manager
+	if id == m.cfg.ID {
+		return m.handleJoin(ctx, j)
+	}
+	return peers.CallJSON[JoinReply](ctx, m.cfg.Peers, id, MethodJoin, j)
+}
+
+// recordRejection updates JoinRejection if err is a response from the node with the given ID. It
+// ignores network errors.
+func (an *announcer) recordRejection(id string, err error) {
+	switch _, responded := errors.AsType[*job.Error](err); {
+	case errors.Is(err, job.ErrNotLeader):
+		an.manager.joinRejection.Store(new("node " + id + " is running, but its cluster has no leader to admit this node; start any members that are stopped; " +
+			"if a majority of the members have lost their data, empty nodes cannot replace them: see `orrery cluster recover --help` and /docs/operations/disaster-recovery"))
+	case responded:
+		an.manager.joinRejection.Store(new(fmt.Sprintf("node %s rejected the join request and reported: %s", id, errorWithHint(err))))
+	}
+}
+
 // handleJoinReply handles the leader's reply. A joining node repeats its request until the reply
 // has no PendingReason.
-func (an *announcer) handleJoinReply(ctx context.Context, reply JoinReply) {
+func (an *announcer) handleJoinReply(ctx context.Context, reply JoinReply) error {
 	m := an.manager
+	m.joinRejection.Store(nil)
 	switch {
 	case reply.Voter && m.storedJoinPendingReason.Load() == nil:
 		an.nextAnnounceAt = time.Now().Add(reannounceDelayAfterJoin)
 		if an.shouldLog("admitted by " + reply.LeaderID) {
 			m.log.InfoContext(ctx, "the leader has admitted this node; waiting for log entries", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID))
 		}
-	case reply.PendingReason == "":
-		m.storedJoinPendingReason.Store(nil)
-	default:
-		m.storedJoinPendingReason.Store(&reply.PendingReason)
-		if an.shouldLog(reply.PendingReason) {
-			m.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID), obs.Reason(reply.PendingReason))
-		}
+		return nil
+	case reply.PendingReason != "" && an.shouldLog(reply.PendingReason):
+		m.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID), obs.Reason(reply.PendingReason))
 	}
+	return m.setJoinPendingReason(reply.PendingReason)
 }
 
 func (an *announcer) joinRequest() (JoinRequest, error) {
@@ -216,6 +237,9 @@ func (an *announcer) joinRequest() (JoinRequest, error) {
 // local configuration, then the seed nodes.
 func (an *announcer) nodesToAsk() (ids []string) {
 	m := an.manager
+	if m.node.IsLeader() {
+		return []string{m.cfg.ID} // a node can be elected before it has finished joining, and may be the only member left
+	}
 	add := func(id string) {
 		if id != "" && id != m.cfg.ID && !slices.Contains(ids, id) {
 			ids = append(ids, id)

@@ -32,6 +32,7 @@ const (
 type Conflicts struct {
 	log           *slog.Logger
 	sawOlderClone atomic.Bool
+	permanent     atomic.Pointer[string] // see RecordPermanent
 
 	mu                    sync.Mutex
 	lastSeenByDescription map[string]time.Time
@@ -76,6 +77,13 @@ func (c *Conflicts) RecordClone(node, address, other string, older bool) {
 	}
 }
 
+// RecordPermanent records a conflict that does not expire. Only the first call has an effect.
+func (c *Conflicts) RecordPermanent(description string) {
+	if c.permanent.CompareAndSwap(nil, &description) {
+		c.log.Error("cluster conflict", obs.Reason(description))
+	}
+}
+
 // HasOlderClone reports whether this node has had contact with an older process that has its ID.
 func (c *Conflicts) HasOlderClone() bool { return c.sawOlderClone.Load() }
 
@@ -93,7 +101,7 @@ func (c *Conflicts) add(description string) {
 	}
 }
 
-// List returns a sorted list with one description for each current conflict. Each description
+// List returns a list with one description for each current conflict. Each description
 // includes advice on resolving the conflict.
 func (c *Conflicts) List() []string {
 	c.mu.Lock()
@@ -102,6 +110,9 @@ func (c *Conflicts) List() []string {
 	list := slices.Sorted(maps.Keys(c.lastSeenByDescription))
 	for i, description := range list {
 		list[i] = fmt.Sprintf("%s (last seen %s ago; this report expires after %s)", description, time.Since(c.lastSeenByDescription[description]).Round(time.Second), conflictTTL)
+	}
+	if description := c.permanent.Load(); description != nil {
+		list = slices.Insert(list, 0, *description)
 	}
 	return list
 }

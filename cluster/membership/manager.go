@@ -105,11 +105,22 @@ type Manager struct {
 	peerHealth              atomic.Pointer[peerHealth] // nil unless this node is the leader
 	instanceID              string                     // random; see StatusReport.ProcessInstanceID
 	storedJoinPendingReason atomic.Pointer[string]     // see JoinPendingReason; nil once this node has joined
+	joinRejection           atomic.Pointer[string]     // see JoinRejection
 }
 
 // New returns a Manager. It starts no goroutines.
 func New(cfg Config) *Manager {
-	return &Manager{cfg: cfg, node: cfg.Node, log: cfg.Log, configChangeLock: make(chan struct{}, 1), instanceID: rand.Text()}
+	m := &Manager{cfg: cfg, node: cfg.Node, log: cfg.Log, configChangeLock: make(chan struct{}, 1), instanceID: rand.Text()}
+	if cfg.Peers == nil {
+		return m
+	}
+	// If the record is unreadable, assume that the node is still joining and let the leader decide.
+	if reason, err := cfg.LogStore.StringOrEmpty(logstore.KeyJoinPending); err != nil {
+		m.storedJoinPendingReason.Store(new(err.Error()))
+	} else if reason != "" {
+		m.storedJoinPendingReason.Store(&reason)
+	}
+	return m
 }
 
 func (m *Manager) localStatusReport() StatusReport {
@@ -128,6 +139,33 @@ func (m *Manager) JoinPendingReason(servers []api.Server) string {
 	}
 	if s, _ := FindServer(servers, m.cfg.ID); !s.Voter {
 		return reasonNotVoter
+	}
+	return ""
+}
+
+// setJoinPendingReason changes the result of JoinPendingReason. The reason is stored on disk,
+// because a restart does not make it safe to replace the next node. Only the announcer calls it.
+func (m *Manager) setJoinPendingReason(reason string) error {
+	if old := m.storedJoinPendingReason.Load(); old == nil && reason == "" || old != nil && *old == reason {
+		return nil
+	}
+	if reason != "" {
+		m.storedJoinPendingReason.Store(&reason)
+	}
+	if err := m.cfg.LogStore.Set(logstore.KeyJoinPending, []byte(reason)); err != nil {
+		return err
+	}
+	if reason == "" {
+		m.storedJoinPendingReason.Store(nil)
+	}
+	return nil
+}
+
+// JoinRejection describes the latest rejection of a join request from this node, with advice for
+// the operator. It returns "" if there was none, or if a later request was accepted.
+func (m *Manager) JoinRejection() string {
+	if rejection := m.joinRejection.Load(); rejection != nil {
+		return *rejection
 	}
 	return ""
 }

@@ -191,6 +191,9 @@ func (h *Handler) noDatabaseError(st *cluster.Status) error {
 	case st.AwaitingLostDatabase:
 		return job.Errorf(job.Unavailable, "database_lost", "this node has lost its database and is waiting for a copy from the leader").
 			WithHint(remedy.AwaitingDatabaseAdvice)
+	case st.JoinRejection != "":
+		return job.Errorf(job.Unavailable, "no_cluster", "this node has not joined a cluster yet: %s", st.JoinRejection).
+			WithHint("resolve the problem on that node or its cluster; this node keeps trying to join")
 	}
 	return job.Errorf(job.Unavailable, "no_cluster", "this node has not joined a cluster yet: %s", cmp.Or(h.bootstrapMessage(), "waiting for the other nodes")).
 		WithHint("start the other nodes, and see this node's log for details")

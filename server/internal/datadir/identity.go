@@ -32,6 +32,11 @@ type nodeIdentity struct {
 	// SeenMemberIDs are the IDs of all other nodes that this node has ever seen as members. The
 	// list includes former members.
 	SeenMemberIDs []string `json:"members,omitempty"`
+	// SplitBrain is set once the node has found that it runs alongside the real cluster.
+	SplitBrain *SplitBrain `json:"split_brain,omitempty"`
+	// DismissedClusterIDs are the clusters that were named in SplitBrain when the operator chose to
+	// keep this node's data by recovering it.
+	DismissedClusterIDs []string `json:"dismissed_clusters,omitempty"`
 	// WriterVersion is the version of the program that wrote the file.
 	WriterVersion string `json:"version"`
 }
@@ -100,11 +105,15 @@ func (d *Dir) ClusterMismatchMessage(database string) string {
 	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.identity.ClusterID, database)
 }
 
-// LeaveCluster clears the cluster ID and the list of members.
+// LeaveCluster clears the cluster ID and the list of members. It also clears the SplitBrain record,
+// and dismisses the cluster that the record names.
 func (d *Dir) LeaveCluster() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.identity.ClusterID, d.identity.PeerAddresses, d.identity.SeenMemberIDs = "", nil, nil
+	if s := d.identity.SplitBrain; s != nil {
+		d.identity.DismissedClusterIDs = append(d.identity.DismissedClusterIDs, s.ClusterID)
+	}
+	d.identity.ClusterID, d.identity.PeerAddresses, d.identity.SeenMemberIDs, d.identity.SplitBrain = "", nil, nil, nil
 	return d.saveIdentity()
 }
 

@@ -55,8 +55,8 @@ func (n *Network) SyncMembersLoop(ctx context.Context) error {
 	var linked []string
 	warned := false
 	for {
-		if err := n.outdatedDataDirErr.Load(); err != nil {
-			return *err
+		if err := CheckDataDir(n.cfg.DataDir, false); err != nil {
+			return err
 		}
 		nodes := n.PeerIDs()
 		for _, id := range nodes {

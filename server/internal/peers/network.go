@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -81,7 +80,6 @@ type Network struct {
 	raftTransport           *transport.Transport
 	identityConflictTracker *membership.Conflicts
 	openedAt                time.Time
-	outdatedDataDirErr      atomic.Pointer[error] // see admitPeerUnlessDataOutdated
 	addressClaim            addressClaim
 }
 
@@ -346,4 +344,6 @@ func explainJoinError(addr string, err error) error {
 func (n *Network) UpdateGossipMeta() { n.gossip.UpdateMeta() }
 
 // BootstrapStatus describes why this node does not belong to a cluster yet.
-func (n *Network) BootstrapStatus() string { return n.bootstrapper.WaitReason() }
+func (n *Network) BootstrapStatus() string {
+	return cmp.Or(n.bootstrapper.WaitReason(), n.raftNode.Status().JoinRejection)
+}

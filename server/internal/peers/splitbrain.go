@@ -8,7 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/port"
+	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
 // This file keeps a node from running as a second cluster alongside the real cluster. A node is at
@@ -65,6 +67,7 @@ func (n *Network) onPeerMismatch(peer port.PeerMismatch) {
 	}
 	if peer.ExpectedNodeID != "" {
 		n.addressClaim.set(peer)
+		n.detectSecondCluster()
 	}
 	if ownClusterID == "" {
 		n.gossip.JoinInBackground(peer.Address)
@@ -96,9 +99,7 @@ func (n *Network) admitPeerUnlessDataOutdated(node, address string) bool {
 	if len(servers) > 1 || servers[0].ID != n.localNodeID {
 		return true
 	}
-	err := fmt.Errorf("this data directory is a copy from before node %s at %s joined the cluster; "+
-		"any jobs that this node has accepted since it started exist only here; %s", node, address, remedy.RejoinAdvice)
-	n.outdatedDataDirErr.Store(&err)
+	n.recordSplitBrain(datadir.SplitBrain{NodeID: node, Address: address, ClusterID: n.storedOrPendingClusterID(), OutdatedCopy: true})
 	return false
 }
 
@@ -118,7 +119,7 @@ func (n *Network) bootstrapDelayReason(waited time.Duration) string {
 }
 
 // CheckSplitBrain returns an error if this node may be running as a second cluster alongside the
-// real cluster. The check applies only while this node is the only member of its cluster.
+// real cluster. The problem is detected only while this node is the only member of its cluster.
 func (n *Network) CheckSplitBrain() error {
 	// The order of the next two checks matters. First check that the search for clones has
 	// finished, and then check whether it found a clone. In the opposite order, a clone that was
@@ -129,26 +130,71 @@ func (n *Network) CheckSplitBrain() error {
 	if n.identityConflictTracker.HasOlderClone() && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").WithHint("use the other node")
 	}
-	if err := n.outdatedDataDirErr.Load(); err != nil {
-		return job.Errorf(job.Unavailable, "second_cluster", "%s", *err)
-	}
-	return n.checkSecondCluster()
+	return n.CheckSecondCluster()
 }
 
-// checkSecondCluster returns an error if this node has formed its own cluster at an address where
+// CheckSecondCluster returns an error if this node has ever found that it runs alongside the real
+// cluster. The finding is stored in the data directory, and only a recovery clears it. The real
+// cluster's silence proves nothing: it may be down, or may have removed the member that it expected
+// at this address.
+func (n *Network) CheckSecondCluster() error {
+	n.detectSecondCluster()
+	evidence, found := n.cfg.DataDir.SplitBrain()
+	if !found {
+		return nil
+	}
+	problem, advice := describeSplitBrain(evidence)
+	n.identityConflictTracker.RecordPermanent(problem + "; " + advice)
+	return job.Errorf(job.Unavailable, "second_cluster", "%s", problem).WithHint("%s", advice)
+}
+
+// detectSecondCluster records whether this node has formed its own cluster at an address where
 // another cluster expects a member. This can happen after the node is started with an empty data
 // directory, in two ways:
 //   - The node was started without --cluster.
 //   - The other cluster was unreachable when the node started.
-func (n *Network) checkSecondCluster() error {
+//
+// A cluster with more members is exempt. It may have been rebuilt on the same addresses, and a
+// leftover node of its predecessor must not stop it.
+func (n *Network) detectSecondCluster() {
 	peer, ok := n.addressClaim.recentClaimant()
 	if !ok {
+		return
+	}
+	if ownClusterID := n.storedOrPendingClusterID(); ownClusterID == "" || ownClusterID == peer.ClusterID {
+		return
+	}
+	if servers := n.raftNode.Status().Servers; len(servers) == 1 && servers[0].ID == n.localNodeID {
+		n.recordSplitBrain(datadir.SplitBrain{NodeID: peer.NodeID, Address: peer.Address, ClusterID: peer.ClusterID, ExpectedNodeID: peer.ExpectedNodeID})
+	}
+}
+
+func (n *Network) recordSplitBrain(evidence datadir.SplitBrain) {
+	if err := n.cfg.DataDir.RecordSplitBrain(evidence); err != nil {
+		n.cfg.Log.Warn("node.json could not be updated; retrying", obs.Err(err))
+	}
+}
+
+// CheckDataDir returns an error if a node must not run on dir because of a recorded split brain. An
+// outdated copy never runs. A second cluster runs so that the operator can read its jobs, but not
+// as a standalone node, which would accept writes.
+func CheckDataDir(dir *datadir.Dir, standalone bool) error {
+	evidence, found := dir.SplitBrain()
+	if !found || !evidence.OutdatedCopy && !standalone {
 		return nil
 	}
-	if ownClusterID := n.storedOrPendingClusterID(); ownClusterID == "" || ownClusterID == peer.ClusterID || len(n.PeerIDs()) > 0 {
-		return nil
+	problem, advice := describeSplitBrain(evidence)
+	return fmt.Errorf("%s; %s", problem, advice)
+}
+
+// describeSplitBrain returns a description of the evidence, and the operator's two ways out.
+func describeSplitBrain(s datadir.SplitBrain) (problem, advice string) {
+	if s.OutdatedCopy {
+		return fmt.Sprintf("this data directory is a copy from before node %s at %s joined the cluster; "+
+				"any jobs that this node has accepted since it started exist only here", s.NodeID, s.Address),
+			remedy.RejoinAdvice + "; to keep this copy as a separate cluster instead, run `orrery cluster recover` on it"
 	}
-	return job.Errorf(job.Unavailable, "second_cluster", "this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",
-		peer.NodeID, peer.Address, peer.ExpectedNodeID, peer.ClusterID).
-		WithHint("to rejoin that cluster, save a list of this node's jobs (`orrery job ls`), stop the node, move its data directory aside and start it with --join %s instead of --bootstrap-expect 1; to keep the new cluster, stop the old cluster", peer.Address)
+	return fmt.Sprintf("this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address", s.NodeID, s.Address, s.ExpectedNodeID, s.ClusterID),
+		fmt.Sprintf("to rejoin that cluster, save a list of this node's jobs (`orrery job ls`), stop the node, move its data directory aside and start it with --join %s instead of --bootstrap-expect 1; "+
+			"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it and start it again", s.Address)
 }
