@@ -68,7 +68,7 @@ type VoteRequest struct {
 
 // RetryRunRequest is the body of a request to retry a run.
 type RetryRunRequest struct {
-	Input any    `json:"input,omitempty" doc:"A replacement for the run's input. Completed steps keep their results. The input cannot change once the run has passed an approval step."`
+	Input any    `json:"input,omitempty" doc:"A replacement for the run's input. Completed steps keep their results. The input cannot change if the workflow contains an approval step or a workflow step."`
 	From  string `json:"from,omitempty" doc:"The ID of a step to run again even if it completed, together with all steps that follow it."`
 }
 

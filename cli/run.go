@@ -229,6 +229,9 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 	if r.LoopStep != "" {
 		return e.WithHint(fmt.Sprintf("this run is an iteration of a loop; see the parent run with `orrery run show %d`", r.Parent.Run))
 	}
+	if r.Parent != nil {
+		return e.WithHint(fmt.Sprintf("this run is a child run; see its parent with `orrery run show %d`", r.Parent.Run))
+	}
 	if isRolledBack(r) {
 		return e.WithHint("its steps were rolled back, so it cannot be retried; start a new run with the same input")
 	}

@@ -193,22 +193,25 @@ func (a *entryApplier) reopensRunWithoutWorkflow(r *model.Run, c *command.Advanc
 	return r.State.Ended() && !c.Transition.Status.State.Ended() && a.workflowOf(r) == nil
 }
 
-// checkAncestorsExist returns a rejection if an ancestor of r was deleted. When a workflow run is
-// deleted, its descendants remain until a background task deletes them too. Retrying a descendant
-// during that time would leave a running child without a parent.
-func (a *entryApplier) checkAncestorsExist(r *model.Run) error {
-	for ref := r.Parent; ref != nil; {
-		parent, err := a.tables.Runs.Get(context.Background(), ref.Run)
+// checkParentNotPaused returns a rejection if the parent of r is paused. The rejection names the
+// ancestor at which the pause originates.
+func (a *entryApplier) checkParentNotPaused(r *model.Run) error {
+	origin := r
+	for origin.Parent != nil {
+		parent, err := a.tables.Runs.Get(context.Background(), origin.Parent.Run)
 		if err != nil {
 			return err
 		}
-		if parent == nil {
-			return reject(job.Errorf(job.NotFound, "parent_deleted", "run %d is part of run %d, which was deleted", r.ID, ref.Run).
-				WithHint("start a new run instead"))
+		if parent == nil || parent.PausedAt == 0 {
+			break
 		}
-		ref = parent.Parent
+		origin = parent
 	}
-	return nil
+	if origin == r {
+		return nil
+	}
+	return reject(job.Errorf(job.Conflict, "parent_paused", "run %d cannot be resumed, because it is part of run %d, which is paused", r.ID, origin.ID).
+		WithHint("resume run %d instead", origin.ID))
 }
 
 // checkWorkflowExists returns an error if spec refers to a workflow or workflow version that does
@@ -311,8 +314,8 @@ func (a *entryApplier) sendRunMessage(c *command.TellRun, r *command.Result) err
 	if err != nil {
 		return err
 	}
-	if c.Message.Kind == model.RunRetry {
-		if err := a.checkAncestorsExist(old); err != nil {
+	if c.Message.Kind == model.RunResume && c.Message.Run == 0 { // a user sent it, not the parent
+		if err := a.checkParentNotPaused(old); err != nil {
 			return err
 		}
 	}
@@ -338,11 +341,6 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	}
 	if a.reopensRunWithoutWorkflow(old, c) {
 		return reject(ErrNoWorkflow(old.Workflow))
-	}
-	if old.State.Ended() && !c.Transition.Status.State.Ended() {
-		if err := a.checkAncestorsExist(old); err != nil {
-			return err
-		}
 	}
 	if err := a.copyOutputsFromInbox(old, c); err != nil {
 		return err

@@ -84,7 +84,7 @@ func (a *entryApplier) countWorkflows() (n int) {
 }
 
 // deleteWorkflow deletes a workflow and all its versions. It is rejected while the workflow has
-// unfinished runs, or while an unfinished run may need it for a rollback.
+// unfinished runs, or while another run may need it for a rollback.
 func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	cond := c.Precondition
 	cond.MustExist = true
@@ -97,8 +97,8 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 			WithHint("cancel each unfinished run or wait until it finishes; the count includes runs that were started as children of other runs"))
 	}
 	if n := old.RetainingRunCount; n > 0 {
-		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s ran as a child of %s that may still need this workflow's definition for a rollback", c.Name, textutil.Plural(n, "unfinished run")).
-			WithHint("cancel the unfinished runs of its parent workflows, or wait until those runs finish"))
+		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s ran as a child of %s that may still need this workflow's definition for a rollback", c.Name, textutil.Plural(n, "run")).
+			WithHint("wait for the runs of its parent workflows to finish, or cancel them; retry or delete those that failed with compensation_failed"))
 	}
 	for v := old.Version; v > 0; v = old.VersionBefore(v) {
 		a.tables.WorkflowVersions.Remove(model.VersionKey(old.Key(), v))
@@ -133,9 +133,9 @@ func (a *entryApplier) retainWorkflowForRollback(r *model.Run) (err error) {
 
 // countRetainingRun keeps each workflow's RetainingRunCount up to date when a run changes from old
 // to next. The count is the number of runs that prevent the workflow from being deleted (see
-// workflowsRetainedBy). For a new run, old is nil. For a deleted run, next is nil.
+// Run.UndeletableWorkflows). For a new run, old is nil. For a deleted run, next is nil.
 func (a *entryApplier) countRetainingRun(old, next *model.Run) {
-	before, after := workflowsRetainedBy(old), workflowsRetainedBy(next)
+	before, after := old.UndeletableWorkflows(), next.UndeletableWorkflows()
 	unchanged := min(len(before), len(after)) // the list is append-only, so the shorter slice is a prefix of the longer one
 	adjust := func(list []model.RetainedWorkflow, n int64) {
 		for _, x := range list {
@@ -148,15 +148,6 @@ func (a *entryApplier) countRetainingRun(old, next *model.Run) {
 	}
 	adjust(before[unchanged:], -1)
 	adjust(after[unchanged:], 1)
-}
-
-// workflowsRetainedBy returns the workflows that r may need for a rollback, and that therefore must
-// not be deleted. It returns nil if r is nil or has ended.
-func workflowsRetainedBy(r *model.Run) []model.RetainedWorkflow {
-	if r == nil || r.State.Ended() {
-		return nil
-	}
-	return r.RetainedWorkflows
 }
 
 // advanceTriggerCursors records how far workflow triggers have processed the event feed, and which

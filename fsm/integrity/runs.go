@@ -90,8 +90,8 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		if w := c.workflowsToReconcile[model.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
 			model.AdjustRunCount(w, run, -1)
 		}
-		for _, x := range run.RetainedWorkflows {
-			if w := c.workflowsToReconcile[model.KeyOf(namespace, x.Name)]; w != nil && w.Matches(x) && !run.State.Ended() {
+		for _, x := range run.UndeletableWorkflows() {
+			if w := c.workflowsToReconcile[model.KeyOf(namespace, x.Name)]; w != nil && w.Matches(x) {
 				w.RetainingRunCount--
 			}
 		}

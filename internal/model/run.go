@@ -72,8 +72,8 @@ type Run struct {
 	HasItemRows bool `json:"-" msg:"ir,omitempty"`
 
 	// RetainedWorkflows lists the workflows of finished descendant runs that a rollback of this run
-	// may still have to compensate. These workflows cannot be deleted while this run is unfinished.
-	// The field is set only on a top-level run, and has no duplicates.
+	// may still have to compensate. See UndeletableWorkflows. The field is set only on a top-level
+	// run, and has no duplicates.
 	RetainedWorkflows []RetainedWorkflow `json:"-" msg:"rw,omitempty"`
 
 	// Chain is set if another run caused this one. ChainTotals is set on the root of a chain.
@@ -96,6 +96,19 @@ type RetainedWorkflow struct {
 	// Run is the ID of the child run. The ID distinguishes the child run's workflow from a workflow
 	// that is created later with the same name.
 	Run job.ID `msg:"r"`
+}
+
+// CompensationFailedErrorKind is the error kind of a run in which a compensation failed.
+const CompensationFailedErrorKind = "compensation_failed"
+
+// UndeletableWorkflows returns the workflows that must not be deleted because r may need them for a
+// rollback. That is the case while r is unfinished, or has a failed compensation that a retry would
+// repeat. It returns nil if r is nil.
+func (r *Run) UndeletableWorkflows() []RetainedWorkflow {
+	if r == nil || r.State.Ended() && (r.Error == nil || r.Error.Kind != CompensationFailedErrorKind) {
+		return nil
+	}
+	return r.RetainedWorkflows
 }
 
 // EffectiveInput returns the input that the run currently uses. If a retry supplied a new input, it
@@ -402,9 +415,6 @@ const (
 	Resumable
 	// SucceededEarly means that a succeed step ran. The output is that step's value.
 	SucceededEarly
-	// PassedApproval means that the run, or one of its child runs, has reached or skipped an
-	// approval step.
-	PassedApproval
 )
 
 // Has reports whether any of the given flags is set.

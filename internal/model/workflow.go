@@ -56,7 +56,7 @@ type Workflow struct {
 	Runs job.RunCounts `json:"runs" msg:"r"`
 	// OpenChildRunCount counts the unfinished child runs, which Runs excludes.
 	OpenChildRunCount int64 `json:"-" msg:"oc,omitempty"`
-	// RetainingRunCount counts the unfinished runs that may need this workflow for a rollback.
+	// RetainingRunCount counts the runs that may need this workflow for a rollback.
 	// Those runs prevent the workflow from being deleted. See Run.RetainedWorkflows.
 	RetainingRunCount int64 `json:"-" msg:"rr,omitempty"`
 }

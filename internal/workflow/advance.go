@@ -207,12 +207,6 @@ func (ev *evaluator) endRun(state job.RunState) {
 	status.State, status.Outcome, status.FinishedAt, status.Deadline = state, state, ev.now, 0
 	status.PausedAt, status.PausedBy, status.PausedByParent, status.StopLevel, status.StopReason = 0, "", false, 0, ""
 	status.Flags = status.Flags&^(model.HasUncompensatedWork|model.RolledBack) | ev.rollbackFlags()
-	// Set PassedApproval only on a child run, to report the approval to its parent. A top-level run
-	// does not keep the flag for its own steps. A retry may request their approvals again, so the
-	// retry checks those steps itself.
-	if ev.run.Parent != nil && ev.hasPassedApproval() {
-		status.Flags |= model.PassedApproval
-	}
 	if state == job.RunCompleted { // an unsuccessful run keeps its signals for a retry
 		status.Signals = nil
 	}

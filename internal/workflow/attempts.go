@@ -110,7 +110,6 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	if st == nil || st.State != job.StepRunning || st.InHandler() {
 		return
 	}
-	ev.status.Flags |= m.Flags & model.PassedApproval
 	if m.Item > 0 {
 		ev.handleItemEnded(s, m)
 		return

@@ -253,7 +253,7 @@ func (ev *evaluator) finishRollback() {
 		text += "; the run originally failed in " + cmp.Or(e.Step, "the workflow") + ": " + e.Message
 	}
 	status.OutcomeBeforeRollback, status.ErrorBeforeRollback = status.Outcome, status.Error
-	status.Outcome, status.Error = job.RunFailed, &job.RunError{Step: cause.Step, Item: cause.Item, Kind: "compensation_failed", Message: text}
+	status.Outcome, status.Error = job.RunFailed, &job.RunError{Step: cause.Step, Item: cause.Item, Kind: model.CompensationFailedErrorKind, Message: text}
 }
 
 // hasStartedRollback reports whether the run has started to compensate any step.

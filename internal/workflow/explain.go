@@ -38,7 +38,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 		if e := r.Error; e != nil {
 			addLine("%s%s", formatStepPrefix(e.Step, e.Item), e.Message)
 		}
-		if !d.isLoopBody() && d.CheckRetry(r, new(model.RunMessage)) == nil {
+		if r.Parent == nil && d.CheckRetry(r, new(model.RunMessage)) == nil {
 			addLine("To retry it from the point where it stopped, use `orrery run retry %d`.", r.ID)
 		}
 		return lines

@@ -120,10 +120,6 @@ func (d *Definition) finish() {
 			d.root.hasSignalWaitsInLoops = d.root.hasSignalWaitsInLoops || a.event == nil && d.isLoopBody()
 		case *loopBodyStep:
 			d.waitsForEvents = d.waitsForEvents || a.body.waitsForEvents
-		case *approvalStep:
-			for in := s; in != nil; in = in.enclosingStep() {
-				in.containsApproval = true
-			}
 		}
 		if s.compensation == nil && !s.inFinally && s.startsRuns() && (s.body() == nil || s.body().hasCompensation) {
 			s.compensation = newCompensationStep(s, s.kind)

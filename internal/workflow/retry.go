@@ -52,6 +52,13 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		ev.reopenFailedCompensations()
 		return nil
 	}
+	if changesInput {
+		if ev.def.mayRequireApproval() {
+			return job.Errorf(job.Conflict, "input_fixed", "the input of run %d cannot change, because its workflow contains an approval step or a workflow step", ev.run.ID).
+				WithHint("start a new run with the new input, or retry without changing the input")
+		}
+		status.Input = m.Payload
+	}
 	if m.Step != "" {
 		if err := ev.rewindTo(m.Step); err != nil {
 			return err
@@ -59,25 +66,26 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	}
 	ev.reopenLists(ev.def.mainSteps)
 	ev.clearLists(ev.def.finallySteps)
-	if changesInput {
-		if ev.hasPassedApproval() {
-			return job.Errorf(job.Conflict, "input_approved", "the input of run %d cannot change, because the run has passed an approval step", ev.run.ID).
-				WithHint("retry without changing the input, or start a new run")
-		}
-		status.Input = m.Payload
-	}
 	ev.reopenRun(job.RunRunning)
 	status.Outcome, status.Error, status.Reason = 0, nil, ""
 	ev.startRun()
 	return nil
 }
 
-// hasPassedApproval reports whether the run has reached an approval, so that changing its input
-// could bypass that approval. A skipped approval counts too, because the new input might have
-// required it.
-func (v *runView) hasPassedApproval() bool {
-	return v.status.Flags.Has(model.PassedApproval) ||
-		slices.ContainsFunc(v.def.mainSteps[0].steps, func(s *step) bool { return s.containsApproval && v.state(s) != nil })
+// mayRequireApproval reports whether the workflow has, at any depth, an approval step or a workflow
+// step, whose child could have one.
+//
+// A retry cannot change the input of such a workflow, however far the run has progressed. A retry
+// keeps the results and decisions that were computed from the old input, so an approver could see
+// one input while the steps act on the other.
+func (d *Definition) mayRequireApproval() bool {
+	for _, s := range d.stepsByID {
+		switch s.handler.(type) {
+		case *approvalStep, *workflowStep:
+			return true
+		}
+	}
+	return false
 }
 
 func (ev *evaluator) reopenLists(lists []branch) {

@@ -59,8 +59,6 @@ type step struct {
 	// inFinally is set if the step is in any "finally" list, at any depth. inRunFinally is set if it
 	// is in the workflow's own "finally" list.
 	inFinally, inRunFinally bool
-	// containsApproval is set if the step is an approval, or contains one at any depth.
-	containsApproval bool
 }
 
 // body returns the definition of the step's loop body, or nil if it has none.

@@ -175,25 +175,3 @@ func TestDescendantsDoNotCopyTheReason(t *testing.T) {
 		}
 	})
 }
-
-func TestDescendantOfDeletedRunCannotBeRetried(t *testing.T) {
-	runTestOnce(t, nestedLoopsWorkflow, false, func(h *harness) {
-		id := h.startRun("{}")
-		time.Sleep(time.Minute)
-		child := h.getRunItem(id, "a", 1).Child
-		grandchild := h.getRunItem(child, "b", 1).Child
-		h.sendRunMessage(id, model.RunCancel, "")
-		h.executeJobsAndWantOutcome(id, job.RunCancelled, "")
-
-		// This retry of the grandchild is accepted while there is no leader, so it is processed
-		// only after the top-level run has been deleted.
-		h.stopTerm()
-		h.retryRun(grandchild)
-		h.MustApply(&command.DeleteRuns{Runs: []job.ID{id}})
-		for _, run := range []job.ID{child, grandchild} {
-			h.proposeAndWantRejected(&command.TellRun{Run: run, Message: model.RunMessage{Kind: model.RunRetry}}, "parent_deleted")
-		}
-		h.startTerm()
-		h.executeJobsAndWantOutcome(grandchild, job.RunFailed, "was deleted")
-	})
-}

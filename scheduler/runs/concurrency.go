@@ -99,6 +99,26 @@ func awaitsConcurrencySlot(r *model.Run) bool {
 	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(model.RunRetry) && !model.IsQueuedRetryCancelled(r)
 }
 
+// checkKeyNotHeldByAncestor returns an error if e.run, or one of its ancestors, has the concurrency
+// key of the child that e.run is about to start and wait for. The two runs could deadlock. A limit
+// above one does not prevent that, because every slot can be held by a run that waits for a child.
+func checkKeyNotHeldByAncestor(e *runEnv, child *model.RunSpec) *job.RunError {
+	if child.Parent == nil || child.ConcurrencyKey == "" {
+		return nil
+	}
+	for r := e.run; r != nil; r, _ = e.Run(r.Parent.Run) {
+		if r.Workflow == child.Workflow && r.ConcurrencyKey == child.ConcurrencyKey {
+			return &job.RunError{Kind: "run", Message: fmt.Sprintf(
+				`the child run of workflow %s could deadlock, because its ancestor, run %d, holds the same concurrency key %q; give the child a different key, or use "wait: false"`,
+				child.Workflow, r.ID, child.ConcurrencyKey)}
+		}
+		if r.Parent == nil {
+			break
+		}
+	}
+	return nil
+}
+
 // recheckConcurrencyKey schedules a recheck of a run's concurrency key. It is called when the run
 // is created or finishes. If the run cannot be read, for example because it was deleted, its key is
 // unknown. In that case all keys are rechecked.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestRetryOfAnOlderRunIsCancelledByTheKeyPolicy(t *testing.T) {
@@ -82,4 +83,17 @@ func checkRetryWithAFullKey(h *harness, retried string, queues bool) {
 	}
 	h.executeJobsAndWantOutcome(old, job.RunCompleted, "")
 	h.executeJobsAndWantOutcome(start("keyed"), job.RunCompleted, "")
+}
+
+func TestPausedPendingRunKeepsItsPlace(t *testing.T) {
+	runTestOnce(t, "{workflow: w, concurrency: {limit: 1}, steps: [{job: one}]}", false, func(h *harness) {
+		h.startRun("{}")
+		paused, later := h.startRun("{}"), h.startRun("{}")
+		h.sendRunMessage(paused, model.RunPause, "")
+		h.executeJobsAndWant("[one ]")
+		h.executeJobsAndWantOutcome(paused, job.RunPaused, "")
+		h.executeJobsAndWantOutcome(later, job.RunPending, "")
+		h.sendRunMessage(paused, model.RunCancel, "")
+		h.executeJobsAndWantOutcome(later, job.RunCompleted, "")
+	})
 }

@@ -123,3 +123,22 @@ func TestRetriedRunRetainsOnlyTheOriginalWorkflow(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedCompensationPreventsWorkflowDeletion(t *testing.T) {
+	runTestInBothModes(t, "{workflow: w, on_failure: compensate, steps: [{workflow: other}, {job: two}]}", func(h *harness) {
+		h.setWorkflow("other", "steps: [{job: one, compensate: {job: undo}}]")
+		h.failingJobTypes["two"], h.failingJobTypes["undo"] = true, true
+		retried, deleted := h.startRun("{}"), h.startRun("{}")
+		h.executeJobsAndWantOutcome(retried, job.RunFailed, "compensation failed for")
+		h.MustApply(&command.DeleteRuns{Runs: []job.ID{deleted}})
+		h.stopTerm()
+		h.Restore(h.Backup())
+		h.startTerm()
+		h.proposeAndWantRejected(&command.DeleteWorkflow{Name: "other"}, "workflow_has_active_runs")
+
+		h.failingJobTypes["undo"] = false
+		h.retryRun(retried)
+		h.executeJobsAndWant("[undo ]")
+		h.MustApply(&command.DeleteWorkflow{Name: "other"})
+	})
+}

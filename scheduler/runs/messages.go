@@ -16,7 +16,10 @@ import (
 // RouteMessage may modify m. For example, it applies default values to the new input of a retry.
 func (d *Definitions) RouteMessage(ctx context.Context, r *model.Run, m *model.RunMessage) (job.ID, error) {
 	if r.LoopStep != "" && m.Kind != model.RunVote && m.Kind != model.RunCancel {
-		return 0, d.iterationError(ctx, r)
+		return 0, d.iterationError(ctx, r, m.Kind)
+	}
+	if r.Parent != nil && m.Kind == model.RunRetry {
+		return 0, d.childRetryError(ctx, r)
 	}
 	if m.Kind != model.RunVote {
 		return r.ID, d.validateMessage(ctx, r, m)
@@ -37,18 +40,30 @@ func (d *Definitions) RouteMessage(ctx context.Context, r *model.Run, m *model.R
 }
 
 // iterationError returns the error for a message that was sent to r, a run that executes one
-// iteration of a loop. The error names the enclosing run, to which the message should be sent
-// instead.
-func (d *Definitions) iterationError(ctx context.Context, r *model.Run) error {
+// iteration of a loop. The error names the run to which the message should be sent instead.
+func (d *Definitions) iterationError(ctx context.Context, r *model.Run, kind model.RunMessageKind) (err error) {
 	owner := r
-	for owner.LoopStep != "" {
-		var err error
+	for owner.LoopStep != "" || owner.Parent != nil && kind == model.RunRetry {
 		if owner, err = d.machine.WorkflowRun(ctx, owner.Parent.Run); err != nil {
 			return err
 		}
 	}
 	return job.Errorf(job.Conflict, "run_is_iteration", "run %d is one iteration of step %s in run %d; you can only approve, reject or cancel an iteration", r.ID, r.LoopStep, owner.ID).
 		WithHint("send the request to run %d instead", owner.ID)
+}
+
+// childRetryError returns the error for a direct retry of the child run r. Only the parent may
+// retry a child. The parent has already recorded the child's result, so its rollback would miss any
+// work that the child did afterward.
+func (d *Definitions) childRetryError(ctx context.Context, r *model.Run) (err error) {
+	top := r
+	for top.Parent != nil {
+		if top, err = d.machine.WorkflowRun(ctx, top.Parent.Run); err != nil {
+			return err
+		}
+	}
+	return job.Errorf(job.Conflict, "run_is_child", "run %d cannot be retried directly, because it is part of run %d", r.ID, top.ID).
+		WithHint("retry run %d instead, or start a new run of workflow %s", top.ID, r.Workflow)
 }
 
 func wrongState(r *model.Run, problem, hint string) error {
@@ -93,7 +108,7 @@ func (d *Definitions) checkSignalBuffer(ctx context.Context, r *model.Run, m *mo
 // finishedRunHint returns the hint for the error that rejects a command because run r has already
 // finished. The hint suggests a retry only if r can be retried.
 func (d *Definitions) finishedRunHint(ctx context.Context, r *model.Run) string {
-	if def, err := d.ForRun(ctx, r); err == nil && r.LoopStep == "" && def.CheckRetry(r, new(model.RunMessage)) == nil {
+	if def, err := d.ForRun(ctx, r); err == nil && r.Parent == nil && def.CheckRetry(r, new(model.RunMessage)) == nil {
 		return "start a new run, or retry this one"
 	}
 	return "start a new run"
@@ -108,12 +123,6 @@ func (d *Definitions) validateRetry(ctx context.Context, r *model.Run, m *model.
 	}
 	if m.Payload != nil && m.Payload.Equal(r.EffectiveInput()) {
 		m.Payload = nil // treat unchanged input as no new input, so that the retry works even for an old workflow version
-	}
-	if m.Payload != nil && r.Parent != nil {
-		// A child run's input cannot change. The parent may have had the original input approved,
-		// and will use the child's result as if it came from that input.
-		return job.Errorf(job.Conflict, "input_owned_by_parent", "the input of run %d cannot change, because step %s of run %d computed it", r.ID, r.Parent.Step, r.Parent.Run).
-			WithHint("retry without changing the input, or start a new run")
 	}
 	if m.Payload != nil {
 		spec, err := d.NewRunSpec(ctx, r.Namespace, r.Workflow, r.Version, m.Payload)

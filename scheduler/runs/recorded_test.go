@@ -92,24 +92,34 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 	})
 }
 
-func TestRetryCannotChangeAnApprovedInput(t *testing.T) {
-	runTestOnce(t, "{workflow: w, input: {a: {}, b: {}}, steps: [{id: ask, approval: deploy}, {job: deploy}]}", false, func(h *harness) {
-		h.failingJobTypes["deploy"] = true
-		id := h.startRun(`{"a":1,"b":2}`)
-		synctest.Wait()
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunVote, Step: "ask", Approve: true}})
-		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
-		retry := func(input string) error {
-			_, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(input)})
-			return err
-		}
-		if err := retry(`{"b": 2, "a": 1}`); err != nil {
-			h.t.Errorf("retry with the same input: got %v, want nil", err)
-		}
-		if err := retry(`{"a":1,"b":3}`); job.KindOf(err) != job.Conflict {
-			h.t.Errorf("retry with different input: got %v, want a conflict", err)
-		}
-	})
+func TestRetryCannotChangeInputThatMayNeedApproval(t *testing.T) {
+	for name, fields := range map[string]string{
+		"approval":     "steps: [{job: one}, {approval: deploy}]",
+		"loop":         "steps: [{job: one}, {foreach: [], steps: [{approval: deploy}]}]",
+		"catch":        "steps: [{job: one}, {job: two, catch: [{steps: [{approval: deploy}]}]}]",
+		"finally":      `steps: [{job: one}], finally: [{if: "${{ input.a == 0 }}", approval: {timeout: 1h}}]`,
+		"child":        `steps: [{if: "${{ input.a == 0 }}", workflow: review}, {job: one}]`,
+		"detached":     "steps: [{job: one}, {workflow: review, wait: false}]",
+		"compensation": "on_failure: compensate, steps: [{job: one, compensate: {workflow: review}}]",
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTestOnce(t, "{workflow: w, input: {a: {}, b: {}}, "+fields+"}", false, func(h *harness) {
+				h.failingJobTypes["one"] = true
+				id := h.startRun(`{"a":1,"b":2}`)
+				h.executeJobsAndWantOutcome(id, job.RunFailed, "")
+				retry := func(input string) error {
+					_, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(input)})
+					return err
+				}
+				if err := retry(`{"b": 2, "a": 1}`); err != nil {
+					h.t.Errorf("retry with the same input: got %v, want nil", err)
+				}
+				if e, ok := errors.AsType[*job.Error](retry(`{"a":1,"b":3}`)); !ok || e.Code != "input_fixed" {
+					h.t.Errorf("retry with different input: got %v, want input_fixed", e)
+				}
+			})
+		})
+	}
 }
 
 func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {
@@ -121,18 +131,4 @@ func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {
 	if actions := d.EngineActions(r, &runEnv{run: r}); len(actions) != 1 || actions[0].EvalError == nil {
 		t.Errorf("actions = %+v, want one action with an evaluation error", actions)
 	}
-}
-
-func TestRetryCannotChangeTheInputOfAChildRun(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: pay, with: {to: alice}}]}", false, func(h *harness) {
-		h.setWorkflow("pay", "input: {to: {type: string}}, steps: [{job: one}]")
-		h.failingJobTypes["one"] = true
-		id := h.startRun("{}")
-		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
-		child := h.getRun(h.getRun(id).Step("a").Run)
-		_, err := h.definitions.RouteMessage(h.t.Context(), child, &model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(`{"to":"mallory"}`)})
-		if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "input_owned_by_parent" {
-			h.t.Errorf("error = %v, want input_owned_by_parent", err)
-		}
-	})
 }

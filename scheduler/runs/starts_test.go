@@ -68,29 +68,16 @@ func TestItemThatFailsInTheFirstTransitionIsKept(t *testing.T) {
 	})
 }
 
-func TestRetryAfterTheChildWasRetried(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, steps: [{workflow: other}]}", func(h *harness) {
-		h.setWorkflow("other", "steps: [{job: one}]")
-		h.failingJobTypes["one"] = true
+func TestCompensationOfADeletedWorkflowFails(t *testing.T) {
+	// The run fails with the error of branch b, so it does not keep "other" from being deleted.
+	runTestInBothModes(t, "{workflow: w, steps: [{parallel: {a: [{workflow: middle}], b: [{job: first}]}}]}", func(h *harness) {
+		h.setWorkflow("middle", "on_failure: compensate, steps: [{workflow: other}, {job: two}]")
+		h.setWorkflow("other", "steps: [{job: one, compensate: {job: undo}}]")
+		h.failingJobTypes["first"], h.failingJobTypes["two"], h.failingJobTypes["undo"] = true, true, true
 		id := h.startRun("{}")
 		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
-		h.failingJobTypes["one"] = false
-		child := h.getRun(id).Steps[0].Run
-		h.retryRun(child)
-		h.executeJobsAndWantOutcome(child, job.RunCompleted, "")
-		h.retryRun(id)
-		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
-	})
-}
-
-func TestCompensationOfADeletedWorkflowFails(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, on_failure: compensate, steps: [{workflow: other}, {job: two}]}", func(h *harness) {
-		h.setWorkflow("other", "steps: [{job: one, compensate: {job: undo}}]")
-		h.failingJobTypes["two"], h.failingJobTypes["undo"] = true, true
-		id := h.startRun("{}")
-		h.executeJobsAndWantOutcome(id, job.RunFailed, "compensation failed for")
 		h.MustApply(&command.DeleteWorkflow{Name: "other"})
-		h.failingJobTypes["undo"] = false
+		h.failingJobTypes["first"], h.failingJobTypes["undo"] = false, false
 		h.retryRun(id)
 		h.executeJobsAndWantOutcome(id, job.RunFailed, "compensation failed for")
 	})

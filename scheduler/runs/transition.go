@@ -101,7 +101,7 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 		case e.Code == "run_advanced", e.Code == "run_not_found", e.Code == "workflow_not_found":
 			s.enqueue(x.runBefore.Namespace, x.runBefore.ID) // the transition was stale, so compute it again
 			continue
-		case (leader.IsPermanent(e) || e.Code == "parent_deleted") && !x.isAbort:
+		case leader.IsPermanent(e) && !x.isAbort:
 			var abort *transition
 			if abort, err = t.buildAbortTransition(ctx, x.runBefore, e); err == nil {
 				aborts = append(aborts, abort)
@@ -328,6 +328,9 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			return err
 		}
 		spec, e := t.childRunSpec(ctx, r, child, limit.admissionWork)
+		if e == nil {
+			e = checkKeyNotHeldByAncestor(env, spec)
+		}
 		if e != nil {
 			fail(child.Step, child.Item, e)
 			continue

@@ -47,7 +47,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			"Running jobs continue, and the run accepts signals and approvals. The pause extends to loop iterations and child workflows. "+
 			"Time spent paused does not count toward delays or timeouts. "+iterationNote,
 			`$ORRERY/v1/runs/42/pause --json '{"reason":"wrong night"}'`),
-		newRoute(model.RunResume, "resume", "resumeRun", "Resume a paused run", iterationNote, `-X POST $ORRERY/v1/runs/42/resume`),
+		newRoute(model.RunResume, "resume", "resumeRun", "Resume a paused run", "Returns 409 (parent_paused) if the run's parent is paused. "+iterationNote, `-X POST $ORRERY/v1/runs/42/resume`),
 		newRoute(model.RunCancel, "cancel", "cancelRun", "Cancel a run", "Requests cancellation of the run's active steps. The run then compensates its completed steps, "+
 			"if the workflow is defined to do so, and executes its finally steps. Compensations and finally steps cannot be cancelled. "+
 			"Cancelling a run ends its pause. A run that has already failed still ends as failed.",
@@ -57,9 +57,9 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Summary: "Retry a run",
 			Description: "Resumes the run from the point of failure. Completed steps and loop items keep their results and do not run again, " +
 				"unless you set the `from` field to restart at or before a completed step. If the run has been rolled back, a retry repeats only the compensations that failed. " +
-				"Returns 404 (parent_deleted) if the run's parent or another ancestor has been deleted. " +
+				"Returns 409 (run_is_child) if the run has a parent. Retry the top-level run instead. " +
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +
-				"Returns 409 (input_approved) if the request changes the input after an approval. " + iterationNote,
+				"Returns 409 (input_fixed) if the request changes the input and the workflow contains an approval step or a workflow step. " + iterationNote,
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
 			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/runs/42/retry`,

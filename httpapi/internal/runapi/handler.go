@@ -57,7 +57,7 @@ func runFieldDocs() rest.FieldDocs {
 			"started_at":      "The time at which the run started. Omitted while it is pending.",
 			"finished_at":     "The time at which the run most recently finished.",
 			"deadline":        "The time at which the run times out. Omitted if it has no timeout.",
-			"paused_at":       "The time at which the run was paused. Omitted unless it is paused. A pending run stays in the state pending while it is paused.",
+			"paused_at":       "The time at which the run was paused. Omitted unless it is paused. A pending run that is paused keeps the state pending until it gets its concurrency slot.",
 			"paused_by":       "The name of the token that paused the run.",
 			"reason":          "The reason that the run was paused or cancelled.",
 			"signals":         "Signals that the run has received but no step has consumed yet.",

@@ -214,8 +214,8 @@ func (h *Handler) deleteRun(response *rest.Response, r *http.Request, _ *rest.Qu
 			return err
 		}
 		if run.State.Ended() && run.Parent != nil {
-			return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d because its parent run %d may still need it for compensation", id, run.Parent.Run).
-				WithHint("delete run %d first", run.Parent.Run)
+			return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d separately, because it is part of run %d", id, run.Parent.Run).
+				WithHint("delete run %d instead, which also deletes its child runs", run.Parent.Run)
 		}
 		if run.State.Ended() && run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0 {
 			return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d because it triggered %s", id, textutil.Plural(run.ChainTotals.OpenRuns, "unfinished run")).

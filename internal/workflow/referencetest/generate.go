@@ -255,12 +255,8 @@ func (g *generator) retry(w *Workflow) (c Command) {
 	if g.chance(30) {
 		c.Name = pick(g, allSteps(w.Steps, w.Finally)...).ID
 	}
-	// Change the input only if the program has no approval. The engine may reject a new input after
-	// an approval, and the interpreter does not model that rule.
-	hasApproval := slices.ContainsFunc(w.Family(), func(w *Workflow) bool {
-		return slices.ContainsFunc(allSteps(w.Steps, w.Finally), func(s *Step) bool { return s.Kind == "approval" })
-	})
-	if !hasApproval && g.chance(30) {
+	// A rejected retry exercises little, so rarely try to change an input that is fixed.
+	if g.chance(30) && (!w.hasFixedInput() || g.chance(15)) {
 		c.Value = "q"
 	}
 	return c

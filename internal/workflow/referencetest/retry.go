@@ -10,8 +10,11 @@ func (r *run) reopen(c Command) bool {
 	if r.result.state == completed {
 		return false
 	}
+	if cmp.Or(c.Value, r.input) != r.input && (r.rollbackStarted || r.workflow.hasFixedInput()) {
+		return false
+	}
 	if r.rollbackStarted {
-		return !r.rolledBack && c.Name == "" && cmp.Or(c.Value, r.input) == r.input
+		return !r.rolledBack && c.Name == ""
 	}
 	if c.Name != "" && !r.rewind(c.Name) {
 		return false
@@ -19,6 +22,11 @@ func (r *run) reopen(c Command) bool {
 	r.input = cmp.Or(c.Value, r.input)
 	r.reset()
 	return true
+}
+
+// hasFixedInput reports whether a retry must keep the input of a run of w.
+func (w *Workflow) hasFixedInput() bool {
+	return slices.ContainsFunc(allSteps(w.Steps, w.Finally), func(s *Step) bool { return s.Kind == "approval" || s.Child != nil })
 }
 
 // reset prepares the run for a retry. The next call of execute resumes the main steps or, if a

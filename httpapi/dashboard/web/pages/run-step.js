@@ -116,7 +116,7 @@ function missingStepText(run, id, graph) {
 /** @param {{run: Api<"Run">, id: string}} props */
 function StepActions({ run, id }) {
   const rolledBack = run.steps.some((s) => s.id.startsWith("~"));
-  if (!["failed", "cancelled", "timed_out"].includes(run.state) || run.loop_step || rolledBack) return null;
+  if (!["failed", "cancelled", "timed_out"].includes(run.state) || run.parent || rolledBack) return null;
   return html`<${Actions}
     about=${`Step ${id}`}
     of=${[

@@ -117,10 +117,10 @@ function RunDetails({ run, step, reload }) {
 function RunActions({ run, open }) {
   const to = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/runs/${run.id}/` + verb });
   const name = `Run ${run.id}`;
-  // A run that is one iteration of a loop cannot be paused, resumed or retried by itself. The user
-  // performs these actions on the run that contains the loop.
+  // A run that is one iteration of a loop cannot be paused or resumed by itself. The user performs
+  // these actions on the run that contains the loop. Only a top-level run can be retried.
   const isIteration = !!run.loop_step;
-  const retryable = !open && run.state !== "completed" && !isIteration;
+  const retryable = !open && run.state !== "completed" && !run.parent;
   return html`<${Actions}
     of=${[
       open &&
@@ -153,14 +153,13 @@ function RunActions({ run, open }) {
         cli: ["run", "retry", run.id],
         done: `Retrying run ${run.id}`,
       },
-      retryable &&
-        !run.parent && {
-          label: "Retry with changes",
-          needs: "submit",
-          call: to("retry"),
-          cli: ["run", "retry", run.id, "--input", JSON.stringify(run.input ?? {})],
-          run: () => void retryWithInput(run),
-        },
+      retryable && {
+        label: "Retry with changes",
+        needs: "submit",
+        call: to("retry"),
+        cli: ["run", "retry", run.id, "--input", JSON.stringify(run.input ?? {})],
+        run: () => void retryWithInput(run),
+      },
       !run.parent && {
         label: "Run again",
         needs: "submit",
