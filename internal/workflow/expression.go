@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"github.com/orrery-io/orrery/api/job"
@@ -29,6 +30,9 @@ type expression struct {
 	pathRoot     *variable
 	pathSegments []pathSegment
 	program      *celProgram
+	// inCommand is set if checkCommandValue must check the result. continuesWord is set if the
+	// result is inserted into a string, in the middle of what a shell would read as one word.
+	inCommand, continuesWord bool
 }
 
 // celProgram is a CEL expression. Expressions with the same text share a celProgram, because
@@ -39,6 +43,8 @@ type celProgram struct {
 	referencedVariables []namedVariable
 	// usesRecordedValues is set if the expression calls now() or uuid().
 	usesRecordedValues bool
+	// isQuoteCall is set if the outermost operation is a call to quote().
+	isQuoteCall bool
 	// errorReported is set if the expression is invalid and its error has already been reported.
 	errorReported bool
 	resultType    *cel.Type
@@ -170,6 +176,8 @@ func (p *parser) parseAndResolveExpression(e *pendingExpression) {
 		if e.program.tree, err = p.baseEnv.Parse(e.text, p.budget); err != nil {
 			p.reportCompileError(e, err)
 		} else {
+			root := e.program.tree.Expr()
+			e.program.isQuoteCall = root.Kind() == ast.CallKind && root.AsCall().FunctionName() == "quote"
 			p.guardOptionalStepOutputs(e.program.tree)
 		}
 	}

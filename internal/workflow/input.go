@@ -182,6 +182,9 @@ func celTypeOfSchema(s job.JSON) *cel.Type {
 	case "boolean":
 		return cel.BoolType
 	case "array":
+		if _, ok := fieldOf(s, "prefixItems"); ok { // "items" then describes only the remaining elements
+			return cel.ListType(cel.DynType)
+		}
 		items, _ := fieldOf(s, "items")
 		return cel.ListType(celTypeOfSchema(items))
 	case "object":

@@ -21,9 +21,6 @@ type commandChecker struct {
 	quoted func(index int) bool
 	report func(index int)
 	spend  func(cost int)
-	// oneWord reports whether a call to quote() is known to return a single shell word. Quoting a
-	// list returns several words.
-	oneWord func(index int) bool
 	// quotesRemoved is set while checking a command inside a script. The script's shell removes the
 	// quotes that quote() added before the command receives its arguments.
 	quotesRemoved bool
@@ -54,6 +51,15 @@ func (c *commandChecker) rejectUnlessQuoted(text string) {
 	for _, index := range placeholders(text) {
 		if c.quotesRemoved || !c.quoted(index) {
 			c.report(index)
+		}
+	}
+}
+
+// rejectCodeAssignments reports the expressions in words that assign one of codeVariables.
+func (c *commandChecker) rejectCodeAssignments(words []string) {
+	for _, word := range words {
+		if name, value, _ := strings.Cut(word, "="); slices.Contains(codeVariables, name) {
+			c.reject(value)
 		}
 	}
 }
@@ -130,6 +136,7 @@ func (c *commandChecker) checkCommand(argv []string) {
 	if c.checkProgram(name, argv[1:]) || name == "echo" || name == "printf" {
 		return
 	}
+	c.rejectCodeAssignments(argv)
 	// Look for a nested command among the arguments. For a known wrapper, any argument may name a
 	// program. An unknown program may be a wrapper too, but there only the names of shells are
 	// considered, because other program names could be ordinary arguments.
@@ -178,7 +185,9 @@ func (c *commandChecker) checkScriptOperand(operands []string, posix bool) {
 	if len(operands) == 0 || operands[0] == "-" || operands[0] == "/dev/stdin" {
 		c.checkSource(c.stdin, posix)
 	} else {
-		c.checkSource(c.files[path.Clean(operands[0])], posix)
+		inner := *c
+		inner.quotesRemoved = false // the calling script does not process the file's contents
+		inner.checkSource(c.files[path.Clean(operands[0])], posix)
 	}
 }
 
@@ -223,9 +232,7 @@ func (c *commandChecker) checkProgram(name string, args []string) bool {
 		}
 		return false
 	case "env":
-		if len(args) > 0 && strings.HasPrefix(args[0], "-") {
-			c.reject(optionValues(args, 'S', "--split-string")...)
-		}
+		c.checkSplitString(args)
 		return false
 	case "deno":
 		if len(args) > 0 && args[0] == "eval" {
@@ -235,6 +242,18 @@ func (c *commandChecker) checkProgram(name string, args []string) bool {
 		return false
 	}
 	return true
+}
+
+// checkSplitString checks the arguments of env, whose -S option splits a string into the first
+// words of the command.
+func (c *commandChecker) checkSplitString(args []string) {
+	values := optionValues(args, 'S', "--split-string")
+	if len(values) == 0 || !strings.HasPrefix(args[0], "-") {
+		return
+	}
+	c.reject(values...)
+	at := slices.IndexFunc(args, func(arg string) bool { return strings.HasSuffix(arg, values[0]) })
+	c.checkCommand(append(strings.Fields(values[0]), args[at+1:]...))
 }
 
 // optionValues returns the values of an option wherever it appears in args.

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/cel"
-	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
+	"github.com/orrery-io/orrery/api/job"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -27,13 +27,49 @@ type commandPayload struct {
 // queueShellCheck queues the payload of a job or call for checkShellExpressions. n is the step or
 // its compensation. Payloads are queued for every job or call type, not only "exec". The type can
 // be computed at run time, and an agent can register the exec handler under another name.
-func (p *parser) queueShellCheck(n *yaml.Node, path string) {
+//
+// It reports whether the payload is a command, whose values checkCommandValue must check.
+func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 	if v := mappingValue(n, allowShellField); v != nil && p.readBool(v, joinPath(path, allowShellField)) {
-		return
+		return false
 	}
-	if with := mappingValue(n, "with"); with != nil && with.Kind == yaml.MappingNode && !p.options.AlreadyStored {
+	with := mappingValue(n, "with")
+	if with == nil || with.Kind != yaml.MappingNode {
+		return false
+	}
+	for pair := range slices.Chunk(with.Content, 2) {
+		isCommand = isCommand || strings.EqualFold(pair[0].Value, "argv")
+	}
+	if isCommand && !p.options.AlreadyStored {
 		p.commandPayloads = append(p.commandPayloads, commandPayload{with, joinPath(path, "with")})
 	}
+	return isCommand
+}
+
+// checkCommandValue checks v, the result of an expression in a command, at run time. It enforces
+// two assumptions of checkShellExpressions that static types cannot guarantee.
+func (e *expression) checkCommandValue(v job.JSON) *evalError {
+	kind := jsonKind(v)
+	if isNumberOrBool(e.resultType) && (kind == '"' || kind == '[' || kind == '{') {
+		return evalErrorf("%s must be %s to be used in a command, but is %s; correct the value or its declared type",
+			e.shortText(), describeCELType(e.resultType), jsonTypeName(v))
+	}
+	if e.continuesWord && e.program != nil && e.program.isQuoteCall {
+		// A quoted list would give NAME='a' 'b', which runs b as a command.
+		if text, _ := decodeJSONString(v); strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'") > 2 {
+			return evalErrorf("%s quotes a list as several words, but is part of a single word, as in NAME=VALUE; "+
+				"put a space before it, or combine the list with join()", e.shortText())
+		}
+	}
+	return nil
+}
+
+func isNumberOrBool(t *cel.Type) bool { return isNumberType(t) || t.Kind() == types.BoolKind }
+
+// endsInsideWord reports whether text that follows the piece would continue a shell word.
+func (p textPiece) endsInsideWord() bool {
+	last := len(p.text) - 1
+	return p.isExpression || strings.IndexByte(" \t\n;&|(", p.text[last]) < 0 || strings.HasSuffix(p.text[:last], `\`)
 }
 
 // checkShellExpressions reports the expressions whose values a shell or an interpreter would
@@ -59,7 +95,7 @@ type payloadMarker struct {
 
 func (m *payloadMarker) check(payload commandPayload) {
 	c := commandChecker{
-		files: make(map[string]string), quoted: m.isQuoteCall, oneWord: m.quotesString, report: m.report, spend: m.parser.spendOrAbort,
+		files: make(map[string]string), quoted: m.isQuoteCall, report: m.report, spend: m.parser.spendOrAbort,
 	}
 	var argv, code []string
 	for pair := range slices.Chunk(payload.node.Content, 2) {
@@ -97,6 +133,7 @@ func (m *payloadMarker) check(payload commandPayload) {
 // mark returns the text of a scalar with each expression replaced by a placeholder. Two kinds of
 // expression are replaced by "0" instead, so that they are not checked:
 //   - An expression that returns a number or a boolean, which cannot contain code.
+//     checkCommandValue enforces the type.
 //   - An invalid expression, which has already been reported.
 func (m *payloadMarker) mark(n *yaml.Node, path string) string {
 	m.parser.spendOrAbort(2 + len(n.Value)/4)
@@ -106,7 +143,7 @@ func (m *payloadMarker) mark(n *yaml.Node, path string) string {
 		switch {
 		case !piece.isExpression:
 			text.WriteString(strings.ReplaceAll(piece.text, exprMark, ""))
-		case t == nil || slices.Contains([]types.Kind{types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind}, t.Kind()):
+		case t == nil || isNumberOrBool(t):
 			text.WriteString("0")
 		default:
 			text.WriteString(exprMark + strconv.Itoa(len(m.expressions)) + exprMark)
@@ -119,35 +156,15 @@ func (m *payloadMarker) mark(n *yaml.Node, path string) string {
 
 // isQuoteCall reports whether the outermost operation of an expression is a call to quote().
 func (m *payloadMarker) isQuoteCall(index int) bool {
-	text := m.expressions[index].text
-	if !strings.Contains(text, "quote") {
-		return false
-	}
-	tree, err := m.parser.baseEnv.Parse(text, m.parser.budget)
-	return err == nil && tree.Expr().Kind() == ast.CallKind && tree.Expr().AsCall().FunctionName() == "quote"
-}
-
-// quotesString reports whether an expression calls quote() on a variable that is declared as a
-// string, or on the result of string().
-func (m *payloadMarker) quotesString(index int) bool {
-	text := strings.TrimSpace(m.expressions[index].text)
-	name := strings.TrimSpace(strings.TrimSuffix(strings.TrimPrefix(text, "quote("), ")"))
-	if v := m.parser.variables[name]; v != nil {
-		return v.typ.Kind() == types.StringKind
-	}
-	tree, err := m.parser.baseEnv.Parse(text, m.parser.budget)
-	if err != nil {
-		return false
-	}
-	args := tree.Expr().AsCall().Args()
-	return len(args) == 1 && args[0].AsCall().FunctionName() == "string"
+	program := m.parser.programsByText[m.expressions[index].text]
+	return program != nil && program.isQuoteCall
 }
 
 func (m *payloadMarker) report(index int) {
 	e := m.expressions[index]
 	m.parser.errorAt(e, 0, 0, "the value of %s would be executed as part of a script, which allows command injection; "+
 		`pass it in env and read the variable, as in "$NAME"; in a POSIX shell script, you can also use quote() outside `+
-		"quotes, backticks, comments, here-documents and nested scripts (in an assignment, use quote(string(x))); "+
+		"quotes, backticks, comments, here-documents and nested scripts; "+
 		"if you trust the value, set %s: true on the step",
 		e.shortText(), allowShellField)
 }

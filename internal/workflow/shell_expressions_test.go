@@ -3,10 +3,13 @@ package workflow_test
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
 // checkShellSteps parses steps in which @X is a string expression and @Q is a quoted one.
@@ -39,10 +42,12 @@ func TestShellExpressionsInArgv(t *testing.T) {
 		"ssh,-p,22,host,ls,@X", "ssh,-o,ProxyCommand=@X,host", "su,bob,-c,@X", "su,--command=@X", "env,-S,@X",
 		"perl,-ne,@X", "perl,-e,1,-e,@X", "node,--eval=@X", "node,-pe,@X", "awk,-F,:,/@X/", "ruby,-I,lib,-e@X",
 		`C:\bin\PowerShell.exe,-NoProfile,-Command,echo,@X`, "cmd,/c,echo,@X",
+		"env,BASH_ENV=@X,bash,-c,true", "docker,run,-e,NODE_OPTIONS=@X,img", "env,-S,sh -c,echo @X", "env,-iSsh -c,@X",
 	)
 	checkShellCommands(t, false,
 		"echo,sh,-c,@X", `sh,-c,echo "$1",sh,@X`, "sh,run.sh,-c,@X", "python3,-c,pass,@X", "python3,app.py,-c,@X",
 		"python3,-m,app,-c,@X", "awk,-v,a=@X,1,@X", "ssh,@X,uptime", "pwsh,-File,a.ps1,@X", "sudo,cp,@X,b", "@X,-c,@X",
+		"env,A=@X,bash,-c,true", "env,-S,python3 -u,app.py,@X",
 		"sh,-c,exit ${{ input.n }} ${{ run.id }} ${{ input.ref == 'a' }}",
 	)
 }
@@ -52,7 +57,7 @@ func TestShellExpressionsWithQuote(t *testing.T) {
 		`echo "@Q"`, "echo '@Q'", "echo `echo @Q`", "ls # @Q", "cat <<E\n@Q\nE", "cat <<-'E'\n E\n@Q\nE", `echo \@Q`,
 		"echo ${a:-@Q}", "echo $((@Q))", "echo $'@Q'", "eval echo @Q", "ssh host echo @Q", "sudo sh -c @Q", "sh <<< @Q",
 		"echo @Q | sh",
-		"A=${{ quote(input) }} ls",
+		"BASH_ENV=@Q bash a.sh", "export BASH_ENV=@Q",
 		"[[ @Q -eq 1 ]]", `echo "$(case a in a) echo "@Q";; esac)"`, "echo ${{ quote(input.ref) + input.ref }}",
 	} {
 		checkShellCommands(t, true, "sh,-c,"+script)
@@ -86,10 +91,55 @@ func TestShellExpressionsInSteps(t *testing.T) {
 		`{job: exec, with: {argv: [sh, -c, cat], stdin: "@X"}}`:                                false,
 		`{job: exec, with: {argv: [sh, ./a.sh], files: {a.sh: "@X"}}}`:                         true,
 		`{job: exec, with: {argv: [sh, a.sh], files: {a.sh: "cat b", b: "@X"}}}`:               false,
+		`{job: exec, with: {argv: [sh, -c, ". ./a.sh"], files: {a.sh: "echo @X"}}}`:            true,
+		`{job: exec, with: {argv: [bash, -c, "source a.sh"], files: {a.sh: "echo @Q"}}}`:       false,
 		`{job: exec, with: {argv: [bash, a.sh], env: {BASH_ENV: "@X"}}}`:                       true,
 		`{job: exec, tags: [2025, true], with: {argv: [sh, -c, ls], env: {A: "@X"}}}`:          false,
 		`{job: exec, with: {argv: "${{ [input.ref] }}"}}`:                                      false,
 	} {
 		checkShellSteps(t, steps, wantRejected)
+	}
+}
+
+func TestShellExpressionsWithLooseSchemas(t *testing.T) {
+	const (
+		caught = `{id: a, job: a, returns: {n: {type: integer}}, catch: [{steps: [{set: {n: "@X", cached: true}}]}]}, `
+		tuple  = `{id: a, job: a, returns: {n: {type: array, prefixItems: [{type: string}], items: {type: integer}}}}, `
+	)
+	checkShellSteps(t, caught+`{job: exec, with: {argv: [sh, -c, "echo ${{ steps.a.output.n }}"]}}`, true)
+	checkShellSteps(t, caught+`{set: "${{ steps.a.output.cached ? steps.a.output.n.upper() : '' }}"}`, false)
+	checkShellSteps(t, tuple+`{job: exec, with: {argv: [sh, -c, "echo ${{ steps.a.output.n[0] }}"]}}`, true)
+	checkShellSteps(t, tuple+`{set: "${{ steps.a.output.n[0].upper() }}"}`, false)
+}
+
+func TestShellExpressionsAreCheckedAtRunTime(t *testing.T) {
+	// Draft 7 ignores keywords next to $ref, so n has the static type int but accepts any value.
+	const input = `input: {$schema: "http://json-schema.org/draft-07/schema#", definitions: {any: {}}, ` +
+		`properties: {n: {type: integer, $ref: "#/definitions/any"}}}`
+	for _, tt := range []struct{ step, script, input, wantError string }{
+		{"job: exec", "echo ${{ input.n }}", `{"n":1}`, ""},
+		{"job: exec", "echo ${{ input.n }}", `{"n":"; id"}`, "must be a number"},
+		{"job: exec", "${{ input.n }}", `{"n":"id"}`, "must be a number"},
+		{"job: exec, priority: '${{ 1 }}'", "echo ${{ input.n }}", `{"n":["$(id)"]}`, "must be a number"},
+		{"call: exec", "echo ${{ input.n }}", `{"n":"; id"}`, "must be a number"},
+		{"job: exec, allow_shell_expressions: true", "echo ${{ input.n }}", `{"n":"; id"}`, ""},
+		{"job: exec", "A=${{ quote(input.x) }} true", `{"x":"it's ' ' \\'"}`, ""},
+		{"job: exec", "A=${{ quote(input.x) }} true", `{"x":["a","id"]}`, "several words"},
+		{"job: exec", "env A=${{ (quote(input.x)) }} true", `{"x":["'","id"]}`, "several words"},
+		{"job: exec", `A=a\ ${{ quote(input.x) }} true`, `{"x":["a","id"]}`, "several words"},
+		{"job: exec", "a=(${{ quote(input.x) }}); ls ${{ quote(input.x) }}", `{"x":["a","b"]}`, ""},
+	} {
+		source := fmt.Sprintf("workflow: w\n%s\nsteps: [{%s, with: {argv: [bash, -c, %q]}}]", input, tt.step, tt.script)
+		d, problems := workflow.Parse([]byte(source), workflow.Options{AlreadyStored: true})
+		if d == nil {
+			t.Fatalf("%s: %v", source, problems)
+		}
+		s := &workflowtest.Simulator{Execute: func(workflowtest.Work) workflowtest.Outcome { return workflowtest.Outcome{} }}
+		id := s.Start(d, job.JSON(tt.input))
+		s.RunEvents(math.MaxInt)
+		r := s.StoredRun(id)
+		if (r.State == job.RunCompleted) != (tt.wantError == "") || !strings.Contains(fmt.Sprint(r.Error), tt.wantError) {
+			t.Errorf("%+v: got state %s and error %v", tt, r.State, r.Error)
+		}
 	}
 }

@@ -209,11 +209,7 @@ var (
 // therefore does not protect that argument.
 func (s *scriptScanner) checkScriptCommand(words, piped []string) {
 	for len(words) > 0 && (slices.Contains(commandPrefixes, words[0]) || strings.Contains(words[0], "=")) {
-		for _, index := range placeholders(words[0]) {
-			if !s.oneWord(index) { // a quoted list gives NAME='a' 'b', which runs b as a command
-				s.report(index)
-			}
-		}
+		s.rejectCodeAssignments(words[:1])
 		words = words[1:]
 	}
 	if len(words) == 0 {
@@ -232,6 +228,10 @@ func (s *scriptScanner) checkScriptCommand(words, piped []string) {
 	}
 	if i := slices.Index(words, "<<<"); i >= 0 {
 		words, inner.stdin = words[:i], strings.Join(words[i+1:], " ")
+	}
+	if len(words) > 1 && (words[0] == "." || words[0] == "source") {
+		inner.checkScriptOperand(words[1:], true)
+		return
 	}
 	inner.checkCommand(words)
 }

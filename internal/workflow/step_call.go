@@ -55,9 +55,10 @@ func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
 		a.timeout = defaultCallTimeout
 	}
 	s.timeout = 0 // the timeout applies to each call, not to the whole step
-	p.queueShellCheck(n, path)
+	inPayload := at
+	inPayload.inCommand = p.queueShellCheck(n, path)
 	if with := mappingValue(n, "with"); with != nil {
-		a.payload = p.readTemplate(yamldoc.PayloadText(v.Value, with), at, joinPath(path, "with"))
+		a.payload = p.readTemplate(yamldoc.PayloadText(v.Value, with), inPayload, joinPath(path, "with"))
 	}
 	if agents := mappingValue(n, "agents"); agents != nil {
 		a.agentSelector = p.readSelector(agents, at, joinPath(path, "agents"))

@@ -76,7 +76,7 @@ func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
 // node that holds the job type. The fields of n that are listed in stepFieldNames configure the
 // step, and all other fields configure the job. The "with" field holds the payload.
 func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []string, at exprContext) stepHandler {
-	p.queueShellCheck(n, path)
+	at.inCommand = p.queueShellCheck(n, path)
 	stepFieldNames = append(slices.Clip(stepFieldNames), allowShellField)
 	fields := []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: "type", Line: v.Line, Column: v.Column}, v}
 	add := func(key, value *yaml.Node) {

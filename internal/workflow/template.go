@@ -72,6 +72,9 @@ func (t *template) renderUpTo(sc *scope, maxBytes int) (job.JSON, *evalError) {
 			continue
 		}
 		v, evalErr := p.expr.evalJSON(sc)
+		if evalErr == nil && p.expr.inCommand {
+			evalErr = p.expr.checkCommandValue(v)
+		}
 		if evalErr != nil {
 			return nil, evalErr
 		}
@@ -201,11 +204,12 @@ func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 		return
 	}
 	b.pendingJSON = append(b.pendingJSON, '"')
-	for _, p := range pieces {
+	for i, p := range pieces {
 		if !p.isExpression {
 			q := appendQuoted(nil, p.text)
 			b.pendingJSON = append(b.pendingJSON, q[1:len(q)-1]...)
 		} else if e := b.parser.readExpression(n, p, b.context, path, nil, ""); e != nil {
+			e.continuesWord = i > 0 && pieces[i-1].endsInsideWord()
 			b.appendExpression(e, true)
 		}
 	}
@@ -290,7 +294,7 @@ func (p *parser) readExpression(n *yaml.Node, piece textPiece, at exprContext, p
 		p.addProblem(line, column, path, "the expression is empty")
 		return nil
 	}
-	e := &expression{text: piece.text, ordinal: len(p.pendingExpressions)}
+	e := &expression{text: piece.text, ordinal: len(p.pendingExpressions), inCommand: at.inCommand}
 	p.pendingExpressions = append(p.pendingExpressions, &pendingExpression{expression: e, context: at, node: n, offsetInScalar: piece.offset, sourcePath: path, wantType: want, fieldLabel: in})
 	return e
 }

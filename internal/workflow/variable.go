@@ -58,6 +58,8 @@ type exprContext struct {
 	// afterAllSteps is set if the expression is in the workflow's "output" field. Such an
 	// expression can also reference run.state and run.error.
 	afterAllSteps bool
+	// inCommand is set in a job or call whose payload is a command; see queueShellCheck.
+	inCommand bool
 }
 
 // The fields of steps and runs that expressions can reference.
@@ -245,7 +247,8 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 		return p.internVariable("steps."+id, variable{root: stepRoot, step: s, typ: stepOrRunFieldType("")}), 2, ""
 	}
 	v := variable{root: stepRoot, step: s, stepField: field, typ: stepOrRunFieldType(field)}
-	if s.outputSchema == nil || field != "output" && field != "outputs" {
+	// The output of a catch handler replaces the step's output, and need not match "returns".
+	if s.outputSchema == nil || len(s.catches) > 0 || field != "output" && field != "outputs" {
 		return p.internVariable("steps."+id+"."+field, v), 3, ""
 	}
 	v.typ = s.outputSchema.typ
