@@ -3,6 +3,7 @@ package expression
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"cel.dev/cel-go/common/decls"
 	"cel.dev/cel-go/common/functions"
@@ -66,10 +67,26 @@ func (n *callNode) evalWithStack(s *evalState, frame *interpreter.ExecutionFrame
 		return c.wrongTypes()
 	}
 	s.spendOrAbort(n.cost(c.args, s.budget.Remaining()))
-	if n.run == nil {
-		return c.builtin()
+	run := n.run
+	if run == nil {
+		run = call.builtin
 	}
-	return n.run(c)
+	v := run(c)
+	if err, ok := v.(*types.Err); ok && n.signatures == nil {
+		return c.explainFraction(err)
+	}
+	return v
+}
+
+// explainFraction replaces the type error that cel-go returns when a function receives a fraction.
+// The type checker cannot report that mistake, because it sees every number as numberType.
+func (c call) explainFraction(err *types.Err) ref.Val {
+	i := slices.IndexFunc(c.args, func(v ref.Val) bool { return v.Type() == types.DoubleType })
+	isOperator := strings.ContainsAny(c.node.name, "_@")
+	if i < 0 || isOperator || !strings.Contains(err.Error(), "no such overload") {
+		return err
+	}
+	return types.NewErr("%s() does not accept the fraction %s; if it needs an integer, use math.round(x)", c.node.name, shortText(c.args[i]))
 }
 
 // builtin calls cel-go's implementation of the function.

@@ -134,12 +134,14 @@ func (f formatClause) convert(c call, v ref.Val) ref.Val {
 	switch {
 	case isContainer(v):
 		return types.NewErr("format() cannot insert a value of type %s; convert it with json(x)", v.Type().TypeName())
+	case isNumber(v) && f.verb == 'd' && toDecimal(v).exponent < 0:
+		return types.NewErr("format() cannot write the fraction %s with %%d; use %%s or %%f, or round it with math.round(x)", shortText(v))
 	case isNumber(v) && (f.verb == 's' || f.verb == 'd'):
 		return toText(v)
 	case isDecimal && v.Type() == types.DoubleType && toDecimal(v).magnitude() <= 15:
 		v = types.Double(parseFloat(formatNumber(v)))
 	case isDecimal || isNumber(v) && math.IsNaN(smallFloat(v)) && (f.verb == 'f' || f.verb == 'e'):
-		return types.NewErr("format() cannot write %s exactly with %%%c; use %%d", shortText(v), f.verb)
+		return types.NewErr("format() cannot write %s exactly with %%%c; use %%s", shortText(v), f.verb)
 	}
 	if f.precision != "" {
 		c.spendOrAbort(formatPrecisionCost)
