@@ -65,7 +65,12 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.JobCha
 			}
 		}),
 		rest.JSON("payload", &c.Payload),
-		rest.Value("payload_bytes", &c.PayloadBytes, (*rest.Decoder).Base64),
+		rest.Func("payload_bytes", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+			before := len(d.FieldErrors)
+			if c.PayloadBytes = d.Base64(p, value); len(c.PayloadBytes) == 0 && len(d.FieldErrors) == before {
+				d.AddErrorf("invalid_value", p, "is empty; specify a value or omit the field")
+			}
+		}),
 	})
 	if len(d.FieldErrors) > errorsBefore {
 		return c
