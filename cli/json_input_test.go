@@ -24,18 +24,20 @@ func TestBatchLineKeepsNumbersAndAcceptsShortForms(t *testing.T) {
 func TestRunInputKeepsNumbersWithSet(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = io.WriteString(w, `{"name":"w"}`)
+		_, _ = io.WriteString(w, `{"name":"w","input":{"properties":{"n":{"type":"number"}}}}`)
 	}))
 	defer node.Close()
 	c, err := client.New(client.Config{Addr: node.URL})
 	if err != nil {
 		t.Fatal(err)
 	}
-	input, err := new(app).buildRunInput(t.Context(), c, "w", `{"id":9007199254740993,"n":1}`, map[string]string{"n": "2.0"})
+	input, err := new(app).buildRunInput(t.Context(), c, "w", `{"id":9007199254740993,"n":1}`, map[string]string{
+		"n": "2.0", "hash": "1234e56", "version": "1.10", "ratio": "1.5",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = `{"id":9007199254740993,"n":2.0}`
+	const want = `{"hash":"1234e56","id":9007199254740993,"n":2.0,"ratio":1.5,"version":"1.10"}`
 	if got, err := json.Marshal(input); err != nil || string(got) != want {
 		t.Errorf("got %s, %v; want %s", got, err, want)
 	}

@@ -9,15 +9,12 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // buildRunInput builds the input of a workflow run from the text of --input and the values of
 // --set.
-//
-// If the workflow declares a field as a string, a --set value for that field is always a string.
-// For any other field, the value is parsed as JSON. A value that is not valid JSON is used as a
-// string.
 func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, text string, values map[string]string) (any, error) {
 	if text == "" && len(values) == 0 {
 		return nil, nil //nolint:nilnil // the definition has its defaults
@@ -57,11 +54,27 @@ func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, tex
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		value := values[name]
-		input[name] = value
-		if schema.Properties[name].Type != "string" && json.Valid([]byte(value)) {
-			input[name] = json.RawMessage(value)
-		}
+		input[name] = parseSetValue(values[name], schema.Properties[name].Type)
 	}
 	return input, nil
+}
+
+// parseSetValue converts the text of a --set value. declaredType is the "type" keyword of the
+// field's schema, or nil.
+//
+// The text is parsed as JSON, unless the field is declared as a string or the text is not valid
+// JSON. If the field may hold a string, a number that a workflow would print differently, such as
+// the version 1.10 or the commit hash 1234e56, also remains a string.
+func parseSetValue(text string, declaredType any) any {
+	raw := json.RawMessage(text)
+	if declaredType == "string" || !json.Valid(raw) {
+		return text
+	}
+	union, _ := declaredType.([]any)
+	allowsString := declaredType == nil || slices.Contains(union, "string")
+	isNumber := text[0] == '-' || '0' <= text[0] && text[0] <= '9'
+	if allowsString && isNumber && string(expression.NormalizeNumbers(raw, nil)) != text {
+		return text
+	}
+	return raw
 }
