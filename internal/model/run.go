@@ -192,7 +192,9 @@ type RunStatus struct {
 	Output  job.JSON     `json:"output,omitempty" msg:"ou,omitempty"`
 	// OutputOmitted is true if the output was discarded because it is too large.
 	OutputOmitted bool `json:"output_omitted,omitempty" msg:"oo,omitempty"`
-	// Flags and EventCursor are reported to the parent run when the run finishes.
+	// Flags and EventCursor are reported to the parent run when the run finishes. For a loop
+	// iteration, EventCursor is the position in the event feed that its steps have reached. For any
+	// other run that waits for events, it is the position at which the run started.
 	Flags       ResultFlags  `json:"-" msg:"f,omitempty"`
 	EventCursor *EventCursor `json:"-" msg:"ec,omitempty"`
 	// Error describes why the run cannot complete. If several steps failed, Error comes from the
@@ -327,9 +329,9 @@ type RunStep struct {
 	// EventCursor is a position in the event feed. A step that waits for an event considers only
 	// events after the cursor that applies to it.
 	//
-	// While this step is unfinished, EventCursor applies to this step and its nested steps. Once
-	// this step has finished, EventCursor applies to the steps that follow. It is nil if no step in
-	// the workflow waits for an event.
+	// It starts as the cursor that this step received. A wait for an event moves it when the wait
+	// ends, and a loop moves it when an iteration ends. It is nil if no step of the run waits for
+	// an event.
 	EventCursor *EventCursor `json:"-" msg:"ec,omitempty"`
 }
 

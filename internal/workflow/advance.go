@@ -86,6 +86,7 @@ func (ev *evaluator) startRun() {
 
 // advancePhase performs the work of the run's current phase, and may move the run to the next one.
 func (ev *evaluator) advancePhase() {
+	ev.recordStartCursor()
 	// Propagate the results of finished steps before starting any step. Otherwise, a step could
 	// start in one part of the run although a failure in another part should prevent it.
 	ev.settle()
@@ -143,7 +144,7 @@ func (ev *evaluator) advanceMainSteps() {
 	}
 	status.State, status.Deadline = job.RunFinishing, 0
 	if ev.def.isLoopBody() {
-		status.EventCursor = ev.eventCursorAfter(ev.def.mainSteps, ev.run.RunSpec.EventCursor)
+		status.EventCursor = ev.latestEventCursor(ev.def.mainSteps)
 	} else if status.Outcome != job.RunCompleted && ev.def.onFailure == compensateOnFailure {
 		status.State = job.RunCompensating
 	}

@@ -68,9 +68,6 @@ func (ev *evaluator) startAttempt(s *step) {
 	if s.recordsExecutions() && (st.LastExecution == 0 || isNewExecution && st.Flags.Has(compensationFlags)) {
 		st.LastExecution++
 	}
-	if st.StartCount == 1 && s.causesEvents() {
-		st.EventCursor = ev.currentEventCursor()
-	}
 	evalErr := ev.setInitialOutput(s, st)
 	switch {
 	case evalErr != nil:
@@ -127,7 +124,7 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 		return
 	}
 	ev.recordExecution(s, &result)
-	if m.EventCursor != nil {
+	if s.body() != nil && m.EventCursor != nil {
 		st.EventCursor = m.EventCursor
 	}
 	switch {

@@ -72,6 +72,7 @@ func (w *celWalker) walkCall(e ast.Expr) {
 	}
 	if name := call.FunctionName(); name == "now" || name == "uuid" {
 		w.expr.program.usesRecordedValues = true
+		w.checkRecordedValue(e, name)
 	}
 	if call.IsMemberFunction() {
 		if prefix := call.Target().AsIdent(); w.isFunctionPrefix(prefix) {
@@ -82,6 +83,19 @@ func (w *celWalker) walkCall(e ast.Expr) {
 	}
 	for _, arg := range call.Args() {
 		w.walk(arg)
+	}
+}
+
+// checkRecordedValue rejects a call of now() or uuid() in an expression that is evaluated outside a
+// transition, where the result cannot be recorded. In the filter of a wait step, now() is allowed,
+// because it returns the step's start time.
+func (w *celWalker) checkRecordedValue(e ast.Expr, name string) {
+	switch at := w.expr.context; {
+	case w.parser.options.AlreadyStored:
+	case at.beforeStart, at.triggerVariable != "" && at.step == nil:
+		w.errorf(e, "%s() is not available before the run starts; call it in a step, or use a value from the event, request or input", name)
+	case at.triggerVariable != "" && name == "uuid":
+		w.errorf(e, "uuid() is not available in an event filter; call it in an earlier set step, and use that step's output")
 	}
 }
 

@@ -1,19 +1,17 @@
 package workflow
 
 import (
-	"slices"
+	"math"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// A step that waits for an event must also see the events that earlier steps caused, even if they
-// occurred before the wait started. Each step therefore passes a cursor, a position in the event
-// feed, to the steps that follow it. A wait step searches the feed from the cursor that it
-// receives.
-//   - A step that does work, such as a job, passes the position at which it started.
-//   - A step that waits passes the position at which it finished.
-//   - Any other step passes on the cursor that it received.
+// A run reads the event feed in order, from the position at which the run started. Each step passes
+// a cursor, a position in the feed, to the steps that follow it, and a step that waits for an event
+// searches from the cursor that it receives. Only such a step moves the cursor: to the event that
+// it received, or, if it timed out or failed, to the position at which it started. Where branches
+// or loop items join, the latest cursor continues, so that no later step receives their events.
 
 // EventEnv is an Env in which events reach waiting steps asynchronously.
 type EventEnv interface {
@@ -32,80 +30,81 @@ func (s *step) waitsForEvent() bool {
 	return ok && a.event != nil
 }
 
-// causesEvents reports whether s does work that can cause events. If so, a following wait step
-// searches the feed from the position at which s started.
-func (s *step) causesEvents() bool {
-	if body := s.body(); body != nil {
-		return s.loop != nil && !body.waitsForEvents
+// recordStartCursor stores the end of the feed as the position at which the run started. A loop
+// iteration receives its cursor from the parent run instead.
+func (ev *evaluator) recordStartCursor() {
+	status := ev.status
+	isActive := status.State != job.RunPending && !status.State.Ended()
+	if isActive && status.EventCursor == nil && ev.def.waitsForEvents && !ev.def.isLoopBody() {
+		status.EventCursor = new(model.EventCursor(ev.env.LastEvent()))
 	}
-	return s.kind == "job" || s.kind == "workflow" || s.kind == "emit" || s.runsOnLeader()
 }
 
-// currentEventCursor returns the end of the feed, or nil if the workflow waits for no events.
-func (ev *evaluator) currentEventCursor() *model.EventCursor {
-	if !ev.def.root.waitsForEvents {
-		return nil
-	}
-	return new(model.EventCursor(ev.env.LastEvent()))
-}
-
-// cursorLess reports whether both cursors are set and a comes before b.
-func cursorLess(a, b *model.EventCursor) bool {
-	return a != nil && b != nil && job.EventID(*a).Less(job.EventID(*b))
-}
-
-// earlierCursor returns the earlier of two cursors. It ignores one that is nil.
-func earlierCursor(a, b *model.EventCursor) *model.EventCursor {
-	if a == nil || cursorLess(b, a) {
+// laterCursor returns the later of two cursors. It ignores one that is nil.
+func laterCursor(a, b *model.EventCursor) *model.EventCursor {
+	if a == nil || b != nil && job.EventID(*a).Less(job.EventID(*b)) {
 		return b
 	}
 	return a
 }
 
-// eventCursorBefore returns the event cursor that s receives when it starts. This is the earliest
-// cursor among its dependencies. A step without dependencies gets the cursor of its enclosing group
-// or iteration, or else the current end of the feed.
+// eventCursorBefore returns the cursor that s receives when it starts. It returns nil if no step of
+// the run waits for an event.
 func (ev *evaluator) eventCursorBefore(s *step) (cursor *model.EventCursor) {
-	for _, need := range s.needs {
-		cursor = earlierCursor(cursor, ev.state(need).EventCursor)
-	}
-	switch {
-	case cursor != nil:
-		return cursor
-	case s.parentGroup != nil:
-		return ev.state(s.parentGroup).EventCursor
-	case ev.def.isLoopBody():
-		return ev.run.RunSpec.EventCursor
-	}
-	return ev.currentEventCursor()
-}
-
-// eventCursorAfter returns the event cursor to pass on after the lists have finished. This is the
-// earliest cursor among their last steps, which are the started steps that no other started step
-// depends on. If no step has started, it returns the "received" argument.
-func (ev *evaluator) eventCursorAfter(lists []branch, received *model.EventCursor) (cursor *model.EventCursor) {
-	if !ev.def.root.waitsForEvents {
+	if !ev.def.waitsForEvents {
 		return nil
 	}
-	hasSuccessor := make(map[*step]bool)
+	for _, need := range s.needs {
+		cursor = laterCursor(cursor, ev.eventCursorAfter(need))
+	}
+	switch group := s.parentGroup; {
+	case cursor != nil:
+		return cursor
+	case group != nil && s.stage() == workStage:
+		return ev.state(group).EventCursor
+	case group != nil && s.stage() == catchStage:
+		return laterCursor(ev.state(group).EventCursor, ev.latestEventCursor(group.selectedBranches(ev.state(group))))
+	case group != nil:
+		return ev.eventCursorAfter(group)
+	case ev.def.isLoopBody():
+		return ev.run.RunSpec.EventCursor
+	case s.inFinally:
+		return laterCursor(ev.status.EventCursor, ev.latestEventCursor(ev.def.mainSteps))
+	}
+	return ev.status.EventCursor
+}
+
+// eventCursorAfter returns the cursor that s passes on, or nil if s has not started. The result for
+// a group is not stored, because a retry needs the cursor that the group received.
+func (ev *evaluator) eventCursorAfter(s *step) *model.EventCursor {
+	st := ev.state(s)
+	if st == nil {
+		return nil
+	}
+	nested := laterCursor(ev.latestEventCursor(s.selectedBranches(st)), ev.latestEventCursor(s.catches))
+	return laterCursor(st.EventCursor, nested)
+}
+
+// latestEventCursor returns the latest cursor that a step in the lists passes on, or nil.
+func (ev *evaluator) latestEventCursor(lists []branch) (cursor *model.EventCursor) {
+	if !ev.def.waitsForEvents {
+		return nil
+	}
 	for i := range lists {
-		for _, s := range slices.Backward(lists[i].stepsInNeedsOrder) {
-			st := ev.state(s)
-			if st == nil || st.EventCursor == nil {
-				continue
-			}
-			if !hasSuccessor[s] {
-				cursor = earlierCursor(cursor, st.EventCursor)
-			}
-			for _, need := range s.needs {
-				hasSuccessor[need] = true
-			}
+		for _, s := range lists[i].steps {
+			cursor = laterCursor(cursor, ev.eventCursorAfter(s))
 		}
 	}
-	if cursor == nil {
-		return received
-	}
 	return cursor
+}
+
+// skipEventsBeforeWait moves the cursor of a wait that ends without an event to the position at
+// which the wait started. Without this, a loop around the wait would search an ever longer part of
+// the feed. The current end of the feed would be too late, because events can follow the deadline.
+func (ev *evaluator) skipEventsBeforeWait(s *step) {
+	if st := ev.mutableStep(s); s.waitsForEvent() && st.WaitStartLogIndex > 0 {
+		st.EventCursor = laterCursor(st.EventCursor, &model.EventCursor{Index: st.WaitStartLogIndex - 1, N: math.MaxUint32})
+	}
 }
 
 // handleEvent ends a step that is waiting for an event. m carries either the first matching event
@@ -118,6 +117,7 @@ func (ev *evaluator) handleEvent(m *model.RunMessage) {
 	switch st := ev.state(s); {
 	case m.AttemptID != 0 && m.AttemptID != st.AttemptID:
 	case m.Error != nil:
+		ev.skipEventsBeforeWait(s)
 		ev.failWait(s, job.StepFailed, m.Error.Kind, m.Error.Message)
 	case !ev.isPaused() && st.Until > 0 && st.Until <= ev.now && eventTime(m.Payload) > st.Until:
 		s.handler.(*waitStep).timeOut(ev, s) //nolint:forcetypeassert // checked by waitsForEvent

@@ -181,7 +181,7 @@ func TestRecordedValues(t *testing.T) {
 		}
 	}
 	for _, call := range []string{"now()", "uuid()"} {
-		d, problems := workflow.Parse([]byte("workflow: w\ntriggers: [{event: {type: job.failed, if: \"string("+call+") != ''\"}}]\nsteps: [{log: a}]"), workflow.Options{})
+		d, problems := workflow.Parse([]byte("workflow: w\ntriggers: [{event: {type: job.failed, if: \"string("+call+") != ''\"}}]\nsteps: [{log: a}]"), workflow.Options{AlreadyStored: true})
 		if d == nil {
 			t.Fatal(problems)
 		}

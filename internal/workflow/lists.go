@@ -159,6 +159,7 @@ func (ev *evaluator) startIfReady(s *step) {
 		st := ev.state(need)
 		if blocked := need.hasFailed(st) || st.State == job.StepSkipped && st.Error != nil; blocked && (!s.inFinally || s.hasNeedsField) {
 			outcome := describeState(st.State)
+			ev.mutableStep(s).EventCursor = ev.eventCursorBefore(s)
 			ev.skipStep(s, "the step depends on "+need.id+", which "+outcome, &job.RunError{Step: st.Error.Step, Kind: "needs", Message: "step \"" + need.id + "\" " + outcome})
 			return
 		}
@@ -228,7 +229,7 @@ func (s *step) selectedBranches(st *model.RunStep) []branch {
 // advanceGroup advances nested lists of s, and ends s when they have finished.
 func (ev *evaluator) advanceGroup(s *step, lists []branch, stop stopRequest) {
 	if status := ev.advanceLists(lists, stop); !status.open {
-		ev.endGroup(s, lists, status, stop)
+		ev.endGroup(s, status, stop)
 	}
 }
 
@@ -238,7 +239,7 @@ func (ev *evaluator) advanceRace(s *step, stop stopRequest) {
 		winner, open := ev.findWinner(s, stop)
 		if winner == 0 {
 			if !open {
-				ev.endGroup(s, s.branches, listStatus{stopped: true}, stop)
+				ev.endGroup(s, listStatus{stopped: true}, stop)
 			}
 			return
 		}
@@ -253,7 +254,7 @@ func (ev *evaluator) advanceRace(s *step, stop stopRequest) {
 		open, result.lastEndOrder = open || status.open, max(result.lastEndOrder, status.lastEndOrder)
 	}
 	if !open {
-		ev.endGroup(s, winner, result, stop)
+		ev.endGroup(s, result, stop)
 	}
 }
 
@@ -277,9 +278,8 @@ func (ev *evaluator) findWinner(s *step, stop stopRequest) (winner int, open boo
 }
 
 // endGroup ends s with the result of its nested lists.
-func (ev *evaluator) endGroup(s *step, lists []branch, status listStatus, stop stopRequest) {
+func (ev *evaluator) endGroup(s *step, status listStatus, stop stopRequest) {
 	st := ev.mutableStep(s)
-	st.EventCursor = ev.eventCursorAfter(lists, st.EventCursor)
 	switch {
 	case status.failure != nil:
 		ev.failStep(s, job.StepFailed, status.failure.Error)

@@ -271,8 +271,8 @@ func (ev *evaluator) handleItemEnded(s *step, m *model.RunMessage) {
 		st.Flags |= model.SucceededEarly
 		ev.setOutput(s, result.Output, result.OutputOmitted)
 	}
-	if body := s.body(); body != nil && body.waitsForEvents && cursorLess(st.EventCursor, m.EventCursor) {
-		st.EventCursor = m.EventCursor
+	if s.body() != nil {
+		st.EventCursor = laterCursor(st.EventCursor, m.EventCursor)
 	}
 	ev.endItem(s, m.Item, result)
 }

@@ -13,11 +13,13 @@ func TestEmittedEventsReachWaitingSteps(t *testing.T) {
 	t.Parallel()
 	const emit = `{emit: {type: order.paid, subject: "${{ 17 }}", data: {from: "${{ run.id }}"}}}`
 	const wait = `{id: got, wait: {event: {type: order.paid, if: "event.data.from == event.run"}, timeout: 1h}}`
+	const old = `{emit: {type: order.paid, subject: old, data: {from: 1}}}`
 	for name, steps := range map[string]string{
 		"the next step":    emit + ", " + wait,
 		"from a loop":      "{foreach: [1], steps: [{foreach: [1], steps: [" + emit + "]}]}, " + wait,
 		"another branch":   "{parallel: {a: [" + wait + "], b: [{delay: 1s}, " + emit + "]}}",
-		"not an old event": "{set: 1}, {emit: {type: order.paid, subject: old, data: {from: 1}}}, {job: j}, {set: 2}, " + emit + ", " + wait,
+		"not an old event": old + ", {wait: {event: {type: order.paid}}}, {job: j}, " + emit + ", " + wait,
+		"only new events":  old + ", {delay: 1s}, " + emit + ", " + strings.Replace(wait, "event.data.from == event.run", "timestamp(event.time) >= now()", 1),
 	} {
 		sim := &workflowtest.Simulator{}
 		id := sim.Start(mustParse(t, `{workflow: w, output: "${{ steps.got.output.subject.name }}", steps: [`+steps+`]}`), nil)
@@ -63,17 +65,22 @@ func TestEventAndWebhookValidation(t *testing.T) {
 	t.Parallel()
 	trigger := func(fields string) string { return "triggers: [{" + fields + "}], steps: [{log: x}]" }
 	for fields, want := range map[string]string{
-		"steps: [{emit: {type: job.completed}}]":                  "built-in",
-		"steps: [{emit: {data: 1}}]":                              "requires a type",
-		"steps: [{emit: order.paid}]":                             "emit must be",
-		"steps: [{emit: {type: a.b, subject: a b}}]":              "subject",
-		"steps: [{wait: {event: {type: job.complted}}}]":          `did you mean "job.completed"`,
-		trigger("event: {type: jobs.completed}"):                  `did you mean "job.completed"`,
-		trigger("event: {type: OrderPaid}"):                       "separated by dots",
-		trigger("event: {type: a.b, if: headers.x == 1}"):         "only event",
-		trigger("webhook: {name: h, if: event.x == 1}"):           "only body and headers",
-		trigger("webhook: {name: h, signature: stripe}"):          "no secret",
-		trigger("webhook: {name: h, secret: s, signature: hmac}"): "unknown signature scheme",
+		"steps: [{emit: {type: job.completed}}]":                           "built-in",
+		"steps: [{emit: {data: 1}}]":                                       "requires a type",
+		"steps: [{emit: order.paid}]":                                      "emit must be",
+		"steps: [{emit: {type: a.b, subject: a b}}]":                       "subject",
+		"steps: [{wait: {event: {type: job.complted}}}]":                   `did you mean "job.completed"`,
+		trigger("event: {type: jobs.completed}"):                           `did you mean "job.completed"`,
+		`steps: [{wait: {event: {type: a.b, if: "uuid() != ''"}}}]`:        "uuid() is not available in an event filter",
+		trigger(`event: {type: a.b, if: "now() > timestamp(0)"}`):          "now() is not available before the run starts",
+		trigger(`webhook: {name: h, if: "uuid() != ''"}`):                  "uuid() is not available before the run starts",
+		trigger(`webhook: {name: h}, input: "${{ now() }}"`):               "now() is not available before the run starts",
+		`concurrency: {limit: 1, key: "${{ uuid() }}"}, steps: [{log: x}]`: "uuid() is not available before the run starts",
+		trigger("event: {type: OrderPaid}"):                                "separated by dots",
+		trigger("event: {type: a.b, if: headers.x == 1}"):                  "only event",
+		trigger("webhook: {name: h, if: event.x == 1}"):                    "only body and headers",
+		trigger("webhook: {name: h, signature: stripe}"):                   "no secret",
+		trigger("webhook: {name: h, secret: s, signature: hmac}"):          "unknown signature scheme",
 	} {
 		_, problems := workflow.Parse([]byte("{workflow: w, "+fields+"}"), workflow.Options{})
 		if len(problems) != 1 || !strings.Contains(problems[0].Message, want) {

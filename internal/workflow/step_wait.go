@@ -45,7 +45,6 @@ func (a *delayStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) 
 }
 
 func (*delayStep) expire(ev *evaluator, s *step) {
-	ev.mutableStep(s).EventCursor = ev.currentEventCursor()
 	ev.completeStep(s, nil)
 }
 
@@ -56,13 +55,11 @@ func (v *runView) isWaiting(s *step) bool {
 
 // completeWait completes a wait or approval step.
 func (ev *evaluator) completeWait(s *step, output job.JSON) {
-	ev.mutableStep(s).EventCursor = ev.currentEventCursor()
 	ev.completeStep(s, orNull(output))
 }
 
 // failWait fails a wait or approval step.
 func (ev *evaluator) failWait(s *step, state job.RunStepState, kind, message string) {
-	ev.mutableStep(s).EventCursor = ev.currentEventCursor()
 	ev.failStep(s, state, &job.RunError{Step: s.id, Kind: kind, Message: message})
 }
 
@@ -135,6 +132,7 @@ func (w *waitStep) expire(ev *evaluator, s *step) {
 
 func (w *waitStep) timeOut(ev *evaluator, s *step) {
 	ev.abandonSignal(s)
+	ev.skipEventsBeforeWait(s)
 	if !w.continueOnTimeout {
 		ev.failWait(s, job.StepTimedOut, timeoutErrorKind, fmt.Sprintf("no signal or event arrived within %s", w.timeout))
 		return

@@ -63,9 +63,13 @@ func (b *loopBodyStep) start(ev *evaluator, s *step, sc *scope, st *model.RunSte
 	if evalErr != nil {
 		return evalErr
 	}
+	cursor := st.EventCursor
+	if s.loop != nil && b.body.waitsForEvents { // every item starts where the loop started
+		cursor = ev.eventCursorBefore(s)
+	}
 	ev.startChild(s, sc, ChildRun{
 		LoopBodyStepID: s.id, Workflow: ev.run.Workflow, Version: ev.run.Version, Input: in,
-		BodyStepCount: b.body.StepCount(), LoopIndex: sc.loopIndex, EventCursor: st.EventCursor,
+		BodyStepCount: b.body.StepCount(), LoopIndex: sc.loopIndex, EventCursor: cursor,
 	})
 	return nil
 }

@@ -3,6 +3,7 @@ package runs
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -48,6 +49,23 @@ func TestEmitStepEmitsOnceAndWakesWaitingSteps(t *testing.T) {
 				h.t.Errorf("event %s names run %d, want %d", e.Type, e.Run, id)
 			}
 		}
+	})
+}
+
+func TestRepeatedWaitReceivesEventsAfterItsDeadline(t *testing.T) {
+	const source = `{workflow: w, steps: [{repeat: {max: unlimited, delay: 0s}, steps: [
+		{id: next, wait: {event: {type: a.ping}, timeout: 1m, on_timeout: continue}},
+		{if: "steps.next.output != null", job: one, with: "${{ steps.next.output.data }}"}]}]}`
+	runTestInBothModes(t, source, func(h *harness) {
+		h.startRun("{}")
+		synctest.Wait()
+		h.stopTerm()
+		time.Sleep(2 * time.Minute)
+		h.emitEvent("a.ping", "1")
+		h.emitEvent("a.ping", "2")
+		h.startTerm()
+		time.Sleep(time.Second)
+		h.executeJobsAndWant("[one 1 one 2]")
 	})
 }
 

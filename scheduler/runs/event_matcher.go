@@ -258,18 +258,22 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 // processed the trimmed events. Such a wait is exempt until this matcher reaches the end of the
 // feed for the first time.
 func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher, types []job.EventType, first job.EventID) {
-	t.log.WarnContext(ctx, "events were trimmed from the feed before this leader could check whether any step was waiting for them", obs.Workflow(string(m.workflow)), obs.LogIndex(first.Index))
+	missed := false
 	for _, typ := range types {
 		for _, w := range t.eventWaits.waitsForEventType(m, typ) {
 			// The wait has missed nothing if it started after the gap, or if it was already
 			// compared with the trimmed events. A step may also search events from before it
 			// started, but it does not fail if those events were trimmed.
 			processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || w.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
+			missed = missed || !processed
 			if !processed && (!w.fromEarlierLeader || m.hasReachedFeedEnd) {
 				t.resolveWait(m, w, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
 					"reduce the number of waiting steps, or raise event_feed_size"})
 			}
 		}
+	}
+	if missed {
+		t.log.WarnContext(ctx, "events were trimmed from the feed before this leader could check whether any step was waiting for them", obs.Workflow(string(m.workflow)), obs.LogIndex(first.Index))
 	}
 }
 

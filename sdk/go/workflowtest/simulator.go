@@ -282,7 +282,7 @@ func (si *Simulator) advance(r *simulatedRun) {
 	}
 	for _, s := range t.ChangedSteps {
 		if s.WaitStartLogIndex == 0 && s.State == job.StepWaiting {
-			next.Step(s.ID).WaitStartLogIndex = uint64(si.transitionCount)
+			next.Step(s.ID).WaitStartLogIndex = uint64(len(si.events)) + 1 // each simulated event has its own log index
 		}
 	}
 	r.applyEffects(t)
