@@ -30,7 +30,6 @@ func newHubFixture(t testing.TB, change ...func(*Config)) *hubFixture {
 	fixture := &hubFixture{leader: newFakeLeader(), hubStopped: make(chan struct{})}
 	cfg := Config{
 		NodeID:       "n1",
-		ClusterID:    func() string { return "c1" },
 		SendToLeader: fixture.leader.recordEnvelopes,
 		NodeURLs:     func() []string { return []string{"http://127.0.0.1:7700"} },
 		Registerer:   prometheus.NewRegistry(),

@@ -83,6 +83,9 @@ func describeHelloError(h *wire.Hello) string {
 	if !isValidVersion(h.AgentVersion) || !isValidVersion(h.SDKVersion) {
 		return fmt.Sprintf("version and sdk must be at most %d printable bytes", maxVersionBytes)
 	}
+	if !isValidVersion(h.ClusterID) {
+		return fmt.Sprintf("cluster must be at most %d printable bytes", maxVersionBytes)
+	}
 	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
 		return "each entry in the held and outbox fields must include a job ID and a fencing token"
 	}

@@ -19,8 +19,6 @@ import (
 type Config struct {
 	// NodeID is the ID of this node.
 	NodeID string
-	// ClusterID returns the cluster ID that is sent to agents in the welcome. It may be nil.
-	ClusterID func() string
 	// SendToLeader forwards envelopes to the leader. It must not block. Calls for different
 	// sessions can be concurrent, but calls for the same session are serial. The hub does not
 	// modify the envelopes after the call.
@@ -80,9 +78,6 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.ClusterID == nil {
-		c.ClusterID = func() string { return "" }
-	}
 	if c.NodeURLs == nil {
 		c.NodeURLs = func() []string { return nil }
 	}

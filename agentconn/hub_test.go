@@ -121,7 +121,7 @@ func TestSessionLifecycle(t *testing.T) {
 		given := &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}
 		fixture.deliverToSession(up, wire.Message{Welcome: given})
 		assertJSONEqual(t, "welcome", a.mustReadFrame(t), []wire.Message{{Welcome: &wire.Welcome{
-			SessionID: up.Session, NodeID: "n1", ClusterID: "c1", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
+			SessionID: up.Session, NodeID: "n1", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
 			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: given.RevokedAttempts,
 		}}})
 		if given.SessionID != "" {

@@ -176,7 +176,7 @@ func (r *transcriptReplay) replayAndCheckNodeFrame(t *testing.T, want []wire.Mes
 		for i, m := range want {
 			if m.Welcome != nil { // clear the fields that the hub fills in
 				w := *m.Welcome
-				w.SessionID, w.NodeID, w.ClusterID, w.NodeURLs = "", "", "", nil
+				w.SessionID, w.NodeID, w.NodeURLs = "", "", nil
 				m.Welcome = &w
 			}
 			msgs[i] = m

@@ -117,7 +117,7 @@ func dispatchNumberOf(m *wire.Message) uint64 {
 // addNodeInfoToWelcome returns a copy of w with this node's details filled in. It also derives the
 // session's read timeout from the heartbeat interval.
 func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
-	w.SessionID, w.NodeID, w.ClusterID, w.NodeURLs = s.id, s.hub.cfg.NodeID, s.hub.cfg.ClusterID(), s.hub.cfg.NodeURLs()
+	w.SessionID, w.NodeID, w.NodeURLs = s.id, s.hub.cfg.NodeID, s.hub.cfg.NodeURLs()
 	if w.HeartbeatIntervalMillis > 0 {
 		s.heartbeats.silenceTimeout = time.Duration(s.hub.cfg.MaxMissedHeartbeats) * time.Duration(w.HeartbeatIntervalMillis) * time.Millisecond
 		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.silenceTimeout))

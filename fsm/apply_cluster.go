@@ -14,7 +14,7 @@ func (a *entryApplier) initCluster(c *command.Init) error {
 	}
 	a.clusterID = c.ClusterID
 	if c.AfterRecovery {
-		a.rebaseAfterRecovery()
+		a.rebaseAfterRecovery(c.PreviousClusterID)
 	}
 	return nil
 }
@@ -53,7 +53,7 @@ func (a *entryApplier) requestVerification(*command.Verify) error {
 // recovery can lose log entries that had already issued IDs and revisions, and advancing the
 // counters prevents the cluster from issuing those numbers again. backupToSnapshot does the same
 // for a restore.
-func (a *entryApplier) rebaseAfterRecovery() {
+func (a *entryApplier) rebaseAfterRecovery(formerClusterID string) {
 	a.lastIssuedID = max(a.lastIssuedID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
 	a.feedTrimmedIndex = a.index
 	if a.schemaVersion < schema.VersionSettings {
@@ -61,6 +61,7 @@ func (a *entryApplier) rebaseAfterRecovery() {
 	}
 	next := new(*a.tables.SettingsRow())
 	next.RestoreIndex = a.index
+	next.AddFormerClusterID(formerClusterID)
 	// Agents may still be running attempts that were recorded only on the lost nodes. Hold back
 	// dispatching until the leases of those attempts have expired.
 	next.RestoredAt, next.RestoreHoldDuration = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))

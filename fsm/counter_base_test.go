@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -83,5 +84,23 @@ func TestRecoveredInit(t *testing.T) {
 		if j, err := h.machine.Job(t.Context(), id); err != nil || j.Rev != want {
 			t.Errorf("job %d: %+v, %v; want revision %d", id, j, err, want)
 		}
+	}
+}
+
+func TestRecoveryAndRestoreRecordFormerClusters(t *testing.T) {
+	source := newHarnessWithLatestSchema(t)
+	source.mustApply(&command.Init{ClusterID: "first"})
+	source.mustApply(&command.Init{ClusterID: "recovered", PreviousClusterID: "first", AfterRecovery: true})
+	source.reopen()
+	if got := source.machine.Settings().FormerClusterIDs; !slices.Equal(got, []string{"first"}) {
+		t.Errorf("after the recovery: got former clusters %q, want first", got)
+	}
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.Init{ClusterID: "target"})
+	if _, err := h.machine.InstallSnapshot(t.Context(), source.writeBackupFile(), SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
+		t.Fatal(err)
+	}
+	if got := h.machine.Settings().FormerClusterIDs; !slices.Equal(got, []string{"first", "recovered"}) {
+		t.Errorf("after the restore: got former clusters %q, want first and recovered", got)
 	}
 }

@@ -99,7 +99,9 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 		a.scheduleSync.subscribed, a.scheduleSync.listVersion = true, m.Schedules.ListVersion
 		t.localSchedules.sendToAgentIfChanged(a)
 	case m.Ticks != nil && newest:
-		t.reportProposer.handleTicks(a, m.Ticks, fx)
+		if !t.localSchedules.rejectForeignTicks(a, m.Ticks, fx) {
+			t.reportProposer.handleTicks(a, m.Ticks, fx)
+		}
 	case m.Drain != nil && newest:
 		t.handleDrain(a, fx)
 	case m.Bye != nil && newest:

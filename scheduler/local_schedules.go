@@ -56,6 +56,20 @@ func (l *localSchedules) remove(key model.Key) {
 	}
 }
 
+// rejectForeignTicks rejects a report whose schedule has the same name as one of this cluster's
+// schedules but a different creation time, and reports whether it did. Comparing schedule IDs is not
+// enough, because the agent may have received its schedule from another cluster.
+func (l *localSchedules) rejectForeignTicks(a *agent, m *wire.Ticks, fx *deferredEffects) bool {
+	namespace, _ := a.key.Split()
+	row, err := l.store.Schedule(model.KeyOf(namespace, m.ScheduleName))
+	if err != nil || m.ScheduleCreatedMillis == 0 || job.Time(m.ScheduleCreatedMillis) == row.CreatedAt {
+		return false
+	}
+	const reason = "the ticks belong to a deleted schedule or to a schedule of another cluster"
+	fx.sendToAgent(a, wire.Message{TicksAck: &wire.TicksAck{ReportSeq: m.ReportSeq, RejectionReason: reason}})
+	return true
+}
+
 // localScheduleSync tracks the delivery of local schedules to an agent.
 type localScheduleSync struct {
 	// listVersion is the version of the schedule list that the agent is assumed to have. It is

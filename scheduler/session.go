@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -49,6 +50,10 @@ func (t *leaderTerm) isNewAgent(key model.Key) bool {
 // the agent's node is announcing an existing session. The agent is welcomed once its registration
 // is committed.
 func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *deferredEffects) {
+	if err := t.checkAgentCluster(env); err != nil {
+		fx.closeSession(env, err)
+		return
+	}
 	row := agentRowFromHello(env)
 	cost := classMemoryCostOf(&row)
 	if err := t.agents.checkClassMemoryLimit(model.Key(env.Agent), cost, t.scheduler.cfg.MaxGroupBytes); err != nil {
@@ -122,6 +127,21 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		}
 		fx.closeSession(a.newEnvelope(), registrationError(err))
 	})
+}
+
+// checkAgentCluster rejects an agent that was last welcomed by an unrelated cluster. That cluster
+// may have issued the same job IDs and fencing tokens as this one. An agent of a cluster whose data
+// was restored or recovered into this one is accepted.
+func (t *leaderTerm) checkAgentCluster(env wire.Envelope) *wire.Error {
+	machine, id := t.scheduler.machine, env.OpenSessionHello.ClusterID
+	if id == "" || id == machine.ClusterID() {
+		return nil
+	}
+	if row := machine.Settings(); row != nil && slices.Contains(row.FormerClusterIDs, id) {
+		return nil
+	}
+	return &wire.Error{Code: wire.CodeOtherCluster, Message: fmt.Sprintf("the agent was last connected to cluster %s, but this is cluster %s; "+
+		"the agent must discard its attempts and results, and then reconnect", id, machine.ClusterID())}
 }
 
 // proposeAgentRegistration proposes the agent's registration and passes the outcome to the done

@@ -195,7 +195,6 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 func (s *Server) openAgentHub(context.Context) error {
 	s.agentHub = agentconn.New(withAgentMemoryLimits(s.memoryBudget, agentconn.Config{
 		NodeID:          s.dataDir.NodeID(),
-		ClusterID:       s.stateMachine.ClusterID,
 		SendToLeader:    s.agentRelay.SendToLeader,
 		LeaderCongested: s.resultsCongested,
 		// Let agents use at most three quarters of the connections, so that a quarter remains for

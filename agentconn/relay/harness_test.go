@@ -118,7 +118,7 @@ func (s *simCluster) addNode(id string) {
 		s.t.Errorf("the leader repaired its accounting: %s", description)
 	}})
 	x.hub = agentconn.New(agentconn.Config{
-		NodeID: id, ClusterID: s.sharedStateMachine.ClusterID, SendToLeader: x.relay.SendToLeader, Log: log,
+		NodeID: id, SendToLeader: x.relay.SendToLeader, Log: log,
 		NodeURLs: s.agentNodeURLs,
 	})
 	x.relay.Bind(x.hub, x.scheduler)

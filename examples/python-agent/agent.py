@@ -80,6 +80,7 @@ class Agent:
         if kind in ("welcome", "nodes"):
             self.nodes = list({*self.given, *(m.get("nodes") or ())})
         if kind == "welcome":
+            self.hello["cluster"] = m["cluster"]  # if another cluster rejects it, exit to discard all attempts
             self.lease, self.margin, self.every = m["lease_ms"] - m["margin_ms"], m["margin_ms"], m["heartbeat_ms"]
             for one, result in self.outbox.items():
                 self.send("result", one, **result)
@@ -96,7 +97,7 @@ class Agent:
             self.draining = True
             self.send("drain")
         elif kind == "bye" or kind == "error" and "ignored" not in m:
-            raise (SystemExit if m.get("fatal") else ConnectionError)(m.get("message") or m.get("reason"))
+            raise (SystemExit if m.get("fatal") or m.get("code") == "other_cluster" else ConnectionError)(m.get("message") or m.get("reason"))
 
     async def work(self):
         while self.held or self.outbox or not self.draining:

@@ -61,8 +61,8 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 		return err
 	}
 	err := database.EditFile(ctx, path, func(tx *sql.Tx) error {
-		var foreign bool
-		if err := tx.QueryRowContext(ctx, "SELECT cluster_id <> ? FROM meta", to.ClusterID).Scan(&foreign); err != nil {
+		var sourceClusterID string
+		if err := tx.QueryRowContext(ctx, "SELECT cluster_id FROM meta").Scan(&sourceClusterID); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, sqlRestoreBackup, int64(to.Index), int64(to.Term), int64(to.ConfigurationIndex), record.CopyWithChecksum(to.Configuration), //nolint:gosec // log indexes
@@ -72,8 +72,9 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 		}
 		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, to.SchemaVersion, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
-			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
+			if sourceClusterID != to.ClusterID { // the backup is from another cluster, whose agents may still be running its jobs
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
+				row.AddFormerClusterID(sourceClusterID)
 			}
 			if to.LongestLease > own { // the cluster's agents may hold longer leases than the backup's settings allow for
 				row.LongestLease = to.LongestLease

@@ -1,6 +1,10 @@
 package model
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
 
 //go:generate go run ../../internal/msgpgen settings_row.go
 
@@ -28,6 +32,9 @@ type SettingsRow struct {
 	// RestoreHoldDuration has passed since RestoredAt.
 	RestoredAt          job.Time     `msg:"ra,omitempty"`
 	RestoreHoldDuration job.Duration `msg:"sf,omitempty"`
+	// FormerClusterIDs identifies the clusters whose data this cluster inherited through a restore
+	// or recovery, oldest first. Agents may keep the attempts that those clusters dispatched.
+	FormerClusterIDs []string `msg:"fc,omitempty"`
 	// Overrides are the settings that do not use their default, sorted by name.
 	Overrides []SettingValue `msg:"v,omitempty"`
 }
@@ -36,6 +43,18 @@ type SettingsRow struct {
 // result is at most RestoreHoldDuration, even if the clock was set back.
 func (r *SettingsRow) RestoreHoldRemaining(now job.Time) job.Duration {
 	return max(0, min(r.RestoredAt.Add(r.RestoreHoldDuration).Sub(now), r.RestoreHoldDuration))
+}
+
+// maxFormerClusterIDs limits the length of SettingsRow.FormerClusterIDs.
+const maxFormerClusterIDs = 16
+
+// AddFormerClusterID appends id to FormerClusterIDs and evicts the oldest ID if the list is full.
+// It ignores an empty ID, and does not modify the list that r may share with other rows.
+func (r *SettingsRow) AddFormerClusterID(id string) {
+	if id != "" {
+		ids := slices.Concat(r.FormerClusterIDs, []string{id})
+		r.FormerClusterIDs = ids[max(0, len(ids)-maxFormerClusterIDs):]
+	}
 }
 
 // SettingValue is the override of one setting.

@@ -72,8 +72,8 @@ func (z SettingValue) Msgsize() (s int) {
 func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
 	if z.UpdatedAt == 0 {
 		zb0001Len--
@@ -99,9 +99,13 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if len(z.Overrides) == 0 {
+	if len(z.FormerClusterIDs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if len(z.Overrides) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -142,17 +146,25 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.RestoreHoldDuration))
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "fc"
+			o = append(o, 0xa2, 0x66, 0x63)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.FormerClusterIDs)))
+			for za0001 := range z.FormerClusterIDs {
+				o = msgp.AppendString(o, z.FormerClusterIDs[za0001])
+			}
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Overrides)))
-			for za0001 := range z.Overrides {
+			for za0002 := range z.Overrides {
 				// map header, size 2
 				// string "n"
 				o = append(o, 0x82, 0xa1, 0x6e)
-				o = msgp.AppendString(o, z.Overrides[za0001].Name)
+				o = msgp.AppendString(o, z.Overrides[za0002].Name)
 				// string "v"
 				o = append(o, 0xa1, 0x76)
-				o = msgp.AppendInt64(o, z.Overrides[za0001].Value)
+				o = msgp.AppendInt64(o, z.Overrides[za0002].Value)
 			}
 		}
 	}
@@ -235,49 +247,68 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.RestoreHoldDuration = job.Duration(zb0005)
 			}
-		case "v":
+		case "fc":
 			var zb0006 uint32
 			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "FormerClusterIDs")
+				return
+			}
+			if cap(z.FormerClusterIDs) >= int(zb0006) {
+				z.FormerClusterIDs = (z.FormerClusterIDs)[:zb0006]
+			} else {
+				z.FormerClusterIDs = make([]string, zb0006)
+			}
+			for za0001 := range z.FormerClusterIDs {
+				z.FormerClusterIDs[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "FormerClusterIDs", za0001)
+					return
+				}
+			}
+		case "v":
+			var zb0007 uint32
+			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Overrides")
 				return
 			}
-			if cap(z.Overrides) >= int(zb0006) {
-				z.Overrides = (z.Overrides)[:zb0006]
+			if cap(z.Overrides) >= int(zb0007) {
+				z.Overrides = (z.Overrides)[:zb0007]
 			} else {
-				z.Overrides = make([]SettingValue, zb0006)
+				z.Overrides = make([]SettingValue, zb0007)
 			}
-			for za0001 := range z.Overrides {
-				var zb0007 uint32
-				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
+			for za0002 := range z.Overrides {
+				var zb0008 uint32
+				zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Overrides", za0001)
+					err = msgp.WrapError(err, "Overrides", za0002)
 					return
 				}
-				for zb0007 > 0 {
-					zb0007--
+				for zb0008 > 0 {
+					zb0008--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Overrides", za0001)
+						err = msgp.WrapError(err, "Overrides", za0002)
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "n":
-						z.Overrides[za0001].Name, bts, err = msgp.ReadStringBytes(bts)
+						z.Overrides[za0002].Name, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Overrides", za0001, "Name")
+							err = msgp.WrapError(err, "Overrides", za0002, "Name")
 							return
 						}
 					case "v":
-						z.Overrides[za0001].Value, bts, err = msgp.ReadInt64Bytes(bts)
+						z.Overrides[za0002].Value, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Overrides", za0001, "Value")
+							err = msgp.WrapError(err, "Overrides", za0002, "Value")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Overrides", za0001)
+							err = msgp.WrapError(err, "Overrides", za0002)
 							return
 						}
 					}
@@ -297,9 +328,13 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SettingsRow) Msgsize() (s int) {
-	s = 1 + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Overrides {
-		s += 1 + 2 + msgp.StringPrefixSize + len(z.Overrides[za0001].Name) + 2 + msgp.Int64Size
+	s = 1 + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.FormerClusterIDs {
+		s += msgp.StringPrefixSize + len(z.FormerClusterIDs[za0001])
+	}
+	s += 2 + msgp.ArrayHeaderSize
+	for za0002 := range z.Overrides {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.Overrides[za0002].Name) + 2 + msgp.Int64Size
 	}
 	return
 }

@@ -46,6 +46,9 @@ type Ticks struct {
 	ReportSeq    uint64 `json:"seq" msg:"seq"`
 	ScheduleName string `json:"schedule" msg:"schedule"`
 	ScheduleID   job.ID `json:"id" msg:"id"`
+	// ScheduleCreatedMillis is the schedule's creation time. It distinguishes schedules of different
+	// clusters that have the same name and ID. If it is zero, it is not checked.
+	ScheduleCreatedMillis int64 `json:"created_at_ms,omitempty" msg:"created_at_ms,omitempty"`
 	// ScheduleRevision is the revision of the schedule definition stored on the agent.
 	ScheduleRevision uint64 `json:"revision" msg:"revision"`
 	// NextPlannedMillis is the first planned time after these ticks, or zero if there is none.

@@ -745,16 +745,20 @@ func (z *TickJob) Msgsize() (s int) {
 func (z *Ticks) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
+	if z.ScheduleCreatedMillis == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
 	if z.NextPlannedMillis == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x10
+		zb0001Mask |= 0x20
 	}
 	if z.Ticks == nil {
 		zb0001Len--
-		zb0001Mask |= 0x20
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -770,15 +774,20 @@ func (z *Ticks) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "id"
 		o = append(o, 0xa2, 0x69, 0x64)
 		o = msgp.AppendInt64(o, int64(z.ScheduleID))
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "created_at_ms"
+			o = append(o, 0xad, 0x63, 0x72, 0x65, 0x61, 0x74, 0x65, 0x64, 0x5f, 0x61, 0x74, 0x5f, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, z.ScheduleCreatedMillis)
+		}
 		// string "revision"
 		o = append(o, 0xa8, 0x72, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
 		o = msgp.AppendUint64(o, z.ScheduleRevision)
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "next_ms"
 			o = append(o, 0xa7, 0x6e, 0x65, 0x78, 0x74, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.NextPlannedMillis)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "ticks"
 			o = append(o, 0xa5, 0x74, 0x69, 0x63, 0x6b, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Ticks)))
@@ -834,6 +843,12 @@ func (z *Ticks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.ScheduleID = job.ID(zb0002)
 			}
+		case "created_at_ms":
+			z.ScheduleCreatedMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ScheduleCreatedMillis")
+				return
+			}
 		case "revision":
 			z.ScheduleRevision, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -879,7 +894,7 @@ func (z *Ticks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Ticks) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Uint64Size + 9 + msgp.StringPrefixSize + len(z.ScheduleName) + 3 + msgp.Int64Size + 9 + msgp.Uint64Size + 8 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
+	s = 1 + 4 + msgp.Uint64Size + 9 + msgp.StringPrefixSize + len(z.ScheduleName) + 3 + msgp.Int64Size + 14 + msgp.Int64Size + 9 + msgp.Uint64Size + 8 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
 	for za0001 := range z.Ticks {
 		s += z.Ticks[za0001].Msgsize()
 	}

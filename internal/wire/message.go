@@ -97,6 +97,9 @@ type Hello struct {
 	// AgentVersion is the version of the agent program, and SDKVersion is the version of its SDK.
 	AgentVersion string `json:"version,omitempty" msg:"version,omitempty"`
 	SDKVersion   string `json:"sdk,omitempty" msg:"sdk,omitempty"`
+	// ClusterID comes from the last Welcome, and identifies the cluster that the agent's attempts
+	// belong to. An unrelated cluster rejects the hello with CodeOtherCluster.
+	ClusterID string `json:"cluster,omitempty" msg:"cluster,omitempty"`
 	// HeldAttempts are the attempts that the agent still holds. UnackedResults are the attempts
 	// whose results it will resend.
 	HeldAttempts   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
@@ -113,6 +116,10 @@ type Hello struct {
 	// state.
 	TwinVersion *TwinVersion `json:"twin,omitempty" msg:"twin,omitempty"`
 }
+
+// CodeOtherCluster is the code of the Error that rejects a Hello from the agent of an unrelated
+// cluster. The agent must discard its attempts and reconnect without a cluster ID.
+const CodeOtherCluster = "other_cluster"
 
 // TwinVersion is the version of the desired state that an agent has, or zero if it has none.
 type TwinVersion struct {

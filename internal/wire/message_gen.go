@@ -2769,8 +2769,8 @@ func (z HeldAttempt) Msgsize() (s int) {
 func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(16)
-	var zb0001Mask uint16 /* 16 bits */
+	zb0001Len := uint32(17)
+	var zb0001Mask uint32 /* 17 bits */
 	_ = zb0001Mask
 	if z.Name == "" {
 		zb0001Len--
@@ -2796,29 +2796,33 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.HeldAttempts == nil {
+	if z.ClusterID == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.UnackedResults == nil {
+	if z.HeldAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Draining == false {
+	if z.UnackedResults == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.AcceptsMessages == false {
+	if z.Draining == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.HighestDispatchSeq == 0 {
+	if z.AcceptsMessages == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.TwinVersion == nil {
+	if z.HighestDispatchSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
+	}
+	if z.TwinVersion == nil {
+		zb0001Len--
+		zb0001Mask |= 0x10000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2882,6 +2886,11 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.SDKVersion)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "cluster"
+			o = append(o, 0xa7, 0x63, 0x6c, 0x75, 0x73, 0x74, 0x65, 0x72)
+			o = msgp.AppendString(o, z.ClusterID)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "held"
 			o = append(o, 0xa4, 0x68, 0x65, 0x6c, 0x64)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.HeldAttempts)))
@@ -2913,7 +2922,7 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "outbox"
 			o = append(o, 0xa6, 0x6f, 0x75, 0x74, 0x62, 0x6f, 0x78)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.UnackedResults)))
@@ -2945,22 +2954,22 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "draining"
 			o = append(o, 0xa8, 0x64, 0x72, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67)
 			o = msgp.AppendBool(o, z.Draining)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "accepts_messages"
 			o = append(o, 0xb0, 0x61, 0x63, 0x63, 0x65, 0x70, 0x74, 0x73, 0x5f, 0x6d, 0x65, 0x73, 0x73, 0x61, 0x67, 0x65, 0x73)
 			o = msgp.AppendBool(o, z.AcceptsMessages)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "last_dispatch_seq"
 			o = append(o, 0xb1, 0x6c, 0x61, 0x73, 0x74, 0x5f, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.HighestDispatchSeq)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "twin"
 			o = append(o, 0xa4, 0x74, 0x77, 0x69, 0x6e)
 			if z.TwinVersion == nil {
@@ -3111,6 +3120,12 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.SDKVersion, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "SDKVersion")
+				return
+			}
+		case "cluster":
+			z.ClusterID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ClusterID")
 				return
 			}
 		case "held":
@@ -3324,7 +3339,7 @@ func (z *Hello) Msgsize() (s int) {
 	for za0004 := range z.Queues {
 		s += msgp.StringPrefixSize + len(z.Queues[za0004])
 	}
-	s += 6 + msgp.IntSize + 8 + msgp.StringPrefixSize + len(z.AgentVersion) + 4 + msgp.StringPrefixSize + len(z.SDKVersion) + 5 + msgp.ArrayHeaderSize + (len(z.HeldAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 9 + msgp.BoolSize + 17 + msgp.BoolSize + 18 + msgp.Uint64Size + 5
+	s += 6 + msgp.IntSize + 8 + msgp.StringPrefixSize + len(z.AgentVersion) + 4 + msgp.StringPrefixSize + len(z.SDKVersion) + 8 + msgp.StringPrefixSize + len(z.ClusterID) + 5 + msgp.ArrayHeaderSize + (len(z.HeldAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 9 + msgp.BoolSize + 17 + msgp.BoolSize + 18 + msgp.Uint64Size + 5
 	if z.TwinVersion == nil {
 		s += msgp.NilSize
 	} else {

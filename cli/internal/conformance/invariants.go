@@ -110,6 +110,8 @@ func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 		lease := time.Duration(m.Welcome.LeaseMillis) * time.Millisecond
 		i.leaseMargin, i.nextLeaseDuration = time.Duration(m.Welcome.LeaseMarginMillis)*time.Millisecond, lease
 		i.leaseDuration = max(i.leaseDuration, lease)
+	case m.Error != nil && m.Error.Code == wire.CodeOtherCluster:
+		clear(i.attempts) // any further message about these attempts is a violation
 	case m.Dispatch != nil:
 		i.recordDispatch(m.Dispatch, now)
 	case m.HeartbeatAck != nil:

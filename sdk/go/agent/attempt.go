@@ -32,6 +32,8 @@ type attempt struct {
 	executor      *executor
 	sendQueue     *sendQueue
 	dispatchAck   wire.Ack
+	// clusterEpoch is the value of sendQueue.clusterEpoch when the attempt was created.
+	clusterEpoch uint64
 
 	// The following fields are guarded by executor.mu.
 	phase attemptPhase
@@ -79,6 +81,7 @@ type resultDelivery struct {
 
 func newAttempt(d *wire.Dispatch, e *executor) *attempt {
 	at := &attempt{executor: e, sendQueue: e.sendQueue, leaseDuration: durationFromMillis(d.LeaseMillis), dispatchAck: wire.Ack{Job: d.Job, Fence: d.Fence}}
+	at.clusterEpoch = e.sendQueue.clusterEpoch.Load()
 	at.steps.stepsFromEarlierAttempts = d.CompletedSteps
 	at.rawJob = newRawJob(d, at)
 	return at

@@ -55,7 +55,7 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
 	for {
-		at.sendQueue.queueControl(m)
+		at.queueUnlessAbandoned(m)
 		select {
 		case ack := <-acks:
 			if ack.RejectionReason != "" {

@@ -31,7 +31,15 @@ type executor struct {
 	hooks Hooks
 	log   *slog.Logger
 
+	// spoolMu serializes the spool's disk I/O and guards spooledClusterID, which is the content of
+	// spoolClusterFile. It is acquired before mu.
+	spoolMu          sync.Mutex
+	spooledClusterID string
+
 	mu sync.Mutex
+	// clusterID identifies the cluster that the attempts belong to. It is empty until the agent is
+	// welcomed or loads spooled results.
+	clusterID string
 	// newestAttemptByJob holds the newest attempt of each job. Older attempts of the job are
 	// reachable through attempt.olderAttempt.
 	newestAttemptByJob  map[job.ID]*attempt
@@ -200,6 +208,10 @@ func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.runningHandlerCount--
+	if at.abandoned() {
+		e.notifyWaiters()
+		return
+	}
 	next := at.blockedSuccessor
 	at.blockedSuccessor = nil
 	e.addResultToOutbox(at, result)

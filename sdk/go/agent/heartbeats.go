@@ -264,6 +264,7 @@ func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.highestDispatchSeq = max(e.highestDispatchSeq, w.DispatchSeq)
+	e.clusterID = w.ClusterID
 	e.revokeListed(w.RevokedAttempts)
 	length, margin, heartbeat := leaseFromWelcome(w)
 	e.lease.startSession(length, margin, heartbeat, sent)

@@ -25,6 +25,9 @@ type sendQueue struct {
 	writerWake chan struct{}
 	// bufferedLogBytes is the total size of the log lines that all attempts hold.
 	bufferedLogBytes atomic.Int64
+	// clusterEpoch counts how often the agent has moved to an unrelated cluster. Nothing is sent
+	// about an attempt from an earlier epoch.
+	clusterEpoch atomic.Uint64
 	// disconnectCh is closed when the current connection is lost. It is nil while disconnected.
 	disconnectCh atomic.Pointer[chan struct{}]
 
@@ -150,6 +153,9 @@ func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
 		return true
 	}
 	lines, report, more := at.logBuffer.takeUnsent(wire.TargetFrameSize-f.sizeBytes, &at.sendQueue.bufferedLogBytes)
+	if at.abandoned() {
+		return more
+	}
 	if len(lines) > 0 {
 		m := wire.Message{Log: &wire.Log{Job: at.id(), Fence: at.fence(), Lines: lines}}
 		f.add(m, m.Log.Msgsize())

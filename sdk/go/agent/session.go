@@ -115,6 +115,9 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 			case m.Welcome != nil:
 				return m.Welcome, msgs[i+1:], nil
 			case m.Error != nil && m.Error.IgnoredMessageKind == "":
+				if m.Error.Code == wire.CodeOtherCluster {
+					s.leaveCluster()
+				}
 				return nil, nil, s.errorFromNode(m.Error)
 			case m.Bye != nil:
 				return nil, nil, errorFromBye(m.Bye)
@@ -272,6 +275,7 @@ func (a *Agent) buildHello() *wire.Hello {
 	a.executor.mu.Lock()
 	defer a.executor.mu.Unlock()
 	h.HeldAttempts, h.UnackedResults = a.executor.listHeldAndUnacked()
+	h.ClusterID = a.executor.clusterID
 	h.Draining, h.HighestDispatchSeq = a.executor.draining, a.executor.highestDispatchSeq
 	return h
 }

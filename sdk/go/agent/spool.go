@@ -22,6 +22,8 @@ import (
 //   - The result.
 //   - The unacknowledged log lines, if any.
 //
+// All stored results belong to one cluster, whose ID is in the file spoolClusterFile.
+//
 // The zero value stores nothing.
 type resultSpool struct {
 	dir string
@@ -32,7 +34,8 @@ type resultSpool struct {
 }
 
 const (
-	spoolFileSuffix = ".result"
+	spoolFileSuffix  = ".result"
+	spoolClusterFile = "cluster"
 	// unackedSpoolDelay is how long a result may go unacknowledged before it is stored on disk. The
 	// delay is short because the agent takes several seconds to detect a dead connection. If the
 	// agent crashed during those seconds, a result that was only in memory would be lost.
@@ -93,6 +96,11 @@ func (e *executor) loadSpool(dir string) error {
 	if err != nil {
 		return err
 	}
+	id, err := os.ReadFile(filepath.Join(dir, spoolClusterFile))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	e.spooledClusterID = string(id)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, name := range files {
@@ -106,6 +114,7 @@ func (e *executor) loadSpool(dir string) error {
 		e.outbox.add(at)
 	}
 	if n := e.outbox.resultCount; n > 0 {
+		e.clusterID = e.spooledClusterID
 		e.log.Info("loaded undelivered results from the outbox directory", "count", n)
 	}
 	return nil
@@ -131,6 +140,13 @@ func (e *executor) markFileObsolete(at *attempt) {
 
 // removeObsoleteFiles deletes the files passed to markFileObsolete.
 func (e *executor) removeObsoleteFiles() {
+	e.spoolMu.Lock()
+	defer e.spoolMu.Unlock()
+	e.removeObsoleteFilesLocked()
+}
+
+// removeObsoleteFilesLocked is like removeObsoleteFiles, but the caller holds e.spoolMu.
+func (e *executor) removeObsoleteFilesLocked() {
 	e.mu.Lock()
 	files := e.obsoleteSpoolFiles
 	e.obsoleteSpoolFiles = nil
@@ -138,6 +154,21 @@ func (e *executor) removeObsoleteFiles() {
 	for _, file := range files {
 		_ = os.Remove(file)
 	}
+}
+
+// storeClusterID records the cluster of the results that are about to be written. It first deletes
+// the discarded results of the previous cluster, so that a crash cannot leave them under the new ID.
+// The caller holds e.spoolMu.
+func (e *executor) storeClusterID(id string) error {
+	if id == e.spooledClusterID {
+		return nil
+	}
+	e.removeObsoleteFilesLocked()
+	if err := atomicfs.WriteFile(filepath.Join(e.spool.dir, spoolClusterFile), []byte(id)); err != nil {
+		return err
+	}
+	e.spooledClusterID = id
+	return nil
 }
 
 // runSpool does the spool's disk I/O in the background until ctx is done. It stores results whose
@@ -163,8 +194,11 @@ func (e *executor) runSpool(ctx context.Context) {
 
 // spoolResults stores the unacknowledged results on disk and reports whether all writes succeeded.
 func (e *executor) spoolResults() bool {
+	e.spoolMu.Lock()
+	defer e.spoolMu.Unlock()
 	ok := true
 	e.mu.Lock()
+	clusterID := e.clusterID
 	var unspooled []*attempt
 	e.forEachAttempt(func(at *attempt) {
 		if at.phase == phaseFinished && at.result != nil && !at.spooled && !at.revoked.Load() {
@@ -174,7 +208,10 @@ func (e *executor) spoolResults() bool {
 	})
 	e.mu.Unlock()
 	for _, at := range unspooled {
-		err := e.spool.write(at)
+		err := e.storeClusterID(clusterID)
+		if err == nil {
+			err = e.spool.write(at)
+		}
 		e.mu.Lock()
 		if e.findAttempt(at.id(), at.fence()) != at {
 			e.markFileObsolete(at) // the result was acknowledged during the write

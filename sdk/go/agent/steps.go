@@ -274,7 +274,7 @@ func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) e
 		}
 		s.ackChansByStepName[name] = acks // register before every send, because a concurrent step with the same name may have replaced this channel
 		s.mu.Unlock()
-		at.sendQueue.queueControl(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
+		at.queueUnlessAbandoned(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
 		select {
 		case ack := <-acks:
 			if ack.RejectionReason != "" {

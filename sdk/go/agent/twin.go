@@ -38,6 +38,9 @@ type twinState struct {
 	desiredState   job.JSON
 	lastReportSeq  uint64
 	reportAckCh    chan *wire.TwinAck
+	// applyingDiscarded is true if the desired state that runTwin last read came from a cluster that
+	// the agent has since left. The outcome of applying that state is not reported.
+	applyingDiscarded bool
 }
 
 // HandleTwin registers fn to apply the desired state of the agent's twin. The function receives the
@@ -121,7 +124,15 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
 	for {
-		t.sendQueue.queueControl(wire.Message{Twin: &m})
+		t.mu.Lock()
+		obsolete := m.DesiredVersion != 0 && t.applyingDiscarded
+		if !obsolete {
+			t.sendQueue.queueControl(wire.Message{Twin: &m})
+		}
+		t.mu.Unlock()
+		if obsolete {
+			return nil
+		}
 		select {
 		case ack := <-acks:
 			if ack.RejectionReason != "" {
@@ -161,6 +172,13 @@ func (t *twinState) handleDesired(m *wire.Twin) {
 	chanutil.Notify(t.desiredChanged)
 }
 
+// discardDesired discards the desired state, so that the next cluster sends its own.
+func (t *twinState) discardDesired() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.desiredVersion, t.desiredState, t.applyingDiscarded = 0, nil, true
+}
+
 // twinVersionForHello returns the version of the desired state that the agent holds, or nil if it
 // has no twin handler.
 func (t *twinState) twinVersionForHello() *wire.TwinVersion {
@@ -187,6 +205,7 @@ func (a *Agent) runTwin(ctx context.Context) {
 		retry = nil
 		t.mu.Lock()
 		version, desired := t.desiredVersion, t.desiredState
+		t.applyingDiscarded = false
 		t.mu.Unlock()
 		if version == 0 {
 			continue // the desired state was deleted, so there is nothing to apply

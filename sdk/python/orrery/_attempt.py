@@ -43,6 +43,8 @@ class AttemptState:
         # The time at which the attempt was revoked, or None if it has not been revoked. The agent
         # sends no result or progress for a revoked attempt.
         self.revoked_at: float | None = None
+        # True if the agent has left the cluster that dispatched the attempt.
+        self.abandoned = False
         # An agent can have several attempts of the same job at once. They form a linked list, in
         # which `previous` points to the next older attempt.
         #

@@ -46,6 +46,8 @@ class Executor:
         self.send_queue = SendQueue(wake_writer)
         self.lease = Lease()
         self.attempts = AttemptRegistry()
+        # The cluster that the attempts belong to, or "" until the agent is welcomed.
+        self.cluster_id = ""
         # The highest dispatch sequence number received on any connection.
         self.last_message_number = 0
         # True from the welcome message until the connection is lost.
@@ -169,7 +171,10 @@ class Executor:
             attempt.log_buffer.close()
             self.running -= 1
             successor, attempt.successor = attempt.successor, None
-            self._queue_result(attempt, outcome)
+            if attempt.abandoned:
+                self._changes.notify_all()
+            else:
+                self._queue_result(attempt, outcome)
             if successor is not None:
                 self.queue[successor] = None
                 self.queue.move_to_end(successor, last=False)
@@ -359,6 +364,28 @@ class Executor:
                 if attempt.phase is Phase.RUNNING:
                     self.stop_handler(attempt, StopReason.SHUTDOWN)
 
+    def abandon_attempts(self) -> None:
+        """Revokes and removes all attempts, because the agent is moving to an unrelated cluster.
+
+        That cluster may issue the same job IDs and fencing tokens. A handler that is still
+        running keeps its slot until it returns. The agent must be disconnected.
+        """
+        with self.lock:
+            attempts = list(self.attempts)
+            log.warning(
+                "the node belongs to a different cluster; discarding %d attempts and results of cluster %s",
+                len(attempts),
+                self.cluster_id,
+            )
+            for attempt in attempts:
+                attempt.abandoned = True
+                self._revoke(attempt)
+                attempt.log_buffer.detach(resend=False)
+                self.send_queue.queue_logs(attempt)
+            self.send_queue.discard_logs()
+            self.attempts, self.cluster_id = AttemptRegistry(), ""
+            self._changes.notify_all()
+
     def handle_disconnect(self) -> None:
         """Ends the session. Handlers keep running until their leases expire."""
         with self.lock:
@@ -446,6 +473,8 @@ class _AttemptSink:
             attempt.checkpoint_ack, attempt.checkpoint_seq = None, attempt.checkpoint_seq + 1
             while attempt.checkpoint_ack is None:
                 with e.lock:
+                    if attempt.abandoned:
+                        raise ValueError("the checkpoint was not saved, because the agent has moved to another cluster")
                     e.send_queue.send("checkpoint", **attempt.key, seq=attempt.checkpoint_seq, data=encoded)
                 try:
                     await with_timeout(

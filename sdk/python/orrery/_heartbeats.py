@@ -185,6 +185,7 @@ class Heartbeats:
         e = self._executor
         with e.lock:
             e.last_message_number = max(e.last_message_number, w.get("dispatch_seq", 0))
+            e.cluster_id = w.get("cluster") or ""
             e.revoke_all(w.get("drop") or ())
             e.lease.renew(LeaseTerms.from_welcome(w), sent)
             e.connected, e.heartbeat_requested = True, False

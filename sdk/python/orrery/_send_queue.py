@@ -105,6 +105,13 @@ class SendQueue:
             self._pending_logs.append(attempt)
             self._wake()
 
+    def discard_logs(self) -> None:
+        """Discards the queued log lines. Their buffers must be detached."""
+        while self._pending_logs:
+            buffer = self._pending_logs.popleft().log_buffer
+            while buffer.has_unsent:
+                buffer.take_unsent(_TARGET_FRAME_BYTES)
+
     def next_frame(self) -> bytes | None:
         """Returns the next frame, or None if there is nothing to send.
 

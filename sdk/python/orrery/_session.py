@@ -21,6 +21,9 @@ _WELCOME_TIMEOUT = 10.0
 # Seconds allowed for flushing queued messages to a node that is shutting down.
 _FLUSH_TIMEOUT = 0.2
 
+# Seconds between checks of whether abandoned handlers have stopped.
+_STOP_POLL_INTERVAL = 0.02
+
 
 class FatalError(Exception):
     """Raised when the node has rejected the agent and reconnecting will not help."""
@@ -113,8 +116,21 @@ class Session:
             for n, m in enumerate(messages):
                 if "welcome" in m:
                     return m["welcome"], messages[n + 1 :]
+                if (m.get("error") or {}).get("code") == "other_cluster":
+                    await self._leave_cluster()
                 if "error" in m or "bye" in m:
                     self._handle_close_message(m)
+
+    async def _leave_cluster(self) -> None:
+        """Abandons the attempts of the previous cluster and waits for their handlers to stop.
+
+        The next hello lists no attempts, so the previous cluster may reassign their jobs as soon
+        as the agent returns to it. The wait lasts for at most the lease's safety margin.
+        """
+        self._executor.abandon_attempts()
+        end = _clock.now() + self._executor.lease.terms.margin
+        while self._executor.running and _clock.now() < end:
+            await asyncio.sleep(_STOP_POLL_INTERVAL)
 
     def _handle_close_message(self, m: dict[str, Any]) -> None:
         """Raises the exception that corresponds to a "bye" or "error" message.

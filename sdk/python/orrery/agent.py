@@ -330,6 +330,7 @@ class Agent:
         with e.lock:
             return {
                 **self._hello,
+                "cluster": e.cluster_id,
                 **e.attempt_lists(),
                 "capabilities": [{"type": type} for type in sorted(handlers)],
                 "draining": e.draining,

@@ -13,7 +13,7 @@ from nodes import SDK, binary
 # Conformance cases for features that the example agent does not implement.
 _UNSUPPORTED_CASES = {
     "calls", "calls-credit", "checkpoints", "failures", "hello", "log", "log-resend", "log-without-ack", "messagepack",
-    "progress", "snooze", "output", "calls-input", "calls-drain",
+    "progress", "snooze", "output", "calls-input", "calls-drain", "other-cluster", "other-cluster-logs",
 }  # fmt: skip
 
 

@@ -13,7 +13,7 @@ import { NodeList } from "./node-list.js";
 import { checkName, resolveOptions, trustsAddress, type AgentOptions, type ResolvedOptions } from "./options.js";
 import { SendQueue } from "./send-queue.js";
 import { ReconnectBackoff } from "./reconnection.js";
-import { dial, Session } from "./session.js";
+import { dial, OtherClusterError, Session } from "./session.js";
 import { waitWhileLeaderless } from "./probe.js";
 
 /**
@@ -312,6 +312,12 @@ export class Agent {
 			if (lifetime.aborted || this.#byeSent) {
 				return;
 			}
+			if (reason instanceof OtherClusterError) {
+				// The next hello lists no attempts, so the previous cluster may reassign their jobs
+				// as soon as the agent returns to it. Give the handlers time to stop first.
+				this.#executor.abandonAttempts();
+				await this.#waitUntil(() => this.#executor.running === 0, this.#executor.lease.margin);
+			}
 			await backoff.wait({ addr, welcomed, reason, duration: performance.now() - startedAt }, lifetime);
 		}
 	}
@@ -350,6 +356,7 @@ export class Agent {
 				welcomed = true;
 				this.#awaitingWelcome = false;
 				this.#session = session;
+				this.#executor.clusterID = w.cluster;
 				this.#updateNodes(w.nodes, addr);
 				this.#heartbeats.handleWelcome(w, sent);
 				this.#resendAll();
@@ -469,7 +476,7 @@ export class Agent {
 		const { id, name, group, labels, queues, slots, version } = this.#settings;
 		const { held, outbox } = this.#executor.heldAttempts();
 		const fields = { protocol: 1, id, name, group, labels, capabilities: this.#capabilities, queues, slots, version };
-		const extra = { sdk: "orrery-node", draining: this.#executor.draining || undefined };
+		const extra = { sdk: "orrery-node", cluster: this.#executor.clusterID, draining: this.#executor.draining || undefined };
 		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)},"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
 	}
 

@@ -49,6 +49,8 @@ export class Executor implements AttemptHost {
 	readonly #attempts = new Map<string, Attempt[]>();
 	#queue: Attempt[] = [];
 	readonly #recent = new Set<string>();
+	/** The cluster that the attempts belong to. It is undefined until the agent is welcomed. */
+	clusterID: string | undefined;
 	running = 0;
 	/**
 	 * Describes the unacknowledged results. `count` is their number and `bytes` is their total
@@ -214,7 +216,11 @@ export class Executor implements AttemptHost {
 		this.running--;
 		const next = attempt.successor;
 		attempt.successor = undefined;
-		this.#queueResult(attempt, outcome);
+		if (this.find(attempt) === attempt) {
+			this.#queueResult(attempt, outcome);
+		} else {
+			this.events.stateChanged(); // abandonAttempts has removed the attempt
+		}
 		if (next) {
 			this.#queue.unshift(next);
 		}
@@ -334,6 +340,26 @@ export class Executor implements AttemptHost {
 		}
 		attempt.logBuffer.resend(); // the node still accepts log lines for a short time after an attempt ends
 		this.#removeAttempt(attempt);
+	}
+
+	/**
+	 * Revokes and removes all attempts, because the agent is moving to an unrelated cluster. That
+	 * cluster may issue the same job IDs and fencing tokens. A handler that is still running keeps
+	 * its slot until it returns. The agent must be disconnected.
+	 */
+	abandonAttempts(): void {
+		const attempts = [...this.allAttempts()];
+		this.events.warn(`the node belongs to a different cluster; discarding ${attempts.length} attempts and results of cluster ${this.clusterID}`);
+		for (const attempt of attempts) {
+			this.revoke(attempt);
+			attempt.logBuffer.detach();
+			this.sendQueue.queueLogs(attempt);
+		}
+		this.sendQueue.discardLogs();
+		this.#attempts.clear();
+		this.#recent.clear();
+		this.clusterID = undefined;
+		this.events.stateChanged();
 	}
 
 	/**

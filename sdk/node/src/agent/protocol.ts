@@ -13,6 +13,7 @@ export interface AttemptRef {
 export interface Welcome {
 	session?: string;
 	node?: string;
+	cluster?: string;
 	lease_ms: number;
 	margin_ms: number;
 	heartbeat_ms?: number;

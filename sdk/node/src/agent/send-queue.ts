@@ -137,6 +137,14 @@ export class SendQueue {
 		}
 	}
 
+	/** Discards the queued log lines. Their buffers must be detached. */
+	discardLogs(): void {
+		for (const attempt of this.#pendingLogs) {
+			attempt.logBuffer.takeLines(Infinity);
+		}
+		this.#pendingLogs.clear();
+	}
+
 	/** Resolves when all queued messages have been written or the connection is lost. */
 	flushed(): Promise<void> {
 		return new Promise((resolve) => {

@@ -28,6 +28,9 @@ export class TryOtherNodeError extends Error {}
 /** Another process has connected with this agent's ID. */
 export class DuplicateIDError extends Error {}
 
+/** The node's cluster is unrelated to the cluster that last welcomed the agent. */
+export class OtherClusterError extends Error {}
+
 /**
  * Opens a WebSocket to a node, unless `lifetime` is aborted first. Throws RejectedError for HTTP
  * 401 or 403.
@@ -177,6 +180,9 @@ export class Session implements FrameWriter {
 			return new RejectedError(this.addr, code, message);
 		}
 		const text = `the node closed the connection: ${message} (${code})`;
+		if (code === "other_cluster") {
+			return new OtherClusterError(text);
+		}
 		return code === "replaced" ? new DuplicateIDError(text) : new Error(text);
 	}
 }

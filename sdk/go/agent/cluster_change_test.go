@@ -1,0 +1,81 @@
+package agent
+
+import (
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// moveToSecondCluster rejects the next hello, which must name the fake node's usual cluster. It then
+// welcomes the agent to the cluster "second".
+func (n *fakeNode) moveToSecondCluster() *fakeConn {
+	n.t.Helper()
+	c, hello := n.nextConn()
+	expectEqual(n.t, "cluster in the first hello", hello.ClusterID, newWelcome().ClusterID)
+	c.send(wire.Message{Error: &wire.Error{Code: wire.CodeOtherCluster}})
+	c, hello = n.nextConn()
+	expectEqual(n.t, "cluster in the second hello", hello.ClusterID, "")
+	expectEqual(n.t, "attempts in the second hello", len(hello.HeldAttempts)+len(hello.UnackedResults), 0)
+	w := newWelcome()
+	w.ClusterID = "second"
+	c.send(wire.Message{Welcome: w})
+	for _, m := range c.takeMessages() {
+		if m.Schedules == nil { // an agent with an outbox requests its local schedules
+			n.t.Fatalf("the agent sent an unexpected %s message after the welcome", m.Kind())
+		}
+	}
+	return c
+}
+
+func TestSlowHandlerOfPreviousClusterReportsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newBlockingHandler()
+		h.ignoreCancel = true
+		n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+		c := n.acceptAndWelcome()
+		c.send(dispatchMessage(1, 10, "hold"))
+		expectSliceEqual(t, "started jobs", h.takeStartedJobIDs(), 1)
+		c.closeNow()
+		start := time.Now()
+		c = n.moveToSecondCluster()
+		if waited := time.Since(start); waited < testLeaseMargin {
+			t.Errorf("the agent waited %s for its handler, want %s", waited, testLeaseMargin)
+		}
+		c.send(dispatchMessage(1, 10, "hold"))
+		synctest.Wait()
+		h.releaseErrCh <- nil
+		expectSliceEqual(t, "messages after the first handler returned", c.takeMessageKinds(), "ack")
+		expectSliceEqual(t, "started jobs", h.takeStartedJobIDs(), 1)
+		h.releaseErrCh <- nil
+		c.takeOnlyResult()
+	})
+}
+
+func TestSpooledResultsKeepTheirCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, dir := newBlockingHandler(), t.TempDir()
+		start := func() *fakeNode {
+			return startAgent(t, Config{Outbox: dir}, func(a *Agent) { Handle(a, "hold", h.run) })
+		}
+		// finishAndRestart leaves a result unacknowledged and starts an agent on a copy of the outbox.
+		finishAndRestart := func(c *fakeConn, dispatch wire.Message) *fakeNode {
+			c.send(dispatch)
+			h.releaseErrCh <- nil
+			<-time.After(unackedSpoolDelay + 2*busyTickInterval)
+			synctest.Wait()
+			next := t.TempDir()
+			if err := os.CopyFS(next, os.DirFS(dir)); err != nil {
+				t.Fatal(err)
+			}
+			dir = next
+			return start()
+		}
+		n := finishAndRestart(start().acceptAndWelcome(), dispatchMessage(1, 10, "hold"))
+		_, hello := finishAndRestart(n.moveToSecondCluster(), dispatchMessage(2, 10, "hold")).nextConn()
+		expectEqual(t, "cluster after the second restart", hello.ClusterID, "second")
+		expectSliceEqual(t, "outbox", hello.UnackedResults, wire.HeldAttempt{Job: 2, Fence: 10})
+	})
+}
