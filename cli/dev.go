@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/cli/internal/config"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server"
 	"github.com/spf13/cobra"
@@ -44,6 +46,7 @@ which runs commands. See "orrery agent --help" for their payloads.`,
 				return err
 			}
 			cfg.TokenFile = a.tokenPath()
+			cfg.WebhookSecrets = cmp.Or(cfg.WebhookSecrets, a.getenv(config.EnvVarForFlag("webhook-secrets")))
 			cfg.Version = version()
 			cfg.NotifyAllow = []string{"127.0.0.0/8", "::1"} // let workflows notify local services during development
 			return a.runWithLocalNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {

@@ -123,7 +123,6 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.Var(flagtypes.DurationOrOff(&cfg.BackupEvery, time.Minute), "backup-every", "interval between automatic backups to the data directory, or off (default 1d)")
 	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "number of automatic backups to keep")
 	flags.StringVar(&cfg.TLSCert, "tls-cert", "", "PEM `file` with the TLS certificate chain for the HTTP API; reloaded when the file changes")
-	flags.StringVar(&cfg.WebhookSecrets, "webhook-secrets", "", "`file` with webhook signing secrets, one NAME=SECRET per line")
 	flags.StringSliceVar(&cfg.NotifyAllow, "notify-allow", nil, "non-public `addresses` that workflow steps may send requests to, such as 10.1.0.0/16,127.0.0.1:9000")
 	flags.StringVar(&cfg.TLSKey, "tls-key", "", "PEM `file` with the private key for --tls-cert")
 	flagtypes.RestrictRange(cmd, "bootstrap-expect", &cfg.BootstrapExpect, 0, maxBootstrapExpect, strconv.Itoa)
@@ -173,5 +172,6 @@ func registerNodeFlags(cmd *cobra.Command, cfg *server.Config) {
 	cmd.Flags().StringVar(&cfg.Data, "data", defaultDataDir, "`directory` in which the node stores its data")
 	cmd.Flags().StringVar(&cfg.HTTP, "http", "127.0.0.1:7700", "HTTP `address` to listen on; port 0 selects a free port")
 	cmd.Flags().StringVar(&cfg.PprofAddr, "pprof-addr", "", "loopback `address` on which to serve /debug/pprof, such as 127.0.0.1:6060 (default: disabled)")
+	cmd.Flags().StringVar(&cfg.WebhookSecrets, "webhook-secrets", "", "`file` with webhook signing secrets, one NAME=SECRET per line")
 	_ = cmd.MarkFlagDirname("data")
 }
