@@ -212,7 +212,11 @@ func (c *Case) checkExpectations(res *Result, m *Simulator, id job.ID, failf fun
 			failf("got start order [%s], want [%s]", strings.Join(startedSteps, ", "), strings.Join(want.Order, ", "))
 		}
 	}
-	if took := r.FinishedAt.Sub(r.StartedAt); want.Duration > 0 && took != want.Duration {
+	switch took := r.FinishedAt.Sub(r.StartedAt); {
+	case want.Duration <= 0:
+	case !r.State.Ended():
+		failf("the run is still %s, want it to finish after %s", r.State, want.Duration)
+	case took != want.Duration:
 		failf("got duration %s, want %s", took, want.Duration)
 	}
 	if explanation := strings.Join(m.Explain(id), " "); want.Explain != "" && !strings.Contains(explanation, want.Explain) {

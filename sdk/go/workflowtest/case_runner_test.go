@@ -55,3 +55,11 @@ func TestLargeIntegersInTestFiles(t *testing.T) {
 		t.Errorf("got failures %q, want %q", got, want)
 	}
 }
+
+func TestDurationOfAnUnfinishedRun(t *testing.T) {
+	d, _ := Parse([]byte(`{workflow: w, steps: [{wait: go}]}`), Options{})
+	c := Case{Want: Expectation{State: "running", Duration: job.Minute}}
+	if got := c.Run(d, nil).Failures; len(got) != 1 || !strings.Contains(got[0], "the run is still running") {
+		t.Errorf("got failures %q, want one that reports the unfinished run", got)
+	}
+}
