@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -205,6 +206,11 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
 			return err
 		}
 	}
+	if r.State == job.RunFailed {
+		if full, err := c.GetRun(ctx, r.ID); err == nil { // the graph only improves the hint
+			r.Graph = full.Graph
+		}
+	}
 	return a.reportRunOutcome(r)
 }
 
@@ -234,6 +240,9 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 	}
 	if isRolledBack(r) {
 		return e.WithHint("its steps were rolled back, so it cannot be retried; start a new run with the same input")
+	}
+	if r.Error != nil && slices.ContainsFunc(r.Graph, func(s api.WorkflowStep) bool { return s.ID == r.Error.Step && s.Kind == "fail" }) {
+		return e.WithHint(fmt.Sprintf("a plain retry would return to the fail step; repeat an earlier step or a whole race with `orrery run retry %d --from STEP`", r.ID))
 	}
 	e.Hint = fmt.Sprintf("resume it from the point of failure with `orrery run retry %d`", r.ID)
 	return e

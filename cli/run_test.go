@@ -18,3 +18,11 @@ func TestWorkflowRun_retryHint(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkflowRun_retryHintAfterFailStep(t *testing.T) {
+	f := newFixture(t)
+	f.stubResponse("/v1/", 200, `{"id":7,"state":"failed","error":{"step":"late"},"graph":[{"id":"late","kind":"fail"}]}`)
+	if _, _, errs := f.runCLI("workflow", "run", "order", "--wait"); !strings.Contains(errs, "orrery run retry 7 --from STEP") {
+		t.Errorf("got %q, want a hint to use --from", errs)
+	}
+}

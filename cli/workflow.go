@@ -170,6 +170,7 @@ func newWorkflowValidateCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "validate FILE...",
 		Short: "Validate workflow definitions without applying them",
+		Long:  `Validate workflow definitions without applying them. The command needs a running node.`,
 		Example: `  orrery workflow validate deploy.yaml
   orrery workflow validate workflows/`,
 		Args: requireArgCount(1, -1, "one or more definition files, or - for stdin"),

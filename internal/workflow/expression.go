@@ -393,7 +393,7 @@ func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) 
 			if hint == "" && len(names) > 0 && len(names) <= 10 {
 				hint = "; available fields: " + truncateStepMessage(strings.Join(names, ", "))
 			}
-			return nil, evalErrorf("%s: field %q not found in %s%s", e.shortText(), s.name, e.pathPrefix(i), hint)
+			return nil, evalErrorf("%s: field %q not found in %s%s", e.shortText(), s.name, e.pathPrefix(i), missingFieldHint(s.name, hint))
 		}
 		raw = next
 	}
@@ -463,9 +463,18 @@ func describeEvalError(err error) string {
 			"or int(x) or double(x) to convert a string to a number"
 	case strings.Contains(message, "no such key: "):
 		_, key, _ := strings.Cut(message, "no such key: ")
-		return fmt.Sprintf("field %q not found; check for it with has() first", key)
+		return fmt.Sprintf("field %q not found%s", key, missingFieldHint(key, "; check for it with has() first"))
 	}
 	return message
+}
+
+// missingFieldHint returns the advice to append to the error for a missing field. That is the given
+// hint, except for "stdout": testing for that field with has() would hide that output was lost.
+func missingFieldHint(field, hint string) string {
+	if field == "stdout" {
+		return "; an exec job whose output was truncated has stdout_truncated instead, so make the command print less or write to a file"
+	}
+	return hint
 }
 
 // evalBool evaluates a condition. A result that is not a boolean is an error.
