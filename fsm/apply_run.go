@@ -533,7 +533,7 @@ func transitionEventDetail(steps []model.RunStep, r *model.Run) string {
 
 // deleteRuns deletes the listed workflow runs that have finished. It keeps a child run whose parent
 // still exists, unless the child is superseded. It also keeps the root of a chain while any run in
-// the chain is unfinished.
+// the chain is unfinished, and a run that has an unprocessed retry.
 func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 	for _, id := range c.Runs {
 		run, err := a.tables.Runs.Get(context.Background(), id)
@@ -543,7 +543,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 		if run == nil || !c.AllNamespaces && run.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.AllNamespaces && !a.tables.HasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0) {
+		if orphan := c.AllNamespaces && !a.tables.HasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.HasUnprocessedRetry() || run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0) {
 			continue
 		}
 		if run.Parent != nil {

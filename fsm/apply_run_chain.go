@@ -200,7 +200,8 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 			continue
 		}
 		child := a.newRun(spec, "")
-		child.Chain, child.Schedule, child.Tick = link, parent.Schedule, parent.Tick
+		child.Chain = link
+		child.InheritSchedule(parent)
 		children = append(children, child)
 		a.events.emitRun(job.RunSubmitted, child, child.Workflow)
 	}

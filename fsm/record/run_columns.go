@@ -31,9 +31,8 @@ func RunWakeTime(r *model.Run) job.Time {
 
 // RunConcurrencyKeyColumn returns the value of the "key" column, which groups the active workflow
 // runs that share a concurrency key. The value is nil if r has no concurrency key or is not active.
-// A run that has ended still counts as active while a retry request waits in its inbox.
 func RunConcurrencyKeyColumn(r *model.Run) any {
-	if r.ConcurrencyKey == "" || r.State.Ended() && !r.HasMessage(model.RunRetry) {
+	if r.ConcurrencyKey == "" || r.State.Ended() {
 		return nil
 	}
 	return EncodeRunConcurrencyKey(model.KeyOf(r.Namespace, r.Workflow), r.ConcurrencyKey)

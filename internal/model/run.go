@@ -154,6 +154,9 @@ type RunSpec struct {
 	// steps start inherit both fields.
 	Schedule string   `json:"schedule,omitempty" msg:"sn,omitempty"`
 	Tick     job.Time `json:"tick,omitempty,omitzero" msg:"tk,omitempty"`
+	// ScheduledAt replaces Tick in the descendants of a run whose schedule was triggered manually. It
+	// is the time at which that run started. It is zero in all other runs.
+	ScheduledAt job.Time `json:"-" msg:"sa,omitempty"`
 	// ConcurrencyKey groups the runs that share the workflow's concurrency limit. It is "" if the
 	// run has no key.
 	ConcurrencyKey string `json:"concurrency_key,omitempty" msg:"k,omitempty"`
@@ -233,6 +236,8 @@ type RunStatus struct {
 	Input job.JSON `json:"-" msg:"ip,omitempty"`
 	// Retries is the number of times that the run was retried from the point of failure.
 	Retries int `json:"retries,omitempty" msg:"rt,omitempty"`
+	// QueuedRetry is set while the run is pending because a retry is waiting for the concurrency key.
+	QueuedRetry *QueuedRetry `json:"-" msg:"qr,omitempty"`
 	// CompensationRequested is set if the parent run has asked this run to roll back. That happens
 	// when this run has already completed and the parent is compensating its own steps.
 	CompensationRequested bool `json:"compensation_requested,omitempty" msg:"ud,omitempty"`
@@ -244,6 +249,17 @@ type RunStatus struct {
 	// Seed holds the random bytes from which the uuid function derives its results. It is nil until
 	// the function is first called.
 	Seed []byte `json:"-" msg:"sd,omitempty"`
+}
+
+// QueuedRetry is a retry that is waiting for the run's concurrency key. The run's steps do not
+// change until the run is admitted.
+type QueuedRetry struct {
+	// From and Input are the Step and Payload of the RunRetry message.
+	From  string   `msg:"s,omitempty"`
+	Input job.JSON `msg:"i,omitempty"`
+	// Outcome and Error are the run's result before the retry.
+	Outcome job.RunState  `msg:"o,omitempty"`
+	Error   *job.RunError `msg:"e,omitempty"`
 }
 
 // RunStep is the status of one step of a run.

@@ -366,6 +366,150 @@ func (z *LoopProgress) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *QueuedRetry) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.From == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if len(z.Input) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Outcome == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, z.From)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "i"
+			o = append(o, 0xa1, 0x69)
+			o = msgp.AppendBytes(o, []byte(z.Input))
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendUint8(o, uint8(z.Outcome))
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			if z.Error == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Error.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *QueuedRetry) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			z.From, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "From")
+				return
+			}
+		case "i":
+			{
+				var zb0002 []byte
+				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
+				if err != nil {
+					err = msgp.WrapError(err, "Input")
+					return
+				}
+				z.Input = job.JSON(zb0002)
+			}
+		case "o":
+			{
+				var zb0003 uint8
+				zb0003, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Outcome")
+					return
+				}
+				z.Outcome = job.RunState(zb0003)
+			}
+		case "e":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Error = nil
+			} else {
+				if z.Error == nil {
+					z.Error = new(job.RunError)
+				}
+				bts, err = z.Error.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *QueuedRetry) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.From) + 2 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 2 + msgp.Uint8Size + 2
+	if z.Error == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Error.Msgsize()
+	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z ResultFlags) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	o = msgp.AppendUint8(o, uint8(z))
@@ -1926,8 +2070,8 @@ func (z RunMessageKind) Msgsize() (s int) {
 func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(16)
+	var zb0001Mask uint16 /* 16 bits */
 	_ = zb0001Mask
 	if z.LoopStep == "" {
 		zb0001Len--
@@ -1965,20 +2109,24 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.ConcurrencyKey == "" {
+	if z.ScheduledAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if len(z.Tags) == 0 {
+	if z.ConcurrencyKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Retention == 0 {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
+	if z.Retention == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -2106,11 +2254,16 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.Tick))
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "sa"
+			o = append(o, 0xa2, 0x73, 0x61)
+			o = msgp.AppendInt64(o, int64(z.ScheduledAt))
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendString(o, z.ConcurrencyKey)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "tg"
 			o = append(o, 0xa2, 0x74, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Tags)))
@@ -2118,7 +2271,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Tags[za0001])
 			}
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.Retention))
@@ -2311,6 +2464,16 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Tick = job.Time(zb0005)
 			}
+		case "sa":
+			{
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "ScheduledAt")
+					return
+				}
+				z.ScheduledAt = job.Time(zb0006)
+			}
 		case "k":
 			z.ConcurrencyKey, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -2318,16 +2481,16 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tg":
-			var zb0006 uint32
-			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0007 uint32
+			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Tags")
 				return
 			}
-			if cap(z.Tags) >= int(zb0006) {
-				z.Tags = (z.Tags)[:zb0006]
+			if cap(z.Tags) >= int(zb0007) {
+				z.Tags = (z.Tags)[:zb0007]
 			} else {
-				z.Tags = make([]string, zb0006)
+				z.Tags = make([]string, zb0007)
 			}
 			for za0001 := range z.Tags {
 				z.Tags[za0001], bts, err = msgp.ReadStringBytes(bts)
@@ -2338,13 +2501,13 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "re":
 			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0008 int64
+				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Retention")
 					return
 				}
-				z.Retention = job.Duration(zb0007)
+				z.Retention = job.Duration(zb0008)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -2360,7 +2523,7 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunSpec) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.LoopStep) + 2 + msgp.Int64Size + 3
+	s = 3 + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.LoopStep) + 2 + msgp.Int64Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {
@@ -2372,7 +2535,7 @@ func (z *RunSpec) Msgsize() (s int) {
 	} else {
 		s += z.Parent.Msgsize()
 	}
-	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.ArrayHeaderSize
+	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0001])
 	}
@@ -2384,8 +2547,8 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(28)
-	var zb0001Mask uint32 /* 28 bits */
+	zb0001Len := uint32(29)
+	var zb0001Mask uint32 /* 29 bits */
 	_ = zb0001Mask
 	if z.StateVersion == 0 {
 		zb0001Len--
@@ -2479,21 +2642,25 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.CompensationRequested == false {
+	if z.QueuedRetry == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.OutcomeBeforeRollback == 0 {
+	if z.CompensationRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.ErrorBeforeRollback == nil {
+	if z.OutcomeBeforeRollback == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if len(z.Seed) == 0 {
+	if z.ErrorBeforeRollback == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
+	}
+	if len(z.Seed) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2659,16 +2826,29 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.Retries)
 		}
 		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+			// string "qr"
+			o = append(o, 0xa2, 0x71, 0x72)
+			if z.QueuedRetry == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.QueuedRetry.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "QueuedRetry")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "ud"
 			o = append(o, 0xa2, 0x75, 0x64)
 			o = msgp.AppendBool(o, z.CompensationRequested)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.OutcomeBeforeRollback))
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "be"
 			o = append(o, 0xa2, 0x62, 0x65)
 			if z.ErrorBeforeRollback == nil {
@@ -2681,7 +2861,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -2964,6 +3144,23 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Retries")
 				return
 			}
+		case "qr":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.QueuedRetry = nil
+			} else {
+				if z.QueuedRetry == nil {
+					z.QueuedRetry = new(QueuedRetry)
+				}
+				bts, err = z.QueuedRetry.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "QueuedRetry")
+					return
+				}
+			}
 		case "ud":
 			z.CompensationRequested, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -3033,7 +3230,13 @@ func (z *RunStatus) Msgsize() (s int) {
 	for za0001 := range z.Signals {
 		s += z.Signals[za0001].Msgsize()
 	}
-	s += 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3
+	s += 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.IntSize + 3
+	if z.QueuedRetry == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.QueuedRetry.Msgsize()
+	}
+	s += 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3
 	if z.ErrorBeforeRollback == nil {
 		s += msgp.NilSize
 	} else {

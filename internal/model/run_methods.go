@@ -1,8 +1,11 @@
 package model
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
 )
 
 var runMessageKindNames = [...]string{
@@ -21,6 +24,31 @@ func (k RunMessageKind) String() string {
 // HasMessage reports whether the run's inbox holds a message of the given kind.
 func (r *Run) HasMessage(kind RunMessageKind) bool {
 	return slices.ContainsFunc(r.Inbox, func(m RunMessage) bool { return m.Kind == kind })
+}
+
+// HasUnprocessedRetry reports whether r ended unsuccessfully and has a retry in its inbox. The retry
+// has been acknowledged, so the run no longer counts as finished.
+func (r *Run) HasUnprocessedRetry() bool {
+	return r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(RunRetry)
+}
+
+// ClientView returns the run as clients must see it. If r has an unprocessed retry, the result is a
+// copy that is pending and has no result. Otherwise, it is r.
+func (r *Run) ClientView() *Run {
+	if !r.HasUnprocessedRetry() {
+		return r
+	}
+	view := new(*r)
+	view.State, view.Outcome, view.Error, view.Reason, view.FinishedAt = job.RunPending, 0, nil, "", 0
+	return view
+}
+
+// InheritSchedule copies the name and time of the schedule that started parent, if any, to s.
+func (s *RunSpec) InheritSchedule(parent *Run) {
+	s.Schedule, s.Tick = parent.Schedule, parent.Tick
+	if s.Schedule != "" && s.Tick == 0 {
+		s.ScheduledAt = cmp.Or(parent.ScheduledAt, parent.StartedAt)
+	}
 }
 
 // Step returns the step with the given ID, or nil if that step has not started.

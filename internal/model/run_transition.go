@@ -87,23 +87,3 @@ func ResultMessage(r *Run) *RunMessage {
 func SpilledPayloadItemRef(run job.ID, spilled int64) job.StepRef {
 	return job.StepRef{Run: run, Item: spilled}
 }
-
-// IsQueuedRetryCancelled reports whether the run was cancelled while a retry was waiting for a free
-// slot under the run's concurrency key. In that case, the inbox has a RunCancel message after the
-// last RunRetry message, and the retry is discarded.
-func IsQueuedRetryCancelled(r *Run) bool {
-	if r.ConcurrencyKey == "" || !r.State.Ended() || r.State == job.RunCompleted || r.HasMessage(RunAdmit) {
-		return false
-	}
-	retried, cancelled := false, false
-	for i := range r.Inbox {
-		switch r.Inbox[i].Kind {
-		case RunRetry:
-			retried, cancelled = true, false
-		case RunCancel:
-			cancelled = retried
-		default:
-		}
-	}
-	return cancelled
-}

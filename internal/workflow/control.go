@@ -39,9 +39,7 @@ func (ev *evaluator) handleMessage(m *model.RunMessage) {
 	case model.RunCompensate:
 		ev.handleCompensate()
 	case model.RunAdmit:
-		if ev.status.State == job.RunPending {
-			ev.startRun()
-		}
+		ev.admit()
 	}
 }
 
@@ -110,7 +108,8 @@ func (ev *evaluator) cancel(m *model.RunMessage) {
 		ev.resume()
 	}
 	switch {
-	case status.State == job.RunPending, status.State.Ended() && model.IsQueuedRetryCancelled(ev.run):
+	case status.State == job.RunPending:
+		ev.dequeueRetry()
 		status.Reason = m.Text
 		ev.endRun(job.RunCancelled)
 	case ev.def.isLoopBody():

@@ -17,9 +17,15 @@ const maxExplainedSteps = 20
 // commands to try next. The result is never empty.
 func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 	addLine := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	if r.HasUnprocessedRetry() {
+		return []string{"The run was retried, and is waiting for the leader to process the retry."}
+	}
 	v := newRunView(d, r, w)
 	switch r.State {
 	case job.RunPending:
+		if r.QueuedRetry != nil {
+			addLine("The run was retried, and the retry is queued.")
+		}
 		addLine("The run is waiting for other runs with the concurrency key %q to finish. The workflow's concurrency limit is %d.", r.ConcurrencyKey, max(d.concurrencyLimit(), 1))
 		if r.PausedAt != 0 {
 			addLine("The run is also paused. Resume it with `orrery run resume %d`.", r.ID)
@@ -39,7 +45,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 			addLine("%s%s", formatStepPrefix(e.Step, e.Item), e.Message)
 		}
 		if r.Parent == nil && d.CheckRetry(r, new(model.RunMessage)) == nil {
-			addLine("To retry it from the point where it stopped, use `orrery run retry %d`.", r.ID)
+			lines = append(lines, d.retryAdvice(r))
 		}
 		return lines
 	case job.RunRunning:
@@ -56,6 +62,16 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 		addLine("The run times out at %s.", r.Deadline)
 	}
 	return lines
+}
+
+// retryAdvice returns a sentence that explains how to retry the finished run r.
+func (d *Definition) retryAdvice(r *model.Run) string {
+	if r.Error != nil {
+		if s := d.stepsByID[r.Error.Step]; s != nil && s.kind == "fail" {
+			return fmt.Sprintf("A plain retry would return to the fail step. To repeat an earlier step or a whole race, use `orrery run retry %d --from STEP`.", r.ID)
+		}
+	}
+	return fmt.Sprintf("To retry it from the point where it stopped, use `orrery run retry %d`.", r.ID)
 }
 
 // explainOpenSteps appends a sentence to *lines for each unfinished step of v and of its

@@ -17,19 +17,55 @@ func (d *Definition) CheckRetry(r *model.Run, m *model.RunMessage) *job.Error {
 	return newEvaluator(d, r, nil, r.FinishedAt, 0).reopenForRetry(m)
 }
 
-// handleRetry continues a finished run from the point where it stopped.
+// handleRetry continues a finished run from the point where it stopped. A run with a concurrency
+// key becomes pending instead, and continues when it is admitted.
 func (ev *evaluator) handleRetry(m *model.RunMessage) {
-	if !ev.status.State.Ended() || model.IsQueuedRetryCancelled(ev.run) {
+	if !ev.status.State.Ended() {
 		return
 	}
 	// reopenForRetry can fail halfway, so try it on a copy first.
 	if ev.status.State != job.RunCompleted && newEvaluator(ev.def, ev.run, nil, ev.now, 0).reopenForRetry(m) == nil {
-		_ = ev.reopenForRetry(m)
+		if ev.run.ConcurrencyKey != "" {
+			ev.queueRetry(m)
+		} else {
+			_ = ev.reopenForRetry(m)
+		}
 		return
 	}
 	// The retry was rejected, so report the end of the run again. A parent may be waiting for the
-	// result, or the retry may hold a concurrency slot that must be released.
-	ev.transition.RunEnded = ev.transition.RunEnded || ev.run.Parent != nil || ev.run.ConcurrencyKey != ""
+	// result.
+	ev.transition.RunEnded = ev.transition.RunEnded || ev.run.Parent != nil
+}
+
+// queueRetry makes a finished run pending, and stores the retry m until the run is admitted.
+func (ev *evaluator) queueRetry(m *model.RunMessage) {
+	status := ev.status
+	status.QueuedRetry = &model.QueuedRetry{From: m.Step, Input: m.Payload, Outcome: status.Outcome, Error: status.Error}
+	status.Outcome, status.Error, status.Reason = 0, nil, ""
+	ev.reopenRun(job.RunPending)
+}
+
+// dequeueRetry removes the queued retry and restores the run's earlier result. It returns the
+// retry's message, or nil if no retry is queued.
+func (ev *evaluator) dequeueRetry() *model.RunMessage {
+	q := ev.status.QueuedRetry
+	if q == nil {
+		return nil
+	}
+	ev.status.QueuedRetry, ev.status.Outcome, ev.status.Error = nil, q.Outcome, q.Error
+	return &model.RunMessage{Kind: model.RunRetry, Step: q.From, Payload: q.Input}
+}
+
+// admit starts a pending run, or its queued retry.
+func (ev *evaluator) admit() {
+	if ev.status.State != job.RunPending {
+		return
+	}
+	if m := ev.dequeueRetry(); m != nil {
+		_ = ev.reopenForRetry(m) // handleRetry has checked m, and the steps have not changed since
+	} else {
+		ev.startRun()
+	}
 }
 
 // reopenRun moves a finished run to the given phase.

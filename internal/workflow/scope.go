@@ -236,7 +236,8 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 		}
 		part, ok := fieldOf(raw, v.fieldName)
 		if !ok {
-			return nil, evalErrorf("the output of step %q has no field %s; check for it with has(steps.%[1]s.output.%[2]s) first", v.step.id, v.fieldName)
+			hint := missingFieldHint(v.fieldName, "; check for it with has(steps."+v.step.id+".output."+v.fieldName+") first")
+			return nil, evalErrorf("the output of step %q has no field %s%s", v.step.id, v.fieldName, hint)
 		}
 		return part, nil
 	case runRoot:
@@ -441,7 +442,7 @@ func (sc *scope) runField(field string) job.JSON {
 	case "schedule":
 		return appendQuoted(nil, top.run.Schedule)
 	case "scheduled_at":
-		return appendQuoted(nil, cmp.Or(top.run.Tick, top.status.StartedAt).String())
+		return appendQuoted(nil, cmp.Or(top.run.Tick, top.run.ScheduledAt, top.status.StartedAt).String())
 	}
 	return errorJSON(top.status.Error)
 }

@@ -48,7 +48,7 @@ func (s *Service) runExpiry(ctx context.Context, r *retentionRules, run *model.R
 	// in whichever terminal state has the shortest retention period. This bound also applies to a
 	// finished run, because it can be retried and finish again in a different state.
 	due := now.Add(max(1, min(keep(job.Completed), keep(job.Failed), keep(job.Cancelled), keep(job.TimedOut))))
-	if run.State.Ended() {
+	if run.State.Ended() && !run.HasUnprocessedRetry() {
 		due = min(due, run.FinishedAt.Add(keep(cmp.Or(runStateToJobState[run.State], job.Failed))))
 	}
 	if due <= now && run.Parent != nil {

@@ -76,7 +76,7 @@ func (t *leaderTerm) buildAbortTransition(ctx context.Context, r *model.Run, cau
 		s.State, s.Outcome, s.FinishedAt, s.Error = job.RunFailed, job.RunFailed, e.now, runErrorForAbort(cause)
 		s.NeedsLeader, s.WakeAt, s.Deadline, s.PausedAt, s.PausedBy, s.Signals, s.Output = false, 0, 0, 0, "", nil, nil
 		s.PausedByParent, s.ResumeState, s.StopLevel, s.StopReason, s.Flags = false, 0, 0, "", s.Flags&^model.SucceededEarly
-		c.Transition.RunEnded = true
+		s.QueuedRetry, c.Transition.RunEnded = nil, true
 		for i := range r.Steps {
 			if !r.Steps[i].State.Ended() {
 				t.addStepAbortToCommand(c, &r.Steps[i], e)

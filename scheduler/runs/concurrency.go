@@ -17,9 +17,9 @@ import (
 )
 
 // A workflow run with a concurrency key stays pending until it receives a RunAdmit message. The
-// leader rechecks a key whenever a run with that key is created or finishes. Each check counts the
-// key's active runs in the database. The leader keeps no separate counter, because a counter could
-// drift from the stored state.
+// leader rechecks a key whenever a run with that key is created, is retried or finishes. Each check
+// counts the key's active runs in the database. The leader keeps no separate counter, because a
+// counter could drift from the stored state.
 
 // runConcurrencyKey identifies a concurrency key within a workflow.
 type runConcurrencyKey struct {
@@ -89,14 +89,17 @@ func (q *concurrencyRecheckQueue) take() (list []runConcurrencyKey, needsFlush b
 	return list, needsFlush
 }
 
-// awaitsConcurrencySlot reports whether r is still waiting for a concurrency slot. A pending run
-// needs a slot to start. A finished run needs a slot if its inbox holds a retry request that has
-// not been cancelled. Once the inbox holds a RunAdmit message, the slot has been granted.
+// awaitsConcurrencySlot reports whether r is still waiting for a concurrency slot, either to start
+// or to be retried. Once the inbox holds a RunAdmit message, the slot has been granted.
 func awaitsConcurrencySlot(r *model.Run) bool {
-	if r.ConcurrencyKey == "" || r.HasMessage(model.RunAdmit) {
-		return false
+	return r.State == job.RunPending && !r.HasMessage(model.RunAdmit)
+}
+
+// recheckKeyOfQueuedRetry schedules a recheck of r's concurrency key if a retry is waiting for it.
+func (t *leaderTerm) recheckKeyOfQueuedRetry(r *model.Run) {
+	if r.QueuedRetry != nil {
+		t.concurrencyRechecks.add(concurrencyKeyOf(r), true)
 	}
-	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(model.RunRetry) && !model.IsQueuedRetryCancelled(r)
 }
 
 // checkKeyNotHeldByAncestor returns an error if e.run, or one of its ancestors, has the concurrency
@@ -183,17 +186,18 @@ const (
 //
 // If many runs are waiting, the result may omit the newest runs. It still contains enough waiting
 // runs to fill every free slot. It also contains all active runs: runs are admitted in order, so
-// the active runs are the oldest.
+// an active run is older than every run that is waiting for its first start. It can be newer than a
+// queued retry.
 func (t *leaderTerm) openRunsForKey(ctx context.Context, k runConcurrencyKey) ([]*model.Run, error) {
 	read := func(limit int) ([]*model.Run, error) {
 		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, k.workflow, k.key, limit)
-		return slices.DeleteFunc(open, func(r *model.Run) bool { return r.State.Ended() && !awaitsConcurrencySlot(r) }), err // drop runs that finished since the last flush
+		return slices.DeleteFunc(open, func(r *model.Run) bool { return r.State.Ended() }), err // drop runs that finished since the last flush
 	}
 	if w := t.Machine.Workflow(k.workflow); w != nil {
 		d, err := t.Definitions.Get(ctx, k.workflow, w.Version)
 		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
 			head, err := read(waitingRunsPageSize + d.Concurrency.Limit)
-			if n := len(head); err != nil || n > d.Concurrency.Limit && head[n-1].State == job.RunPending && len(head[n-1].Inbox) == 0 {
+			if n := len(head); err != nil || n > d.Concurrency.Limit && head[n-1].State == job.RunPending && head[n-1].QueuedRetry == nil && len(head[n-1].Inbox) == 0 {
 				return head, err
 			}
 		}

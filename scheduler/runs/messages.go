@@ -72,6 +72,7 @@ func wrongState(r *model.Run, problem, hint string) error {
 
 // validateMessage returns an error if r cannot accept m in its current state.
 func (d *Definitions) validateMessage(ctx context.Context, r *model.Run, m *model.RunMessage) error {
+	r = r.ClientView()
 	ended := r.State.Ended()
 	switch {
 	case m.Kind == model.RunRetry && (!ended || r.State == job.RunCompleted):

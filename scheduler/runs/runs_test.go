@@ -366,8 +366,8 @@ func TestRetryWaitsForConcurrencyKey(t *testing.T) {
 		synctest.Wait()
 		h.MustApply(&command.TellRun{Run: first, Message: model.RunMessage{Kind: model.RunRetry}})
 		synctest.Wait()
-		if r, s := h.getRun(first), h.getRun(second); r.State != job.RunFailed || s.State != job.RunRunning {
-			h.t.Errorf("after the retry request, runs are %s and %s, want failed and running", r.State, s.State)
+		if r, s := h.getRun(first), h.getRun(second); r.State != job.RunPending || s.State != job.RunRunning {
+			h.t.Errorf("after the retry request, runs are %s and %s, want pending and running", r.State, s.State)
 		}
 		h.executeAllJobs()
 		if r, s := h.getRun(first), h.getRun(second); r.State != job.RunCompleted || s.State != job.RunCompleted {

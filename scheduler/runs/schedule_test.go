@@ -71,3 +71,15 @@ func TestRunWithoutATickIsScheduledAtItsStart(t *testing.T) {
 		h.executeJobsAndWant(`[one ["",true]]`)
 	})
 }
+
+func TestChildOfAManuallyScheduledRunInheritsItsTime(t *testing.T) {
+	const with = `with: "${{ run.scheduled_at }}"`
+	runTestInBothModes(t, "{workflow: w, steps: [{delay: 1m}, {foreach: [1], steps: [{workflow: other}]}, {job: one, "+with+"}]}", func(h *harness) {
+		h.setWorkflow("other", "steps: [{job: one, "+with+"}]")
+		h.runSchedule()
+		time.Sleep(2 * time.Minute)
+		if jobs := h.executeAllJobs(); len(jobs) != 2 || jobs[0] != jobs[1] {
+			h.t.Errorf("executed jobs = %s, want two with the same time", jobs)
+		}
+	})
+}

@@ -162,12 +162,13 @@ func (t *transition) commandItem() command.Item {
 	return command.Item{Namespace: t.runBefore.Namespace, Command: t.command}
 }
 
-// afterCommit schedules the wake-up, actions and event waits of a run after its transition was
-// committed.
+// afterCommit schedules the wake-up, admission, actions and event waits of a run after its
+// transition was committed.
 func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 	if x.runAfter.WakeAt != 0 && !x.runAfter.State.Ended() {
 		t.wakeups.schedule(x.runAfter.WakeAt, t.wallNow(), x.runBefore.ID)
 	}
+	t.recheckKeyOfQueuedRetry(x.runAfter)
 	t.syncActionsAndEventWaits(ctx, x.runAfter, x.leaderActions)
 }
 
@@ -183,14 +184,11 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	}
 	now := t.wallNow()
 	if len(r.Inbox) == 0 && r.TransitionCount > 0 && (r.WakeAt == 0 || r.WakeAt > now || r.State.Ended()) || len(r.Inbox) == 0 && awaitsConcurrencySlot(r) {
+		t.recheckKeyOfQueuedRetry(r) // afterCommit is not called if the outcome of a proposal is unknown
 		if s.takeActionSync(id) {
 			return nil, t.syncCommittedRun(ctx, r, now)
 		}
 		return nil, nil //nolint:nilnil // there is nothing to do
-	}
-	if r.State.Ended() && awaitsConcurrencySlot(r) {
-		t.concurrencyRechecks.add(concurrencyKeyOf(r), true)
-		return nil, nil //nolint:nilnil // the retry must wait for its concurrency key
 	}
 	loopCache := t.loopListCache.take(id)
 	e := &runEnv{term: t, ctx: ctx, loopCache: loopCache, run: r, now: now, diskLevel: level}

@@ -302,9 +302,6 @@ func (v *unfinishedWorkView) runWaitCauses(r *model.Run) (causes []string) {
 		if s.State == job.StepWaiting && (s.Until == 0 || s.Until > v.now) {
 			causes = append(causes, s.ID)
 		}
-		if s.State == job.StepRunning && s.Run != 0 && v.retryWaitsForKey(s.Run) {
-			causes = append(causes, s.ID)
-		}
 	}
 	for _, j := range v.unfinishedJobs {
 		if j.RunStep != nil && j.RunStep.Run == r.ID {
@@ -325,13 +322,6 @@ func (v *unfinishedWorkView) concurrencyKeyHeld(r *model.Run) bool {
 	return slices.ContainsFunc(v.unfinishedRuns, func(o *model.Run) bool {
 		return o.Workflow == r.Workflow && o.ConcurrencyKey == r.ConcurrencyKey && o.State != job.RunPending
 	})
-}
-
-// retryWaitsForKey reports whether a retry of the run has been requested but is waiting for the
-// run's concurrency key. Such a run stays in its final state until it gets the key.
-func (v *unfinishedWorkView) retryWaitsForKey(id job.ID) bool {
-	r, err := v.currentNode.Load().machine.WorkflowRun(v.t.Context(), id)
-	return err == nil && r.State.Ended() && r.ConcurrencyKey != "" && r.HasMessage(model.RunRetry) && !model.IsQueuedRetryCancelled(r) && v.concurrencyKeyHeld(r)
 }
 
 func (v *unfinishedWorkView) batchWaitCauses(b *model.Batch) (causes []string) {

@@ -58,6 +58,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Description: "Resumes the run from the point of failure. Completed steps and loop items keep their results and do not run again, " +
 				"unless you set the `from` field to restart at or before a completed step. If the run has been rolled back, a retry repeats only the compensations that failed. " +
 				"Returns 409 (run_is_child) if the run has a parent. Retry the top-level run instead. " +
+				"The run is pending until the retry starts, for example while its concurrency key is full. " +
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +
 				"Returns 409 (input_fixed) if the request changes the input and the workflow contains an approval step or a workflow step. " + iterationNote,
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,

@@ -22,7 +22,7 @@ import (
 // RunView converts a workflow run to its API form. If a retry replaced the run's input, the result
 // shows the most recent input.
 func RunView(r *model.Run) *api.Run {
-	view := &api.Run{Run: *r.Public()}
+	view := &api.Run{Run: *r.ClientView().Public()}
 	view.RunSpec.Input = r.EffectiveInput()
 	return view
 }
@@ -272,6 +272,7 @@ func (h *Handler) explainRun(response *rest.Response, r *http.Request, q *rest.Q
 	if err != nil {
 		return err
 	}
+	run = run.ClientView()
 	switch {
 	case h.DiskLow == nil || !h.DiskLow() || run.State.Ended():
 	case run.HasMessage(model.RunCancel):

@@ -213,6 +213,7 @@ func (h *Handler) deleteRun(response *rest.Response, r *http.Request, _ *rest.Qu
 		if err != nil {
 			return err
 		}
+		run = run.ClientView()
 		if run.State.Ended() && run.Parent != nil {
 			return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d separately, because it is part of run %d", id, run.Parent.Run).
 				WithHint("delete run %d instead, which also deletes its child runs", run.Parent.Run)

@@ -406,7 +406,7 @@ func (r *simulatedRun) startChild(c workflow.ChildRun) {
 		spec.Parent = nil
 	}
 	if fail == "" {
-		spec.Schedule, spec.Tick = r.runRow.Schedule, r.runRow.Tick
+		spec.InheritSchedule(r.runRow)
 		id := r.sim.start(d, spec)
 		if c.Detached {
 			r.sim.Send(r.runRow.ID, model.RunMessage{Kind: model.RunStepEnded, Step: c.Step, State: job.StepCompleted})
