@@ -32,6 +32,7 @@ type entryApplier struct {
 	batches     batchEditor
 	dedup       dedupKeyStore
 	attemptLogs attemptLogStore
+	loadedRuns  loadedRuns
 
 	pendingSideEffects
 	schedulesReadyToFire []model.Key // schedules that can fire a queued tick now that their jobs have finished

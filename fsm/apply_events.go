@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -130,7 +129,7 @@ func (a *entryApplier) emitCustomEvent(c *command.EmitEvent, r *command.Result) 
 // This is the same ID that run.id returns in expressions.
 func (a *entryApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) error {
 	for len(events) > 0 && r.LoopStep != "" && r.Parent != nil {
-		parent, err := a.tables.Runs.Get(context.Background(), r.Parent.Run)
+		parent, err := a.findRun(r.Parent.Run)
 		if err != nil {
 			return err
 		}

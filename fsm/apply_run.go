@@ -55,7 +55,7 @@ func ErrNoRun(id job.ID) *job.Error {
 
 // requireRun returns a run in the command's namespace, or a rejection if there is none.
 func (a *entryApplier) requireRun(id job.ID) (*model.Run, error) {
-	r, err := a.tables.Runs.Get(context.Background(), id)
+	r, err := a.findRun(id)
 	if err == nil && (r == nil || r.Namespace != a.namespace) {
 		err = reject(ErrNoRun(id))
 	}
@@ -103,7 +103,7 @@ func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r
 	if c == nil {
 		return nil
 	}
-	run, err := a.tables.Runs.Get(context.Background(), id)
+	run, err := a.findRun(id)
 	if err != nil || run == nil || run.TransitionCount != c.ExpectedTransitionCount || len(run.Inbox) != c.Transition.ConsumedMessageCount || a.reopensRunWithoutWorkflow(run, c) {
 		return err
 	}
@@ -198,7 +198,7 @@ func (a *entryApplier) reopensRunWithoutWorkflow(r *model.Run, c *command.Advanc
 func (a *entryApplier) checkParentNotPaused(r *model.Run) error {
 	origin := r
 	for origin.Parent != nil {
-		parent, err := a.tables.Runs.Get(context.Background(), origin.Parent.Run)
+		parent, err := a.findRun(origin.Parent.Run)
 		if err != nil {
 			return err
 		}
@@ -225,7 +225,7 @@ func (a *entryApplier) checkWorkflowExists(namespace string, spec *model.RunSpec
 
 // appendToInbox appends a message to the inbox of a run. It does nothing if the run was deleted.
 func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string) error {
-	old, err := a.tables.Runs.Get(context.Background(), id)
+	old, err := a.findRun(id)
 	if err != nil || old == nil || isRedundantMessage(old.Inbox, m.Kind) {
 		return err
 	}
@@ -492,7 +492,7 @@ func (a *entryApplier) reparentRun(x *command.MessageToRun) error {
 	if x.NewParentStep == nil {
 		return nil
 	}
-	old, err := a.tables.Runs.Get(context.Background(), x.Run)
+	old, err := a.findRun(x.Run)
 	if err != nil || old == nil {
 		return err
 	}
@@ -536,7 +536,7 @@ func transitionEventDetail(steps []model.RunStep, r *model.Run) string {
 // the chain is unfinished, and a run that has an unprocessed retry.
 func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
 	for _, id := range c.Runs {
-		run, err := a.tables.Runs.Get(context.Background(), id)
+		run, err := a.findRun(id)
 		if err != nil {
 			return err
 		}
@@ -547,7 +547,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			continue
 		}
 		if run.Parent != nil {
-			parent, err := a.tables.Runs.Get(context.Background(), run.Parent.Run)
+			parent, err := a.findRun(run.Parent.Run)
 			if err != nil {
 				return err
 			}

@@ -21,14 +21,14 @@ type runChainLimiter struct {
 
 // chainOf returns the limiter to use when the run "origin" starts other workflow runs. The limiter
 // starts with the totals stored in the chain's root run. If the root run has been deleted, origin
-// becomes the new root.
-func (a *entryApplier) chainOf(origin *model.Run) (*runChainLimiter, error) {
+// becomes the new root. findRun must return nil for a run that does not exist.
+func chainOf(origin *model.Run, findRun func(job.ID) (*model.Run, error)) (*runChainLimiter, error) {
 	root, link := origin, new(model.RunChain)
 	if origin.Chain != nil {
 		*link = *origin.Chain
 	}
 	if link.Root != 0 {
-		r, err := a.tables.Runs.Get(context.Background(), link.Root)
+		r, err := findRun(link.Root)
 		if err != nil {
 			return nil, err
 		}
@@ -126,7 +126,7 @@ func (a *entryApplier) countInChain(old, next *model.Run) {
 // updateChainTotals calls change to modify the totals stored in a chain's root run. It does nothing
 // if the root run was deleted.
 func (a *entryApplier) updateChainTotals(root job.ID, change func(*model.ChainTotals)) {
-	old, err := a.tables.Runs.Get(context.Background(), root)
+	old, err := a.findRun(root)
 	if err != nil {
 		a.deferredReadErr = err
 	}
@@ -150,7 +150,7 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*model.ChainTo
 func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChain, err error) {
 	var origin *model.Run
 	if c.TriggeringRunID != 0 {
-		if origin, err = a.tables.Runs.Get(context.Background(), c.TriggeringRunID); err != nil {
+		if origin, err = a.findRun(c.TriggeringRunID); err != nil {
 			return nil, err
 		}
 	}
@@ -160,7 +160,7 @@ func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChai
 		}
 		return link, nil
 	}
-	chain, err := a.chainOf(origin)
+	chain, err := chainOf(origin, a.findRun)
 	if err != nil {
 		return nil, err
 	}
@@ -170,6 +170,24 @@ func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChai
 	}
 	a.saveChainTotals(chain)
 	return link, nil
+}
+
+// ChainIsFull reports whether a chain limit would currently reject a run with the given spec, if an
+// event of the run "origin" triggered it. It returns false if a run cannot be read.
+func (m *Machine) ChainIsFull(ctx context.Context, origin job.ID, spec *model.RunSpec) bool {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	findRun := func(id job.ID) (*model.Run, error) { return m.liveStore.Tables.Runs.Get(ctx, id) }
+	r, err := findRun(origin)
+	if err != nil || r == nil {
+		return false
+	}
+	chain, err := chainOf(r, findRun)
+	if err != nil {
+		return false
+	}
+	_, limit := chain.admit(spec, 0) // the time matters only for a run that a step starts
+	return limit != nil
 }
 
 // newChildRuns creates the child runs that the parent's transition starts, but does not store them.
@@ -184,7 +202,7 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 	if len(c.RunsToStart) == 0 {
 		return nil, nil, c.StepEndedMessages, nil
 	}
-	if ch, err = a.chainOf(parent); err != nil {
+	if ch, err = chainOf(parent, a.findRun); err != nil {
 		return nil, nil, nil, err
 	}
 	ended = slices.Clone(c.StepEndedMessages)

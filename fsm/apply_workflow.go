@@ -118,7 +118,7 @@ func (a *entryApplier) retainWorkflowForRollback(r *model.Run) (err error) {
 	}
 	root := r
 	for root.Parent != nil {
-		if root, err = a.tables.Runs.Get(context.Background(), root.Parent.Run); err != nil || root == nil {
+		if root, err = a.findRun(root.Parent.Run); err != nil || root == nil {
 			return err
 		}
 	}

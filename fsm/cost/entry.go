@@ -24,11 +24,12 @@ type EntryCost struct {
 	// DirectBytes is the size of the rows that the commands refer to directly.
 	DirectBytes int
 	// RelatedBytes is the size of the jobs that are rewritten as a side effect, such as
-	// dependencies. Each job counts only once, because it is rewritten only once per entry.
+	// dependencies. Each job counts only once, because it is rewritten only once per entry. It also
+	// includes the runs that the commands read, such as ancestors, which count once too.
 	RelatedBytes int
 
-	countedRelatedJobs map[job.ID]struct{}
-	dependencyCount    int // dependencies of Submit commands only
+	countedRelatedJobs map[job.ID]struct{} // also holds runs, whose IDs come from the same sequence
+	dependencyCount    int                 // dependencies of Submit commands only
 }
 
 // markCountedIfNew marks a related job as counted. It returns false if the job was already marked.
@@ -158,10 +159,13 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 		e.addOneJobCost(cost, c.Job)
 	case *command.Finish:
 		e.addOneJobCost(cost, c.Job)
+		e.addOwningRunCost(cost, c.Job)
 	case *command.Cancel:
 		e.addOneJobCost(cost, c.Job)
+		e.addOwningRunCost(cost, c.Job)
 	case *command.Expire:
 		e.addOneJobCost(cost, c.Job)
+		e.addOwningRunCost(cost, c.Job)
 	case *command.Retry:
 		e.addOneJobCost(cost, c.Job)
 	case *command.Promote:
@@ -187,10 +191,19 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 		}
 	case *command.SetJob:
 		e.addOneJobCost(cost, c.Job)
+	case *command.StartRun:
+		e.addRelatedRunCost(cost, c.TriggeringRunID)
 	case *command.AdvanceRun:
-		cost.DirectBytes += e.cachedRunBytes(c.Run)
+		e.addChangedRunCost(cost, c.Run)
+		for i := range c.MessagesToRuns {
+			e.addRelatedRunCost(cost, c.MessagesToRuns[i].Run)
+		}
 	case *command.TellRun:
-		cost.DirectBytes += e.cachedRunBytes(c.Run)
+		e.addChangedRunCost(cost, c.Run)
+	case *command.DeleteRuns:
+		for _, id := range c.Runs {
+			e.addRelatedRunCost(cost, id)
+		}
 	case *command.StepOperation:
 		e.AddJobCost(cost, c.Jobs...)
 	}
@@ -248,13 +261,4 @@ func dependencyCount(s *model.Spec) int {
 		return 0
 	}
 	return len(s.DependsOn.Jobs)
-}
-
-// cachedRunBytes returns the size of a workflow run that is in memory. The size serves as the cost
-// of a transition, because every transition copies and rewrites the run's whole row.
-func (e *Estimator) cachedRunBytes(id job.ID) int {
-	e.liveStore.SwapMu.RLock()
-	defer e.liveStore.SwapMu.RUnlock()
-	n, _ := e.liveStore.Tables.Runs.CachedRowBytes(id)
-	return n
 }

@@ -21,6 +21,7 @@ const (
 	sqlGetLogChunk        = "SELECT doc FROM log_chunks WHERE id = ?"
 	sqlGetBatch           = "SELECT doc FROM batches WHERE id = ?"
 	sqlGetRun             = "SELECT doc FROM runs WHERE id = ?"
+	sqlRunSize            = "SELECT length(doc) FROM runs WHERE id = ?"
 	sqlGetWorkflowVersion = "SELECT doc FROM workflow_versions WHERE name = ?"
 	sqlGetRunItem         = "SELECT doc FROM run_items WHERE run = ? AND step = ? AND item = ?"
 )
@@ -65,6 +66,14 @@ func (e *tableEnv) loadWorkflowVersion(ctx context.Context, key model.Key) (*mod
 
 func (e *tableEnv) loadRun(ctx context.Context, id job.ID) (*model.Run, error) {
 	return loadDoc[model.Run](ctx, e.db, "run", sqlGetRun, int64(id))
+}
+
+// storedRunBytes implements Set.StoredRunBytes.
+func (e *tableEnv) storedRunBytes(id job.ID) (n int) {
+	if e.db.LookupRow(context.Background(), sqlRunSize, []any{int64(id)}, &n) != nil {
+		return 0
+	}
+	return n
 }
 
 func (e *tableEnv) loadRunItem(ctx context.Context, ref job.StepRef) (*model.RunItem, error) {

@@ -15,6 +15,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "log chunk", SQL: sqlGetLogChunk},
 		{Name: "batch by ID", SQL: sqlGetBatch},
 		{Name: "run by ID", SQL: sqlGetRun},
+		{Name: "run size", SQL: sqlRunSize},
 		{Name: "run item", SQL: sqlGetRunItem},
 		{Name: "delete log head", SQL: tableSpecNamed(t, "log_heads").deleteSQL()},
 		{Name: "delete schedule history entry", SQL: tableSpecNamed(t, "ticks").deleteSQL()},

@@ -41,6 +41,10 @@ type Set struct {
 	Batches                 *BatchTable
 
 	allTables []stateTable // in the order of Specs
+
+	// StoredRunBytes returns the size of a run's row in SQLite, without loading the row. It returns
+	// 0 if there is no row or the read fails.
+	StoredRunBytes func(job.ID) int
 }
 
 // Config sets the cache limits, which determine how many rows stay in memory after they have been

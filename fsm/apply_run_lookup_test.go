@@ -1,0 +1,82 @@
+package fsm
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+const largeRunBytes = 1_000_000
+
+// startLargeRuns starts n runs, each of which is too large for the row cache.
+func startLargeRuns(t *testing.T, n int) (h *harness, ids []job.ID) {
+	t.Helper()
+	h = newHarness(t, Config{MaxJobCacheBytes: 1 << 20})
+	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("1")})
+	spec := model.RunSpec{Workflow: "w", Version: 1, Input: job.JSON(`"` + strings.Repeat("x", largeRunBytes) + `"`)}
+	for range n {
+		ids = append(ids, h.mustApply(&command.StartRun{Spec: spec}).Job)
+	}
+	h.flush()
+	return h, ids
+}
+
+func TestRejectedStartsLoadTheirChainOnce(t *testing.T) {
+	t.Parallel()
+	h, ids := startLargeRuns(t, 1)
+	start := &command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, StepCount: job.MaxChainOpenSteps + 1}, TriggeringRunID: ids[0]}
+	loads := 0
+	runs := h.machine.state.tables.Runs
+	get := runs.Get
+	runs.Get = func(ctx context.Context, id job.ID) (*model.Run, error) {
+		loads++
+		return get(ctx, id)
+	}
+	for _, r := range h.applyItems(slices.Repeat([]command.Item{{Command: start}}, 50)...) {
+		wantCode(t, r.Error(), job.CodeChainLimit)
+	}
+	if loads != 1 {
+		t.Errorf("the root run was loaded %d times, want 1", loads)
+	}
+}
+
+func TestEntrySeesItsOwnChangesToLoadedRun(t *testing.T) {
+	t.Parallel()
+	h, ids := startLargeRuns(t, 1)
+	signal := &command.TellRun{Run: ids[0], Message: model.RunMessage{Kind: model.RunSignal, Name: "s"}}
+	h.apply(signal, signal)
+	if r, err := h.machine.WorkflowRun(t.Context(), ids[0]); err != nil || len(r.Inbox) != 2 {
+		t.Errorf("the run does not have both signals (error %v)", err)
+	}
+}
+
+func TestFitEntryCountsStoredRunsOnce(t *testing.T) {
+	t.Parallel()
+	const fit, rounds = cost.MaxRelatedBytes / largeRunBytes, 3
+	h, ids := startLargeRuns(t, fit+1)
+	for name, build := range map[string]func(job.ID) command.Command{
+		"triggered start": func(id job.ID) command.Command { return &command.StartRun{TriggeringRunID: id} },
+		"transition":      func(id job.ID) command.Command { return &command.AdvanceRun{Run: id} },
+		"client message":  func(id job.ID) command.Command { return &command.TellRun{Run: id} },
+		"deletion":        func(id job.ID) command.Command { return &command.DeleteRuns{Runs: []job.ID{id}} },
+		"message from a run": func(id job.ID) command.Command {
+			return &command.AdvanceRun{MessagesToRuns: []command.MessageToRun{{Run: id}}}
+		},
+	} {
+		var items []command.Item
+		for _, id := range append(slices.Repeat(ids[:fit], rounds), ids[fit]) {
+			items = append(items, command.Item{Command: build(id)})
+		}
+		if got, _ := h.machine.CostEstimator().ItemsFittingInEntry(items, cost.MaxRelatedBytes); got != fit*rounds {
+			t.Errorf("%s: %d commands share an entry, want %d", name, got, fit*rounds)
+		}
+	}
+}
