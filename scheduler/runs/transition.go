@@ -91,6 +91,9 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 		switch e := results[i].Err; {
 		case e == nil:
 			t.throttleBulk(s, x)
+			if x.runBefore.HasMessage(model.RunCancel) { // otherwise, keep the record of a cancellation that has just arrived
+				t.trackCancellation(x.runAfter)
+			}
 			t.metrics.transitions.Inc()
 			t.reportTransitionFailures(ctx, x)
 			t.afterCommit(ctx, x)
@@ -179,8 +182,12 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	if err != nil {
 		if job.KindOf(err) == job.NotFound {
 			err = nil // the run was deleted
+			t.releaseDescendants(id)
 		}
 		return nil, err
+	}
+	if t.holdForCancellation(ctx, r) {
+		return nil, nil //nolint:nilnil // the run is enqueued again later
 	}
 	now := t.wallNow()
 	if len(r.Inbox) == 0 && r.TransitionCount > 0 && (r.WakeAt == 0 || r.WakeAt > now || r.State.Ended()) || len(r.Inbox) == 0 && awaitsConcurrencySlot(r) {

@@ -23,7 +23,29 @@ type triggerFiring struct {
 	// command.StartRun.AfterTriggerError.
 	originRunID          job.ID
 	causedByTriggerError bool
+	// chainRoot is the root of the origin run's chain, or zero if there is no origin run.
+	chainRoot job.ID
 }
+
+// workflowInChain identifies the runs of one workflow in one chain.
+type workflowInChain struct {
+	workflow model.Key
+	root     job.ID
+}
+
+// limitedChain records that a chain limit has rejected a triggered run.
+type limitedChain struct {
+	message   string // the error that was reported last
+	stepCount int64  // the RunSpec.StepCount of the rejected run
+	// full is the result of the latest check. It applies to all events that the run checkedOrigin
+	// caused in the log entry checkedLogIndex.
+	full            bool
+	checkedOrigin   job.ID
+	checkedLogIndex uint64
+}
+
+// maxLimitedChains limits the size of triggerBatch.limitedChains. A full map is emptied.
+const maxLimitedChains = 4096
 
 // triggerBatch buffers the results of evaluating triggers until the results are proposed. A result
 // is either a workflow run to start or a trigger error.
@@ -36,8 +58,27 @@ type triggerBatch struct {
 	// cursorNeedsSave is set if runs or errors were added since the feed position was last
 	// committed.
 	cursorNeedsSave bool
-	// lastChainLimitMessages holds the most recently reported chain limit error of each workflow.
-	lastChainLimitMessages map[model.Key]string
+	// limitedChains holds the chains that have reached a limit. It outlives a flush.
+	limitedChains map[workflowInChain]*limitedChain
+}
+
+// chainIsFull reports whether a firing must be skipped, because its chain has already rejected a run
+// of the workflow and is still at a limit. A cycle can emit millions of events after it reaches the
+// limit, and proposing a start for each would crowd out other writes.
+//
+// The first rejection always comes from the state machine. Only the state machine can distinguish
+// a new start from the replay of one that succeeded under an earlier leader.
+func (b *triggerBatch) chainIsFull(ctx context.Context, f triggerFiring) bool {
+	c := b.limitedChains[workflowInChain{f.workflow, f.chainRoot}]
+	if c == nil {
+		return false
+	}
+	if c.checkedOrigin != f.originRunID || c.checkedLogIndex != f.eventID.Index {
+		_, name := f.workflow.Split()
+		c.full = b.term.Machine.ChainIsFull(ctx, f.originRunID, &model.RunSpec{Workflow: name, StepCount: c.stepCount})
+		c.checkedOrigin, c.checkedLogIndex = f.originRunID, f.eventID.Index
+	}
+	return c.full
 }
 
 func (b *triggerBatch) addStart(f triggerFiring, c *command.StartRun) {
@@ -54,13 +95,18 @@ func (b *triggerBatch) addFiringError(f triggerFiring, err error) {
 // handleRejectedStart reports that the state machine refused to start a triggered run. A workflow
 // can hit the same chain limit many times in a row. Each of those rejections is counted, but only
 // the first is reported as a trigger error.
-func (b *triggerBatch) handleRejectedStart(ctx context.Context, f triggerFiring, err *job.Error) {
+func (b *triggerBatch) handleRejectedStart(ctx context.Context, f triggerFiring, c *command.StartRun, err *job.Error) {
 	if err.Code == job.CodeChainLimit {
 		b.term.reportChainLimit(ctx, err.Message)
-		if b.lastChainLimitMessages[f.workflow] == err.Message {
+		key := workflowInChain{f.workflow, f.chainRoot}
+		last := b.limitedChains[key]
+		if len(b.limitedChains) >= maxLimitedChains {
+			clear(b.limitedChains)
+		}
+		b.limitedChains[key] = &limitedChain{message: err.Message, stepCount: c.Spec.StepCount}
+		if last != nil && last.message == err.Message {
 			return
 		}
-		b.lastChainLimitMessages[f.workflow] = err.Message
 	}
 	b.addFiringError(f, err)
 }
@@ -99,7 +145,7 @@ func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 	}
 	for i := range results {
 		if err := results[i].Err; err != nil {
-			b.handleRejectedStart(ctx, b.firings[i], err)
+			b.handleRejectedStart(ctx, b.firings[i], b.startRunItems[i].Command.(*command.StartRun), err) //nolint:errcheck // addStart adds nothing else
 		}
 	}
 	if through > 0 || len(b.triggerErrors) > 0 {

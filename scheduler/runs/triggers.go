@@ -129,7 +129,7 @@ func (t *leaderTerm) triggerLoop(ctx context.Context, _ uint64) error {
 func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 	list, from, types := t.loadTriggers(ctx)
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: 1<<32 - 1}, types...)
-	out := &triggerBatch{term: t, lastChainLimitMessages: make(map[model.Key]string)}
+	out := &triggerBatch{term: t, limitedChains: make(map[workflowInChain]*limitedChain)}
 	byNamespace := make(map[string][]eventTrigger)
 	for _, trigger := range list {
 		byNamespace[trigger.namespace] = append(byNamespace[trigger.namespace], trigger)
@@ -196,7 +196,7 @@ func (t *leaderTerm) proposeIdempotent(ctx context.Context, items ...command.Ite
 // originRunOf returns the run that an event is about. For an event about a job, it returns the run
 // that the job belongs to. For a custom event, it returns the run that emitted the event. It
 // returns nil if there is no such run.
-func (t *leaderTerm) originRunOf(ctx context.Context, e *model.Event) *model.Run {
+func (t *leaderTerm) originRunOf(ctx context.Context, e *model.Event) *runLineage {
 	var of *job.StepRef
 	switch {
 	case e.Subject.Kind == job.KindRun:
@@ -210,20 +210,10 @@ func (t *leaderTerm) originRunOf(ctx context.Context, e *model.Event) *model.Run
 			of = j.RunStep
 		}
 	}
-	return t.runOfStep(ctx, of)
-}
-
-// runOfStep returns the run that a step belongs to, or nil if the step reference is nil or the run
-// cannot be read.
-func (t *leaderTerm) runOfStep(ctx context.Context, of *job.StepRef) *model.Run {
 	if of == nil {
 		return nil
 	}
-	r, err := t.Machine.WorkflowRun(ctx, of.Run)
-	if err != nil {
-		return nil
-	}
-	return r
+	return t.lineageOf(ctx, of.Run)
 }
 
 // causedByWorkflow reports whether the named workflow caused an event. Such an event must not
@@ -236,15 +226,15 @@ func (t *leaderTerm) runOfStep(ctx context.Context, of *job.StepRef) *model.Run 
 //
 // Custom events are exempt. A workflow cannot avoid the events above, but it emits a custom event
 // on purpose. If that creates a cycle, the limits of the run's chain stop it.
-func (t *leaderTerm) causedByWorkflow(ctx context.Context, e *model.Event, origin *model.Run, name string) bool {
+func (t *leaderTerm) causedByWorkflow(ctx context.Context, e *model.Event, origin *runLineage, name string) bool {
 	if e.Type.IsCustom() {
 		return false
 	}
 	if e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowTriggerFailed) {
 		return true
 	}
-	for r := origin; r != nil; r = t.runOfStep(ctx, r.Parent) {
-		if r.Workflow == name {
+	for r := origin; r != nil; r = t.lineageOf(ctx, r.parent) {
+		if r.workflow == name {
 			return true
 		}
 	}
@@ -258,33 +248,40 @@ func (t *leaderTerm) isItemRunEvent(ctx context.Context, e *model.Event) bool {
 	if e.Subject.Kind != job.KindRun {
 		return false
 	}
-	r, err := t.Machine.WorkflowRun(ctx, e.Subject.ID)
-	return err == nil && r.LoopStep != ""
+	r := t.lineageOf(ctx, e.Subject.ID)
+	return r != nil && r.isIteration
 }
 
 // fireTriggers evaluates the listed triggers for one event. The list must hold the triggers of the
 // event's namespace. Any resulting workflow runs and errors are added to the "out" batch.
 func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *model.Event, work *triggerBudget, out *triggerBatch) {
 	var text job.JSON
-	var origin *model.Run
+	var origin *runLineage
+	originKnown := false
 	for _, trigger := range list {
 		_, name := trigger.workflow.Split()
 		if e.ID.Index <= trigger.startLogIndex || !slices.Contains(trigger.eventTypes, e.Type) {
 			continue
 		}
-		if text == nil {
+		if !originKnown {
 			if t.isItemRunEvent(ctx, e) {
 				return
 			}
-			origin = t.originRunOf(ctx, e)
-			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
+			origin, originKnown = t.originRunOf(ctx, e), true
 		}
 		if t.causedByWorkflow(ctx, e, origin, name) {
 			continue
 		}
 		f := triggerFiring{workflow: trigger.workflow, triggerName: trigger.name, eventID: e.ID, causedByTriggerError: e.Type == job.WorkflowTriggerFailed}
 		if origin != nil {
-			f.originRunID, f.causedByTriggerError = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
+			f.originRunID, f.chainRoot, f.causedByTriggerError = origin.id, origin.chainRoot, origin.afterTriggerError
+		}
+		if out.chainIsFull(ctx, f) {
+			t.metrics.chainLimitRejections.Inc()
+			continue
+		}
+		if text == nil {
+			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
 		}
 		b := work.forEvent(trigger.workflow, e)
 		if b.Err() != nil {
