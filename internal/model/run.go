@@ -232,6 +232,12 @@ type RunStatus struct {
 	NeedsLeader bool `json:"-" msg:"ac,omitempty"`
 	// Signals are the buffered signals that no step has consumed yet, oldest first.
 	Signals []job.Signal `json:"signals,omitempty" msg:"sg,omitempty"`
+	// LastSignalAt is the time of the run's latest signal. Each signal gets a later time than the
+	// previous one, so that the times record the order of arrival.
+	LastSignalAt job.Time `json:"-" msg:"ls,omitempty"`
+	// SignalSync is the AttemptID of the RunSignalSync message whose reply a loop iteration is
+	// waiting for, or zero.
+	SignalSync int `json:"-" msg:"sy,omitempty"`
 	// Input overrides RunSpec.Input after a retry with new input. It is nil otherwise.
 	Input job.JSON `json:"-" msg:"ip,omitempty"`
 	// Retries is the number of times that the run was retried from the point of failure.
@@ -496,6 +502,10 @@ const (
 	// RunAbandonSignal notifies a run that one of its loop iterations has stopped waiting for the
 	// signal Name without receiving it.
 	RunAbandonSignal
+	// RunSignalSync is sent by a loop iteration after one of its steps has started or stopped
+	// waiting for a signal. The run that holds the signals sends it back, after any signals that it
+	// has for the iteration.
+	RunSignalSync
 )
 
 // RunMessage is a message in a run's inbox, such as a step result, a signal or a command.

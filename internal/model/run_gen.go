@@ -2547,8 +2547,8 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(29)
-	var zb0001Mask uint32 /* 29 bits */
+	zb0001Len := uint32(31)
+	var zb0001Mask uint32 /* 31 bits */
 	_ = zb0001Mask
 	if z.StateVersion == 0 {
 		zb0001Len--
@@ -2634,33 +2634,41 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if len(z.Input) == 0 {
+	if z.LastSignalAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Retries == 0 {
+	if z.SignalSync == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.QueuedRetry == nil {
+	if len(z.Input) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.CompensationRequested == false {
+	if z.Retries == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.OutcomeBeforeRollback == 0 {
+	if z.QueuedRetry == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.ErrorBeforeRollback == nil {
+	if z.CompensationRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if len(z.Seed) == 0 {
+	if z.OutcomeBeforeRollback == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
+	}
+	if z.ErrorBeforeRollback == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20000000
+	}
+	if len(z.Seed) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2816,16 +2824,26 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+			// string "ls"
+			o = append(o, 0xa2, 0x6c, 0x73)
+			o = msgp.AppendInt64(o, int64(z.LastSignalAt))
+		}
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "sy"
+			o = append(o, 0xa2, 0x73, 0x79)
+			o = msgp.AppendInt(o, z.SignalSync)
+		}
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "ip"
 			o = append(o, 0xa2, 0x69, 0x70)
 			o = msgp.AppendBytes(o, []byte(z.Input))
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendInt(o, z.Retries)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRetry == nil {
@@ -2838,17 +2856,17 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "ud"
 			o = append(o, 0xa2, 0x75, 0x64)
 			o = msgp.AppendBool(o, z.CompensationRequested)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.OutcomeBeforeRollback))
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "be"
 			o = append(o, 0xa2, 0x62, 0x65)
 			if z.ErrorBeforeRollback == nil {
@@ -2861,7 +2879,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -3128,15 +3146,31 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "ls":
+			{
+				var zb0015 int64
+				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "LastSignalAt")
+					return
+				}
+				z.LastSignalAt = job.Time(zb0015)
+			}
+		case "sy":
+			z.SignalSync, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "SignalSync")
+				return
+			}
 		case "ip":
 			{
-				var zb0015 []byte
-				zb0015, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
+				var zb0016 []byte
+				zb0016, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
 				if err != nil {
 					err = msgp.WrapError(err, "Input")
 					return
 				}
-				z.Input = job.JSON(zb0015)
+				z.Input = job.JSON(zb0016)
 			}
 		case "rt":
 			z.Retries, bts, err = msgp.ReadIntBytes(bts)
@@ -3169,13 +3203,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "bo":
 			{
-				var zb0016 uint8
-				zb0016, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0017 uint8
+				zb0017, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "OutcomeBeforeRollback")
 					return
 				}
-				z.OutcomeBeforeRollback = job.RunState(zb0016)
+				z.OutcomeBeforeRollback = job.RunState(zb0017)
 			}
 		case "be":
 			if msgp.IsNil(bts) {
@@ -3230,7 +3264,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	for za0001 := range z.Signals {
 		s += z.Signals[za0001].Msgsize()
 	}
-	s += 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.IntSize + 3
+	s += 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.IntSize + 3
 	if z.QueuedRetry == nil {
 		s += msgp.NilSize
 	} else {

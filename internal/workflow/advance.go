@@ -39,10 +39,12 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	}
 	ev.consumeInbox()
 	ev.fireTimers()
-	for phase := job.RunState(0); phase != ev.status.State; {
-		phase = ev.status.State
+	for again := true; again; {
+		phase := ev.status.State
 		ev.advancePhase()
+		again = phase != ev.status.State || ev.offerSignals()
 	}
+	ev.finishSignalExchange()
 	ev.forwardPause()
 	ev.setWakeTime()
 	if ev.isPaused() && ev.status.State != job.RunPending {
@@ -103,9 +105,15 @@ func (ev *evaluator) advancePhase() {
 	ev.startsEnabled = false
 }
 
-// isHeld reports whether the run must wait to be resumed before it can finish. It is false for a
-// loop iteration, because iterations, like groups, can finish during a pause.
-func (ev *evaluator) isHeld() bool { return ev.isPaused() && !ev.def.isLoopBody() }
+// isHeld reports whether the run cannot finish yet although its steps have. A run is held by a
+// pause. A loop iteration, like a group, can finish during a pause, but must first return its
+// unused signals.
+func (ev *evaluator) isHeld() bool {
+	if ev.def.isLoopBody() {
+		return ev.signalsUnsettled()
+	}
+	return ev.isPaused()
+}
 
 // settle advances the steps of the current phase as far as possible without starting anything.
 func (ev *evaluator) settle() {
@@ -208,7 +216,8 @@ func (ev *evaluator) endRun(state job.RunState) {
 	status.State, status.Outcome, status.FinishedAt, status.Deadline = state, state, ev.now, 0
 	status.PausedAt, status.PausedBy, status.PausedByParent, status.StopLevel, status.StopReason = 0, "", false, 0, ""
 	status.Flags = status.Flags&^(model.HasUncompensatedWork|model.RolledBack) | ev.rollbackFlags()
-	if state == job.RunCompleted { // an unsuccessful run keeps its signals for a retry
+	// An unsuccessful run keeps its signals for a retry, and a loop iteration returns them.
+	if state == job.RunCompleted && !ev.def.isLoopBody() {
 		status.Signals = nil
 	}
 	ev.transition.RunEnded = true
@@ -222,7 +231,7 @@ func (ev *evaluator) setWakeTime() {
 	case status.State.Ended() || status.State == job.RunPending:
 	case ev.needsNextTransition:
 		status.WakeAt = model.WakeImmediately
-	case !ev.isPaused():
+	case !ev.isPaused() && status.SignalSync == 0:
 		status.WakeAt = status.Deadline
 		for _, st := range ev.stepStates {
 			if st != nil && st.Until > 0 && (status.WakeAt == 0 || st.Until < status.WakeAt) {

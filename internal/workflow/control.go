@@ -15,13 +15,15 @@ func (ev *evaluator) handleMessage(m *model.RunMessage) {
 	case model.RunStepEnded:
 		ev.handleStepEnded(m)
 	case model.RunSignal:
-		ev.handleSignal(job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By})
+		ev.handleSignal(m)
 	case model.RunAwaitSignal:
 		ev.handleAwaitSignal(m)
 	case model.RunAbandonSignal:
 		ev.pruneSignalQueue(m.Name)
 	case model.RunSignalTimeout:
 		ev.handleSignalTimeout(m)
+	case model.RunSignalSync:
+		ev.handleSignalSync(m)
 	case model.RunVote:
 		ev.handleVote(m)
 	case model.RunEvent:
@@ -153,8 +155,9 @@ func (ev *evaluator) fireTimers() {
 		}
 	}
 	var due []*step
+	horizon := ev.timerHorizon()
 	for _, s := range ev.def.steps {
-		if st := ev.state(s); st != nil && st.Until > 0 && st.Until <= ev.now {
+		if st := ev.state(s); st != nil && st.Until > 0 && st.Until <= horizon {
 			due = append(due, s)
 		}
 	}

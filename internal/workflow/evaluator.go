@@ -32,6 +32,7 @@ type evaluator struct {
 	// can be done immediately.
 	startBytesLeft, startsLeft int
 	needsNextTransition        bool
+	signals                    signalProgress
 }
 
 // stepChange describes what the current transition has done to a step.
@@ -118,12 +119,15 @@ func (ev *evaluator) scopeFor(s *step) *scope {
 	return &scope{runView: ev.runView, step: s, now: ev.now}
 }
 
-// mayStart reports whether a step, attempt or item may start now. If only a limit of the transition
-// prevents it, mayStart requests another transition. There are three limits:
+// mayStart reports whether a step, attempt or item may start now.
+func (ev *evaluator) mayStart() bool { return !ev.signalsUnsettled() && ev.hasStartCapacity() }
+
+// hasStartCapacity reports whether the transition may start more work. If only a limit of the
+// transition prevents it, hasStartCapacity requests another transition. There are three limits:
 //   - The number of jobs and child runs started.
 //   - The size of the data added to the transition.
 //   - The work spent on evaluation.
-func (ev *evaluator) mayStart() bool {
+func (ev *evaluator) hasStartCapacity() bool {
 	if !ev.startsEnabled {
 		return false
 	}

@@ -15,6 +15,7 @@ import (
 //	ID.output  1     the small fields of that output
 //	.output    0     the large output of a run whose "finally" steps are in progress
 //	?NAME      0…    the queue of iterations that wait for the signal NAME
+//	?          ID    the mark of an iteration that is busy with a signal
 
 const runOutputRowStep = ".output"
 

@@ -164,7 +164,7 @@ func (ev *evaluator) startIfReady(s *step) {
 			return
 		}
 	}
-	if !ev.mayStart() {
+	if !ev.mayStart() && !ev.joinsStartedWaits(s) {
 		return
 	}
 	ev.mutableStep(s).EventCursor = ev.eventCursorBefore(s)

@@ -93,7 +93,7 @@ func (ev *evaluator) pruneSignalQueue(name string) {
 }
 
 // waitingSince returns when the step of a queue entry started to wait. It returns zero if the step
-// is no longer waiting, or if its iteration was deleted.
+// is no longer waiting, if a stop request is on its way to it, or if its iteration was deleted.
 func (v *runView) waitingSince(entry *model.RunItem) job.Time {
 	r, _ := v.env.Run(entry.Child)
 	if r == nil {
@@ -102,8 +102,52 @@ func (v *runView) waitingSince(entry *model.RunItem) job.Time {
 	v.transitionBudget.Spend(scanItemCost + len(r.Steps))
 	for i := range r.Steps {
 		if st := &r.Steps[i]; st.State == job.StepWaiting && st.AttemptID == entry.AttemptID {
+			if s := v.def.stepsByID[st.ID]; !s.inFinally && v.isStopping(r) {
+				return 0
+			}
 			return st.StartedAt
 		}
 	}
 	return 0
+}
+
+// isStopping reports whether one of the loops around an iteration of v has asked its iterations to
+// stop.
+func (v *runView) isStopping(iteration *model.Run) bool {
+	for iteration.Parent.Run != v.run.ID {
+		parent, _ := v.env.Run(iteration.Parent.Run)
+		if parent == nil {
+			return true
+		}
+		if loop := parent.Step(iteration.LoopStep); loop != nil && loop.StopSent > 0 {
+			return true
+		}
+		iteration = parent
+	}
+	loop := v.state(v.def.stepsByID[iteration.LoopStep])
+	return loop != nil && loop.StopSent > 0
+}
+
+// busyIterationsStep names the rows that mark iterations as busy. The item number of a row is the
+// iteration's ID. The name cannot be that of a queue, because a signal name is never empty.
+const busyIterationsStep = "?"
+
+func (v *runView) isBusy(iteration job.ID) bool {
+	return v.scanItem(busyIterationsStep, int64(iteration)) != nil
+}
+
+func (ev *evaluator) setBusy(iteration job.ID, busy bool) {
+	if ev.isBusy(iteration) != busy {
+		ev.putItem(busyIterationsStep, int64(iteration), model.RunItem{State: job.StepCompleted, Removed: !busy})
+	}
+}
+
+func hasSeveralSignalWaits(r *model.Run) bool {
+	n := 0
+	for i := range r.Steps {
+		if r.Steps[i].State == job.StepWaiting && r.Steps[i].Signal != "" {
+			n++
+		}
+	}
+	return n > 1
 }

@@ -8,75 +8,139 @@ import (
 )
 
 // A run holds the signals for all of its steps, including the steps in loop iterations. This file
-// calls that run the owner. When a step in an iteration starts to wait, the iteration joins the
-// owner's queue for that signal name. The owner passes each signal to the step that has waited
-// longest. If that step has stopped waiting by the time the signal arrives, the iteration sends the
-// signal back to the owner. A signal is therefore always in exactly one place, and is consumed at
-// most once.
+// calls that run the owner. Two rules decide what a signal does, at every depth:
+//   - A wait that has just started is offered the stored signals before any other step starts.
+//   - Signals are delivered one at a time, oldest first, and the steps advance in between. A wait
+//     that one signal has stopped therefore never consumes the next one.
+//
+// When a step in an iteration starts to wait, the iteration joins the owner's queue for that signal
+// name. The owner passes each signal to the step that has waited longest. If that step has stopped
+// waiting by the time the signal arrives, the iteration sends the signal back. A signal is
+// therefore always in exactly one place, and is consumed at most once.
+//
+// Whenever a wait in an iteration starts or is abandoned, the iteration sends model.RunSignalSync
+// and stands still until the owner sends it back. Messages arrive in order, so the iteration then
+// has every signal that the owner sent it. It returns the unused ones before it requests another
+// signal or finishes, so a later signal cannot overtake them.
+//
+// An iteration with several waits gets one signal at a time, because that signal may end the other
+// waits. The owner marks the iteration as busy until its next model.RunSignalSync. If the next
+// signal is for a busy iteration, the owner passes no signals on until then.
 
-// awaitSignal starts the wait of step s for the named signal. In a loop iteration, it requests the
-// signal from the owner. In the owner, it completes s immediately if the signal is already stored.
+// signalProgress is the part of an evaluator's state that concerns signals.
+type signalProgress struct {
+	// waitStarted is set if a wait has started and has not been offered the stored signals.
+	// waitAbandoned is set if a wait in a loop iteration has ended without a signal.
+	waitStarted, waitAbandoned bool
+	// replyArrived is set if a loop iteration has received the owner's reply, and has not yet
+	// offered the signals that came with it.
+	replyArrived bool
+	// mayBeBusy is set if a loop iteration with several waits has consumed a signal.
+	mayBeBusy bool
+	// backlog is set if the owner cannot pass more signals to iterations in this transition, because
+	// of a busy iteration or the work limit.
+	backlog bool
+	// unqueued holds the signal names for which no iteration is waiting.
+	unqueued map[string]bool
+	// syncRequests are the messages that the owner sends back at the end of the transition.
+	syncRequests []model.RunMessage
+}
+
+// awaitSignal starts the wait of step s for the named signal.
 func (ev *evaluator) awaitSignal(s *step, name string) {
 	if ev.def.isLoopBody() {
-		ev.send(ev.rootView().run.ID, model.RunMessage{Kind: model.RunAwaitSignal, Run: ev.run.ID, Name: name, AttemptID: ev.state(s).AttemptID})
-	} else if signal, ok := ev.takeSignal(name); ok {
-		ev.completeWait(s, signal.Payload)
+		ev.returnUnusedSignals()
+		ev.sendToOwner(model.RunMessage{Kind: model.RunAwaitSignal, Name: name, AttemptID: ev.state(s).AttemptID})
 	}
-}
-
-// takeSignal removes and returns the oldest stored signal with the given name.
-func (ev *evaluator) takeSignal(name string) (job.Signal, bool) {
-	stored := ev.status.Signals
-	i := slices.IndexFunc(stored, func(s job.Signal) bool { return s.Name == name })
-	if i < 0 {
-		return job.Signal{}, false
-	}
-	ev.status.Signals = slices.Concat(stored[:i], stored[i+1:])
-	return stored[i], true
-}
-
-func (ev *evaluator) sendSignal(to job.ID, s job.Signal) {
-	ev.send(to, model.RunMessage{Kind: model.RunSignal, Name: s.Name, Payload: s.Payload, At: s.At, By: s.By})
-}
-
-// handleAwaitSignal gives a stored signal to a waiting iteration, or adds the iteration to the
-// signal's queue.
-func (ev *evaluator) handleAwaitSignal(m *model.RunMessage) {
-	if signal, ok := ev.takeSignal(m.Name); ok {
-		ev.sendSignal(m.Run, signal)
-		return
-	}
-	signalQueue{ev, m.Name}.push(model.RunItem{Child: m.Run, AttemptID: m.AttemptID})
+	ev.mutableStep(s).Signal, ev.signals.waitStarted = name, true
 }
 
 // abandonSignal must be called just before s stops waiting without a signal. If s is a signal wait
 // in a loop iteration, it notifies the owner, which then prunes its queue.
 func (ev *evaluator) abandonSignal(s *step) {
 	if name := ev.state(s).Signal; name != "" && ev.def.isLoopBody() {
-		ev.send(ev.rootView().run.ID, model.RunMessage{Kind: model.RunAbandonSignal, Run: ev.run.ID, Name: name})
+		ev.sendToOwner(model.RunMessage{Kind: model.RunAbandonSignal, Name: name})
+		ev.signals.waitAbandoned = true
 	}
 }
 
-// handleSignal delivers a signal to the step that has waited longest for it, or stores the signal.
+// signalsUnsettled reports whether the run must not start steps or finish yet, because a wait may
+// be about to receive a signal, or an unused signal may have to be returned.
+func (ev *evaluator) signalsUnsettled() bool {
+	return ev.signals.waitStarted || ev.signals.waitAbandoned || ev.status.SignalSync != 0 || ev.signals.replyArrived
+}
+
+// joinsStartedWaits reports whether s is a signal wait that may start together with the waits that
+// have just started. That lets the oldest stored signal decide a race between them.
+func (ev *evaluator) joinsStartedWaits(s *step) bool {
+	if w, ok := s.handler.(*waitStep); !ok || w.event != nil || !ev.signals.waitStarted || !ev.hasStartCapacity() {
+		return false
+	}
+	if s.condition == nil {
+		return true
+	}
+	holds, evalErr := s.condition.evalBool(ev.scopeFor(s)) // skipping or failing s could end the race
+	return holds && evalErr == nil
+}
+
+// handleSignal stores the signal in m. It delivers the signal immediately, unless a result or a
+// stop request in the same transition may be about to end the wait.
 //
 // The signal is stored even if the run already holds job.MaxRunSignals signals, because the client
 // has already received an acknowledgment. That limit is enforced only by the API.
-func (ev *evaluator) handleSignal(signal job.Signal) {
-	own := ev.longestWaiter(signal.Name)
-	switch {
-	case ev.def.hasSignalWaitsInLoops && ev.passToIteration(signal, own):
-	case own != nil:
-		ev.completeWait(own, signal.Payload)
-	case ev.def.isLoopBody():
-		ev.sendSignal(ev.rootView().run.ID, signal)
-	case ev.status.State != job.RunCompleted:
-		stored := ev.status.Signals
-		i := len(stored)
-		for i > 0 && stored[i-1].At > signal.At { // sort by time, so that a returned signal keeps its place
-			i--
-		}
-		ev.status.Signals = slices.Concat(stored[:i], []job.Signal{signal}, stored[i:])
+func (ev *evaluator) handleSignal(m *model.RunMessage) {
+	status := ev.status
+	if status.State == job.RunCompleted && !ev.def.isLoopBody() {
+		return
 	}
+	signal := job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By}
+	if m.Run == 0 { // a new signal; one that is passed on or returned keeps its time, and so its place
+		signal.At = max(m.At, status.LastSignalAt+1)
+		status.LastSignalAt = signal.At
+	}
+	i := len(status.Signals)
+	for i > 0 && status.Signals[i-1].At > signal.At {
+		i--
+	}
+	status.Signals = slices.Concat(status.Signals[:i], []job.Signal{signal}, status.Signals[i:])
+	isStop := func(m model.RunMessage) bool { return m.Kind == model.RunCancel || m.Kind == model.RunDrain }
+	if len(ev.changedSteps) == 0 && ev.longestWaiter(m.Name) != nil && !slices.ContainsFunc(ev.run.Inbox, isStop) {
+		ev.deliverSignal()
+	}
+}
+
+// offerSignals offers the stored signals to the waiting steps. It reports whether the run's steps
+// must be advanced again.
+func (ev *evaluator) offerSignals() bool {
+	wasBlocked := ev.signals.replyArrived
+	if ev.signals.replyArrived = false; !ev.def.isLoopBody() {
+		wasBlocked, ev.signals.waitStarted = ev.signals.waitStarted, false
+	}
+	return ev.deliverSignal() || wasBlocked
+}
+
+// deliverSignal goes through the stored signals, oldest first, and passes them to waiting
+// iterations. It stops and returns true when a signal has completed one of the run's own steps.
+func (ev *evaluator) deliverSignal() bool {
+	if ev.signalsUnsettled() || ev.status.State.Ended() {
+		return false
+	}
+	for i := 0; i < len(ev.status.Signals); {
+		signal := ev.status.Signals[i]
+		own := ev.longestWaiter(signal.Name)
+		passed, held := ev.passToIteration(signal, own)
+		if held || !passed && own == nil {
+			i++
+			continue
+		}
+		ev.status.Signals = slices.Concat(ev.status.Signals[:i], ev.status.Signals[i+1:])
+		if !passed {
+			ev.signals.mayBeBusy = ev.signals.mayBeBusy || hasSeveralSignalWaits(ev.run)
+			ev.completeWait(own, signal.Payload)
+			return true
+		}
+	}
+	return false
 }
 
 // longestWaiter returns the step that has waited longest for the named signal, or nil. It ignores
@@ -91,26 +155,58 @@ func (v *runView) longestWaiter(name string) (first *step) {
 }
 
 // passToIteration sends a signal to the iteration that has waited longest for it. The "own"
-// argument is the owner's longest-waiting step for that signal, or nil. passToIteration returns
-// false if that step has waited longer, or if no iteration is waiting.
-func (ev *evaluator) passToIteration(signal job.Signal, own *step) bool {
+// argument is the owner's longest-waiting step for that signal, or nil. Both results are false if
+// that step has waited longer, or if no iteration is waiting. held is true if the signal must stay
+// stored because of a backlog.
+func (ev *evaluator) passToIteration(signal job.Signal, own *step) (passed, held bool) {
+	if ev.def.isLoopBody() || !ev.def.hasSignalWaitsInLoops || ev.signals.unqueued[signal.Name] {
+		return false, false
+	}
 	q := signalQueue{ev, signal.Name}
-	for range maxStaleWaiters {
+	for stale := 0; q.after(0) != nil; stale++ {
+		if stale == maxStaleWaiters || ev.mustYield() {
+			ev.signals.backlog, ev.needsNextTransition = true, true
+		}
+		if ev.signals.backlog {
+			return false, true
+		}
 		entry := q.after(0)
-		if entry == nil {
-			return false
-		}
-		since := ev.waitingSince(entry)
-		if since > 0 && own != nil && ev.state(own).StartedAt <= since {
-			return false
-		}
-		if q.removeAfter(0); since > 0 {
+		switch since := ev.waitingSince(entry); {
+		case since == 0:
+			q.removeAfter(0)
+		case own != nil && ev.state(own).StartedAt <= since:
+			return false, false
+		case ev.isBusy(entry.Child):
+			ev.signals.backlog = true
+		default:
+			q.removeAfter(0)
 			ev.sendSignal(entry.Child, signal)
-			return true
+			iteration, _ := ev.env.Run(entry.Child)
+			ev.setBusy(entry.Child, iteration != nil && hasSeveralSignalWaits(iteration))
+			return true, false
 		}
 	}
-	ev.sendSignal(ev.run.ID, signal) // too many outdated entries; requeue the signal for a later transition
-	return true
+	if ev.signals.unqueued == nil {
+		ev.signals.unqueued = make(map[string]bool)
+	}
+	ev.signals.unqueued[signal.Name] = true
+	return false, false
+}
+
+// handleAwaitSignal adds a waiting iteration to the signal's queue.
+func (ev *evaluator) handleAwaitSignal(m *model.RunMessage) {
+	signalQueue{ev, m.Name}.push(model.RunItem{Child: m.Run, AttemptID: m.AttemptID})
+	delete(ev.signals.unqueued, m.Name)
+}
+
+// handleSignalSync handles an iteration's request in the owner, and the reply in the iteration.
+func (ev *evaluator) handleSignalSync(m *model.RunMessage) {
+	if !ev.def.isLoopBody() {
+		ev.setBusy(m.Run, false)
+		ev.signals.syncRequests = append(ev.signals.syncRequests, *m)
+	} else if ev.status.SignalSync == m.AttemptID {
+		ev.status.SignalSync, ev.signals.replyArrived = 0, true
+	}
 }
 
 // handleSignalTimeout handles the timeout of a signal wait in a loop iteration. The iteration sends
@@ -118,10 +214,83 @@ func (ev *evaluator) passToIteration(signal job.Signal, own *step) bool {
 // step out if it is still waiting. The round trip lets a signal that is already in flight arrive
 // first.
 func (ev *evaluator) handleSignalTimeout(m *model.RunMessage) {
-	if !ev.def.isLoopBody() {
-		ev.send(m.Run, *m)
-	} else if s := ev.def.ownStep(m.Step); s != nil && ev.isWaiting(s) && ev.state(s).AttemptID == m.AttemptID {
+	s := ev.def.ownStep(m.Step)
+	switch {
+	case !ev.def.isLoopBody():
+		ev.signals.syncRequests = append(ev.signals.syncRequests, *m)
+	case s == nil || !ev.isWaiting(s) || ev.state(s).AttemptID != m.AttemptID:
+	case len(ev.status.Signals) > 0 || ev.signals.mayBeBusy: // a signal for s may still be undelivered
+		ev.mutableStep(s).Until = ev.timerAfter(0)
+	default:
 		s.handler.(*waitStep).timeOut(ev, s) //nolint:forcetypeassert // only a wait step sends the message
+	}
+}
+
+// timerHorizon returns the time up to which step timers may fire. A timer must not overtake a
+// signal that arrived earlier and has yet to be delivered.
+func (ev *evaluator) timerHorizon() job.Time {
+	if ev.status.SignalSync != 0 {
+		return 0
+	}
+	for _, signal := range ev.status.Signals {
+		if ev.longestWaiter(signal.Name) != nil {
+			return min(ev.now, signal.At-1)
+		}
+	}
+	return ev.now
+}
+
+// finishSignalExchange sends the messages that must follow all other messages of the transition.
+func (ev *evaluator) finishSignalExchange() {
+	for _, m := range ev.signals.syncRequests {
+		if ev.signals.backlog && !ev.isBusy(m.Run) { // a busy iteration needs the reply to consume its signal
+			ev.send(ev.run.ID, m) // answer it in a later transition
+		} else {
+			ev.send(m.Run, m)
+		}
+	}
+	if !ev.def.isLoopBody() {
+		return
+	}
+	ev.returnUnusedSignals()
+	if ev.signals.waitStarted || ev.signals.waitAbandoned || ev.signals.mayBeBusy {
+		ev.status.SignalSync = ev.nextSequence()
+		ev.sendToOwner(model.RunMessage{Kind: model.RunSignalSync, AttemptID: ev.status.SignalSync})
+	}
+	if ev.status.SignalSync != 0 && ev.ownerIsGone() {
+		ev.status.SignalSync, ev.needsNextTransition = 0, true
+	}
+}
+
+// ownerIsGone reports whether the owner of a loop iteration was aborted or deleted, and so may
+// never reply.
+func (ev *evaluator) ownerIsGone() bool {
+	owner := ev.rootView()
+	return owner.def.isLoopBody() || owner.status.State.Ended()
+}
+
+// returnUnusedSignals sends the owner those signals of a loop iteration that no step waits for.
+func (ev *evaluator) returnUnusedSignals() {
+	var kept []job.Signal
+	for _, signal := range ev.status.Signals {
+		if ev.longestWaiter(signal.Name) != nil {
+			kept = append(kept, signal)
+		} else if owner := ev.rootView(); !owner.def.isLoopBody() {
+			ev.sendSignal(owner.run.ID, signal)
+		}
+	}
+	ev.status.Signals = kept
+}
+
+func (ev *evaluator) sendSignal(to job.ID, s job.Signal) {
+	ev.send(to, model.RunMessage{Kind: model.RunSignal, Run: ev.run.ID, Name: s.Name, Payload: s.Payload, At: s.At, By: s.By})
+}
+
+// sendToOwner sends a message from a loop iteration to its owner, unless the owner was deleted.
+func (ev *evaluator) sendToOwner(m model.RunMessage) {
+	if owner := ev.rootView(); !owner.def.isLoopBody() {
+		m.Run = ev.run.ID
+		ev.send(owner.run.ID, m)
 	}
 }
 

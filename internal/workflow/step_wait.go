@@ -110,7 +110,7 @@ func (w *waitStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *
 	if problem := job.ValidateName(name); problem != "" {
 		return evalErrorf("the signal name %.100q %s", name, problem)
 	}
-	st.Signal, st.Reason = name, "waiting for the signal "+name
+	st.Reason = "waiting for the signal " + name
 	ev.awaitSignal(s, name)
 	return nil
 }
@@ -124,7 +124,7 @@ func (w *waitStep) expire(ev *evaluator, s *step) {
 	case w.event == nil && ev.def.isLoopBody():
 		st := ev.mutableStep(s)
 		st.Until = 0
-		ev.send(ev.rootView().run.ID, model.RunMessage{Kind: model.RunSignalTimeout, Run: ev.run.ID, Step: s.id, AttemptID: st.AttemptID})
+		ev.sendToOwner(model.RunMessage{Kind: model.RunSignalTimeout, Step: s.id, AttemptID: st.AttemptID})
 	default:
 		w.timeOut(ev, s)
 	}
