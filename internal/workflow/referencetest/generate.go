@@ -227,10 +227,15 @@ func (g *generator) commands(w *Workflow) (all []Command) {
 			add(0, "retry", retry.Name, retry.Value)
 		}
 		for _, s := range steps {
-			for i := 0; i < 4 && (s.Kind == "wait" || s.Kind == "approval") && g.chance(80); i++ {
-				if s.Kind == "wait" {
+			for i := 0; i < 4 && (s.Kind == "wait" || s.Kind == "approval" || s.Kind == "race" && isSignalRace(s)) && g.chance(80); i++ {
+				switch s.Kind {
+				case "race":
+					// Most of these signals are stored before the race starts.
+					add(g.duration(1), "signal", pick(g, raceSignals...), g.name("v"))
+					add(pick(g, g.duration(1), soon()), "signal", pick(g, raceSignals...), g.name("v"))
+				case "wait":
 					add(soon(), "signal", pick(g, "go", "go", "go0", "go1"), g.name("v"))
-				} else {
+				default:
 					add(soon(), pick(g, "approve", "approve", "approve", "reject"), s.ID, g.name("u"))
 				}
 			}

@@ -245,7 +245,14 @@ func (at position) work(s *Step, payload *Expr, abandon func() bool) result {
 // wait executes a wait or approval step, which waits for a command with the given name.
 func (at position) wait(s *Step, name string) result {
 	w := &waiter{name: name}
-	if i := slices.IndexFunc(at.signals, func(c Command) bool { return c.Name == name }); i >= 0 {
+	matches := func(c Command) bool { return c.Name == name }
+	if slices.ContainsFunc(at.signals, matches) {
+		// An older signal can go to another step first, and stop this one.
+		if at.await(always); at.scope.stopped() {
+			return stoppedResult
+		}
+	}
+	if i := slices.IndexFunc(at.signals, matches); i >= 0 {
 		w.received = new(at.signals[i])
 		at.signals = slices.Delete(at.signals, i, i+1)
 	} else {

@@ -358,6 +358,9 @@ func (at position) parallel(s *Step) result {
 
 // race runs each branch in its own scope, and cancels the others when one has finished.
 func (at position) race(s *Step) result {
+	if r, decided := at.raceOfStoredSignals(s); decided {
+		return r
+	}
 	at = at.inner()
 	winner := stoppedResult
 	var tasks []func() bool

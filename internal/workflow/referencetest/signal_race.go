@@ -1,0 +1,70 @@
+package referencetest
+
+import "slices"
+
+// raceOfStoredSignals decides a race whose first branch only waits for a signal, if a signal for
+// one of its waiting branches is already stored. The oldest such signal wins, the other signals
+// stay stored, and no other step starts. The scheduler would otherwise allow every order of the
+// branches, including those that consume two signals or let another branch finish first.
+func (at position) raceOfStoredSignals(s *Step) (r result, decided bool) {
+	if !isSignalRace(s) || slices.ContainsFunc(s.Lists, func(list []*Step) bool { return at.frame.find(list[0].ID) != nil }) {
+		return result{}, false
+	}
+	if at.await(always); at.paused || at.scope.stopped() {
+		return result{}, false
+	}
+	for i, signal := range at.signals {
+		winner := slices.IndexFunc(s.Lists, func(list []*Step) bool { return isPlainWait(list) && list[0].Value.eval(at) == signal.Name })
+		if winner < 0 {
+			continue
+		}
+		at.signals = slices.Delete(at.signals, i, i+1)
+		for n, list := range s.Lists {
+			rec := &record{step: list[0], inFinally: at.onFailure == "finally", result: stoppedResult}
+			if n == winner {
+				rec.result, rec.final = success(signal.Value), true
+			}
+			if isPlainWait(list) {
+				at.frame.records = append(at.frame.records, rec)
+			}
+		}
+		return success(map[string]any{branchName(winner): signal.Value}), true
+	}
+	return result{}, false
+}
+
+// isSignalRace reports whether the first branch of a race is a plain wait, and each other branch
+// is either a plain wait or has no wait among its own steps.
+func isSignalRace(s *Step) bool {
+	return isPlainWait(s.Lists[0]) && !slices.ContainsFunc(s.Lists, func(list []*Step) bool {
+		return !isPlainWait(list) && slices.ContainsFunc(list, func(s *Step) bool { return s.Kind == "wait" })
+	})
+}
+
+// isPlainWait reports whether a list has nothing to do but wait for one signal.
+func isPlainWait(list []*Step) bool {
+	return len(list) == 1 && list[0].Kind == "wait" && list[0].If == nil && list[0].Finally == nil
+}
+
+// raceSignals are the names for which a generated signal race waits.
+var raceSignals = []string{"left", "right"}
+
+// signalRace generates a race between two signal waits, sometimes with a third branch, and a job
+// that reveals which signal the race consumed.
+func (g *generator) signalRace(at site) []*Step {
+	race := &Step{ID: g.name(g.stepPrefix), Kind: "race"}
+	for _, i := range g.Perm(len(raceSignals)) {
+		wait := &Step{ID: g.name(g.stepPrefix), Kind: "wait"}
+		g.wait(wait, at)
+		wait.Value = literal(raceSignals[i])
+		race.Lists = append(race.Lists, []*Step{wait})
+	}
+	if g.chance(50) {
+		other := &Step{ID: g.name(g.stepPrefix), Kind: pick(g, "set", "job")}
+		other.Value = g.value(other.ID, at)
+		race.Lists = slices.Insert(race.Lists, pick(g, 1, 2), []*Step{other})
+	}
+	report := &Step{ID: g.name(g.stepPrefix), Kind: "job"}
+	report.Value = g.value(report.ID, at, outputOrNull(race))
+	return []*Step{race, report}
+}
