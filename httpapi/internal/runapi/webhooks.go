@@ -37,6 +37,7 @@ func (h *Handler) webhookRoute() rest.Route {
 			{Name: "X-Hub-Signature-256", In: "header", Kind: "string", Doc: "For the github scheme: the prefix `sha256=` followed by the hex-encoded HMAC-SHA256 of the body."},
 			{Name: "Stripe-Signature", In: "header", Kind: "string", Doc: "For the stripe scheme: `t=TIMESTAMP,v1=SIGNATURE`, where the signature is the hex-encoded HMAC-SHA256 of `timestamp.body`. The timestamp must be within five minutes of the server's clock."},
 			{Name: "webhook-id", In: "header", Kind: "string", Doc: "For the standard and svix schemes: the unique ID of the delivery. You can send svix-id, svix-timestamp and svix-signature instead of the corresponding webhook-* headers."},
+			{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "For a webhook without a secret: the unique ID of the delivery. It is ignored if the webhook has a secret."},
 			{Name: "webhook-timestamp", In: "header", Kind: "string", Doc: "The signing time, in seconds since the Unix epoch. It must be within five minutes of the server's clock."},
 			{Name: "webhook-signature", In: "header", Kind: "string", Doc: "The prefix `v1,` followed by the base64-encoded HMAC-SHA256 of `id.timestamp.body`."},
 		},
