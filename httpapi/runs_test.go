@@ -41,4 +41,5 @@ func TestDeeplyNestedValuesCannotEnterARun(t *testing.T) {
 	a.post("/v1/runs/1/steps/s/reject", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
 	a.post("/v1/runs/1/retry", `{"input":`+deep+`}`).wantProblem(400, "too_deep")
 	a.post("/v1/runs/1/signals/s", deep).wantProblem(400, "too_deep")
+	a.post("/v1/runs/1/signals/s", "1", "Idempotency-Key", "k").wantProblem(400, "invalid_header")
 }

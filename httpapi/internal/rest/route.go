@@ -95,23 +95,6 @@ func (rt *Route) QueryParamNames() []string {
 	return names
 }
 
-// CheckIdempotencyKey returns an error if a write has an Idempotency-Key header that is not among
-// the route's parameters. If the header were ignored, a client that relied on it would apply the
-// write twice.
-func (rt *Route) CheckIdempotencyKey(r *http.Request) error {
-	const header = "Idempotency-Key"
-	accepts := func(name string) bool {
-		return slices.ContainsFunc(rt.Params, func(p Param) bool { return p.Name == name })
-	}
-	switch {
-	case rt.Method == http.MethodGet || r.Header.Get(header) == "" || accepts(header):
-		return nil
-	case accepts(RequestIDHeader):
-		return InvalidHeader(header, "is not supported by "+rt.MuxPattern()+"; to retry this request safely, send "+RequestIDHeader+" instead")
-	}
-	return InvalidHeader(header, "is not supported by "+rt.MuxPattern()+"; remove the header")
-}
-
 // ReservesListMemory reports whether the router reserves ListMemoryBytes before it calls the
 // handler. The result is true for most GET routes, so the author of a new route does not have to
 // remember the reservation.
