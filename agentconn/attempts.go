@@ -43,11 +43,12 @@ type attemptTracker struct {
 	// session, or if the agent's hello message listed it as held.
 	unverifiedClaims map[attemptKey]struct{}
 	// recentlyReleased is a ring buffer of the attempts that the agent released most recently. The
-	// agent may still resend their results and is not penalized for doing so. nextReleasedRingIndex
-	// is the next slot to overwrite.
+	// agent may resend the results of these attempts without a penalty. nextReleasedRingIndex is
+	// the next slot to overwrite.
 	//
-	// unknownAttemptCount is the number of attempts mentioned in the current batch of messages that
-	// were neither tracked nor recently released. trackAttempts resets it for each batch.
+	// unknownAttemptCount counts the unknown attempts that the current batch of messages mentions.
+	// An attempt is unknown if it is neither tracked nor in recentlyReleased. trackAttempts resets
+	// the count for each batch.
 	recentlyReleased      []attemptKey
 	nextReleasedRingIndex int
 	unknownAttemptCount   int
@@ -115,11 +116,12 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 	}
 }
 
-// markResultsPending records the attempts for which the agent reports an unacknowledged result.
+// markResultsPending records the attempts for which the agent claims to have an unacknowledged
+// result.
 //
-// The agent could be reporting another agent's attempt. The leader would reject that result but
-// would not revoke the attempt, so the false claim would go uncorrected. An attempt that is not
-// tracked yet is therefore marked as unverified, which makes isAssigned return false.
+// If an attempt is not tracked yet, it is marked as unverified, so isAssigned returns false for it.
+// The attempt might really belong to another agent, and nothing else would correct the false claim:
+// the leader would reject the result without revoking the attempt.
 func (t *attemptTracker) markResultsPending(list []wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}

@@ -33,9 +33,9 @@ type ActiveCall struct {
 	mu               sync.Mutex
 	unreadMessages   []wire.Message
 	unreadChunkBytes int64 // flow-control credit used up by the chunks in unreadMessages
-	// unreadBytes is the size of the messages that the call holds in memory. It covers
-	// unreadMessages and also the message that Next returned most recently. lastReturnedBytes is
-	// the size of that last message.
+	// unreadBytes is the total size of the messages that the call holds in memory. These are
+	// unreadMessages, plus the message that Next returned most recently. lastReturnedBytes is the
+	// size of that one message.
 	unreadBytes, lastReturnedBytes int64
 	// inputCreditBytes is the remaining credit for sending input to the agent, at most
 	// callFlowWindowBytes.
@@ -150,8 +150,8 @@ func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 	}
 }
 
-// grantReplyCredit records that the caller has read m. Each time the caller has read half of the
-// flow control window, the agent receives credit to send that many more bytes.
+// grantReplyCredit records that the caller has read m. Once the bytes read add up to half of the
+// flow control window, it returns them to the agent as credit.
 func (a *ActiveCall) grantReplyCredit(m *wire.Message) {
 	if m.Chunk == nil {
 		return

@@ -19,9 +19,11 @@ func (h *Hub) SetDraining(on bool) {
 	}
 }
 
-// RejectAgentsOfSecondCluster is like SetDraining(true), but cannot be reversed. It is for a node
-// that runs as a second cluster, whose agents are needed by the original cluster. Agents receive
-// the reason, which must not be empty. Repeated calls have no effect.
+// RejectAgentsOfSecondCluster disconnects all agents and rejects new ones, like SetDraining(true),
+// but it cannot be reversed. Call it if this node has started a second cluster by mistake, so that
+// its agents return to the original cluster.
+//
+// The agents receive the given reason, which must not be empty. Repeated calls have no effect.
 func (h *Hub) RejectAgentsOfSecondCluster(reason string) {
 	h.mu.Lock()
 	first := h.secondClusterReason == ""

@@ -208,8 +208,9 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 	}
 }
 
-// ReannounceSessions announces every session to the leader again, with the attempts that its agent
-// currently holds. It also resends the CloseSessionError of recently closed sessions.
+// ReannounceSessions announces every session to the leader again. Each announcement lists the
+// attempts that the session's agent currently holds. ReannounceSessions also resends the final
+// envelopes of recently closed sessions.
 func (h *Hub) ReannounceSessions() {
 	if downs := h.closedSessions.finalEnvelopes(time.Now()); len(downs) > 0 {
 		h.cfg.SendToLeader(downs)

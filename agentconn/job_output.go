@@ -45,11 +45,12 @@ type outputRegistry struct {
 type attemptOutput struct {
 	attemptKey
 
-	// session is the session that sent the latest chunk, or nil if that session has ended.
+	// The session field is the session that sent the latest chunk, or nil if that session has
+	// ended.
 	//
-	// Each chunk from the agent increases creditUsedBytes, and each grant of credit to the agent
-	// reduces it. While creditUsedBytes exceeds creditWindowBytes, the agent must not send another
-	// chunk.
+	// creditUsedBytes and creditWindowBytes implement flow control. creditUsedBytes rises when the
+	// agent sends a chunk, and falls when the node grants the agent more credit. While it exceeds
+	// creditWindowBytes, the agent must not send another chunk.
 	session                            *session
 	creditUsedBytes, creditWindowBytes int64
 	// chunks holds the retained chunks. firstChunkIndex is the stream index of chunks[0].
@@ -252,8 +253,8 @@ type OutputOptions struct {
 	// Lossy exempts the reader from flow control. A lossy reader that falls behind misses some
 	// output instead of slowing down the job's handler.
 	Lossy bool `json:"skips,omitempty"`
-	// AttemptEnded indicates that the attempt has ended, so the reader returns only the retained
-	// output and does not wait for more.
+	// AttemptEnded is set if the attempt has already ended. The reader then returns only the
+	// retained output and does not wait for more.
 	AttemptEnded bool `json:"over,omitempty"`
 }
 
@@ -286,10 +287,12 @@ func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
 	return r
 }
 
-// adjustReaderCountAtChunk updates the count of readers that are waiting to read r's next chunk.
-// Pass +1 when r moves to that chunk and -1 when r leaves it. The method returns true if no reader
-// remains at the chunk. For a lossy reader, it does nothing and returns false. outputRegistry.mu
-// must be held.
+// adjustReaderCountAtChunk updates the number of readers that are positioned at the same chunk as
+// r. Pass +1 when r moves to the chunk and -1 when r leaves it. The method returns true if no
+// reader remains at the chunk.
+//
+// Lossy readers are not counted, so for them the method returns false. The caller must hold
+// outputRegistry.mu.
 func (r *OutputReader) adjustReaderCountAtChunk(by int) (last bool) {
 	if r.lossy {
 		return false

@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	// largeFrameTimeout is how long an agent may take to send a large frame, measured from when the
-	// frame's memory was reserved. During this period, the read deadline is extended each time more
-	// of the frame arrives.
+	// largeFrameTimeout is how long an agent may take to send a large frame. The time starts when
+	// the node reserves memory for the frame. Within this limit, the node extends the read deadline
+	// whenever more of the frame arrives.
 	largeFrameTimeout = 30 * time.Second
 	// largeFrameCopies is how many copies of a large frame are held in memory: one raw and one
 	// decoded.
 	largeFrameCopies = 2
-	// maxUnthrottledFrameBytes is the size limit for a small frame. The reader does not pause after
-	// a small frame, even if the leader is congested.
+	// maxUnthrottledFrameBytes is the size of the largest frame that is exempt from backpressure.
+	// After such a frame, the reader does not pause, even if the leader is congested.
 	maxUnthrottledFrameBytes = 4 << 10
 	// maxResultBacklogWait limits how long the reader pauses after a large frame while the leader
 	// is congested. The frame's memory stays reserved during the pause. congestionPollInterval is
@@ -28,7 +28,7 @@ const (
 type frameReservation struct {
 	reservedBytes int64     // reserved from Config.InboundMemory
 	frameBytes    int       // set once the whole frame has been read
-	readDeadline  time.Time // the time until which each arriving part of the frame extends the socket's read deadline
+	readDeadline  time.Time // until this time, the socket's read deadline is extended whenever more of the frame arrives
 }
 
 // reserveLargeFrame reserves memory for a large frame, waiting if necessary.

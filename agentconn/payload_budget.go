@@ -28,12 +28,12 @@ type payloadBudget struct {
 	encodedCopyMemory *memory.Pool
 }
 
-// reserveEncodedCopy reserves memory for encoding a message's payload. The payload is either JSON
-// (the payload argument) or bytes (the raw argument), and the larger size is reserved. The method
-// waits for memory if necessary, so a broadcast proceeds only as fast as the agents read.
+// reserveEncodedCopy reserves memory for encoding a message's payload. Pass a JSON payload as
+// "payload" and a binary payload as "raw". The method waits for memory if necessary, so a broadcast
+// proceeds only as fast as the agents read.
 //
 // The caller should call p.acquire next. If that succeeds, p.release later frees the reservation.
-// If p.acquire fails or is not called, the caller must call the returned cancel function.
+// Otherwise, the caller must free the reservation by calling the returned cancel function.
 func (p *payloadBudget) reserveEncodedCopy(ctx context.Context, payload, raw []byte) (cancel func(), err error) {
 	size := int64(max(len(payload), len(raw)))
 	if size <= maxUnbudgetedPayloadBytes {
@@ -57,13 +57,12 @@ type payloadKey struct {
 	sizeBytes   int
 }
 
-// acquire counts a message's payload against the budget. The payload is either JSON (the payload
-// argument) or bytes (the raw argument), and the larger one is counted. acquire appends the
-// payload's key to *held, for use by p.release. A payload of up to maxUnbudgetedPayloadBytes is
-// accepted without being counted.
+// acquire charges a message's payload to the budget. A payload is either JSON or raw bytes, so
+// acquire charges the longer of its two slice arguments. It appends the payload's key to *held,
+// which the caller later passes to p.release. Payloads of up to maxUnbudgetedPayloadBytes are free.
 //
-// acquire returns false if the total would exceed limit bytes. However, an empty budget accepts a
-// payload of any size.
+// acquire returns false if the total would exceed limit bytes. However, if nothing is charged to
+// the budget yet, it accepts a payload of any size.
 func (p *payloadBudget) acquire(held *[]payloadKey, payload, raw []byte, limit int) bool {
 	if len(raw) > len(payload) {
 		payload = raw
@@ -88,7 +87,8 @@ func (p *payloadBudget) acquire(held *[]payloadKey, payload, raw []byte, limit i
 	return true
 }
 
-// release removes the charge that p.acquire made for every payload in *held, and clears *held.
+// release returns the memory that acquire reserved for the listed payloads. It then empties the
+// list.
 func (p *payloadBudget) release(held *[]payloadKey) {
 	if len(*held) == 0 {
 		return

@@ -31,7 +31,7 @@ func TestQueuedPayloadsAreLimitedAcrossAgents(t *testing.T) {
 	call("b", shared, true)
 	a.failOpenCalls()
 	b.takeSendQueue()
-	call("b", make([]byte, size), false) // rejected: the shared payload uses the whole budget until it has been written
+	call("b", make([]byte, size), false) // rejected, because the shared payload is still being written and occupies the whole budget
 	b.takeSendQueue()
 	call("b", make([]byte, size), true)
 }

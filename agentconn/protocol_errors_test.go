@@ -17,7 +17,7 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 		labels[fmt.Sprint("k", i)] = "v"
 	}
 	fixture := newHubFixture(t)
-	t.Run("all", func(t *testing.T) { // returns when its parallel subtests have finished
+	t.Run("all", func(t *testing.T) { // this wrapper waits for all the parallel subtests before the test continues
 		for _, tt := range []struct {
 			name   string
 			change func(*wire.Hello)
@@ -63,8 +63,8 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 			})
 		}
 	})
-	// The leader's first session must be the valid agent's. This shows that the rejected hellos
-	// opened no session.
+	// Connect a valid agent, and check that its session is the first that the leader receives. This
+	// shows that none of the rejected hellos opened a session.
 	_, up := fixture.connect(t, wire.JSON, "good")
 	if up.Agent != "good" {
 		t.Errorf("leader received %s, want only the valid agent's session", formatAsJSON(up))

@@ -24,17 +24,17 @@ type rejectTracker struct {
 
 type trackedReject struct {
 	reject *wire.Reject
-	// followingHeartbeatSeq is the sequence number of the first heartbeat after the reject, or 0 if
-	// there has been none.
+	// followingHeartbeatSeq is the sequence number of the first heartbeat that followed this reject
+	// message. It is 0 until such a heartbeat arrives.
 	followingHeartbeatSeq uint64
 }
 
-// trackAndInsertUnacked starts tracking the reject messages in msgs and returns the messages to
-// send. If msgs contains a heartbeat, all earlier unacknowledged reject messages are inserted
-// before the heartbeat, so that they are sent again.
+// trackAndInsertUnacked records the reject messages in msgs and returns the messages to send. If
+// msgs contains a heartbeat, it resends the earlier, unacknowledged rejects by inserting them
+// before that heartbeat.
 //
-// lastAcked is the sequence number of the last heartbeat that the leader has acknowledged. The
-// method stops tracking the reject messages that were sent before that heartbeat.
+// A reject counts as acknowledged once the leader acknowledges a heartbeat that was sent after it.
+// lastAcked is the sequence number of the latest acknowledged heartbeat.
 func (r *rejectTracker) trackAndInsertUnacked(msgs []wire.Message, lastAcked uint64) []wire.Message {
 	done := 0
 	for done < len(r.unacked) && r.unacked[done].followingHeartbeatSeq != 0 && r.unacked[done].followingHeartbeatSeq <= lastAcked {

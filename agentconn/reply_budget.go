@@ -23,9 +23,9 @@ type replyBudget struct {
 	bytesByNamespace map[string]int64
 }
 
-// tryAdd changes a namespace's usage by n bytes and reports whether it succeeded. After an
-// increase, the budget must still have at least as many free bytes as the namespace uses. Otherwise
-// the increase is rejected. One namespace can therefore use at most half of limit.
+// tryAdd changes a namespace's usage by n bytes and reports whether it succeeded. It rejects an
+// increase if the namespace would then use more bytes than remain free in the budget. A single
+// namespace can therefore use at most half of the limit.
 func (b *replyBudget) tryAdd(namespace string, n, limit int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

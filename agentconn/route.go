@@ -24,9 +24,10 @@ func (s *session) handleMessages(msgs []wire.Message) *closeReason {
 	return r
 }
 
-// routeMessages validates msgs and returns the messages that go to the leader, in order. It
-// delivers call messages and user messages itself, because those do not go to the leader. The
-// forSubscribers result reports whether any returned message also goes to log subscribers.
+// routeMessages validates msgs and returns those that must be sent to the leader, in order. It
+// delivers call messages and user messages directly, without involving the leader.
+//
+// forSubscribers is true if any returned message must also be sent to log subscribers.
 func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, forSubscribers bool, r *closeReason) {
 	n := 0
 	for i := range msgs {

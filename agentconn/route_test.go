@@ -66,7 +66,7 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 				if want := kind.Route()&wire.ToJobSubscribers != 0; shown != want {
 					t.Errorf("published to the log subscriber: got %t, want %t", shown, want)
 				}
-				if shown { // the update must be unchanged after conversion to a wire message and back
+				if shown { // converting the update to a wire message and back must not change it
 					u := <-f.C
 					again := u.ToWireMessage()
 					assertJSONEqual(t, "update", LogUpdateFromMessage(&again), u)

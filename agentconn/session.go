@@ -56,14 +56,15 @@ type session struct {
 	undeliverableDispatches         undeliverableDispatches
 	heartbeats                      heartbeatState
 	calls                           callTable
-	unexpectedKindsBitmask          uint64 // has one bit per message kind, set once the agent has been told that the kind is unexpected
+	unexpectedKindsBitmask          uint64 // the message kinds for which the agent has already been sent an "unexpected message" error
 	welcomeSent                     bool
 	closeReason                     *closeReason // set once, when the session starts to close
 }
 
 // throttleState holds the counters that the reader uses to throttle an agent.
 type throttleState struct {
-	// pendingPenalty is the penalty accumulated since the last call to pauseForPenalty.
+	// pendingPenalty counts the penalty points that the agent has received for misbehavior since
+	// the last call to pauseForPenalty. That function converts the points into a pause.
 	// throttleWarningSent is set after the first pause.
 	pendingPenalty      int
 	throttleWarningSent bool
@@ -191,7 +192,8 @@ func (s *session) readLoop(ctx context.Context) {
 	}
 }
 
-// openSession opens the session with the agent's first message.
+// openSession handles the agent's first message, which must be a hello. If the hello is valid,
+// openSession announces the new session to the leader.
 func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason {
 	if m.Hello == nil {
 		return protocolViolation("hello_expected", "the first message must be hello, not "+m.Kind().String(), websocket.StatusPolicyViolation, true)
@@ -211,8 +213,8 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 	return nil
 }
 
-// announceToLeader opens the session at the leader, reporting the attempts that the agent currently
-// holds.
+// announceToLeader notifies the leader of this session, and sends it the list of attempts that the
+// agent currently holds.
 func (s *session) announceToLeader() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
@@ -222,7 +224,7 @@ func (s *session) announceToLeader() {
 	s.takeAndTrackQueuedRejects()
 	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
 	hello.HeldAttempts, hello.UnackedResults = snapshot.queuedOrRunningAttempts, snapshot.pendingResults
-	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // report the highest dispatch sequence number, so that a new leader continues above it
+	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // so that a new leader numbers its dispatches above those already sent
 	s.sendToLeader(wire.Envelope{OpenSessionHello: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.rejectTracker.unackedMessages()})
 }
 

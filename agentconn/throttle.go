@@ -30,15 +30,15 @@ const (
 	unknownAttemptPenalty = 20
 	// protocolErrorPenalty is the penalty for a connection that is closed with a protocol error.
 	protocolErrorPenalty = 1000
-	// maxThrottlePause limits the length of a single pause, so that the node still reads a
-	// throttled agent's messages occasionally.
+	// maxThrottlePause is the longest that the node stops reading from a throttled agent. The node
+	// therefore still reads that agent's messages occasionally.
 	//
-	// maxPenaltyDebt caps an agent's accumulated penalty. The penalty never grows beyond the amount
-	// that is paid off in this time.
+	// maxPenaltyDebt caps an agent's accumulated penalty. The penalty decreases over time, and even
+	// the largest penalty reaches zero within this duration.
 	maxThrottlePause = 2 * time.Second
 	maxPenaltyDebt   = time.Minute
-	// debtPruneThreshold is the size at which abuseThrottle removes the penalties that have been
-	// paid off.
+	// debtPruneThreshold is the number of entries in abuseThrottle at which it starts to delete the
+	// entries whose penalty has expired.
 	debtPruneThreshold = 1000
 	// minHeartbeatInterval is the shortest interval between heartbeats that is not penalized.
 	minHeartbeatInterval = 100 * time.Millisecond

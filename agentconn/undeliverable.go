@@ -15,7 +15,8 @@ import (
 // node must not deliver a dispatch that it has already rejected. It therefore records each rejected
 // dispatch and drops any duplicates, until it knows that the leader has received the reject.
 
-// Reasons for rejecting a dispatch, followed by the limits of closedSessionCache.
+// The rejectReason constants explain why a node rejected a dispatch. The other constants are the
+// limits of closedSessionCache.
 const (
 	rejectReasonQueueFull    = "the node's send queue for the agent is full because the agent is reading too slowly"
 	rejectReasonUnencodable  = "the node cannot encode the dispatch in the agent's wire format"
@@ -28,8 +29,8 @@ const (
 // undeliverableDispatches tracks the dispatches that the node has rejected on the agent's behalf.
 // It is guarded by session.mu.
 type undeliverableDispatches struct {
-	// heartbeatSeqAtReject records when each attempt was rejected. The value is the sequence number
-	// of the agent's latest heartbeat at that time. See pruneBeforeHeartbeat.
+	// heartbeatSeqAtReject maps each rejected attempt to the sequence number of the agent's last
+	// heartbeat before the rejection. See pruneBeforeHeartbeat.
 	heartbeatSeqAtReject map[attemptKey]uint64
 	// unsentRejects are the rejects that have not been sent to the leader yet.
 	unsentRejects []wire.Message
@@ -68,9 +69,10 @@ func (s *session) rejectUnencodableDispatch(d *wire.Dispatch) {
 	s.sendQueuedRejects()
 }
 
-// pruneBeforeHeartbeat stops tracking the dispatches that were rejected before the heartbeat with
-// sequence number seq. Call it when the leader has acknowledged that heartbeat, which proves that
-// the leader has also received the earlier reject messages.
+// pruneBeforeHeartbeat stops tracking rejected dispatches once the leader is known to have received
+// the rejections. Call it when the leader acknowledges the heartbeat with sequence number seq. The
+// acknowledgment proves that the leader has received every reject message sent before that
+// heartbeat.
 func (d *undeliverableDispatches) pruneBeforeHeartbeat(seq uint64) {
 	for a, beat := range d.heartbeatSeqAtReject {
 		if beat < seq {
@@ -88,8 +90,9 @@ func (s *session) sendQueuedRejects() {
 	}
 }
 
-// takeAndTrackQueuedRejects removes and returns the queued rejects. It adds them to the
-// rejectTracker, so that they are resent like the agent's own rejects. s.upstreamMu must be held.
+// takeAndTrackQueuedRejects empties the queue of reject messages and returns them. It also adds
+// them to the rejectTracker, which resends them just as it resends the rejects that come from the
+// agent. The caller must hold s.upstreamMu.
 func (s *session) takeAndTrackQueuedRejects() []wire.Message {
 	out := s.takeQueuedRejects()
 	if len(out) > 0 {

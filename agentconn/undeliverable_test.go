@@ -100,7 +100,7 @@ func TestClosedSessionsAreReannounced(t *testing.T) {
 	assertJSONEqual(t, "after a leader change", ended("after a leader change"), first)
 	f.deliverToSession(up, dispatchMessage(2, 6, 10))
 	assertJSONEqual(t, "after a late dispatch", ended("after a late dispatch"), first)
-	f.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}}) // the hub ignores a message for a closed session unless the message is a dispatch
+	f.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}}) // the session is closed and this is not a dispatch, so the hub ignores it
 
 	f.hub.closedSessions.sessions[0].closedAt = time.Now().Add(-2 * closedSessionTTL)
 	f.hub.ReannounceSessions()

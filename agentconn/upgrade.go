@@ -108,8 +108,8 @@ type hijackRecorder struct {
 	conn *discardLimitedConn
 }
 
-// discardLimitedConn wraps the connection under a WebSocket. It limits the amount and rate of input
-// that is read after a protocol violation.
+// discardLimitedConn wraps a WebSocket's underlying connection. After a protocol violation, it
+// limits how much input is read and how fast.
 type discardLimitedConn struct {
 	net.Conn
 
@@ -133,7 +133,7 @@ func (s *discardLimitedConn) Read(p []byte) (int, error) {
 	if all > maxDiscardedBytes {
 		return 0, net.ErrClosed
 	}
-	if all%(droppedLogBytesPerSecond/1000) < int64(n) { // limit the read rate to droppedLogBytesPerSecond: sleep for 1 ms after each thousandth of that amount
+	if all%(droppedLogBytesPerSecond/1000) < int64(n) { // throttle to droppedLogBytesPerSecond by sleeping 1 ms for each millisecond's worth of bytes
 		time.Sleep(time.Millisecond)
 	}
 	return n, err

@@ -48,7 +48,7 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closeReason != nil {
-		return false // the session is closing; the leader learns from its final envelope which dispatches the agent may have received
+		return false // the session is closing; its final envelope will list for the leader the dispatches that the agent may have received
 	}
 	var queued map[attemptKey]bool // the attempts with a queued dispatch; computed only if the queue is full
 	for _, m := range msgs {
@@ -68,9 +68,9 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 		case m.Nodes != nil && !s.welcomeSent:
 			continue // the welcome will include the node URLs
 		case m.Dispatch != nil && !s.welcomeSent:
-			// The agent accepts no dispatches before the welcome message, so drop this dispatch.
-			// This case means that the leader's welcome was lost. The leader resends both messages
-			// when the session is announced again.
+			// The leader's welcome message was lost, and the agent accepts no dispatches before a
+			// welcome. Drop this dispatch. The leader resends the welcome and the dispatch when the
+			// session is announced again.
 			continue
 		case m.Dispatch != nil:
 			size, a := m.Msgsize(), attemptKey{m.Dispatch.Job, m.Dispatch.Fence}
@@ -81,7 +81,7 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 				if queued == nil {
 					queued = s.sendQueue.collectQueuedDispatchKeys()
 				}
-				if !queued[a] && s.attempts.states[a] == 0 { // reject the dispatch only if it is new, not a duplicate of one that is queued or already written
+				if !queued[a] && s.attempts.states[a] == 0 { // do not reject a duplicate of a dispatch that is already queued or written
 					s.queueReject(m.Dispatch, rejectReasonQueueFull)
 				}
 				continue
@@ -189,7 +189,7 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeR
 			code, reason = "slow_agent", "the agent is reading too slowly"
 		}
 		s.beginClose(closeReason{code: code, reason: reason, skipCloseHandshake: true})
-		_ = s.socket.SetDeadline(time.Unix(1, 0)) // unblock the reader; beginClose above does nothing if the session was already closing
+		_ = s.socket.SetDeadline(time.Unix(1, 0)) // unblock the reader explicitly, because beginClose does nothing if the session was already closing
 		return true
 	}
 	if r == nil {
@@ -208,9 +208,9 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeR
 // closeGracefully performs the WebSocket close handshake, waiting at most CloseTimeout.
 func (s *session) closeGracefully(r *closeReason) {
 	_ = s.socket.SetDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
-	// After a protocol error, limit how much more input the node reads. Set no limit if the error
-	// was an oversized frame, because the agent may have to finish sending that frame before it can
-	// read the error.
+	// After a protocol error, the node reads only a limited amount of further input. An oversized
+	// frame is the exception, because the agent may be unable to read the error until it has sent
+	// the whole frame.
 	s.socket.discardingInput.Store(r.finalMessage.Error != nil && r.webSocketStatus != websocket.StatusMessageTooBig)
 	_ = s.conn.Close(r.webSocketStatus, textutil.ValidUTF8Prefix(r.reason, 120))
 	_ = s.socket.SetDeadline(time.Unix(1, 0))

@@ -47,8 +47,8 @@ type AgentBackoff struct {
 	Reason string `json:"reason"`
 	// Failures is the number of consecutive failed dispatches.
 	Failures int `json:"failures"`
-	// Window limits how many jobs the leader assigns to the agent beyond those that are already
-	// running. Until is when dispatching may resume: the agent receives no jobs before that time.
+	// Window is the maximum number of jobs that the leader assigns to the agent in addition to its
+	// running jobs. Until is the end of the pause during which the agent receives no jobs.
 	Window int      `json:"window"`
 	Until  job.Time `json:"until,omitempty,omitzero"`
 }

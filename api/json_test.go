@@ -197,8 +197,9 @@ func TestPayloadDurationsKeepTheirEncoding(t *testing.T) {
 	}
 }
 
-// Every request type that contains a duration must have a MarshalJSON method or be nested in a type
-// that has one.
+// TestRequestDurationsAreStrings checks that requests encode durations as strings, not as
+// nanoseconds. To pass, a request type with a duration needs a MarshalJSON method, either on the
+// type itself or on an enclosing type.
 func TestRequestDurationsAreStrings(t *testing.T) {
 	for _, request := range []any{
 		new(api.Submission), new(api.ScheduleDefinition), new(api.SchedulePreviewRequest), new(api.BatchDefinition), new(api.JobTypeDefinition),

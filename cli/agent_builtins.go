@@ -101,8 +101,7 @@ func (b *builtinHandlerFlags) addWorkers(ag *agent.Agent, cfg *agent.Config) err
 	return nil
 }
 
-// newBuiltinAgent creates an agent with the built-in handlers that are enabled in the builtins
-// argument.
+// newBuiltinAgent creates an agent with the built-in handlers that the flags enable.
 func (a *app) newBuiltinAgent(cfg agent.Config, builtins builtinHandlerFlags) (*agent.Agent, error) {
 	cfg.Gauges = builtin.Gauges()
 	if builtins.selfUpdate.updaterClient != nil {

@@ -28,11 +28,10 @@ type selfUpdateConfig struct {
 
 // runUpdaterIfEnabled enables self-update if --update-key is set. Self-update uses two processes,
 // the updater and the agent. Both call this function:
-//   - The process that the user started becomes the updater, and runs the agent
-//     as its child. The call blocks until the updater is done. Its "ended"
-//     result is then true.
-//   - In the agent process, the call returns immediately. The returned context
-//     is cancelled when the updater asks the agent to stop.
+//   - The process that the user started becomes the updater, and runs the agent as its child. The
+//     call blocks until the updater is done, and then returns ended = true.
+//   - In the agent process, the call returns immediately. The returned context is cancelled when
+//     the updater asks the agent to stop.
 func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, log *slog.Logger) (_ context.Context, ended bool, err error) {
 	if u.publicKeyFile == "" {
 		return ctx, false, nil

@@ -33,8 +33,8 @@ func TestBackupAndRestoreReportAnomalies(t *testing.T) {
 	}
 }
 
-// TestRestoreAllowDiverged follows the hint with which a node rejects a backup that was taken
-// during a divergence alarm.
+// TestRestoreAllowDiverged restores a backup that was taken during a divergence alarm. The node
+// must reject the restore and suggest --allow-diverged. With that flag, the restore must succeed.
 func TestRestoreAllowDiverged(t *testing.T) {
 	f, path := newFixture(t), filepath.Join(t.TempDir(), "backup.db")
 	f.env["ORRERY_ADDR"] = servertest.Start(t).URL

@@ -258,8 +258,8 @@ func newBatchRmCmd(a *app) *cobra.Command {
 	}
 }
 
-// applyToEachBatch calls do for each batch ID in args and prints the result. It stops at the first
-// error.
+// applyToEachBatch runs the given action on each batch whose ID is in args, and prints each result.
+// It stops at the first error.
 func (a *app) applyToEachBatch(ctx context.Context, args []string, do func(*client.Client, context.Context, job.ID) (*api.Batch, error)) error {
 	ids, err := parseIDs("batch", args)
 	if err != nil {

@@ -20,8 +20,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// batchInputFlags holds the flags that control how input lines are parsed into jobs. When a running
-// job uses the command to add jobs to a batch, submitterAttempt identifies that job's attempt.
+// batchInputFlags holds the flags that control how input lines are parsed into jobs. A running job
+// can use the command to add jobs to a batch. In that case, submitterAttempt identifies the running
+// job's attempt.
 type batchInputFlags struct {
 	jobType, defaultQueue string
 	submitterAttempt      client.Attempt

@@ -129,7 +129,7 @@ func membersTable(w io.Writer, members []api.Member, hasLeader bool, now time.Ti
 		}
 		state := memberState(m)
 		if state == string(api.MemberReady) && !hasLeader {
-			state = "no leader" // without a leader, the node fails its readiness check
+			state = "no leader" // do not show "ready", because the node fails its readiness check while there is no leader
 		}
 		t.AddRow(m.ID, memberRole(m), state, m.Address, m.HTTP, m.Version, applied, lag, memory, output.FormatAge(job.TimeOf(m.LastContact), now))
 	}

@@ -160,9 +160,9 @@ warnings. Neither anomalies nor conflicts affect the exit code.`,
 	}
 }
 
-// warnAboutConflicts prints the conflicts that cluster members report, such as a node that is
-// missing from the leader's member list. Verification would not detect such a node, because it
-// compares only the nodes in that list.
+// warnAboutConflicts prints a warning for each conflict that a cluster member reports. For example,
+// a member may have seen a node that is missing from the leader's member list. Verification
+// compares only the listed nodes, so it would overlook that node.
 //
 // If the cluster status is unavailable, warnAboutConflicts prints nothing.
 func (a *app) warnAboutConflicts(ctx context.Context, c *client.Client) {

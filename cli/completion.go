@@ -264,8 +264,8 @@ func completeTypes(ctx context.Context, c *client.Client, prefix string) (list [
 	return list, err
 }
 
-// collectCompletions converts each item of seq to a completion by calling the describe function.
-// After an error it returns the completions collected so far.
+// collectCompletions returns one completion for each item in seq. If seq yields an error, it
+// returns the error together with the completions for the earlier items.
 func collectCompletions[T any](seq iter.Seq2[T, error], describe func(T) cobra.Completion) ([]cobra.Completion, error) {
 	items, err := collectItems(seq)
 	list := make([]cobra.Completion, len(items))

@@ -55,8 +55,8 @@ func (a *app) initDaemonOutput(ctx context.Context, logs *logFlags) *slog.Logger
 	return log
 }
 
-// markStarted ends the startup phase, so that an interrupt no longer forces the process to exit.
-// See initDaemonOutput.
+// markStarted ends the startup phase. During startup, an interrupt forces the process to exit.
+// After this call, it no longer does. See initDaemonOutput.
 func (a *app) markStarted() {
 	if a.endStartup != nil {
 		a.endStartup()

@@ -107,8 +107,8 @@ func (f *deadLetterFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&f.bulk.filterExprs, "filter", nil, "select dead letters with a `filter` such as type=email.send&text=timeout, or @NAME for a saved search")
 }
 
-// runDeadLetterBulkByFilter redrives or purges the dead letters that match --filter, using a bulk
-// operation.
+// runDeadLetterBulkByFilter starts a bulk operation that redrives or purges the dead letters
+// matching --filter.
 func (a *app) runDeadLetterBulkByFilter(ctx context.Context, f *deadLetterFlags, sel client.DeadLetterSelection, done string) error {
 	b := client.Bulk{Action: f.action}
 	if f.action == job.BulkRedrive {

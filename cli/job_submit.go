@@ -138,7 +138,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.J
 		}
 	}
 	if !a.out.JSONMode && !f.printOnlyID || f.waitForEnd || f.followLog {
-		a.warnStuckJob(ctx, c, j) // a stuck job could make the command wait forever, so a waiting command warns even with --json or --quiet
+		a.warnStuckJob(ctx, c, j) // with --json or --quiet, warn only if the command is about to wait, because it could wait forever
 	}
 	if f.followLog {
 		if err := a.followLog(ctx, c, j.ID); err != nil {
@@ -181,9 +181,9 @@ func (a *app) warnStuckJob(ctx context.Context, c *client.Client, j *job.Job) {
 	}
 }
 
-// warnWhyBlocked prints warnings about why a job or batch is waiting. It prints all the reasons if
-// the caller passes stuck=true, or if every reason is about a cordoned agent. Otherwise, it prints
-// only the reasons that describe a pause, even if the pause is temporary.
+// warnWhyBlocked prints the reasons why a job or batch is waiting, as warnings. By default, it
+// prints only the reasons that describe a pause. It prints the full list in two cases: the stuck
+// argument is true, or every reason is about a cordoned agent.
 func (a *app) warnWhyBlocked(stuck bool, reasons []string) {
 	// Reasons are plain text, so cordons and pauses are recognized by substring. The substrings
 	// below must match the wording of the scheduler's explanations.

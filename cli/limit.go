@@ -74,8 +74,8 @@ func newLimitLsCmd(a *app) *cobra.Command {
 func effectiveLimitTexts(l *api.Limit) (concurrency, rate string) {
 	n, rateLimit := l.Concurrency, l.Rate
 	if l.Usage != nil {
-		// Prefer the limits in Usage, and fall back to the declared limits. Usage reports a
-		// concurrency limit or a rate limit only while jobs are using that kind of limit.
+		// Prefer the limits that Usage reports. Usage omits a concurrency or rate limit that no job
+		// is using, so fall back to the declared limit.
 		n, rateLimit = cmp.Or(l.Usage.Concurrency, n), cmp.Or(l.Usage.Rate, rateLimit)
 	}
 	if rateLimit != nil {
@@ -84,9 +84,9 @@ func effectiveLimitTexts(l *api.Limit) (concurrency, rate string) {
 	return output.NumberOrEmpty(n), rate
 }
 
-// limitRunningText formats the number of concurrency units in use for a limit key. A key can also
-// identify a tenant that has no concurrency limit. In that case, the result is the number of jobs
-// that the tenant is running.
+// limitRunningText formats how much of a limit key is in use. For a key with a concurrency limit,
+// this is the number of units in use. For a tenant's key without such a limit, it is the number of
+// the tenant's running jobs.
 func limitRunningText(u *api.KeyUsage) string {
 	n := u.RunningUnits
 	if u.Concurrency == 0 {

@@ -86,7 +86,7 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	defer fail(nil)
 	nodeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	if cfg.Watchdog > 0 { // only `orrery server` sets Watchdog, and only that command reloads on SIGHUP
+	if cfg.Watchdog > 0 { // only `orrery server` reloads on SIGHUP, and it is the only command that sets Watchdog
 		defer a.hangupHandler.OnReload(func() { srv.Reload(nodeCtx) })()
 	}
 	ended := make(chan error, 1)

@@ -120,7 +120,8 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 	}
 }
 
-// withOperationID is like withID for the ID of an operation.
+// withOperationID is like withID, but for commands whose argument is an operation ID. If the ID is
+// invalid, the error refers the user to `orrery operation ls`.
 func (a *app) withOperationID(run func(ctx context.Context, c *client.Client, id job.ID) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		if _, err := parseIDs("operation", args); err != nil {

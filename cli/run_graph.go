@@ -93,8 +93,9 @@ func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
 	return lines
 }
 
-// stepDescriptionText describes a step's definition, including the step's dependencies. It omits
-// them if the only dependency is the preceding step, whose ID is the second argument.
+// stepDescriptionText describes a step's definition and lists its dependencies. The second argument
+// is the ID of the preceding step. If the step depends only on that step, the dependency is left
+// out.
 func stepDescriptionText(s *api.WorkflowStep, before string) string {
 	text := s.Kind
 	if s.Name != "" {
@@ -134,9 +135,8 @@ func waitingInLoopText(r *api.Run, step string) string {
 	return output.CollapseAndTruncate("waiting "+strings.Join(parts, ", "), maxStepStatusLength)
 }
 
-// raceWinner returns the name of the winning branch if s is a race. A race is a parallel step whose
-// branches compete to finish first. It returns "" if s is not a race, or if the step's status st
-// shows no winner.
+// raceWinner returns the name of the winning branch of a race. A race is a parallel step whose
+// branches compete to finish first. It returns "" if step s is not a race or has no winner.
 func raceWinner(steps []api.WorkflowStep, s *api.WorkflowStep, st *job.RunStep) string {
 	if s.Kind != "parallel" || st.Branch == 0 {
 		return ""

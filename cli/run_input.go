@@ -59,12 +59,14 @@ func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, tex
 	return input, nil
 }
 
-// parseSetValue converts the text of a --set value. declaredType is the "type" keyword of the
-// field's schema, or nil.
+// parseSetValue converts the text of a --set flag to a value. declaredType is the "type" keyword of
+// the field's schema, or nil.
 //
-// The text is parsed as JSON, unless the field is declared as a string or the text is not valid
-// JSON. If the field may hold a string, a number that a workflow would print differently, such as
-// the version 1.10 or the commit hash 1234e56, also remains a string.
+// The text is normally parsed as JSON. It remains a string in these cases:
+//   - The field is declared as a string.
+//   - The text is not valid JSON.
+//   - The field accepts strings, and the text looks like a number that a workflow would
+//     reformat. Examples are the version 1.10 and the commit hash 1234e56.
 func parseSetValue(text string, declaredType any) any {
 	raw := json.RawMessage(text)
 	if declaredType == "string" || !json.Valid(raw) {

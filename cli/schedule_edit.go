@@ -60,8 +60,9 @@ workflow, specify --type or --workflow.`,
 	return cmd
 }
 
-// replacedScheduleFields returns the objects that the user's flags set as a whole. A merge patch
-// would combine them with their old values.
+// replacedScheduleFields returns the paths of the fields that the user set with --input, --payload,
+// --meta or --unique. The new values of these fields must replace the old ones. An ordinary merge
+// patch would merge the old and new values.
 func replacedScheduleFields(cmd *cobra.Command) (paths []string) {
 	for _, flag := range []string{"input", "payload", "meta", "unique"} {
 		if cmd.Flags().Changed(flag) {

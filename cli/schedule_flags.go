@@ -182,8 +182,8 @@ func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, d *api.ScheduleDefin
 	} else if cmd.Flags().Changed("type") {
 		patch["workflow"], patch["input"] = nil, nil
 	}
-	// Put the original payload and input into the patch. The copies that were decoded into a map
-	// store numbers as float64, so they may have lost precision.
+	// The patch was built by decoding JSON into a map, which turns numbers into float64 and can
+	// lose digits. Replace the patch's payload and input with the original JSON.
 	if patch["input"] != nil {
 		patch["input"] = d.Input
 	}

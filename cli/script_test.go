@@ -51,7 +51,7 @@ func (p parallelTestMain) Run() int { return testenv.RunMainWithParallelism(p.m,
 //	let NAME REGEXP                  set a variable to the first group that REGEXP
 //	                                 captures from the last command's stdout
 func TestScripts(t *testing.T) {
-	if signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP; install a handler so that child processes do not ignore it too
+	if signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and child processes would inherit that; installing a handler prevents it
 		hups := make(chan os.Signal, 1)
 		signal.Notify(hups, syscall.SIGHUP)
 		t.Cleanup(func() { signal.Stop(hups) })

@@ -78,7 +78,7 @@ override environment variables, which override the file.`,
 			cfg.TokenFile, cfg.Insecure = a.tokenPath(), a.isInsecure()
 			cfg.Version, cfg.Watchdog = version(), nodeWatchdogTimeout
 			if cfg.MetricsLabelLimit == 0 {
-				cfg.MetricsLabelLimit = -1 // the user asked for a limit of 0, which server.Config spells as -1 because 0 selects the default
+				cfg.MetricsLabelLimit = -1 // 0 on the command line means a limit of zero; server.Config uses -1 for that, because its 0 selects the default
 			}
 			return a.runWithLocalNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {
 				port := ""

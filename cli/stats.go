@@ -35,9 +35,9 @@ func (a *app) showStats(s *api.Stats, now time.Time) error {
 	return a.showTypeStats(s.Types, s.OmittedTypeCount, &all, now)
 }
 
-// showTypeStats prints a table of statistics by job type. The more argument is the number of types
-// that were left out of the list. The all argument holds the totals for the last row, or is nil to
-// omit that row.
+// showTypeStats prints a table of statistics by job type. Its second argument is the number of
+// types that were left out of the list. Its third argument provides a final row of totals, or is
+// nil to omit that row.
 func (a *app) showTypeStats(types []api.TypeStats, more int, all *api.TypeStats, now time.Time) error {
 	if all != nil {
 		types = append(slices.Clip(types), *all)

@@ -56,8 +56,8 @@ const (
 	// Throttling starts when commands wait in the proposer's queue for longer than
 	// queueDelayStartThrottle, and stops when the delay falls below queueDelayStopThrottle.
 	queueDelayStartThrottle, queueDelayStopThrottle = 2 * time.Second, 500 * time.Millisecond
-	// maxLogSamples is the number of log samples that are kept. If a lookup asks for a time or
-	// index that is older than all samples, it returns the oldest sample.
+	// maxLogSamples is the number of log samples that are kept. A lookup for an earlier time or log
+	// index than they cover returns the oldest sample.
 	maxLogSamples = 2400
 )
 
@@ -68,12 +68,13 @@ type admissionControl struct {
 	throttlingNewJobs atomic.Bool
 	// throttledByOwnQueue is set if throttling is due to the leader's own queue.
 	throttledByOwnQueue atomic.Bool
-	// quorumDiskLevelByOwnLevel holds the cluster's disk level for each level that the leader's own
-	// disk could have. The periodic check computes all entries from the followers' reports. If the
-	// leader's disk fills up between two checks, the cluster's new level is therefore available
-	// immediately.
+	// quorumDiskLevelByOwnLevel maps each possible disk level of the leader to the cluster's
+	// resulting disk level. The periodic check precomputes all entries from the followers' reports.
+	// If the leader's disk fills up between two checks, the leader can look up the cluster's new
+	// level immediately.
 	quorumDiskLevelByOwnLevel [disk.Full + 1]atomic.Int32
-	// cleanupBytesByDiskLevel is the part of cleanupAllowanceBytes that has been used at each disk level.
+	// cleanupBytesByDiskLevel records, for each disk level, how much of cleanupAllowanceBytes has
+	// been used.
 	cleanupBytesByDiskLevel [disk.Full + 1]atomic.Int64
 	unmeasuredWrites        unmeasuredWrites
 
@@ -90,15 +91,15 @@ type logSample struct {
 	totalLogBytes       int64  // bytes written to the log since the node started
 	totalQueuedCommands uint64 // total number of commands added to the proposer's queue
 
-	finishedWriteBytes int64 // value of unmeasuredWrites.finishedBytes at that time
+	finishedWriteBytes int64 // value of unmeasuredWrites.finishedBytes when the sample was taken
 }
 
-// lagToLimitRatio is a follower's lag divided by the limit in lagLimits. A value above 1 means that
-// the follower is too far behind.
+// lagToLimitRatio is a follower's lag divided by the allowed lag (see lagLimits). A value above 1
+// means that the follower is too far behind.
 type lagToLimitRatio float64
 
-// lagLimits specifies how far a follower may lag before the leader throttles new jobs. Once
-// throttling has started, the lag must fall to half of these limits.
+// lagLimits specifies how far a follower may lag before the leader throttles new jobs. Throttling
+// continues until the lag has fallen to half of these limits.
 type lagLimits struct {
 	maxLagEntries, maxLagBytes float64
 	catchUpGrace               time.Duration // time that a lagging follower has to catch up
@@ -117,7 +118,7 @@ func (a *admissionControl) resetLeaderState(allowance disk.Allowance) {
 	a.unmeasuredWrites.measuredBytes.Store(a.unmeasuredWrites.finishedBytes.Load())
 	a.throttlingNewJobs.Store(false)
 	for own := range disk.Full + 1 {
-		a.quorumDiskLevelByOwnLevel[own].Store(int32(own)) // use this node's level until the followers report theirs
+		a.quorumDiskLevelByOwnLevel[own].Store(int32(own)) // until the followers report their disk levels, assume that the quorum's level equals this node's
 		a.cleanupBytesByDiskLevel[own].Store(0)
 	}
 	a.logSamples, a.throttleReason = nil, ""
@@ -143,7 +144,8 @@ func (a *admissionControl) sampleAtTime(t time.Time) logSample {
 	return a.logSamples[0]
 }
 
-// sampleAtIndex estimates the state of the log when index was its last entry.
+// sampleAtIndex returns a logSample for the moment when the log ended at the given index. It
+// interpolates between the recorded samples.
 func (a *admissionControl) sampleAtIndex(index uint64) logSample {
 	for i := len(a.logSamples) - 1; i > 0; i-- {
 		if x, y := a.logSamples[i-1], a.logSamples[i]; x.lastIndex <= index {
@@ -176,9 +178,9 @@ func (a *admissionControl) followerLag(f *membership.Follower, l lagLimits) lagT
 	return lagToLimitRatio(max(entries/l.maxLagEntries, size/l.maxLagBytes))
 }
 
-// updateThrottle decides whether to reject new jobs, based on the followers' lag and the delay in
-// the proposer's queue. Its first two arguments are the latest log sample and the number of
-// commands in that queue.
+// updateThrottle decides whether to reject new jobs. It does so if a follower lags too far behind,
+// or if commands wait too long in the proposer's queue. The caller passes the latest log sample and
+// the number of queued commands.
 func (a *admissionControl) updateThrottle(now logSample, queued uint64, others []membership.Follower, l lagLimits) {
 	a.addLogSample(now)
 	a.newlyTooSlowFollowers = a.newlyTooSlowFollowers[:0]
@@ -192,8 +194,8 @@ func (a *admissionControl) updateThrottle(now logSample, queued uint64, others [
 	a.throttlingNewJobs.Store(reason != "")
 }
 
-// slowFollowerReason returns a message that names a follower whose lag requires throttling, or ""
-// if there is no such follower.
+// slowFollowerReason checks whether a follower lags so far behind that the leader must throttle new
+// jobs. It returns a message that names the follower, or "" if there is none.
 func (a *admissionControl) slowFollowerReason(now time.Time, others []membership.Follower, l lagLimits) (reason string) {
 	for id := range a.progressByFollower {
 		if !hasFollower(others, id) {
@@ -234,8 +236,8 @@ type followerProgress struct {
 	tooSlowWarningLogged bool
 }
 
-// updateAndShouldThrottle records the follower's current lag and reports whether new jobs should be
-// rejected because of it.
+// updateAndShouldThrottle records a follower's current lag. It reports whether the leader should
+// reject new jobs so that the follower can catch up.
 func (p *followerProgress) updateAndShouldThrottle(now time.Time, applied uint64, lag lagToLimitRatio, throttling bool, grace time.Duration) bool {
 	p.recentLags = append(p.recentLags, lag)
 	if len(p.recentLags) > lagTrendSamples+1 {
@@ -273,8 +275,8 @@ func hasFollower(others []membership.Follower, id string) bool {
 	return false
 }
 
-// isCatchingUp reports whether the lag is shrinking fast enough to reach zero within half of the
-// grace period.
+// isCatchingUp reports whether a follower's lag is shrinking fast enough. At the rate shown by the
+// past samples, the lag must reach zero within half of the grace period.
 func isCatchingUp(past []lagToLimitRatio, grace time.Duration) bool {
 	if len(past) <= lagTrendSamples {
 		return true // too few samples to judge
@@ -294,9 +296,9 @@ func (a *admissionControl) proposalQueueDelayed(now logSample, queued uint64) bo
 	return i >= 0 && queued > 0 && now.totalQueuedCommands-queued < a.logSamples[i].totalQueuedCommands
 }
 
-// currentLagLimits returns how far a follower may lag before the leader throttles new jobs. The
-// limit is half of the log that is retained after a snapshot. To express that limit as a number of
-// entries, it uses the average entry size between the two samples.
+// currentLagLimits returns how far a follower may lag before the leader throttles new jobs. A
+// follower may lag by half of the log that is retained after a snapshot. The two samples provide
+// the average entry size, which is used to convert bytes to entries.
 func (a *admissionControl) currentLagLimits(s logSample, first logSample) lagLimits {
 	average := int64(1)
 	if s.lastIndex > first.lastIndex {
@@ -368,17 +370,19 @@ type commandFilter struct {
 	// and nil otherwise. Resident rows, such as schedules and job types, always stay in memory. The
 	// filter uses the machine to find and reject commands that would add such rows.
 	machineIfResidentFull Machine
-	// machineIfHasTriggers is set only if the commands include a workflow with event triggers. The
-	// filter uses it to check that the triggers fit in memory.
+	// machineIfHasTriggers is the state machine if the commands include a workflow with event
+	// triggers, and nil otherwise. The filter uses the machine to check that the triggers fit in
+	// memory.
 	machineIfHasTriggers Machine
 	// olderClusterSchema is the cluster's schema version if it is older than this node's, and zero
 	// otherwise.
 	olderClusterSchema int
-	// machineIfDiskFull is the state machine if the disk is treated as full, and nil otherwise.
-	// While it is set, the filter accepts only commands on an allow-list. The filter needs the
-	// machine to look up which bulk operation a StepOperation command belongs to.
+	// machineIfDiskFull is nil unless the disk is treated as full. When the field is set, the
+	// filter accepts only commands on an allow-list. The filter uses this state machine to look up
+	// the bulk operation of a StepOperation command.
 	machineIfDiskFull Machine
-	// cleanupBytesUsed is set while disk space is low; see chargeCleanupAllowance.
+	// cleanupBytesUsed counts the bytes of the cleanup commands accepted while disk space is low.
+	// It is nil at other times. See chargeCleanupAllowance.
 	cleanupBytesUsed *atomic.Int64
 	// limitPayloadSize is set while clients may attach only small payloads to existing jobs and runs.
 	limitPayloadSize bool
@@ -469,7 +473,8 @@ func (a *admissionControl) filterAndReserveDisk(service bool, items []command.It
 	return accepted, size, mergeResults, err
 }
 
-// applyFilter applies f to items. See filterAndReserveDisk for the results.
+// applyFilter runs the items through a command filter. Its results have the same meaning as those
+// of filterAndReserveDisk.
 func (a *admissionControl) applyFilter(f commandFilter, service bool, items []command.Item) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
 	if a.node.activeLeaderTerm.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
 		f.machineIfHasTriggers = a.cfg.Machine

@@ -17,7 +17,7 @@ import (
 func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		known := [3]int{2, 2, 2} // the newest schema version supported, for each node
+		known := [3]int{2, 2, 2} // the newest schema version that each node supports
 		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) { cfg.newestSchemaVersion = known[i] })
 		c.submitJob(t, 0, `"before"`)
 		old := c.awaitLeaderIndex(t)
@@ -59,8 +59,8 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 
 func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
-	// The filter has the event trigger check enabled. A command that passes this check must still
-	// be rejected if memory is full.
+	// Enable the filter's check for event triggers as well. Passing that check must not exempt a
+	// command from being rejected when memory is full.
 	f := commandFilter{newWorkRejection: errMemoryFull, machineIfHasTriggers: &machinetest.Machine{}}
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{

@@ -171,7 +171,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 		h := newAdmissionHarness()
 		for range 20 {
 			h.currentSample.totalQueuedCommands += 100
-			h.queuedCommands = 100 // the queue holds only new commands, so it is not delayed
+			h.queuedCommands = 100 // older commands have left the queue, so it is not stalled
 			if h.tick(100); h.throttlingNewJobs.Load() {
 				t.Fatal("throttling started unexpectedly")
 			}

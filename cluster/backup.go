@@ -189,7 +189,7 @@ func (re *restorer) runRestoreRequest(ctx context.Context, r *raft.Raft, req *re
 	}
 	done, before := make(chan error, 1), r.LastIndex()
 	re.node.applier.SetRestoringBackup(true)
-	go func() { // Raft's shutdown ends this goroutine if the restore is still running
+	go func() { // this goroutine does not leak, because Raft's shutdown ends an unfinished restore
 		err := re.restoreThroughRaft(ctx, r, req, f)
 		re.node.applier.SetRestoringBackup(false)
 		_ = f.Close()

@@ -120,9 +120,9 @@ func TestRestore(t *testing.T) {
 		path, before, after := backUpBetweenSubmissions(t, c)
 		for i := range 2 {
 			l := c.awaitLeaderIndex(t)
-			// The leader keeps the previous restore's snapshot for SnapshotLogRetention. Use a
-			// shorter timeout, to check that the followers get the new snapshot without waiting for
-			// the old one to expire.
+			// Restore must not wait for the previous restore's snapshot to expire before it sends
+			// the new snapshot to the followers. The old snapshot expires after
+			// SnapshotLogRetention, so allow only half of that time.
 			ctx, cancel := context.WithTimeout(t.Context(), c.node(l).cfg.SnapshotLogRetention/2)
 			if _, err := c.node(l).Restore(ctx, path, RestoreOptions{}); err != nil {
 				t.Fatalf("restore %d: %v", i, err)
@@ -256,7 +256,7 @@ func TestRestore(t *testing.T) {
 				}
 				cfg.failpoint = func(step string) error {
 					if step == "restore" {
-						c.setRaftIsolated(i, true) // the isolated node does not notice yet, and continues the restore as the leader
+						c.setRaftIsolated(i, true) // the leader does not notice yet that it is isolated, so it continues the restore
 					}
 					return nil
 				}
@@ -275,7 +275,7 @@ func TestRestore(t *testing.T) {
 				more = c.submitJob(t, next, `"more"`)
 			}
 			c.setRaftIsolated(l, false)
-			if by == "a snapshot" { // the other nodes' logs end before the index at which the backup was restored
+			if by == "a snapshot" { // in this case, the other nodes' logs have not yet reached the index of the restored backup
 				more = c.submitJob(t, next, `"more"`)
 			}
 			old := c.node(l)
@@ -333,9 +333,9 @@ func TestRestore(t *testing.T) {
 			var c *dbCluster
 			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 				withShortLog(i, cfg)
-				cfg.MaxAppendEntries = 2 // a single AppendEntries request must not reach the snapshot index
-				// Restore the backup just past the end of the log, so that the other nodes' logs
-				// can grow to the snapshot's index.
+				cfg.MaxAppendEntries = 2 // keep requests small, so that the test needs more than one AppendEntries request to reach the snapshot index
+				// Give the restored snapshot an index just past the end of the log. The test needs
+				// the other nodes' logs to grow past this index.
 				cfg.nextCounterBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
 				cut := false
 				cfg.failpoint = func(step string) error {

@@ -43,8 +43,9 @@ type commitNotifier struct {
 
 	mu              sync.Mutex
 	stateByFollower map[string]*followerNotifyState
-	// latestReceived is the latest notification that this follower received. awaitingLogEntry is
-	// true while the local log does not yet contain the entry named in that notification.
+	// latestReceived is the latest commit notification that this follower received.
+	// awaitingLogEntry is true until the local log contains the entry that the notification refers
+	// to.
 	latestReceived   commitNotification
 	awaitingLogEntry bool
 }
@@ -86,12 +87,12 @@ func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 			return
 		case <-n.wake:
 		}
-		for range 4 { // yield, so that callers can propose their next entry; that entry makes a notification unnecessary
+		for range 4 { // give callers a chance to propose another entry, which would carry the commit index and save a notification
 			runtime.Gosched()
 		}
 		now := n.commitPosition(r)
 		if now.Term == 0 || now.Index != r.LastIndex() {
-			continue // this node is not the leader, or it has a newer entry that will carry the commit index
+			continue // either this node is not the leader, or a newer entry will carry the commit index to the followers
 		}
 		for _, other := range membership.Servers(r) {
 			if other.ID != n.cfg.ID && n.claimSendIfNeeded(other.ID, now) {
@@ -111,7 +112,8 @@ func (n *commitNotifier) commitPosition(r *raft.Raft) commitNotification {
 	return now
 }
 
-// updateFollowerState calls change on the follower's state while holding n.mu.
+// updateFollowerState passes a follower's state to the callback while holding n.mu. It creates the
+// state if needed.
 func (n *commitNotifier) updateFollowerState(id string, change func(*followerNotifyState)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -121,12 +123,13 @@ func (n *commitNotifier) updateFollowerState(id string, change func(*followerNot
 	change(n.stateByFollower[id])
 }
 
-// claimSendIfNeeded reports whether the caller must send a notification to the follower with
-// notifyFollower. If so, it marks the notification as in flight.
+// claimSendIfNeeded reports whether the follower needs a commit notification. If so, it marks the
+// notification as in flight, and the caller must send it with notifyFollower.
 //
-// It returns false if the follower was already sent this position, or if another notification is in
-// flight. It also returns false while the leader is handling a request from the follower, because
-// the response will carry the notification.
+// No notification is needed in these cases:
+//   - This position has already been sent to the follower.
+//   - Another notification is in flight.
+//   - The leader is handling a request from the follower. The response will carry the notification.
 func (n *commitNotifier) claimSendIfNeeded(id string, now commitNotification) (needs bool) {
 	n.updateFollowerState(id, func(f *followerNotifyState) {
 		if needs = !f.sending && f.unansweredForwardCount == 0 && f.lastSent.Before(now); needs {
@@ -142,12 +145,12 @@ func (n *commitNotifier) notifyFollower(ctx context.Context, r *raft.Raft, id st
 	_, err := n.cfg.Peers.Call(ctx, id, methodNotifyCommit, appendNotification(nil, now))
 	n.updateFollowerState(id, func(f *followerNotifyState) { f.sending = false })
 	if err == nil && now.Before(n.commitPosition(r)) {
-		n.onCommit() // wake the sender, which skipped this follower while the notification was in flight
+		n.onCommit() // wake the sender again; it skipped this follower while the previous notification was in flight
 	}
 }
 
-// withPiggybackedCommit prefixes each response of h with a commit notification, which
-// callAndReceiveCommit reads.
+// withPiggybackedCommit wraps the handler h so that each successful response starts with a commit
+// notification. The follower reads the notification in callAndReceiveCommit.
 func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
 		n.updateFollowerState(from, func(f *followerNotifyState) { f.unansweredForwardCount++ })
@@ -160,7 +163,7 @@ func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 			}
 		})
 		if err != nil {
-			n.onCommit() // an error response carries no notification, so wake the sender to send one separately
+			n.onCommit() // an error response cannot carry the commit notification, so wake the sender to send it separately
 			return nil, err
 		}
 		return append(appendNotification(nil, now), resp...), nil
@@ -209,13 +212,13 @@ func (n *commitNotifier) receiveNotification(from string, b []byte) (rest []byte
 		n.latestReceived, n.awaitingLogEntry = got, true
 	}
 	n.mu.Unlock()
-	n.onLogStored(n.node.logStore.LastPosition().Index) // the entry may still be being written; Raft finishes that write before it handles the notification
+	n.onLogStored(n.node.logStore.LastPosition().Index) // safe even if the entry is still being written: Raft finishes the write before it handles the notification
 	return rest, nil
 }
 
-// onLogStored is called with the local log's last index. If the latest commit notification was
-// waiting for the log to reach its entry, onLogStored now passes the notification to Raft. It is
-// called from several goroutines, including Raft's own.
+// onLogStored is called with the local log's last index. A commit notification can arrive before
+// the entry that it refers to. Once the log contains that entry, onLogStored passes the
+// notification to Raft. It is called from several goroutines, including Raft's own.
 func (n *commitNotifier) onLogStored(last uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

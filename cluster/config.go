@@ -176,9 +176,8 @@ type Config struct {
 	// limited to half of SnapshotThresholdBytes. The default is 8192. A standalone node keeps only
 	// a few entries.
 	TrailingLogs uint64
-	// SnapshotLogRetention gives a follower time to catch up after it was sent a snapshot. For this
-	// long after sending the snapshot, the leader keeps the log entries that follow the snapshot.
-	// The default is 30s.
+	// SnapshotLogRetention is how long the leader keeps the log entries that follow a snapshot that
+	// it has sent. This gives the follower time to catch up. The default is 30s.
 	SnapshotLogRetention time.Duration
 
 	// MaxEntryItems and MaxEntryBytes limit the size of a log entry. The defaults are 4000 and 1

@@ -41,7 +41,7 @@ func TestCrashDuringSnapshotInstall(t *testing.T) {
 	for _, step := range snapshotInstallFailpoints {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var armed atomic.Int32 // 1 + the index of the node to kill, or 0 for none
+				var armed atomic.Int32 // the index of the node to kill, plus 1; zero means no node
 				var left atomic.Pointer[string]
 				killed := errors.New("killed")
 				var c *dbCluster
@@ -125,11 +125,11 @@ func TestCrashDuringRestore(t *testing.T) {
 				}
 				c.stop(t, l)
 				c.dataDirs[l] = *left.Load()
-				more := c.submitJob(t, c.awaitLeaderIndex(t), `"more"`) // the other nodes continue without the restore
+				more := c.submitJob(t, c.awaitLeaderIndex(t), `"more"`) // the other nodes never received the restore, and continue with their old state
 				c.start(t, l)
-				// The restarted node may have the restored state, which conflicts with the new
-				// leader's log. In that case, the node stops itself. Start it again so that it
-				// resynchronizes.
+				// The restarted node may have completed the restore before it crashed. Its state
+				// then conflicts with the new leader's log, and the node stops itself. In that
+				// case, start the node again so that it resynchronizes.
 				n := c.node(l)
 				n.expectRunError = true
 				select {

@@ -26,8 +26,8 @@ type dbCluster struct {
 	nodes      []*dbNode // nil for nodes that are not running
 }
 
-// newDBCluster starts a cluster of n voters. The others argument is the number of additional nodes
-// that get a data directory but are not started. newDBCluster must be called in a synctest bubble.
+// newDBCluster starts a cluster of n voters. It also creates data directories for a given number of
+// other nodes, but does not start those nodes. It must be called in a synctest bubble.
 func newDBCluster(t *testing.T, n, others int, change func(i int, cfg *Config)) *dbCluster {
 	t.Helper()
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // let Raft's remaining goroutines time out
@@ -194,8 +194,8 @@ func (c *dbCluster) verifyReplicasEqual(t *testing.T) api.Verification {
 		case len(v.Hashes) >= running:
 			return v
 		}
-		// Retry, because a node that is installing a snapshot skips the Verify log entry and
-		// reports no hash.
+		// Some nodes reported no hash, so try again. This happens when a node is installing a
+		// snapshot, because it then skips the Verify log entry.
 	}
 }
 

@@ -21,7 +21,8 @@ var errDiskLow = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on d
 var errWriteBurstExceedsDisk = job.Errorf(job.Overloaded, "overloaded", "the cluster is receiving data faster than its remaining disk space can safely absorb").
 	WithHint("try again in a second; if this persists, send smaller batches or add disk space")
 
-// errRequestExceedsDisk rejects new work that would not fit on the disk even without other writes.
+// errRequestExceedsDisk rejects a request that is too large for the available disk space, even if
+// nothing else is written.
 var errRequestExceedsDisk = job.Errorf(job.Overloaded, "disk_low", "the cluster does not have enough disk space for a request of this size").
 	WithHint("send a smaller batch, delete finished jobs and runs, or add disk space")
 
@@ -31,13 +32,15 @@ var errCleanupAllowanceUsed = job.Errorf(job.Overloaded, "disk_low", "the cluste
 	WithHint("delete jobs and runs by ID, or add disk space; `orrery cluster status` shows the affected nodes")
 
 const (
-	// cleanupAllowanceBytes limits the total size of the commands that configure cleanup, such as
-	// retention changes. These commands are accepted even when disk space is low, because they can
-	// help to free space. Each disk level has its own allowance. A level's allowance is reset when
-	// the disk recovers to a better level, or when the leader changes.
+	// cleanupAllowanceBytes is how many bytes of cleanup commands the leader accepts while disk
+	// space is low. Cleanup commands, such as retention changes, are accepted because they can help
+	// to free space.
+	//
+	// The bytes are counted separately for each disk level. A level's count is reset when the disk
+	// recovers to a better level, or when the leader changes.
 	cleanupAllowanceBytes = 1 << 20
-	// cleanupCommandOverheadBytes is the estimated size of the rows and events that one cleanup
-	// configuration command adds.
+	// cleanupCommandOverheadBytes is added to the size of each command that counts toward
+	// cleanupAllowanceBytes. It estimates the rows and events that the command creates.
 	cleanupCommandOverheadBytes = 2 << 10
 )
 
@@ -56,9 +59,9 @@ func (f commandFilter) chargeCleanupAllowance(c command.Command) *job.Error {
 // accepted may need a signal or an approval to finish.
 const maxPayloadBytesOnLowDisk = 1 << 10
 
-// attachedPayloadSize returns the size of the payload that a client attaches to existing jobs or
-// workflow runs with c. The results and logs of running jobs are not counted, because disk space is
-// reserved for them.
+// attachedPayloadSize returns the number of payload bytes that the command adds to existing jobs or
+// workflow runs, such as the payload of a signal. It does not count the results and logs of running
+// jobs, because disk space is reserved for those.
 func attachedPayloadSize(c command.Command) int {
 	switch c := c.(type) {
 	case *command.SetJob:
@@ -100,9 +103,11 @@ func quorumDiskAllowance(own disk.Allowance, followers []membership.Follower) di
 	}
 }
 
-// quorumValue sorts the live voters' values and returns the lowest value that covers a majority of
-// all voters. For example, it returns the second lowest value if there are three voters, and the
-// third lowest if there are five. If fewer than a majority are alive, it returns the highest value.
+// quorumValue returns the smallest v such that a majority of all voters report a value of at most
+// v. With three voters, that is the second lowest value. With five voters, it is the third lowest.
+//
+// Only the values of live voters are used. If fewer than a majority are alive, quorumValue returns
+// the highest of their values.
 func quorumValue[T cmp.Ordered](own T, followers []membership.Follower, value func(*membership.StatusReport) T) T {
 	values, voters := []T{own}, 1
 	for i := range followers {
@@ -125,11 +130,14 @@ const diskMeasurementDelay = 4 * membership.PollInterval
 // unmeasuredWrites tracks the size of the commands that were admitted but are not yet reflected in
 // the measured disk usage. It is safe for concurrent use.
 type unmeasuredWrites struct {
-	// admittedBytes and finishedBytes are running totals of the sizes passed to addAdmitted and
-	// addFinished. measuredBytes is the value that finishedBytes had diskMeasurementDelay ago.
-	// Writes of that age are already included in the measured disk usage.
+	// admittedBytes is the running total of the sizes passed to addAdmitted, and finishedBytes is
+	// the total for addFinished.
+	//
+	// measuredBytes is a copy of finishedBytes that lags by diskMeasurementDelay. It counts the
+	// writes that are old enough to show in the measured disk usage.
 	admittedBytes, finishedBytes, measuredBytes atomic.Int64
-	// diskAllowance is the limit for admittedBytes minus measuredBytes.
+	// diskAllowance limits the bytes that have been admitted but not yet measured, which is
+	// admittedBytes minus measuredBytes.
 	diskAllowance atomic.Pointer[disk.Allowance]
 }
 
@@ -142,7 +150,8 @@ func (w *unmeasuredWrites) addAdmitted(size int64) int64 {
 // subtractRejected reverses addAdmitted for commands that were rejected.
 func (w *unmeasuredWrites) subtractRejected(size int64) { w.admittedBytes.Add(-size) }
 
-// addFinished records that the proposal of admitted commands has returned.
+// addFinished records that admitted commands of the given size are no longer being proposed,
+// because their Propose call has returned.
 func (w *unmeasuredWrites) addFinished(size int64) { w.finishedBytes.Add(size) }
 
 // estimateWriteBytes estimates how many bytes the items will write to disk. This is their encoded

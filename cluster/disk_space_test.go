@@ -92,8 +92,8 @@ func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 	})
 }
 
-// The measured disk level lags behind the writes, so the disk allowance must limit a burst of
-// writes, regardless of which node receives the burst.
+// A node measures its disk level only after data has been written, which is too late to stop a
+// burst of writes. The disk allowance must therefore limit the burst, whichever node receives it.
 func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "three nodes", func(t *testing.T) {
@@ -143,8 +143,8 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 	})
 }
 
-// A follower forwards a large call in chunks. If the leader rejects a later chunk, the results must
-// show which items were committed.
+// A follower forwards a large Propose call to the leader in chunks. If the leader accepts the first
+// chunk and rejects later ones, the results must show which items were committed.
 func TestForwardedCallReportsRejectedChunks(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "three nodes", func(t *testing.T) {

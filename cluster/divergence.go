@@ -26,8 +26,8 @@ const (
 	methodGetDigest = "cluster.digest"
 	// methodGetVoters returns the IDs of the voters in a node's Raft configuration.
 	methodGetVoters = "cluster.voters"
-	// methodVerificationResult is the RPC that delivers the hashes collected by a verification to a
-	// node.
+	// methodVerificationResult is the RPC that sends a node the state hashes from a cluster
+	// verification.
 	methodVerificationResult = "cluster.verified"
 )
 
@@ -53,8 +53,8 @@ type checksumComparison struct {
 // majorityChecksum returns the checksum that more than half of all voters have, or "" if there is
 // none.
 //
-// If the nodes disagree, a majority also needs at least two voters. For example, if the only voter
-// disagrees with a non-voter, there is no majority.
+// When nodes disagree, a single voter is never a majority. For example, the result is "" if the
+// cluster's only voter disagrees with a non-voter.
 func (c checksumComparison) majorityChecksum(voters []string) string {
 	need := len(voters)/2 + 1
 	if !c.unanimous() {
@@ -103,10 +103,12 @@ type divergenceDetector struct {
 	resyncOnce sync.Once
 
 	mu sync.Mutex
-	// digestAlarm and verifyAlarm each describe a difference between nodes that no majority can
-	// resolve, or are "" if there is none. digestAlarm comes from comparing digests, and
-	// verifyAlarm comes from a full verification. The alarms are separate because matching digests
-	// must not clear verifyAlarm. Rows can differ even if the digests are equal.
+	// digestAlarm and verifyAlarm each describe a difference between the nodes' data for which no
+	// majority agrees on the correct state. Each is "" if there is no such difference.
+	//
+	// Comparing digests sets digestAlarm, and a full verification sets verifyAlarm. They are
+	// separate because rows can differ even if the digests match. Matching digests therefore must
+	// not clear verifyAlarm.
 	digestAlarm, verifyAlarm string
 }
 
@@ -123,9 +125,9 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 	return map[string]Handler{
 		methodGetDigest: peers.JSONHandler(func(_ context.Context, _ string, r digestRequest) (digestReply, error) {
 			if d.cfg.Machine.HasCorruptSnapshot() {
-				// This node's database came from a corrupt snapshot, so return no digest. Its
-				// digest could match that of the corrupt node that sent the snapshot. Together, the
-				// two nodes could outvote the only intact node.
+				// Return no digest, because this node's database came from a corrupt snapshot. This
+				// node and the snapshot's sender could have the same wrong digest, and together
+				// they would outvote the only intact node.
 				return digestReply{}, nil
 			}
 			return digestReply{Digest: d.cfg.Machine.Digest(r.Index), ClusterID: d.cfg.Machine.ClusterID()}, nil
@@ -195,7 +197,7 @@ func (d *divergenceDetector) run(ctx context.Context) {
 			if disputes++; disputes >= noMajorityRoundsBeforeAlarm {
 				d.raiseAlarm(&d.digestAlarm, "apply results differ "+c.String())
 			}
-		case majority == "" || c.Index < disputed && majority == c.ChecksumByNode[d.cfg.ID]: // inconclusive: too few voters responded, or the match is at an entry before the disputed one
+		case majority == "" || c.Index < disputed && majority == c.ChecksumByNode[d.cfg.ID]: // inconclusive: either too few voters responded, or this node agrees with the majority at an index before the disputed one
 		case majority != c.ChecksumByNode[d.cfg.ID]:
 			d.stopForResync("apply results differ " + c.String())
 		default:
@@ -319,7 +321,8 @@ func (d *divergenceDetector) broadcastVerification(ctx context.Context, v *api.V
 
 // handleVerification acts on the hashes that a verification has collected.
 func (d *divergenceDetector) handleVerification(ctx context.Context, c checksumComparison) {
-	// Ignore the result if this node has been resynchronized since it reported its hash.
+	// Look up this node's hash again. If it differs from the hash in c, the node has been
+	// resynchronized in the meantime, and the verification no longer applies.
 	ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 	defer cancel()
 	resp, err := d.node.localStateHash(ctx, c.Index)
@@ -349,7 +352,7 @@ func (d *divergenceDetector) handleVerification(ctx context.Context, c checksumC
 func (d *divergenceDetector) stopForResync(reason string) {
 	d.resyncOnce.Do(func() {
 		d.log.Error("this node has diverged from the majority; stopping to quarantine its database and resynchronize", obs.Reason(reason))
-		d.cfg.Machine.SetDivergenceAlarm(true) // mark any backup that starts before the node has stopped as diverged
+		d.cfg.Machine.SetDivergenceAlarm(true) // a backup may still start before the node stops; the alarm marks that backup as diverged
 		// If this write fails, the log store stops the node, so the error needs no handling here.
 		if d.node.logStore.SetUint64(logstore.KeyDiscardDatabase, 1) != nil {
 			return

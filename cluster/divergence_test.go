@@ -78,7 +78,8 @@ func (c *dbCluster) assertStopsThenResyncs(t *testing.T, i int) {
 }
 
 // assertDivergenceAlarm waits long enough for the nodes to raise a divergence alarm. It then checks
-// that no node has stopped, and that each running node's alarm is on or off as expected.
+// whether each running node has raised the alarm, and compares that with "want". It also fails the
+// test if a node has stopped itself.
 func (c *dbCluster) assertDivergenceAlarm(t *testing.T, want bool) {
 	t.Helper()
 	time.Sleep(2 * noMajorityRoundsBeforeAlarm * digestCompareInterval)
@@ -163,7 +164,7 @@ func TestDivergence(t *testing.T) {
 		c.submitIdempotentJob(t)
 		c.assertDivergenceAlarm(t, true)
 	})
-	const editCounter = "UPDATE meta SET feed_trimmed = 1" // Verify detects this edit, but digests do not, because it changes no command's result
+	const editCounter = "UPDATE meta SET feed_trimmed = 1" // this edit changes no command's result, so comparing digests misses it; Verify detects it
 	run("a leader that verify finds diverged resynchronizes", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitIdempotentJob(t)

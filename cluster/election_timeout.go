@@ -23,7 +23,7 @@ type electionTimeoutTuner struct {
 	node *Node
 
 	mu                    sync.Mutex
-	recentWriteDurations  [3]time.Duration // only the fastest is used, so that a single stall is ignored
+	recentWriteDurations  [3]time.Duration // the timeout is based on the fastest of these writes, so a single stall does not affect it
 	slowDiskWarningLogged bool
 }
 
@@ -45,9 +45,9 @@ func (e *electionTimeoutTuner) observeStableWrite(took time.Duration) {
 			slog.Duration("vote_write", write), slog.Duration("configured", n.cfg.ElectionTimeout), slog.Duration("suggested", timeout.Round(time.Millisecond)))
 	}
 	e.slowDiskWarningLogged = slow
-	// Node.takeSnapshot also updates Raft's configuration, so two concurrent updates can overwrite
-	// each other. This race is tolerated, because the next stable-store write or snapshot repeats
-	// the update that was lost.
+	// This update can race with Node.takeSnapshot, which also changes Raft's configuration. One of
+	// the two updates may then be lost. That is acceptable, because the next stable-store write or
+	// snapshot repeats the lost update.
 	if conf := r.ReloadableConfig(); conf.ElectionTimeout != timeout {
 		conf.ElectionTimeout = timeout
 		if err := r.ReloadConfig(conf); err != nil {

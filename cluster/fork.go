@@ -44,22 +44,21 @@ func (n *Node) termHistoryHandlers() map[string]Handler {
 		if err != nil {
 			return termHistoryReply{}, err
 		}
-		// Read the current term after the history, so that the caller can tell whether the history
-		// is reliable. The history is unreliable if the log was truncated while it was being read.
-		// A leader's log is not truncated during its own term, so the caller accepts the history
-		// only if the term is unchanged.
+		// Read the current term after reading the history. The history is unreliable if the log was
+		// truncated during the read. A leader's log is not truncated during its own term, so an
+		// unchanged term proves to the caller that the history is reliable.
 		term, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
 		return termHistoryReply{Term: term, History: history}, err
 	})}
 }
 
-// logTermHistory returns the term history of all commands that this node has, including commands
-// that are not applied yet. The second result is the last span of the state machine's history,
-// which covers only applied commands. logTermHistory can fail if the log is truncated concurrently.
+// logTermHistory returns the Raft terms of all commands that this node has, applied or not. The
+// second result is the latest term's span among the applied commands only. logTermHistory can fail
+// if the log is truncated concurrently.
 func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, err error) {
-	// Read the log's index range before the state machine's history, so that a concurrent
-	// compaction cannot hide an entry. A compacted entry has been applied, so the state machine's
-	// history includes it.
+	// Read the log's index range first, and the state machine's history second, so that a
+	// concurrent compaction cannot hide an entry. Compaction removes only applied entries. Any
+	// entry that was removed before the first read is therefore in the history.
 	next, err := n.logStore.FirstIndex()
 	if err != nil {
 		return nil, applied, err
@@ -109,11 +108,12 @@ func (n *Node) encodedTermHistory() ([]byte, error) {
 }
 
 // checkForFork returns an error if this node's log has forked from the leader's log. It compares
-// the local term history with the history in the request's Leader field.
+// the local term history with the leader's term history, which arrives in the Leader field of a
+// Raft request.
 //
-// If the histories conflict, checkForFork asks the leader for its current history. If that history
-// confirms the fork, checkForFork also stops this node. If the leader cannot be asked, checkForFork
-// only returns an error.
+// If the histories conflict, checkForFork fetches the leader's current history and compares again.
+// If the conflict remains, it stops this node. If the fetch fails, it returns an error but leaves
+// the node running.
 func (n *Node) checkForFork(leaderID []byte, term uint64, field []byte) error {
 	encoded, ok := bytes.CutPrefix(field, []byte(termHistoryPrefix))
 	if !ok {
@@ -156,16 +156,16 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, field []byte) error {
 	return nil
 }
 
-// checkForMaskedCommand detects a kind of fork that term histories do not show, because they cover
-// only commands.
+// checkForMaskedCommand detects a fork in which this node has a non-command entry where the leader
+// has a command. Comparing term histories misses this fork, because they record only commands.
 //
-// Suppose that this node has a membership change at index 7 of term 3, and the leader has a command
+// For example, this node has a membership change at index 7 of term 3, and the leader has a command
 // at the same index and term. Raft assumes that the two entries are equal, and never sends the
 // command to this node.
 //
-// The check applies only to terms in which this node has no commands. No commands from that term
-// can be lost, so the node resynchronizes. Unlike checkForFork, it does not ask the leader for
-// confirmation, because such a mismatch cannot occur without a fork.
+// On a mismatch, the node resynchronizes from the leader. The check covers only terms in which this
+// node has no commands, so the node loses no commands of that term. Only a fork can cause this
+// mismatch, so unlike checkForFork, the check does not ask the leader for confirmation.
 func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64) error {
 	for _, span := range leader {
 		hasCommands := func(own fsm.TermSpan) bool { return own.Term == span.Term && !own.IsEmpty() }
@@ -185,10 +185,11 @@ func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64)
 	return nil
 }
 
-// hasForked reports whether the leader's term history contradicts a follower's local history. The
-// applied argument is the follower's applied commands in the latest term that it has applied.
-// leaderTerm is the leader's current term. Commands that are older than the start of the leader's
-// history are ignored.
+// hasForked reports whether the leader's term history contradicts a follower's local history. It
+// ignores commands from before the start of the leader's history.
+//
+// The second argument describes what the follower has applied: the term of its last applied
+// command, and the range of applied commands in that term. leaderTerm is the leader's current term.
 func hasForked(local fsm.TermHistory, applied fsm.TermSpan, leader fsm.TermHistory, leaderTerm uint64) bool {
 	if len(leader) == 0 {
 		return false
@@ -197,9 +198,12 @@ func hasForked(local fsm.TermHistory, applied fsm.TermSpan, leader fsm.TermHisto
 		if own.IsEmpty() {
 			continue
 		}
-		// Find the highest index in this term that the leader must have. The leader must have every
-		// command that the follower has applied. It must also have every command from its own term.
-		// The leader is allowed to overwrite the follower's remaining commands.
+		// Compute the highest log index of this term that must also be in the leader's history. The
+		// leader must have two kinds of commands:
+		//   - Commands that the follower has applied.
+		//   - Commands from the leader's own term.
+		//
+		// The leader may overwrite the follower's other commands.
 		var required uint64
 		switch {
 		case own.Term == leaderTerm:

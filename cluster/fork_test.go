@@ -98,7 +98,8 @@ func TestForkedLog(t *testing.T) {
 				c.stopWithoutHandover(t, 1)
 				oldDatabase := copyDirectory(t, filepath.Join(c.dataDirs[1], "db"))
 
-				// runSide starts node 0 and another node, and submits jobs.
+				// This helper writes one side of the fork. It starts node 0 and one other node, and
+				// submits jobs.
 				runSide := func(other, jobs int, payload string) (term uint64, last job.ID) {
 					c.start(t, 0)
 					c.start(t, other)
@@ -138,7 +139,7 @@ func TestForkedLog(t *testing.T) {
 					c.assertStopsWithLostCommits(t, 2)
 					c.stop(t, 1)
 				} else {
-					for range 2 { // after a restart, the node must stop again rather than resynchronize
+					for range 2 { // start the node twice: it must stop both times, and must not resynchronize on the second start
 						c.start(t, 1)
 						c.assertStopsWithLostCommits(t, 1)
 					}

@@ -20,7 +20,7 @@ import (
 type guardedTransport struct {
 	raft.Transport
 	node         *Node
-	acceptedRPCs chan raft.RPC // read by Raft; unbuffered, so that a checked request does not wait in a queue
+	acceptedRPCs chan raft.RPC // Raft reads from this channel; it is unbuffered, so that a request does not sit in a queue after it was checked
 	injectedRPCs chan raft.RPC // written by injectRPC; capacity 1, because a new request replaces the queued one
 	stopped      chan struct{} // closed when run returns
 	termGuard    *termGuard
@@ -118,12 +118,12 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 			return true
 		}
 		if last := g.lastIndex(); req.Term >= g.currentTerm() && req.LastLogIndex < last {
-			// The leader's snapshot ends before this node's last entry, which means that the leader
-			// lacks some of this node's entries. Reject the snapshot and resynchronize.
+			// The leader's snapshot ends before this node's last entry, so the leader lacks some of
+			// this node's entries. Reject the snapshot and resynchronize.
 			//
-			// If Raft installed the snapshot, it would clear the log but keep its old last index.
-			// It would then reject every new entry, and the leader would resend the snapshot
-			// forever.
+			// Installing the snapshot would leave this node stuck. Raft would clear the log but
+			// still remember the old last index. It would then reject every new entry, and the
+			// leader would resend the snapshot forever.
 			rpc.Respond(nil, errForkedLog)
 			g.node.stopAndResyncOnRestart(logstore.Position{Index: last})
 			return true
@@ -143,12 +143,12 @@ func (g *guardedTransport) lastIndex() uint64 {
 }
 
 // checkLeaderLogHasMarker verifies in the background that the leader has the last entry of this
-// node's snapshot, which the snapshot marker identifies. That entry is committed, so every leader
-// must have it. If the leader lacks the entry, this node stops.
+// node's snapshot. The snapshot marker identifies that entry. The entry is committed, so every
+// leader must have it. If the leader lacks the entry, this node stops.
 //
-// The term and index come from a request that the leader sent. The check runs only if that
-// request's data ends before the marker. It also runs if the leader's term equals the marker's
-// term, because nodes that were rolled back can elect a second leader for the same term.
+// The term and index come from a request that the leader sent. The check runs only if the index is
+// below the marker's index and the term is at least the marker's term. An equal term must be
+// checked too, because nodes that were rolled back can elect a second leader for the same term.
 func (g *guardedTransport) checkLeaderLogHasMarker(leader []byte, term, index uint64) {
 	p := g.node.snapshotStore.MarkerPosition()
 	if index >= p.Index || term < p.Term || g.node.cfg.Peers == nil || !g.leaderLogCheckActive.CompareAndSwap(false, true) {
@@ -223,9 +223,11 @@ func (g *guardedTransport) Close() error {
 	return nil
 }
 
-// conflictsWithMarker reports whether the request shows that the leader has a different term at
-// index p.Index, where this node's snapshot ends. This happens if this node restored a backup as
-// the leader, but lost leadership before another node received the snapshot.
+// conflictsWithMarker reports whether the leader's log conflicts with this node's snapshot, which
+// ends at position p. They conflict if req shows a term other than p.Term at index p.Index.
+//
+// This happens if this node restored a backup while it was the leader, and then lost leadership
+// before another node received the snapshot.
 func conflictsWithMarker(req *raft.AppendEntriesRequest, p logstore.Position) bool {
 	if p.Index == 0 {
 		return false
@@ -239,13 +241,13 @@ func conflictsWithMarker(req *raft.AppendEntriesRequest, p logstore.Position) bo
 	return req.Entries[p.Index-req.Entries[0].Index].Term != p.Term
 }
 
-// stopOnLogConflict stops the node because the leader's log lacks the entry at p, where this node's
-// snapshot ends. There are two cases:
-//   - If p is past the last snapshot that this node installed, the node got the entry through the
-//     log. The leader has then lost committed entries, and the node fails with
-//     logstore.ErrLostCommits.
-//   - Otherwise, the cause is assumed to be a restore that never reached a majority. The node
-//     resynchronizes at its next start.
+// stopOnLogConflict stops the node when its snapshot conflicts with the leader's log: the snapshot
+// ends with the entry at p, but the leader does not have that entry. There are two cases:
+//   - p is newer than the last snapshot that this node installed. The entry therefore arrived
+//     through the log, which means that the leader has lost committed entries. The node fails
+//     with logstore.ErrLostCommits.
+//   - Otherwise, the node assumes that the entry came from a restore that never reached a
+//     majority. The node resynchronizes at its next start.
 func (n *Node) stopOnLogConflict(p logstore.Position) {
 	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); err == nil && p.Index > installed {
 		n.lifecycle.fail(logstore.ErrLostCommits)
@@ -282,9 +284,9 @@ func truncateAppendRequest(req *raft.AppendEntriesRequest, maxBytes int) {
 // AppendEntries implements raft.Transport. It attaches the term history to every request except
 // heartbeats.
 //
-// Pipelined requests bypass this method, but they do not need the history. Raft starts a pipeline
-// only after a call to this method has succeeded, so the follower has already checked the history.
-// If either node restarts, the pipeline ends.
+// Pipelined requests bypass this method, so they carry no history. That is safe because Raft starts
+// a pipeline only after a call to this method has succeeded. By then, the follower has checked the
+// history. The pipeline ends if either node restarts.
 func (g *guardedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	truncateAppendRequest(req, g.node.cfg.MaxAppendBytes)
 	if req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0 {

@@ -19,13 +19,13 @@ import (
 // Raft's main goroutine to accept the heartbeat.
 const fastPathRetryInterval = 10 * time.Millisecond
 
-// termGuard keeps the term from changing while a heartbeat is on the fast path. Raft writes a new
-// term to its stable store before it uses the term. termGuard wraps the stable store and blocks
-// this write until the heartbeat has been handled.
+// termGuard keeps the Raft term from changing while a heartbeat is being handled on the fast path.
+// Raft writes a new term to its stable store before it uses the term. termGuard wraps the stable
+// store and blocks this write until the heartbeat has been handled.
 type termGuard struct {
 	raft.StableStore
 	term     atomic.Uint64 // the highest term that Raft has started to store
-	fastPath chan struct{} // a semaphore, held by the heartbeat on the fast path
+	fastPath chan struct{} // a semaphore that is held while a heartbeat is being handled on the fast path
 }
 
 func newTermGuard(store raft.StableStore) *termGuard {
@@ -46,9 +46,9 @@ func (t *termGuard) SetUint64(key []byte, value uint64) error {
 	return t.StableStore.SetUint64(key, value)
 }
 
-// SetHeartbeatHandler implements raft.Transport. The given handler is Raft's fast path, which is
-// used only for heartbeats that cannot change the term. Other heartbeats go to Raft's main
-// goroutine like any other request.
+// SetHeartbeatHandler implements raft.Transport. Raft passes its fast-path handler for heartbeats.
+// This transport calls that handler only for heartbeats that cannot change the term. It sends other
+// heartbeats to Raft's main goroutine, like any other request.
 func (g *guardedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	g.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if !g.tryFastPath(rpc, handle) {
@@ -57,10 +57,11 @@ func (g *guardedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// tryFastPath passes the heartbeat to the handle function if that is safe, and reports whether it
-// did so. It is safe in two cases:
+// tryFastPath passes a heartbeat directly to the given handler, and reports whether it did so. This
+// is safe in only two cases:
 //   - The heartbeat is from an older term, so Raft will reject it.
-//   - This node is a follower in the heartbeat's term and has not started to store a newer term.
+//   - This node is already a follower in the heartbeat's term, and it has not started to store a
+//     newer term.
 func (g *guardedTransport) tryFastPath(rpc raft.RPC, handle func(raft.RPC)) bool {
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	r := g.node.raft.Load()
@@ -77,12 +78,12 @@ func (g *guardedTransport) tryFastPath(rpc raft.RPC, handle func(raft.RPC)) bool
 	return safe
 }
 
-// queueHeartbeat passes a heartbeat to Raft's main goroutine. While the main goroutine is busy,
-// queueHeartbeat keeps retrying the fast path.
+// queueHeartbeat passes a heartbeat to Raft's main goroutine. While that goroutine is busy,
+// queueHeartbeat periodically tries again to handle the heartbeat directly, on the fast path.
 //
-// The retries matter during a long request, such as a snapshot installation. The main goroutine may
-// learn the new term from that request, which makes the fast path safe. The heartbeat then does not
-// have to wait for the request to finish.
+// This matters during a long request, such as a snapshot installation. The fast path is safe only
+// if the node already knows the heartbeat's term, and the node may learn that term from the long
+// request. The heartbeat can then be handled before the request finishes.
 func (g *guardedTransport) queueHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 	retry := time.NewTicker(fastPathRetryInterval)
 	defer retry.Stop()

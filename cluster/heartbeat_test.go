@@ -147,7 +147,7 @@ func TestHeartbeatDoesNotLowerTerm(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := newHeartbeatTarget(t, false)
 				r, heartbeatTerm := h.raft.Load(), h.term+1
-				if candidate { // the heartbeat turns a candidate into a follower, which makes Raft store the current term again
+				if candidate { // a candidate that receives a heartbeat becomes a follower, and Raft then writes the unchanged term to its store
 					for heartbeatTerm = h.term; r.State() != raft.Candidate; {
 						time.Sleep(time.Millisecond)
 					}

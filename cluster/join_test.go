@@ -379,8 +379,8 @@ func TestAddressChange(t *testing.T) {
 		if c.runningNode("n4").Status().JoinPendingReason == "" {
 			t.Error("JoinPendingReason is empty although the node is not a voter")
 		}
-		// Transfer leadership before n4 is promoted. The new leader must still remove n3, whose
-		// address n4 has taken.
+		// n4 has taken over n3's address, but is not a voter yet. Transfer leadership now, to check
+		// that a new leader still removes n3.
 		if _, err := c.runningNode("n1").TransferLeadership(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}

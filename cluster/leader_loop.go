@@ -104,8 +104,9 @@ func (l *leaderLoop) startAcceptingProposals(ctx context.Context, term uint64) b
 
 // stopAcceptingProposals makes the proposer reject new proposals.
 //
-// The caller must cancel the term's context first. A concurrent startAcceptingProposals may turn
-// the proposer back on, and turns it off again only if it sees that the context is cancelled.
+// The caller must cancel the term's context first. Otherwise, a concurrent call to
+// startAcceptingProposals could turn the proposer back on and leave it on. That method undoes its
+// change only if the context is cancelled.
 func (l *leaderLoop) stopAcceptingProposals() {
 	l.node.activeLeaderTerm.Store(0)
 	l.node.proposer.StopAccepting(job.ErrNotLeader)
@@ -161,8 +162,8 @@ func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 	}
 	results, err := proposer.AwaitApply(r.Apply(data, 0))
 	if err != nil {
-		// It is unknown whether the entry was committed. Just wait for this term to end. The leader
-		// of the next term checks whether the cluster is initialized, and tries again if necessary.
+		// The entry may or may not have been committed, so just wait for this term to end. The next
+		// leader checks whether the cluster is initialized, and tries again if necessary.
 		l.log.DebugContext(ctx, "could not initialize the cluster in this term", obs.Err(err))
 		<-ctx.Done()
 		return nil

@@ -154,7 +154,7 @@ func (n *Node) statusReport() membership.StatusReport {
 	}
 	rep.SnapshotProgress, rep.StallCause, rep.DivergenceAlarm = st.SnapshotProgress, st.StallCause, n.divergenceDetector.alarmReason()
 	if r := n.raft.Load(); r != nil {
-		rep.LastLogIndex = max(rep.LastLogIndex, r.LastIndex()) // the log is empty after a snapshot installation; Raft then reports the snapshot's index
+		rep.LastLogIndex = max(rep.LastLogIndex, r.LastIndex()) // installing a snapshot empties the log, but Raft's LastIndex still reports the snapshot's index
 	}
 	rep.RestoringBackup = n.restorer.restoreInProgress.Load()
 	rep.Stopping = n.lifecycle.shutdownPhase.Load() != phaseServing || n.cfg.IsStopping != nil && n.cfg.IsStopping()

@@ -238,8 +238,8 @@ type Status struct {
 	LastLeaderContact time.Time `json:"last_contact,omitzero"`
 	// SnapshotProgress is set while this node is receiving a snapshot.
 	SnapshotProgress *api.SnapshotProgress `json:"installing,omitempty"`
-	// AwaitingLostDatabase is true if this node has lost its database and has not yet received a
-	// snapshot from the leader.
+	// AwaitingLostDatabase is true if this node has lost its database and is waiting for a snapshot
+	// from the leader to replace it.
 	AwaitingLostDatabase bool `json:"awaiting_snapshot,omitempty"`
 	// StallCause describes why this node's write path is stuck, or is "" if it is not.
 	StallCause string `json:"stuck,omitempty"`

@@ -72,7 +72,7 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 
 // proposeViaLeader proposes items through the current leader. The items must fit into one request.
 func (n *Node) proposeViaLeader(ctx context.Context, items []command.Item) (results []command.Result, err error) {
-	var unknownErr error // the error of the latest attempt whose outcome is unknown
+	var unknownErr error // the error from the most recent attempt that may or may not have been committed
 	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
 		proposer.ClearAgentAssignments(items)
 		if leader == n.cfg.ID {
@@ -184,10 +184,13 @@ const (
 	maxRetryBackoff = 250 * time.Millisecond
 )
 
-// retryWithLeader calls the given function with the leader's ID. It retries for up to the given
-// duration while no leader is known, or while the function returns an error that
-// isRetryableOnNewLeader accepts. If this node has just won the election, the call is delayed until
-// the node accepts proposals.
+// retryWithLeader calls the "try" function with the leader's ID. It retries for up to the given
+// duration in two cases:
+//   - No leader is known.
+//   - The function returns an error for which isRetryableOnNewLeader is true.
+//
+// If this node has just won the election, retryWithLeader first waits until the node accepts
+// proposals.
 func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func(leader string) error) error {
 	timeout := time.NewTimer(wait)
 	defer timeout.Stop()

@@ -2,7 +2,7 @@
 
 package cluster
 
-// raceDetector is true if the race detector is enabled. Tests then skip address changes, which
-// trigger a harmless data race in Raft v1.8: Raft overwrites the follower's ID with the same value
-// while updateLastAppended (replication.go) reads it.
+// raceDetector is true if the race detector is enabled. Tests then skip address changes, because an
+// address change triggers a harmless data race in Raft v1.8. Raft overwrites the follower's ID with
+// the same value while updateLastAppended (replication.go) reads it.
 const raceDetector = true

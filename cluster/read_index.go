@@ -23,9 +23,9 @@ type readIndexBatcher struct {
 // readIndexRequest is one caller's request for a read index.
 type readIndexRequest struct {
 	index uint64
-	// confirmedLeaderTerm is the term for which a quorum confirmed this node as the leader, at some
-	// time after the request was made. It is 0 if this node is a follower and got the index from
-	// the leader.
+	// confirmedLeaderTerm is the term in which a quorum confirmed that this node is the leader. The
+	// confirmation took place after the request was made. The field is 0 on a follower, which gets
+	// the index from the leader.
 	confirmedLeaderTerm uint64
 	err                 error
 	done                chan struct{} // closed when index or err is set
@@ -263,15 +263,17 @@ func (rib *readIndexBatcher) peerConfirmsTerm(ctx context.Context, id string, te
 	return err == nil && remote <= term
 }
 
-// fetchPeerTermAndLastIndex returns a peer's current term and last log index. At the time of its
-// response, the peer had not voted in any term later than the returned one.
+// fetchPeerTermAndLastIndex returns a peer's current term and last log index. The response proves
+// that the peer had not yet voted in a later term.
 func (rib *readIndexBatcher) fetchPeerTermAndLastIndex(ctx context.Context, id string) (term, last uint64, err error) {
 	term, last, _, err = rib.fetchPeerEntryTerm(ctx, id, 0)
 	return term, last, err
 }
 
-// fetchPeerEntryTerm returns a peer's current term, its last log index, and the term of its log
-// entry at index. The last result is 0 if the peer does not have that entry.
+// fetchPeerEntryTerm asks a peer about its log. It returns:
+//   - term: the peer's current term
+//   - last: the peer's last log index
+//   - at: the term of the peer's entry at the given index, or 0 if the peer has no such entry
 func (rib *readIndexBatcher) fetchPeerEntryTerm(ctx context.Context, id string, index uint64) (term, last, at uint64, err error) {
 	var req []byte
 	if index > 0 {

@@ -26,8 +26,9 @@ import (
 type RecoveryResult struct {
 	// ClusterID is the ID of the new cluster, and PreviousClusterID is that of the old one.
 	ClusterID, PreviousClusterID string
-	// LastIndex is the index of the last log entry that this node had. LastEntryTime is when the
-	// latest command on this node was committed. Anything that other nodes committed later is lost.
+	// LastIndex is the index of this node's last log entry before the recovery. LastEntryTime is
+	// the commit time of this node's latest command. The recovery loses anything that other nodes
+	// committed after that time.
 	LastIndex     uint64
 	LastEntryTime job.Time
 	// RemovedServers lists the former members, which are not part of the new cluster.
@@ -48,8 +49,8 @@ type RecoveryInspection struct {
 	OtherServers []api.Server
 	// UnusableLogReason is the reason why Recover would move the log aside, or "" if the log is usable.
 	UnusableLogReason string
-	// Warnings lists reasons, other than UnusableLogReason, to run the recovery on another node
-	// instead.
+	// Warnings lists reasons why another node may be a better choice for the recovery. An unusable
+	// log is reported separately, in UnusableLogReason.
 	Warnings []string
 
 	canReplayLog bool // whether the log can be replayed onto the database up to LastUsableIndex
@@ -93,8 +94,9 @@ func (in *RecoveryInspection) setOtherServers(servers []raft.Server, self string
 	}
 }
 
-// inspectLog updates the inspection with the last entry that can be replayed onto the database. It
-// returns an unusableLogError if a new cluster cannot append to this log.
+// inspectLog finds the last log entry that can be replayed onto the database, and records its index
+// and term in the RecoveryInspection. It returns an unusableLogError if a new cluster cannot append
+// to this log.
 func (n *Node) inspectLog(in *RecoveryInspection) error {
 	st, err := n.startupChecker.readState()
 	if err != nil {
@@ -153,7 +155,7 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 	if cfg, err = cfg.withDefaults(); err != nil {
 		return rec, err
 	}
-	former := cfg.Machine.ClusterID() // read the ID before the replay, which can change it if an earlier recovery was interrupted
+	former := cfg.Machine.ClusterID() // read the ID first: after an interrupted recovery, replaying the log can change the ID
 	if in.canReplayLog {
 		if err := replayLog(ctx, cfg, in); err != nil {
 			return rec, err

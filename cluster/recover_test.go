@@ -142,7 +142,7 @@ func TestRecover(t *testing.T) {
 			for i := range c.nodes {
 				c.stop(t, i)
 			}
-			// Without a database, the log is the only copy of the first job.
+			// Remove the database, so that the first job exists only in the log.
 			dir := c.dataDirs[0]
 			if _, err := database.Quarantine(filepath.Join(dir, "db")); err != nil {
 				t.Fatal(err)

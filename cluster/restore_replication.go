@@ -72,7 +72,7 @@ func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 		marker := re.node.snapshotStore.MarkerPosition()
 		restored, size := re.node.logStore.PendingRestore()
 		if restored == 0 || restored != marker.Index {
-			last = time.Now() // the leader's own installation of the backup counts as progress
+			last = time.Now() // the leader is still installing the backup itself, which counts as progress
 			continue
 		}
 		voters, _ := re.node.readIndexBatcher.otherVotersAndVotesNeeded(r)
@@ -93,12 +93,11 @@ func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// awaitRestoreCommitted waits until all earlier entries are applied, and reports whether it
-// succeeded. It is called at the start of a leader's term.
+// awaitRestoreCommitted is called at the start of a leader's term. It waits until all earlier log
+// entries are applied, and returns false if the wait fails.
 //
-// This node may have restored a backup that is not committed yet. In that case,
-// awaitRestoreCommitted also monitors the transfer of the backup to the followers. It abandons the
-// restore if the transfer stalls.
+// If this node has restored a backup that is not committed yet, awaitRestoreCommitted also monitors
+// the transfer of the backup to the followers. If the transfer stalls, it abandons the restore.
 func (re *restorer) awaitRestoreCommitted(ctx context.Context, r *raft.Raft) bool {
 	if restored, _ := re.node.logStore.PendingRestore(); restored == 0 || re.cfg.Peers == nil {
 		return re.node.leaderLoop.awaitBarrier(ctx, r)

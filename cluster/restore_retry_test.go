@@ -111,18 +111,19 @@ func (c errHookContext) Err() error {
 	return c.Context.Err()
 }
 
-// TestRestoreRetriedAfterRaisingOpenFileLimit is not parallel, because the limit applies to the whole process.
+// TestRestoreRetriedAfterRaisingOpenFileLimit cannot run in parallel with other tests, because it
+// lowers the open file limit for the whole process.
 func TestRestoreRetriedAfterRaisingOpenFileLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		path, before, after := backUpBetweenSubmissions(t, c)
 		var limit syscall.Rlimit
 		mustSucceed(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit))
-		synctest.Wait() // the nodes open no files until the clock advances
+		synctest.Wait() // let the nodes go idle, so that they open no files while the limit is lowered
 
-		// Make SQLite run out of file descriptors, by lowering the limit the first time that
-		// Restore calls ctx.Err. At that point, Restore is hashing the backup and has already
-		// opened it. The next attempt to open a file comes from SQLite, and fails.
+		// Make SQLite run out of file descriptors. The hook lowers the limit when Restore first
+		// calls ctx.Err. By then, Restore has already opened the backup and is hashing it. SQLite
+		// is the next to open a file, so SQLite gets the error.
 		ctx := errHookContext{t.Context(), sync.OnceFunc(func() {
 			mustSucceed(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: limit.Max}))
 		})}

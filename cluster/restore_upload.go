@@ -85,7 +85,7 @@ func (re *restorer) uploadBackupToLeader(ctx context.Context, leader, path strin
 		c.Data = buffer[:k]
 		sum.Write(c.Data)
 		if _, err := peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodUploadRestoreChunk, c); err != nil {
-			if job.KindOf(err) == job.Unknown { // nothing was restored, because only the final request starts a restore
+			if job.KindOf(err) == job.Unknown { // the outcome is in fact known: nothing was restored, because the final request was never sent
 				err = job.Errorf(job.Unavailable, codeUnreachable, "lost contact with the leader while uploading the backup")
 			}
 			return uploadReply{}, err

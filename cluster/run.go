@@ -78,7 +78,7 @@ func (n *Node) run(ctx context.Context) error {
 	n.applier.SetLastCommandIndex(last)
 	if n.guardedTransport != nil {
 		guarded, stop := context.WithCancel(context.WithoutCancel(ctx))
-		defer stop() // Raft may still use the transport while it shuts down
+		defer stop() // stop only on return, not when ctx is cancelled, because Raft may use the transport during its shutdown
 		go n.guardedTransport.run(guarded)
 	}
 	r, err := n.startRaft()

@@ -15,15 +15,15 @@ const snapshotDemandTimeout = 5 * time.Second
 
 var errNoSnapshotDemand = errors.New("no reachable follower needs a snapshot")
 
-// awaitSnapshotDemand avoids copying the database for a follower that is down. It waits until a
-// reachable follower needs a snapshot. When a follower needs entries that the log no longer has,
-// Raft requests a snapshot repeatedly, even if the follower is down. The request does not identify
-// the follower, so this function polls all followers.
+// awaitSnapshotDemand waits until a reachable follower needs a snapshot. This avoids copying the
+// database for a follower that is down. Raft requests a snapshot repeatedly for any follower that
+// needs entries that the log no longer has, even if that follower is down. The request does not
+// identify the follower, so this function polls all followers.
 //
-// Polling misses a follower that installed a snapshot and crashed before acknowledging it. That
-// follower appears able to catch up from the log, but Raft sends it nothing except another
-// snapshot. After snapshotDemandTimeout, this function therefore also allows the copy if a live
-// follower has not caught up, or if all followers are alive.
+// Polling misses one case: a follower installed a snapshot and crashed before acknowledging it.
+// That follower looks as if it could catch up from the log, but Raft will only send it another
+// snapshot. To cover this case, the function also allows the copy after snapshotDemandTimeout,
+// provided that a live follower has not caught up or all followers are alive.
 //
 // If the previous copy failed for lack of disk space, this function waits for the whole timeout.
 // Raft retries a failed copy immediately, so the wait prevents a busy loop.
@@ -64,17 +64,18 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 	}
 }
 
-// anyFollowerNeedsSnapshot reports whether a live follower needs entries that are no longer in the
-// leader's log, whose oldest entry is at index first.
+// anyFollowerNeedsSnapshot reports whether a live follower needs entries that the leader's log no
+// longer has. The "first" argument is the index of the oldest entry in that log.
 func anyFollowerNeedsSnapshot(list []membership.Follower, first uint64) bool {
 	return slices.ContainsFunc(list, func(f membership.Follower) bool {
 		return f.Alive && (f.LastReport.AppliedIndex < first || f.LastReport.LastLogIndex+1 < first)
 	})
 }
 
-// anyStuckOrAllAlive reports whether some live follower has not yet applied the entry at
-// startIndex, or whether all followers are alive. In either case, Raft has probably requested the
-// snapshot for a reachable follower.
+// anyStuckOrAllAlive reports whether Raft has probably requested a snapshot for a reachable
+// follower. It returns true in either of these cases:
+//   - A live follower has not yet applied the entry at startIndex.
+//   - All followers are alive.
 func anyStuckOrAllAlive(list []membership.Follower, startIndex uint64) bool {
 	return slices.ContainsFunc(list, func(f membership.Follower) bool { return f.Alive && f.LastReport.AppliedIndex < startIndex }) ||
 		!slices.ContainsFunc(list, func(f membership.Follower) bool { return !f.Alive })

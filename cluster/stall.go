@@ -24,8 +24,9 @@ const (
 	// the write path is considered stuck. Checks during a database flush do not count, because
 	// every stage may have to wait for a flush.
 	maxStalledChecks = 10
-	// maxStalledChecksWithFlush is like maxStalledChecks, but also counts the checks during a
-	// database flush. It detects a flush that never finishes.
+	// maxStalledChecksWithFlush is a second, higher limit on consecutive checks without progress.
+	// Unlike maxStalledChecks, it includes the checks made during a database flush, so it detects a
+	// flush that never finishes.
 	maxStalledChecksWithFlush = 120
 )
 
@@ -45,8 +46,8 @@ func (a *stageActivity) sample() (progress uint64, busy bool) {
 type writeStage struct {
 	// stallMessage is reported when the stage is stuck.
 	stallMessage string
-	// sampleProgress returns a number that changes when the stage makes progress, and reports
-	// whether the stage has work to do.
+	// sampleProgress samples the stage. The first result is a counter that changes whenever the
+	// stage makes progress. The second result is true if the stage has work to do.
 	sampleProgress func() (progress uint64, busy bool)
 
 	lastProgressValue                       uint64
@@ -95,7 +96,7 @@ func (d *stallDetector) stages() []writeStage {
 	return []writeStage{
 		{stallMessage: "applying a log entry is taking too long", sampleProgress: func() (uint64, bool) {
 			batches, busy := d.applyActivity.sample()
-			applied, _ := d.cfg.Machine.AppliedPosition() // shows progress even while one long Apply call is running
+			applied, _ := d.cfg.Machine.AppliedPosition() // this index advances even during a single long call to Apply
 			return batches + applied, busy
 		}},
 		{stallMessage: "preparing a log entry is taking too long", sampleProgress: d.prepareActivity.sample},

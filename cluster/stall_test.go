@@ -137,8 +137,8 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 		leader := c.awaitLeader()
 		term := leader.Status().Term
 
-		// A slow write path is not a stall. Commands wait in the queue for much longer than the
-		// stall limit, but entries keep completing.
+		// A slow write path must not be reported as a stall. Here, commands wait in the queue for
+		// much longer than the stall limit, but log entries keep completing.
 		slow.Store(true)
 		_, err := leader.Propose(t.Context(), newSubmitItem("2"), newSubmitItem("3"), newSubmitItem("4"))
 		mustSucceed(t, err)

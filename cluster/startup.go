@@ -37,7 +37,7 @@ type startupPlan struct {
 	resyncFromLeader      bool
 	state                 persistedState // the stored positions to pass to resetForResync
 	wipeLog               bool           // a snapshot installation was interrupted before the old log was dropped
-	advanceSnapshotMarker bool           // the marker can advance to the applied index
+	advanceSnapshotMarker bool           // move the snapshot marker forward to the applied index
 }
 
 // startupChecker compares the log with the database and reconciles them before Raft starts.
@@ -129,9 +129,9 @@ func (s *startupChecker) makePlan() (startupPlan, error) {
 	return p, err
 }
 
-// rejectIfClusterMember returns an error if this node's cluster has other members. It is called for
-// a node without a transport. Such a node could not reach the other members and would wait for them
-// forever.
+// rejectIfClusterMember returns an error if this node's cluster has other members. It is called
+// when the node was started without --cluster. The node then has no way to reach the other members,
+// and would wait for them forever.
 func (s *startupChecker) rejectIfClusterMember() error {
 	others, err := s.node.otherServers()
 	if err != nil || len(others) == 0 {
@@ -156,9 +156,9 @@ func (s *startupChecker) compareLogAndDatabase(st persistedState) (startupPlan, 
 		if st.voteFloor == (logstore.Position{}) && s.cfg.JoinedBefore {
 			return startupPlan{}, s.lostLogError(st)
 		}
-		// Bootstrap only if the node has no Raft state. A stored term of 1 is allowed, because an
-		// interrupted bootstrap can leave it behind. Bootstrapping stores that term first and the
-		// first log entry second.
+		// Bootstrap only if the node has no Raft state. A stored term of 1 does not prevent it.
+		// Bootstrapping stores term 1 before it writes the first log entry, so an interrupted
+		// bootstrap can leave just the term behind.
 		return startupPlan{bootstrapCluster: st.currentTerm <= 1 && st.lastVoteTerm == 0 && st.voteFloor == logstore.Position{}}, nil
 	case st.lastLogIndex == 0 && fromSnapshot && st.highestMarkerIndex > 0:
 		return startupPlan{}, nil // installing a snapshot emptied the log
@@ -170,8 +170,8 @@ func (s *startupChecker) compareLogAndDatabase(st persistedState) (startupPlan, 
 	return s.compareLogAndDatabaseTerms(st, fromSnapshot)
 }
 
-// compareLogAndDatabaseTerms checks that the log and the database have the same terms at the
-// snapshot marker and the applied index.
+// compareLogAndDatabaseTerms checks that the log and the database agree on the Raft term of two
+// entries: the entry at the snapshot marker and the last applied entry.
 func (s *startupChecker) compareLogAndDatabaseTerms(st persistedState, fromSnapshot bool) (startupPlan, error) {
 	if fromSnapshot {
 		same, err := s.entryHasTerm(st, st.snapshotMarker.Index, st.snapshotMarker.Term)
@@ -187,7 +187,7 @@ func (s *startupChecker) compareLogAndDatabaseTerms(st persistedState, fromSnaps
 	case err != nil:
 		return startupPlan{}, err
 	case fromSnapshot && (!same || st.lastLogIndex < st.appliedIndex):
-		return startupPlan{}, nil // the log lacks some applied entries: keep the marker, so that Raft resends them; the state machine skips them
+		return startupPlan{}, nil // the log lacks some applied entries; leave the snapshot marker where it is, so that Raft resends those entries (the state machine will not apply them twice)
 	case !same:
 		return startupPlan{}, unusableLogErrorf("the log in %s and the database don't belong together: they have different terms for entry %d", s.cfg.LogDir, st.appliedIndex)
 	}
@@ -300,7 +300,8 @@ func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
 	if !p.advanceSnapshotMarker {
 		return nil
 	}
-	// Advance the marker to the applied index, so that Raft replays nothing.
+	// Advance the snapshot marker to the applied index, so that Raft does not replay any log
+	// entries.
 	applied, term := s.cfg.Machine.AppliedPosition()
 	index, conf := s.cfg.Machine.Configuration()
 	if conf == nil {
@@ -309,9 +310,10 @@ func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
 	return s.node.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
-// lastCommandIndex returns the index of the newest command at or before the given index. The given
-// index may come from a snapshot marker, so the entry there is not necessarily a command. If the
-// log no longer holds such a command, the result is the given index, which is an upper bound.
+// lastCommandIndex searches the log backward from the given index, and returns the index of the
+// first command that it finds. The search is needed because a snapshot marker can point to an entry
+// that is not a command. If the log no longer holds such a command, the function returns the given
+// index as an upper bound.
 func (s *startupChecker) lastCommandIndex(index uint64) (uint64, error) {
 	first, err := s.node.logStore.FirstIndex()
 	if err != nil {

@@ -286,7 +286,7 @@ func TestStartupChecks(t *testing.T) {
 		}
 		rejected := 0
 		for at := 0; at < len(whole); at += os.Getpagesize() {
-			for _, n := range []int{16, 256} { // 16 bytes cover bbolt's page header; 256 also reach the element table after it
+			for _, n := range []int{16, 256} { // damaging 16 bytes hits bbolt's page header; 256 bytes also hit the element table that follows
 				damaged := slices.Clone(whole)
 				for i := at; i < at+n; i++ {
 					damaged[i] ^= 0x5a

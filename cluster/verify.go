@@ -128,10 +128,9 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	return v, nil
 }
 
-// withholdUnsafeRepairs hides the repair advice for anomalies if the nodes may have different data.
-// It replaces the advice with a warning not to repair anything yet. Some repairs involve restoring
-// a backup, and restoring a backup of a diverged node would overwrite the correct data on the other
-// nodes.
+// withholdUnsafeRepairs replaces the repair advice of each anomaly with a warning to wait, if the
+// nodes may have different data. Some repairs involve restoring a backup. A backup of a diverged
+// node would overwrite the correct data on the other nodes.
 func withholdUnsafeRepairs(v *api.Verification) {
 	if v.Anomalies == nil || v.Equal && len(v.Missing) == 0 && len(v.Resyncing) == 0 {
 		return

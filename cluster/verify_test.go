@@ -55,9 +55,9 @@ func TestVerifyReportsAnomalies(t *testing.T) {
 				t.Errorf("Restore = %d, %v; want as many anomalies as Verify found", n, err)
 			}
 		}
-		// Wait for the followers to catch up before the test ends and stops the nodes. Otherwise
-		// the leader might still be sending the snapshot to a follower that has stopped. The
-		// in-memory transport cannot abort that transfer, so the leader's shutdown would time out.
+		// Wait for the followers to catch up before the test stops the nodes. Otherwise, a follower
+		// could stop while the leader is still sending it the snapshot. The in-memory transport
+		// cannot abort that transfer, so the leader's shutdown would time out.
 		c.submitJob(t, 0, "2")
 		c.verifyReplicasEqual(t)
 	})

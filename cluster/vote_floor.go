@@ -28,11 +28,12 @@ import (
 // entries arrive from a leader in order. A node that has an entry at or after the floor also has
 // all earlier entries.
 
-// resetForResync stores a vote floor, and then replaces the database and the log with empty ones.
-// The old files are kept in quarantine, in case the other nodes turn out to have the same damage.
+// resetForResync replaces the database and the log with empty ones. It first stores a vote floor,
+// which is explained above. The old files are kept in quarantine, in case the other nodes turn out
+// to have the same damage.
 //
-// If the reset is interrupted, the next start repeats it. makePlan requests the reset based on keys
-// in the log store, and those keys are cleared only in the last step.
+// If the reset is interrupted, the node repeats it at the next start. The keys in the log store
+// that make makePlan request a reset are cleared only in the last step.
 func (s *startupChecker) resetForResync(ctx context.Context, st persistedState) error {
 	floor := logstore.MaxPosition(s.node.logStore.LastPosition(), logstore.Position{Term: st.highestMarkerTerm, Index: st.highestMarkerIndex})
 	if st.hasMarker {
@@ -113,9 +114,9 @@ func (n *Node) corruptDatabaseError(err error) error {
 // flag, the next start could miss the damage.
 func (n *Node) markForResync() bool {
 	others, err := n.otherServers()
-	// A failed FilePins check means that a file was replaced while the node was running. The read
-	// may have failed for that reason rather than because of damage, so do not mark the database
-	// for replacement.
+	// Do not set the flag if the FilePins check fails. That means that a file was replaced while
+	// the node was running. The replacement could explain the failed read, so the database may not
+	// be damaged.
 	if err != nil || len(others) == 0 || n.guardedTransport == nil || n.cfg.FilePins.Check() != nil {
 		return false
 	}
@@ -166,13 +167,12 @@ func (n *Node) otherServers() ([]raft.Server, error) {
 
 // OpenOrQuarantineMachine opens the state machine of a node whose log is in raftDir.
 //
-// If the database is missing or damaged, the result depends on whether the cluster has other
-// members. If it does, the database is quarantined and an empty database is opened. [Node.Run] then
-// fills the empty database from the leader. If there are no other members, the function returns an
-// error with advice for the operator.
+// If the database is missing or damaged, there are two cases:
+//   - The cluster has other members. The function quarantines the database and opens an empty
+//     one, which [Node.Run] then fills from the leader.
+//   - This node is the only member. The function returns an error with advice for the operator.
 //
-// Set the alone argument to true for a node without a transport. The database of such a node is
-// never quarantined.
+// Pass alone=true for a node without a transport. Such a node's database is never quarantined.
 func OpenOrQuarantineMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone bool) (*fsm.Machine, error) {
 	m, err := fsm.Open(ctx, cfg)
 	if err == nil || alone || !database.IsMissingOrDamaged(err) {

@@ -25,9 +25,11 @@ func (c *threeNodeCluster) stopNode(t *testing.T, i int) {
 	c.nodes[i] = nil
 }
 
-// stoppedClusterWithLaggard returns a stopped three-node cluster and the indexes of its nodes. The
-// result named "offline" is the former leader, and "a" and "b" are the former followers. Node b
-// lacks the latest 20 jobs, because it was isolated before they were committed.
+// stoppedClusterWithLaggard returns a stopped three-node cluster in which one follower is behind.
+// The other results are the indexes of the nodes:
+//   - a is a follower that has all jobs.
+//   - b is a follower that lacks the latest 20 jobs, because it was isolated.
+//   - offline is the node that was the leader.
 func stoppedClusterWithLaggard(t *testing.T, change func(*Config)) (c *threeNodeCluster, a, b, offline int) {
 	t.Helper()
 	c = newThreeNodeCluster(t, change)
@@ -120,8 +122,8 @@ func TestVoteFloor(t *testing.T) {
 		for i := range c.nodes {
 			c.awaitCaughtUpTo(t, i, l)
 		}
-		// Try to transfer leadership to node a. Its log is up to date, but the transfer must fail
-		// because the log has not reached the vote floor.
+		// Try to transfer leadership to node a. The node has caught up with the leader, but the
+		// test set its vote floor far beyond the end of the log. The transfer must therefore fail.
 		err := c.nodes[l].raft.Load().LeadershipTransferToServer(raft.ServerID(c.cfg[a].ID), raft.ServerAddress(c.cfg[a].ID)).Error()
 		if err == nil {
 			t.Error("leadership was transferred to a node below its vote floor")

@@ -60,8 +60,8 @@ func TestWatchdogChild(t *testing.T) {
 		if err := <-ended; !errors.Is(err, ErrRestartToResync) {
 			t.Fatalf("Run returned %v, want ErrRestartToResync", err)
 		}
-		// The first node's watchdog timer must not kill the process while the second node is
-		// running.
+		// Start a second node in this process. The watchdog timer of the first node, which has
+		// stopped, must not kill the process.
 		n, _, _ = startWithFaultyLog(t, Config{WatchdogTimeout: childWatchdogTimeout, LogWriteTimeout: time.Hour})
 		fallthrough
 	case "healthy":

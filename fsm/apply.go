@@ -39,7 +39,7 @@ type entryApplier struct {
 
 	deferredReadErr    error // a row could not be read, so the node must stop
 	verifyRequested    bool  // the entry contains a Verify command
-	eventOnlySpecBytes int   // size of old job specs that were replaced but are still referenced by this entry's events
+	eventOnlySpecBytes int   // size of the job specs that this entry replaced but that its events still reference
 }
 
 // newEntryApplier prepares to apply the entry at a log index. It collects events in eventBuf.
@@ -98,8 +98,8 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 		}
 		*r = command.Result{Index: a.index, Err: no.cause}
 	}
-	// Clients repeat a request that was rejected as overloaded, with the same ID. Storing that
-	// rejection would make every repeat fail too.
+	// Do not store an "overloaded" rejection. The client will retry with the same request ID, and
+	// every retry would get the stored rejection.
 	if it.Request != nil && (r.Err == nil || r.Err.Kind != job.Overloaded) {
 		a.requestLog.Add(it, r, a.now)
 	}
@@ -135,7 +135,8 @@ func (a *entryApplier) findJob(id job.ID) (*model.Job, error) {
 	return a.tables.Jobs.Get(context.Background(), id)
 }
 
-// requireAttempt returns a job if fence identifies its active attempt, and a rejection otherwise.
+// requireAttempt returns the job with the given ID. It rejects the command if the job has no active
+// attempt with the given fencing token.
 func (a *entryApplier) requireAttempt(id job.ID, fence job.Fence) (*model.Job, error) {
 	j, err := a.requireJob(id)
 	if err == nil && (j.Fence != fence || !j.State.Active()) {

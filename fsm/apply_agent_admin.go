@@ -88,7 +88,7 @@ func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 	if !c.Cordoned {
 		return a.updateAgents(c.IDs, r, job.AgentUncordoned, func(next *model.Agent) (string, bool) {
 			if c.Until != 0 && (next.Cordoned == nil || next.Cordoned.Until != c.Until) {
-				return "", false // this command is meant to end a timed cordon, but that cordon was removed or its end time changed
+				return "", false // the cordon that expired has since been removed or given a different end time
 			}
 			changed := next.Cordoned != nil || c.Until == 0 && next.PendingStop != nil
 			if next.Cordoned = nil; c.Until == 0 {
@@ -109,9 +109,10 @@ func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 	})
 }
 
-// setOrClearAgentOrders sets or clears the pending stop request of each listed agent. A nonzero
-// c.Action requests a drain, shutdown or restart. A zero c.Action clears a request that the agent
-// has completed, which is identified by c.CompletedOrderIndex.
+// setOrClearAgentOrders sets or clears the pending stop request of each listed agent. If c.Action
+// is nonzero, it requests a drain, shutdown or restart. If c.Action is zero, the agent has
+// completed a request, and the function clears it. c.CompletedOrderIndex identifies the completed
+// request.
 func (a *entryApplier) setOrClearAgentOrders(c *command.OrderAgents, r *command.Result) error {
 	if c.Action == 0 {
 		return a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {

@@ -51,9 +51,9 @@ func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 			t.Errorf("Label(%q) = %q, want %q", key, got, want)
 		}
 	}
-	// Both commands are stale and must be ignored. The first tries to end a timed cordon, but
-	// specifies the wrong end time. The second tries to mark the pending stop request as completed,
-	// but specifies the wrong log index.
+	// Both commands are stale and must be ignored:
+	//   - The first ends a timed cordon, but has the wrong end time.
+	//   - The second marks the pending stop request as completed, but has the wrong log index.
 	h.mustApply(&command.CordonAgents{IDs: []string{"a"}, Until: 4})
 	h.mustApply(&command.OrderAgents{IDs: []string{"a"}, CompletedOrderIndex: a.PendingStop.LogIndex + 1})
 	if a := row(); a.Cordoned == nil || a.PendingStop == nil {

@@ -219,9 +219,8 @@ func (a *entryApplier) closeAttempt(j *model.Job, c *command.Finish) {
 	}
 }
 
-// maxAttemptsWithFullError is the number of a job's most recent errors that are stored in full.
-// Older errors are shortened, because reading a job with 200 stack traces could take hundreds of
-// megabytes.
+// maxAttemptsWithFullError is how many of a job's latest errors are stored in full. Older errors
+// are shortened. Otherwise, reading a job with 200 stack traces could use hundreds of megabytes.
 const maxAttemptsWithFullError = 5
 
 // shortenOldErrors keeps the latest maxAttemptsWithFullError errors intact. For each older error,

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// finishAttempt finishes a job's current attempt. If the change function is not nil, it is called
-// to modify the command before the command is applied.
+// finishAttempt finishes a job's current attempt. The last argument is an optional callback that
+// can modify the command before it is applied.
 func (ha *harness) finishAttempt(id job.ID, o job.Outcome, next job.State, change func(*command.Finish)) {
 	ha.t.Helper()
 	c := &command.Finish{Job: id, Fence: ha.job(id).Fence, Outcome: o, NextState: next}

@@ -52,8 +52,9 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 
 // checkBatchJobs validates the initial jobs of a new batch and sets their batch ID.
 //
-// It rejects a job whose idempotency key is already in use. The key would match an existing job, so
-// no job would be added to the batch. The batch could then end without waiting for that work.
+// It rejects a job whose idempotency key is already in use. Such a submission would return the
+// existing job instead of adding a job to the batch. The batch could then finish without waiting
+// for that job.
 func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error {
 	seen := make(map[string]bool)   // idempotency keys of earlier items; used only for lookups
 	var dedupIndexes map[string]int // deduplication key to item index; used only for lookups
@@ -99,13 +100,12 @@ func (a *entryApplier) insertBatch(b *model.Batch) error {
 	return err
 }
 
-// requireAcceptingBatch returns the batch with the given ID, or a rejection if the caller may not
-// add to it. If a running job issued the command, "from" identifies that job's attempt. Otherwise
-// "from" is nil.
+// requireAcceptingBatch returns the batch with the given ID if the caller may add jobs to it.
+// Otherwise it returns a rejection. The "from" argument identifies the caller's attempt, and is nil
+// if the caller is not a running job.
 //
-// Any caller may add to an open batch. Once the batch is closed, the caller must be one of the
-// batch's own jobs and must have an active attempt. This is safe because a batch cannot end while
-// one of its jobs is active.
+// Any caller may add to an open batch. Only the batch's own running jobs may add to a closed batch.
+// This is safe because a batch cannot end while one of its jobs is active.
 func (a *entryApplier) requireAcceptingBatch(id job.ID, from *command.Attempt) (*model.Batch, error) {
 	b, err := a.batches.find(id)
 	switch {
@@ -130,8 +130,9 @@ func (a *entryApplier) requireAcceptingBatch(id job.ID, from *command.Attempt) (
 	return b, err
 }
 
-// requireCallerAttempt returns the job that issued a command, or a rejection if the attempt is not
-// active. A zero fence matches any active attempt.
+// requireCallerAttempt returns the running job that issued a command. It rejects the command if the
+// given attempt is not the job's active attempt. If at.Fence is zero, any active attempt of the job
+// is accepted.
 func (a *entryApplier) requireCallerAttempt(at *command.Attempt) (*model.Job, error) {
 	j, err := a.requireJob(at.Job)
 	if err == nil && (j.Namespace != a.namespace || !j.State.Active() || at.Fence != 0 && at.Fence != j.Fence) {
@@ -158,9 +159,9 @@ func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
 	return err
 }
 
-// checkExistingJobInBatch handles a submission that specifies a batch and repeats the idempotency
-// key of the job with the given ID. It returns a rejection if that job is not in the batch.
-// Otherwise the client would receive the job's ID and wrongly assume that the batch waits for the
+// checkExistingJobInBatch handles a submission to a batch whose idempotency key matches the
+// existing job with the given ID. It returns a rejection if that job is not in the batch. Without
+// this check, the client would receive the job's ID and wrongly assume that the batch includes the
 // job.
 func (a *entryApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) error {
 	if c.Spec.Batch == 0 {
@@ -246,6 +247,6 @@ func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result
 		a.events.emitBatch(job.BatchDeleted, b, "")
 		r.AffectedCount++
 	}
-	r.Jobs = slices.Clone(c.Batches) // returned again if the request is replayed
+	r.Jobs = slices.Clone(c.Batches) // record the IDs in the result, so that a retry of the request gets the same list
 	return nil
 }

@@ -77,9 +77,11 @@ func (a *entryApplier) endBatchIfFinished(id job.ID) error {
 	return a.batches.countEndInParent(b, first)
 }
 
-// reserveCallbackJobIDs selects the callbacks to run now that b has ended, and returns their
-// templates. It also stores the callbacks' future job IDs in b.Callbacks. It predicts these IDs
-// without allocating them, so the caller must create the returned jobs in order, before it
+// reserveCallbackJobIDs selects the callbacks to run now that batch b has ended, and returns their
+// job templates.
+//
+// It also stores in b.Callbacks the IDs that the callback jobs will get. The IDs are only
+// predicted, not allocated. The caller must therefore create the returned jobs in order, before it
 // allocates any other ID.
 //
 // The parameter "first" is false if b failed earlier and has now succeeded after retries. In that

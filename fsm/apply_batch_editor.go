@@ -15,7 +15,7 @@ import (
 type batchEditor struct {
 	table         *tables.BatchTable
 	unstoredBatch *model.Batch // the batch being edited, or nil
-	endCheckQueue []job.ID     // batches that may have ended with the current command
+	endCheckQueue []job.ID     // batches that the current command may have caused to finish
 	notifyCost    int          // memory cost of the batches that this entry has edited; see maxNotifyCostPerEntry
 }
 
@@ -59,19 +59,20 @@ func (e *batchEditor) setState(b *model.Batch, next job.BatchState) {
 	e.table.AddToTotals(b, 1)
 }
 
-// queueEndCheck queues a batch that may have ended, to be checked after the current command.
+// queueEndCheck queues a batch so that, after the current command, the state machine checks whether
+// the batch has ended.
 func (e *batchEditor) queueEndCheck(b *model.Batch) {
 	if b.State != job.BatchOpen && b.Unfinished() == 0 {
 		e.endCheckQueue = append(e.endCheckQueue, b.ID)
 	}
 }
 
-// countEndInParent updates the child counts of b's parent after b has ended. It does nothing if the
-// parent has been deleted.
+// countEndInParent records in the parent batch's counters that its child batch b has ended. It does
+// nothing if the parent has been deleted.
 //
-// The parameter "first" is false if b failed earlier and is now ending again because its failed
-// jobs were retried successfully. In that case, b is removed from the parent's count of failed
-// children.
+// A batch can end twice: it fails, and later succeeds after its failed jobs are retried. For the
+// second end, pass false as the last argument. The batch is then subtracted from the parent's count
+// of failed children.
 func (e *batchEditor) countEndInParent(b *model.Batch, first bool) error {
 	if b.Parent == 0 {
 		return nil

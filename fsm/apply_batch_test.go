@@ -348,8 +348,8 @@ func TestBatch_nested(t *testing.T) {
 		if got := h.batch(o).Batches; got != (model.NestedCounts{Succeeded: 1, Failed: 1}) {
 			t.Errorf("got child batch counts %+v, want 1 succeeded and 1 failed", got)
 		}
-		// The parent succeeds once the child batch's failed job has been retried successfully and
-		// the child's success callback has completed.
+		// Retry the child batch's failed job, and let it complete this time. The parent batch
+		// succeeds only after the child's success callback has also completed.
 		h.mustApply(&command.Retry{Job: second.Jobs[0]})
 		h.completeJob(second.Jobs[0])
 		h.wantBatch(o, job.BatchFailed, "on-failure", "on-complete")

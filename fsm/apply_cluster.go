@@ -49,10 +49,9 @@ func (a *entryApplier) requestVerification(*command.Verify) error {
 	return nil
 }
 
-// rebaseAfterRecovery advances RestoreIndex and the ID counter to this entry's log index. A
-// recovery can lose log entries that had already issued IDs and revisions, and advancing the
-// counters prevents the cluster from issuing those numbers again. backupToSnapshot does the same
-// for a restore.
+// rebaseAfterRecovery advances RestoreIndex and the ID counter to this entry's log index. This
+// keeps the cluster from reusing IDs and revisions that were issued by log entries lost in the
+// recovery. For a restore, backupToSnapshot does the same.
 func (a *entryApplier) rebaseAfterRecovery(formerClusterID string) {
 	a.lastIssuedID = max(a.lastIssuedID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
 	a.feedTrimmedIndex = a.index

@@ -41,11 +41,11 @@ func (a *entryApplier) checkUniqueConflict(s *model.Spec) error {
 // duplicateMatch describes the existing job that a submission duplicates.
 type duplicateMatch struct {
 	existingID job.ID // zero if there is no duplicate
-	// The outcome field specifies how to merge the submission into the existing job. If it is zero,
-	// the submission is not merged. Instead it becomes a new job that waits for the existing job.
+	// The outcome field specifies how to merge the submission into the existing job. Zero means
+	// that the two are not merged: the submission becomes a new job, which waits for the existing
+	// job.
 	//
-	// The existingJob field holds the existing job's row if that row must be updated, and is nil
-	// otherwise.
+	// The existingJob field holds the existing job's row. It is nil if the row needs no update.
 	outcome     job.DedupOutcome
 	existingJob *model.Job
 }
@@ -153,7 +153,7 @@ func (a *entryApplier) collectPayload(old *model.Job, payload job.JSON) bool {
 	n := len(got.Payloads)
 	full := !fits || old.Collect == nil || n >= old.Collect.Max
 	if full {
-		if a.makeReadyUnlessPaused(j); j.Paused != nil { // a paused job stays scheduled but must stop collecting
+		if a.makeReadyUnlessPaused(j); j.Paused != nil { // the job is full, so it must stop collecting payloads even if a pause keeps it scheduled
 			a.dedup.release(j)
 			j.MutableSpec().Payload, j.Collected = record.CollectedPayload(j.Collected), nil
 		}
@@ -162,7 +162,7 @@ func (a *entryApplier) collectPayload(old *model.Job, payload job.JSON) bool {
 	if fits {
 		e := a.events.emitJob(job.JobMerged, j)
 		e.Detail = fmt.Sprintf("collected %d payloads", n)
-		e.Row = nil // the row may be large, so do not include it in the event for every payload
+		e.Row = nil // omit the job's row, because it may be large and every collected payload emits an event
 	}
 	if j.State == job.Pending {
 		a.events.emitJob(job.JobReady, j)

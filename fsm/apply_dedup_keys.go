@@ -65,9 +65,9 @@ func (d dedupKeyStore) jobHoldingKey(namespace string, s *model.Spec) (job.ID, e
 	return row.JobOrRunID, nil
 }
 
-// jobBlockingRetry returns the ID of the job that prevents a retry of the finished unique job j, or
-// 0 if there is none. A job prevents the retry if it now holds j's deduplication key, because j
-// would be a duplicate of that job.
+// jobBlockingRetry checks whether the finished unique job j can be retried. If another job now
+// holds j's deduplication key, the retry would create a duplicate. jobBlockingRetry returns the ID
+// of that other job, or 0 if there is none.
 func (d dedupKeyStore) jobBlockingRetry(j *model.Job) (job.ID, error) {
 	if j.Unique == nil || j.Unique.Period > 0 || hasDedupKey(j) || !j.State.Terminal() {
 		return 0, nil

@@ -17,17 +17,18 @@ import (
 // dependencies in WaitingFor, and each dependency lists the waiting job in Relations.Dependents.
 // The log entry that finishes a job can therefore find and notify the job's dependents.
 
-// maxNotifyCostPerEntry caps the memory that one log entry uses to notify the dependents of
-// finished jobs. Each dependent costs 1, plus 1 for every bytesPerNotifyCost bytes of its size. If
-// the limit is reached, the leader proposes command.Release to notify the remaining dependents.
+// maxNotifyCostPerEntry limits how many dependents of finished jobs one log entry notifies, which
+// bounds the entry's memory use. A dependent costs 1, and a large dependent costs 1 more for every
+// bytesPerNotifyCost bytes. If the limit is reached, the leader proposes command.Release to notify
+// the remaining dependents.
 const (
 	maxNotifyCostPerEntry = 500
 	bytesPerNotifyCost    = 16 << 10
 )
 
-// maxUnlinkedBytes limits the total size of the rows that one log entry rewrites when waiting jobs
-// fail. Each of a job's dependencies lists the job as a dependent. When the job fails, those rows
-// are rewritten to remove it from the lists. The running total is kept in unlinkedDependencyBytes.
+// maxUnlinkedBytes limits how many bytes of dependency rows one log entry rewrites. If job A waits
+// for job B, then B's row lists A as a dependent. When A fails, B's row is rewritten to remove A.
+// The running total is kept in unlinkedDependencyBytes.
 //
 // The limit is deliberately higher than cost.MaxRelatedBytes, which caps the size of one request's
 // dependencies. Jobs that share the same dependencies can therefore all fail in one entry without
@@ -42,8 +43,9 @@ type pendingSideEffects struct {
 	notifyCostInEntry      int      // cost incurred by this entry so far; see maxNotifyCostPerEntry
 	notifyingDependencyID  job.ID   // the finished job whose dependents are being notified
 
-	// countedDependencyIDs holds the IDs of the dependencies whose rows this entry rewrites to
-	// unlink a failed dependent. unlinkedDependencyBytes is the total size of those rows.
+	// When a dependent job fails, this entry unlinks it from its dependencies, which rewrites their
+	// rows. countedDependencyIDs holds the IDs of those dependencies, and unlinkedDependencyBytes
+	// is the total size of their rows.
 	countedDependencyIDs    map[job.ID]bool
 	unlinkedDependencyBytes int
 	// dependencyCache holds the dependencies that this entry has loaded, and dependencyCacheBytes is their size.
@@ -51,9 +53,9 @@ type pendingSideEffects struct {
 	dependencyCacheBytes int
 }
 
-// pendingUnlink is a queued request to remove a job from the dependent lists of its dependencies,
-// because the job no longer waits for them. The dependency identified by skipDependencyID has
-// already been updated and is skipped.
+// pendingUnlink is a queued cleanup for a job that no longer waits for its dependencies. Each
+// dependency has a list of dependent jobs, and the job must be removed from those lists. The list
+// of skipDependencyID has already been updated.
 type pendingUnlink struct {
 	dependentID      job.ID
 	dependencies     []job.ID
@@ -112,7 +114,7 @@ func (a *entryApplier) drainRelationUpdates() (err error) {
 	return err
 }
 
-// unlinkDependent removes a job from the dependent lists of its dependencies.
+// unlinkDependent removes a job from the list of dependents of each job that it depended on.
 func (a *entryApplier) unlinkDependent(u pendingUnlink) error {
 	for _, id := range u.dependencies {
 		if id == u.skipDependencyID {
@@ -129,7 +131,7 @@ func (a *entryApplier) unlinkDependent(u pendingUnlink) error {
 		relations.Dependents, relations.DependentsAwaitingRetry = withoutID(relations.Dependents, u.dependentID), withoutID(relations.DependentsAwaitingRetry, u.dependentID)
 		a.storeRelations(old, relations)
 		if old.Unique != nil {
-			a.dedupReacquireQueue = append(a.dedupReacquireQueue, id) // the dependent may have taken over this job's deduplication key
+			a.dedupReacquireQueue = append(a.dedupReacquireQueue, id) // the dependent may have taken this job's deduplication key, so this job may need to reacquire it
 		}
 	}
 	return nil
@@ -142,8 +144,8 @@ func (a *entryApplier) storeRelations(old *model.Job, relations model.Relations)
 	a.tables.Jobs.Put(j.ID, j)
 }
 
-// reacquireDedupKey makes a unique job the holder of its deduplication key again, unless another
-// job holds the key.
+// reacquireDedupKey gives a unique job its deduplication key back. It does nothing if another job
+// now holds the key.
 func (a *entryApplier) reacquireDedupKey(id job.ID) error {
 	old, err := a.findJob(id)
 	if err != nil || old == nil || hasDedupKey(old) || !retainsDedupKey(old) {
@@ -158,9 +160,11 @@ func (a *entryApplier) reacquireDedupKey(id job.ID) error {
 	return nil
 }
 
-// notifyDependents updates the dependents of a finished job. It stops early if the log entry
-// reaches its budget (see maxNotifyCostPerEntry), and then emits an event. The leader responds to
-// the event by proposing command.Release, which notifies the remaining dependents.
+// notifyDependents updates the jobs that depend on a finished job.
+//
+// One log entry may do only a limited amount of this work (see maxNotifyCostPerEntry). If the limit
+// is reached, notifyDependents stops and emits an event. The leader then proposes command.Release
+// to notify the remaining dependents.
 func (a *entryApplier) notifyDependents(id job.ID) error {
 	done, err := a.findJob(id)
 	if err != nil || done == nil || !done.NotifyingDependents() {
@@ -193,9 +197,9 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 	return nil
 }
 
-// notifyDependent updates the job with the given ID after one of its dependencies, done, has
-// finished. It returns true if that dependency did not succeed and the job must wait for the
-// dependency to be retried.
+// notifyDependent updates the job with the given ID after one of its dependencies has finished. The
+// "done" argument is that dependency. notifyDependent returns true if the job must keep waiting,
+// because the dependency did not succeed and has to be retried first.
 func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool, err error) {
 	old, err := a.findJob(id)
 	if err != nil || old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
@@ -232,9 +236,10 @@ func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool, 
 	return waits, nil
 }
 
-// countUnlinkedBytes records the cost of removing the failed job j from the dependent lists of its
-// dependencies. It adds the size of each dependency's row to unlinkedDependencyBytes. A row is
-// counted at most once per log entry. The parameter "except" is the ID of a dependency to skip.
+// countUnlinkedBytes records the cost of unlinking the failed job j from its dependencies. Each
+// dependency's row lists j and must be rewritten, so the row's size is added to
+// unlinkedDependencyBytes. A row is counted at most once per log entry. The dependency with the ID
+// "except" is skipped.
 func (a *entryApplier) countUnlinkedBytes(j *model.Job, except job.ID) error {
 	for _, id := range j.WaitingFor {
 		if id == except || a.countedDependencyIDs[id] {
@@ -264,9 +269,9 @@ const (
 	dependencyFailed
 )
 
-// statusOfDependency returns how a dependency affects a job with spec s. The parameter "on" is the
-// dependency, or nil if the dependency has finished and been deleted. A deleted dependency can
-// never be retried, so it is treated as satisfied.
+// statusOfDependency reports whether a dependency is pending, satisfied or failed, for a dependent
+// job with spec s. The first argument is the job that it depends on, or nil if that job has
+// finished and been deleted. A deleted job can never be retried, so it counts as satisfied.
 func statusOfDependency(on *model.Job, s *model.Spec) dependencyStatus {
 	switch {
 	case on == nil || on.State == job.Completed:
@@ -297,8 +302,8 @@ func (a *entryApplier) failByDependency(j, on *model.Job) {
 // of the entry. The jobs of a batch may share more dependencies than fit in the row cache. Without
 // dependencyCache, those dependencies would be loaded again for every job in the batch.
 func (a *entryApplier) loadDependency(id job.ID) (*model.Job, error) {
-	// A row in dependencyCache becomes outdated if this entry changes or deletes the job. The row
-	// cache always holds such changes, so check the row cache first.
+	// Check the row cache before dependencyCache. If this log entry has changed or deleted the job,
+	// only the row cache reflects that change.
 	if j, ok := a.tables.Jobs.Peek(id); ok {
 		return j, nil
 	}
@@ -336,10 +341,10 @@ func (a *entryApplier) pendingDependencies(s *model.Spec, on []job.ID) (waits []
 	return waits, failed, nil
 }
 
-// linkDependencies makes j wait for the listed jobs. j must not have been stored yet.
+// linkDependencies makes j wait for the listed jobs. Call it before j is stored.
 //
-// The parameter "again" is true if j is being retried. During a retry, a failed dependency does not
-// make j fail. Instead j waits, because the dependency may be retried too.
+// The last argument is true if j is being retried. In that case, j does not fail because of a
+// failed dependency. It waits instead, because the dependency may be retried too.
 func (a *entryApplier) linkDependencies(j *model.Job, on []job.ID, again bool) error {
 	waits, failed, err := a.pendingDependencies(j.Spec, on)
 	if err != nil {
@@ -405,9 +410,11 @@ func (a *entryApplier) startDebounceOrCollect(j *model.Job) {
 	}
 }
 
-// checkDependencies rejects a submission if one of its dependencies is unknown or has too many
-// dependents. itemIndex is the submission's position in its request. A submission may depend on
-// other items of the same request, but only on items before itemIndex.
+// checkDependencies rejects a submission that depends on an unknown job, or on a job that has too
+// many dependents.
+//
+// A submission may also depend on earlier items of the same request. itemIndex is the submission's
+// own position in that request.
 func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error {
 	d := c.Spec.DependsOn
 	if d == nil {

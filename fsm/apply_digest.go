@@ -12,7 +12,8 @@ type Digest struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
 	Sum   uint64 `json:"sum"`
-	// Origin is the TermSpan.Origin of Term. Digests with different origins come from different logs.
+	// Origin is a hash of the first command in Term; see TermSpan.Origin. Digests with different
+	// origins come from different logs.
 	Origin uint64 `json:"origin"`
 }
 
@@ -50,9 +51,8 @@ func (a *entryApplier) extendDigest(e *Entry, results []command.Result) {
 // digestSum is a non-cryptographic hash of a sequence of integers.
 type digestSum uint64
 
-// mix adds x to the hash. For a given x, different values of s always give different results. Once
-// the checksums of two nodes differ, adding the same values can therefore never hide the
-// difference.
+// mix adds x to the hash. Adding the same x to two different hashes gives two different results. So
+// once the checksums of two nodes differ, they stay different as the nodes add the same values.
 func (s digestSum) mix(x uint64) digestSum {
 	s = ((s ^ digestSum(x)) + 1) * 0x9e3779b97f4a7c15
 	return s ^ s>>32

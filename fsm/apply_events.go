@@ -124,9 +124,9 @@ func (a *entryApplier) emitCustomEvent(c *command.EmitEvent, r *command.Result) 
 	return nil
 }
 
-// emitStepEvents adds the events of a run's "emit" steps to the feed. A loop iteration may execute
-// as a child run. Its events carry the ID of the enclosing workflow run instead of the child's ID.
-// This is the same ID that run.id returns in expressions.
+// emitStepEvents adds the events of a run's "emit" steps to the feed. If r is a child run that
+// executes a loop iteration, the events carry the ID of the enclosing workflow run instead of r's
+// ID. This matches the value of run.id in expressions.
 func (a *entryApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) error {
 	for len(events) > 0 && r.LoopStep != "" && r.Parent != nil {
 		parent, err := a.findRun(r.Parent.Run)

@@ -204,7 +204,7 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		a.storeJob(old, j)
 		a.events.emitJob(job.JobRedriven, j)
 		r.AffectedCount++
-		if err := a.drainRelationUpdates(); err != nil { // let j reacquire its unique key now, so that a duplicate later in c.Jobs is skipped
+		if err := a.drainRelationUpdates(); err != nil { // give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped
 			return err
 		}
 	}
@@ -214,7 +214,7 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 // deleteJobs deletes finished jobs, along with their logs and their idempotency and deduplication
 // keys.
 func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
-	r.Jobs = c.Jobs // returned again if the request is replayed
+	r.Jobs = c.Jobs // record the IDs, so that a retry of the request gets them too
 	for _, id := range c.Jobs {
 		old, err := a.findJob(id)
 		if err != nil {
@@ -224,7 +224,7 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 			continue
 		}
 		if old.HasDependents() {
-			continue // a dependent still needs this job: it has not been notified yet, or it is waiting for a retry
+			continue // keep the job, because a job that depends on it has not been notified yet or is waiting for it to be retried
 		}
 		for i := range old.Attempts {
 			if err := a.attemptLogs.delete(id, &old.Attempts[i]); err != nil {

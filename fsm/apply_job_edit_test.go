@@ -77,8 +77,8 @@ func TestSetJob(t *testing.T) {
 		h.mustReject(&command.Dispatch{Job: id, Assign: testAssignment()}, "job_moved")
 		h.mustReject(&command.Dispatch{Job: id, Assign: testAssignment(), ExpectedQueue: "other"}, "job_moved")
 		h.mustApply(&command.Dispatch{Job: id, Assign: testAssignment(), ExpectedQueue: "mail"})
-		// The job has now been dispatched from its new queue, so later dispatches succeed without
-		// ExpectedQueue.
+		// ExpectedQueue is required only for the first dispatch after the move. Later dispatches
+		// succeed without it.
 		h.finishAttempt(id, job.OutcomeRevoked, job.Pending, nil)
 		h.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 	})

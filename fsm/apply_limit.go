@@ -13,10 +13,11 @@ import (
 // declared limit stays in memory, and resolving a new key scans them all.
 const maxDeclaredLimits = 10_000
 
-// chargeRate records that a job with a rate limit has started, by advancing the time at which the
-// next job with the same key may start. It does nothing if the schema is older than
-// schema.VersionTypesBatchesLimits, because the cluster may then include nodes that ignore rate
-// charges.
+// chargeRate records the start of a rate-limited job. It advances the earliest start time of the
+// next job with the same key.
+//
+// It does nothing before schema.VersionTypesBatchesLimits. With an older schema, some nodes may
+// ignore rate charges.
 func (a *entryApplier) chargeRate(m command.RateCharge) {
 	if a.schemaVersion < schema.VersionTypesBatchesLimits {
 		return

@@ -42,9 +42,11 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error 
 	return nil
 }
 
-// requireLogAttempt returns the job and attempt that wrote the log lines in c. It returns a
-// rejection if the attempt is not active, with one exception. If c.Agent identifies the agent that
-// ran the attempt, lines are accepted for lateLogGraceMillis after the attempt has finished.
+// requireLogAttempt returns the job and attempt that wrote the log lines in c. It normally returns
+// a rejection if the attempt is no longer active.
+//
+// Late lines are accepted for lateLogGraceMillis after the attempt finishes, provided that c.Agent
+// names the agent that ran the attempt.
 func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, *job.Attempt, error) {
 	if c.Agent == "" {
 		j, err := a.requireAttempt(c.Job, c.Fence)

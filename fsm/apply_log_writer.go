@@ -48,8 +48,8 @@ func (l attemptLogStore) delete(id job.ID, a *job.Attempt) error {
 	return nil
 }
 
-// markMissingTail appends a warning to the latest attempt's log if the final lines were not
-// received. The parameter "last" is the sequence number of the final line that the attempt wrote.
+// markMissingTail appends a warning to the latest attempt's log if the log's final lines never
+// arrived. The caller passes the sequence number of the last line that the attempt wrote.
 //
 // markMissingTail modifies j and j.Attempts. Both must be copies that have not been stored yet.
 func (l attemptLogStore) markMissingTail(j *model.Job, last int64, now job.Time) error {
@@ -107,7 +107,7 @@ func (w *logWriter) addLine(line job.LogLine) error {
 	if missing < 0 || missing > line.DroppedLines {
 		return nil
 	}
-	if missing < line.DroppedLines { // the sender's count includes lines that are already stored, so reduce it to the actual gap
+	if missing < line.DroppedLines { // some lines that the sender reports as dropped are already stored, so count only those that are really missing
 		line.DroppedBytes = int64(float64(line.DroppedBytes) * float64(missing) / float64(line.DroppedLines))
 		line.DroppedLines = missing
 	}

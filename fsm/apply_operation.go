@@ -81,7 +81,7 @@ func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result
 		if err := a.applyOperationToJob(o, id); err != nil {
 			return err
 		}
-		if err := a.drainRelationUpdates(); err != nil { // update related jobs first, because the next job in c.Jobs may duplicate this job or depend on it
+		if err := a.drainRelationUpdates(); err != nil { // apply this job's effects on related jobs now, because the next job in c.Jobs may be its duplicate or its dependent
 			return err
 		}
 	}
@@ -102,7 +102,7 @@ func (a *entryApplier) applyOperationToJob(o *model.Operation, id job.ID) error 
 	case job.BulkCancel:
 		before := len(a.events.events)
 		err = a.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason)}, &r)
-		r.AffectedCount = len(a.events.events) - before // cancelJob emits no event if cancellation was already requested
+		r.AffectedCount = len(a.events.events) - before // count the job only if cancelJob emitted an event; it emits none for a repeated cancellation
 	case job.BulkRetry:
 		err = a.retryJob(&command.Retry{Job: id}, &r)
 	case job.BulkRedrive:

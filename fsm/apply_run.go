@@ -24,12 +24,14 @@ import (
 // started step produces only one result.
 const maxInboxMessages = 1000
 
-// A large step output is spilled, which means that it is stored in a separate row instead of in the
-// run's inbox (see model.SpilledPayloadItemRef). The fuller the inbox, the lower the size
-// threshold:
-//   - An output larger than maxInboxOutputBytes is spilled even if the inbox is empty.
-//   - From minInboxLengthToSpill messages on, the threshold is maxInlineOutputBytes.
-//   - From backlogInboxLength messages on, the threshold is maxBacklogOutputBytes.
+// A large step output is "spilled": it is stored in a separate row instead of in the run's inbox
+// (see model.SpilledPayloadItemRef). The more messages the inbox holds, the smaller the outputs
+// that are spilled:
+//
+//	messages in the inbox             spill outputs larger than
+//	any number                        maxInboxOutputBytes
+//	at least minInboxLengthToSpill    maxInlineOutputBytes
+//	at least backlogInboxLength       maxBacklogOutputBytes
 const (
 	maxInboxOutputBytes   = 256 << 10
 	minInboxLengthToSpill = 8
@@ -42,10 +44,11 @@ func shouldSpillOutput(output, messages int) bool {
 	return output > maxInboxOutputBytes || output > maxInlineOutputBytes && messages >= minInboxLengthToSpill || output > maxBacklogOutputBytes && messages >= backlogInboxLength
 }
 
-// minInboxLengthToShorten is the inbox length at which new step results start to be truncated.
-// Without truncation, an inbox could grow very large. A workflow run can have thousands of steps
-// and loop items in flight. Each result can carry 4 KiB of error text, plus a 4 KiB summary of the
-// job's durable steps.
+// minInboxLengthToShorten keeps the inbox of a workflow run from growing too large. Once the inbox
+// holds this many messages, new step results are truncated.
+//
+// A run can have thousands of steps and loop items in flight. Each result can carry 4 KiB of error
+// text, plus a 4 KiB summary of the job's durable steps.
 const minInboxLengthToShorten = 256
 
 // ErrNoRun returns the error for a run that does not exist.
@@ -193,8 +196,8 @@ func (a *entryApplier) reopensRunWithoutWorkflow(r *model.Run, c *command.Advanc
 	return r.State.Ended() && !c.Transition.Status.State.Ended() && a.workflowOf(r) == nil
 }
 
-// checkParentNotPaused returns a rejection if the parent of r is paused. The rejection names the
-// ancestor at which the pause originates.
+// checkParentNotPaused returns a rejection if the parent of the run r is paused. If the parent's
+// own ancestors are paused too, the rejection names the topmost run in that chain of paused runs.
 func (a *entryApplier) checkParentNotPaused(r *model.Run) error {
 	origin := r
 	for origin.Parent != nil {
@@ -420,7 +423,8 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	return a.notifyParentRun(next)
 }
 
-// copyOutputsFromInbox copies the payloads that c.OutputRefs refers to into c.Transition.
+// copyOutputsFromInbox fills in step and item outputs in c.Transition. Each entry of c.OutputRefs
+// names an output and the inbox message whose payload becomes that output.
 func (a *entryApplier) copyOutputsFromInbox(run *model.Run, c *command.AdvanceRun) error {
 	for _, ref := range c.OutputRefs {
 		var output *job.JSON
@@ -570,6 +574,6 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 		a.events.emitRun(job.RunDeleted, run, "")
 		r.AffectedCount++
 	}
-	r.Jobs = c.Runs // returned again if the request is replayed
+	r.Jobs = c.Runs // record the IDs, so that a retry of the request gets them too
 	return nil
 }

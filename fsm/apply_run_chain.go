@@ -54,7 +54,7 @@ const cycleAdvice = "check for a cycle of steps and triggers; if the repetition 
 // It returns an error if the new run would exceed one of the chain's limits.
 func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunChain, *job.Error) {
 	if c.startsNewChain(spec, now) {
-		c.totals.RecursiveRuns++ // makes startsNewChain false from now on, so only one run can start a new chain
+		c.totals.RecursiveRuns++ // after this increment, startsNewChain returns false, so no second run can start a new chain
 		return c.causingRun.Chain, nil
 	}
 	exceeds := func(limit int, description string) *job.Error {
@@ -75,7 +75,7 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 		return nil, exceeds(job.MaxChainOpenSteps, "steps in unfinished runs; lower the `limit` field of the workflow's loops, or use fewer steps in the loops")
 	}
 	c.totals.Runs++
-	c.totals.OpenRuns++ // affects only later calls to admit; storeRun updates the stored count in the root's row
+	c.totals.OpenRuns++ // this in-memory count is only for later calls to admit; storeRun updates the count in the root run's row
 	c.totals.OpenSteps += spec.StepCount
 	if recursive {
 		c.totals.RecursiveRuns++
@@ -98,16 +98,17 @@ func (c *runChainLimiter) startsNewChain(spec *model.RunSpec, now job.Time) bool
 // does not wait for it to finish.
 const causeKindDetachedRun = "run"
 
-// saveChainTotals writes the totals counted by c.admit to the row of the chain's root run. It does
-// nothing if c is nil.
+// saveChainTotals stores the chain's run counts, which c.admit has updated, in the row of the
+// chain's root run. It does nothing if c is nil.
 func (a *entryApplier) saveChainTotals(c *runChainLimiter) {
 	if c != nil {
 		a.updateChainTotals(c.childPosition.Root, func(t *model.ChainTotals) { t.Runs, t.RecursiveRuns = c.totals.Runs, c.totals.RecursiveRuns })
 	}
 }
 
-// countInChain updates the totals of a run's chain when the run changes from old to next. old is nil
-// for a new run, which admit has already added to Runs. next is nil for a deleted run.
+// countInChain updates the ChainTotals of a run's chain, given the run's previous and new versions.
+// The previous version is nil for a new run, and the new version is nil for a deleted run. It does
+// not increment ChainTotals.Runs for a new run, because the admit method has already done so.
 func (a *entryApplier) countInChain(old, next *model.Run) {
 	if next == nil && old.Chain != nil && old.Chain.Root != 0 {
 		a.updateChainTotals(old.Chain.Root, func(t *model.ChainTotals) { t.Runs-- })
@@ -142,11 +143,11 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*model.ChainTo
 	a.tables.Runs.Put(root, next)
 }
 
-// admitRunToChain adds the workflow run that c starts to the chain of the run that triggered it. It
-// returns the new run's position in the chain, or a rejection if the chain has reached a limit.
+// admitRunToChain adds a new workflow run to the chain of the run that triggered it. It returns the
+// new run's position in the chain, or a rejection if the chain has reached a limit.
 //
-// If there is no triggering run, there is no chain to join, and the result is nil. However, if
-// c.AfterTriggerError is set, the result is an otherwise empty RunChain that carries this flag.
+// If there is no triggering run, the result is normally nil. The exception is a command with
+// AfterTriggerError set. The result is then a RunChain in which only that flag is set.
 func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChain, err error) {
 	var origin *model.Run
 	if c.TriggeringRunID != 0 {
@@ -233,9 +234,8 @@ func appendStartFailure(ended []model.RunMessage, spec *model.RunSpec, kind, mes
 	if spec.Parent != nil {
 		ref = *spec.Parent
 	} else {
-		// This step does not wait for the workflow run that it starts. The leader therefore assumed
-		// success and already added a "completed" result for the step. Remove that result, because
-		// the start has failed.
+		// The step does not wait for the child run, so the leader has already added a "completed"
+		// result for the step. Remove that result, because the child run failed to start.
 		ended = slices.DeleteFunc(ended, func(m model.RunMessage) bool { return m.Step == ref.Step })
 	}
 	return append(ended, model.RunMessage{

@@ -85,9 +85,9 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 	return nil
 }
 
-// recordSupersededTicks records the ticks that were overdue when a schedule's timing changed, and
-// that will now never fire. Ticks can be overdue because the schedule was paused or the cluster had
-// no leader, for example.
+// recordSupersededTicks is called when a schedule's timing changes. It records the overdue ticks of
+// the old timing, which will now never fire. Ticks can be overdue because the schedule was paused
+// or the cluster had no leader, for example.
 //
 // The recorded count is only a lower bound. An exact count would require evaluating the old cron
 // expressions.
@@ -169,10 +169,12 @@ func (a *entryApplier) trackScheduleOpenJob(old, next *model.Job) {
 	a.updateScheduleOpenJobs(next.ScheduleKey(), next.ID, next.State.Terminal())
 }
 
-// updateScheduleOpenJobs updates a schedule's record of its unfinished jobs and workflow runs. The
-// parameter "ended" is true if the job or run with the given ID has finished, and false if it has
-// been reopened by a retry. When the last one finishes, the schedule's queued tick, if any, becomes
-// ready to fire.
+// updateScheduleOpenJobs updates a schedule's record of its unfinished jobs and workflow runs. Pass
+// true as the last argument if the given job or run has finished, and false if a retry has reopened
+// it.
+//
+// If the schedule has a queued tick, that tick becomes ready to fire when no unfinished job or run
+// remains.
 func (a *entryApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended bool) {
 	row, _ := a.tables.Schedules.Peek(key)
 	if row == nil || id < row.ID {

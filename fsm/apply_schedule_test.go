@@ -431,8 +431,8 @@ func TestScheduleChangedToWorkflowCreatesNoJob(t *testing.T) {
 	}
 }
 
-// A workflow can be deleted after the leader proposes a tick but before the tick fires, especially
-// if the tick is queued.
+// A tick must be skipped if its workflow was deleted after the leader proposed the tick. This is
+// most likely for a queued tick, which fires later.
 func TestScheduleDoesNotStartDeletedWorkflow(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)

@@ -38,10 +38,11 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	return nil
 }
 
-// resetLongestLease lowers LongestLease to the current lease setting. After an operator shortens
-// that setting, agents may still hold leases of the old length for a while. The leader proposes
-// NarrowLease when none of those leases remain. The command is ignored if the settings have changed
-// again since the proposal.
+// resetLongestLease applies a NarrowLease command, which lowers LongestLease to the current lease
+// setting. It ignores the command if the settings have changed since the command was proposed.
+//
+// After an operator shortens the lease setting, agents may still hold longer leases for a while.
+// The leader proposes NarrowLease once none of those leases remain.
 func (a *entryApplier) resetLongestLease(c *command.NarrowLease) error {
 	old := a.tables.SettingsRow()
 	if old.Rev != c.SettingsRev || a.activeSettings.LongestLease == a.activeSettings.Lease {

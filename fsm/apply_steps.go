@@ -61,9 +61,9 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error 
 	return nil
 }
 
-// consumeSignal checks whether j is waiting for a signal that has already arrived. If so, it
-// completes the waiting step. It modifies j and j.Steps, so both must be copies that have not been
-// stored yet.
+// consumeSignal completes the step that j is waiting on, if that step waits for a signal that has
+// already arrived. It modifies j and j.Steps in place, so the caller must pass copies that have not
+// been stored yet.
 func (a *entryApplier) consumeSignal(j *model.Job) {
 	if !j.Steps.Waiting() || j.Steps.Wait.Signal == "" {
 		return

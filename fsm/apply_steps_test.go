@@ -47,7 +47,7 @@ func TestDurableSteps(t *testing.T) {
 	h.mustApply(&command.SignalJob{Job: id, Name: "stop", Payload: job.JSON(`null`)})
 	again()
 
-	// A sleep step completes when the job is dispatched.
+	// A sleep step is recorded as completed when its job is dispatched again after the sleep.
 	suspend(job.StepWait{Step: "sleep", Until: h.now + 5})
 	h.now += 5
 	again()

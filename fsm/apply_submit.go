@@ -127,10 +127,11 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 	return nil
 }
 
-// checkDedupKeyWithinRequest detects duplicates among the items of one request. The dedupIndexes
-// map holds the index of the first item with each deduplication key. The function adds the key of
-// item i and returns the updated map. It returns a rejection if item i repeats an earlier key and
-// uses job.ConflictReject.
+// checkDedupKeyWithinRequest checks whether item i of a request repeats the deduplication key of an
+// earlier item. If so, and item i uses job.ConflictReject, it returns a rejection.
+//
+// dedupIndexes maps each key seen so far to the first item that used the key. The function adds a
+// new key to this map and returns the map.
 func checkDedupKeyWithinRequest(dedupIndexes map[string]int, i int, s *model.Spec) (map[string]int, error) {
 	dedupKey := record.DedupKey(s)
 	if dedupKey == "" {

@@ -198,8 +198,8 @@ func TestDelayUsesLeaderClockWhenLogTimeIsAhead(t *testing.T) {
 	if j := h.job(h.mustApply(delayed).Job); j.State != job.Scheduled || j.RunAt != h.now+hour || j.ReadyAt != j.RunAt || j.ExpiresAt != h.now+2*hour {
 		t.Errorf("got state %s, run time %+d ms, expiry %+d ms; want scheduled in 1 hour and expiring in 2", j.State, j.RunAt-right, j.ExpiresAt-right)
 	}
-	// A resumed schedule continues immediately. It does not wait for the leader's clock to catch up
-	// with the later timestamp in the log.
+	// The log already contains a timestamp in the future. A resumed schedule must continue from the
+	// leader's current time instead of waiting until that timestamp.
 	h.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
 	h.mustApply(&command.PauseSchedule{Name: "s"})
 	if s := h.scheduleRow("s"); s.LastResumedAt > right+hour {

@@ -114,9 +114,9 @@ func (a *entryApplier) queueTick(s *model.Schedule, planned job.Time) {
 	}
 }
 
-// fireQueuedTicks fires the queued tick of each schedule that has no unfinished jobs left after the
-// current command. Firing does not need a separate command from the leader. By queuing the tick,
-// the leader already decided that it should fire.
+// fireQueuedTicks runs at the end of a command. It fires the queued tick of each schedule whose
+// jobs have now all finished. No separate command is needed, because the leader decided that the
+// tick should fire when it queued the tick.
 func (a *entryApplier) fireQueuedTicks() error {
 	for _, key := range a.schedulesReadyToFire {
 		old, _ := a.tables.Schedules.Peek(key)
@@ -144,9 +144,9 @@ func (a *entryApplier) fireQueuedTicks() error {
 	return nil
 }
 
-// matchesScheduleTarget reports whether a tick would start what the schedule's current definition
-// specifies. A nil run means that the tick would create a job, which matches only a schedule that
-// creates jobs. A non-nil run matches only a schedule that starts the same workflow.
+// matchesScheduleTarget reports whether a tick still agrees with its schedule about what to start.
+// If run is nil, the tick creates a job, so the schedule must also create jobs. Otherwise, the tick
+// and the schedule must name the same workflow.
 func matchesScheduleTarget(s *model.Schedule, run *model.RunSpec) bool {
 	if run == nil {
 		return s.Workflow == ""

@@ -69,7 +69,7 @@ func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model
 	if !same {
 		*side = job.TwinState{Version: a.index, State: state, UpdatedAt: a.now, UpdatedBy: a.actor}
 	}
-	if c.SeenDesiredVersion != 0 && c.SeenDesiredVersion <= a.index { // versions are log indexes, so a version above the current index is invalid and is ignored
+	if c.SeenDesiredVersion != 0 && c.SeenDesiredVersion <= a.index { // ignore a version from the future; a valid version is the index of an applied log entry
 		same = same && next.ObservedVersion == c.SeenDesiredVersion && next.Error == c.Error
 		next.ObservedVersion, next.Error = c.SeenDesiredVersion, c.Error
 	}

@@ -83,8 +83,9 @@ func (a *entryApplier) countWorkflows() (n int) {
 	return n
 }
 
-// deleteWorkflow deletes a workflow and all its versions. It is rejected while the workflow has
-// unfinished runs, or while another run may need it for a rollback.
+// deleteWorkflow deletes a workflow and all its versions. It rejects the command if the workflow
+// has unfinished runs. It also rejects the command if the workflow ran as a child, and the parent
+// run may still need the definition for a rollback.
 func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	cond := c.Precondition
 	cond.MustExist = true
@@ -108,10 +109,10 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	return nil
 }
 
-// retainWorkflowForRollback prevents the workflow of the finished child run r from being deleted
-// while a rollback may still need it. If r has uncompensated work, the workflow is added to
-// RetainedWorkflows in r's top-level ancestor. Loop iterations are skipped, because they use the
-// same workflow as their parent.
+// retainWorkflowForRollback keeps a workflow from being deleted while a rollback may still need it.
+// r is a child run that has finished. If r has uncompensated work, its workflow is added to the
+// RetainedWorkflows of the top-level run. Loop iterations are skipped, because they use their
+// parent's workflow.
 func (a *entryApplier) retainWorkflowForRollback(r *model.Run) (err error) {
 	if r.Parent == nil || r.LoopStep != "" || !r.Flags.Has(model.HasUncompensatedWork) {
 		return nil
@@ -131,9 +132,10 @@ func (a *entryApplier) retainWorkflowForRollback(r *model.Run) (err error) {
 	return nil
 }
 
-// countRetainingRun keeps each workflow's RetainingRunCount up to date when a run changes from old
-// to next. The count is the number of runs that prevent the workflow from being deleted (see
-// Run.UndeletableWorkflows). For a new run, old is nil. For a deleted run, next is nil.
+// countRetainingRun updates the RetainingRunCount of workflows after a run has changed. That field
+// counts the runs that prevent a workflow from being deleted (see Run.UndeletableWorkflows). The
+// arguments are the run before and after the change. The first is nil for a new run, and the second
+// is nil for a deleted run.
 func (a *entryApplier) countRetainingRun(old, next *model.Run) {
 	before, after := old.UndeletableWorkflows(), next.UndeletableWorkflows()
 	unchanged := min(len(before), len(after)) // the list is append-only, so the shorter slice is a prefix of the longer one

@@ -28,7 +28,7 @@ func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {
 	want(false, set("c", "1", 1))
 	want(false, set("a", "2", half+1))
 
-	h.mustApply(set("d", "1", 3*half)) // exceed the trigger memory limit, as if a leader with a higher limit had accepted the workflow
+	h.mustApply(set("d", "1", 3*half)) // apply a workflow that exceeds the trigger memory limit, as if a leader with a higher limit had accepted it
 	want(true, set("c", "1", 0))
 	want(true, set("a", "2", half))
 	h.mustApply(&command.DeleteWorkflow{Name: "d"})

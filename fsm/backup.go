@@ -109,7 +109,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 // how long an agent could keep running its current jobs after losing its connection.
 func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration, err error) {
 	lease := m.Settings().EffectiveSettings().LongestLease
-	m.liveStore.Tables.Jobs.Each(func(_ job.ID, j *model.Job) { // recent dispatches may not have been flushed to SQLite
+	m.liveStore.Tables.Jobs.Each(func(_ job.ID, j *model.Job) { // check the jobs in memory too, because SQLite may not have the latest dispatches yet
 		if j.State.Active() {
 			longest = max(longest, j.Lease, lease)
 		}

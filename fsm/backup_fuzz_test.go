@@ -179,7 +179,8 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 				mutations = append(mutations, m.mutateRandomRow())
 			}
 		})
-		// Recover from panics, because a crash would not show which mutations caused it.
+		// The subtest recovers from panics so that it can log the mutations that caused them. A
+		// crash would lose that information.
 		ok := t.Run(fmt.Sprint(i), func(t *testing.T) {
 			defer func() {
 				if r := recover(); r != nil {

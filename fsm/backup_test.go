@@ -268,8 +268,8 @@ func TestBackupRejectsBadInput(t *testing.T) {
 	})
 }
 
-// editBackupFile calls the change function to modify a backup, then rewrites the backup's checksum
-// trailer.
+// editBackupFile lets a test modify a backup without invalidating its checksum. It removes the
+// checksum trailer, calls change(), and appends a new trailer.
 func editBackupFile(t *testing.T, path string, change func()) {
 	t.Helper()
 	info, err := os.Stat(path)
@@ -449,7 +449,7 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 }
 
 // TestRestoreWaitsForActiveLeases restores a backup while an agent is running a job that is not in
-// the backup. Dispatching must then be held back for the length of that job's lease.
+// the backup. It checks that the restore suspends dispatching for the length of that job's lease.
 func TestRestoreWaitsForActiveLeases(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)

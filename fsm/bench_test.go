@@ -310,7 +310,7 @@ func BenchmarkVerify(b *testing.B) {
 	for index := uint64(1 << 40); b.Loop(); index++ {
 		b.StopTimer()
 		t.start()
-		if err := m.startVerification(index); err != nil { // Apply would wait for this call, but not for WaitForStateHash below
+		if err := m.startVerification(index); err != nil { // in production, this call blocks Apply, but WaitForStateHash below does not
 			b.Fatal(err)
 		}
 		if _, err := m.WaitForStateHash(b.Context(), index); err != nil {

@@ -18,12 +18,13 @@ import (
 const (
 	// counterBaseEpochMillis is 2026-01-01 UTC in Unix milliseconds.
 	counterBaseEpochMillis = 1_767_225_600_000
-	// counterBasePerMilli is the amount by which the base grows per millisecond. It exceeds the
-	// average rate at which a cluster can issue IDs or log indexes, so the base stays ahead of
-	// them.
+	// counterBasePerMilli is how much the counter base grows per millisecond of clock time. On
+	// average, a cluster cannot issue IDs or log indexes this fast. The base therefore stays higher
+	// than the numbers already issued.
 	counterBasePerMilli = 250
-	// minCounterBaseJump is the minimum amount by which the base exceeds the highest known ID or
-	// log index when the clock is wrong. It equals 19 hours of growth at counterBasePerMilli.
+	// minCounterBaseJump applies if the clock is wrong and cannot determine the counter base. The
+	// base is then at least this much higher than every known ID and log index. At the rate of
+	// counterBasePerMilli, the jump corresponds to 19 hours.
 	minCounterBaseJump = 1 << 34
 	// maxClockCounterBase is the highest base that may be derived from the clock. A correct clock
 	// reaches this value in 2052. A clock that shows a later time is treated as wrong. Otherwise, a
@@ -48,8 +49,8 @@ func NextCounterBase(known uint64, now time.Time) (uint64, error) {
 	if ticks > max(known, minCounterBaseJump) && ticks <= maxClockCounterBase {
 		return ticks, nil
 	}
-	// The clock is wrong, so compute the base from the highest known number instead. The last term
-	// keeps two restores of the same backup from getting the same base. It varies between restores
-	// because even a wrong clock advances.
+	// The clock is wrong, so compute the base from the highest known number instead. Add
+	// ticks%minCounterBaseJump so that two restores of the same backup get different bases. This
+	// works because even a wrong clock advances.
 	return known + minCounterBaseJump + ticks%minCounterBaseJump, nil
 }

@@ -52,8 +52,8 @@ func TestShrinkReturnsFreePages(t *testing.T) {
 	h.verifyAndHash()
 }
 
-// createBatchesWithLargeCallbacks creates n batches. Each batch has a single job, which depends on
-// the job whose ID is passed as "gate".
+// createBatchesWithLargeCallbacks creates n batches, each with one job and a 512 KiB callback
+// payload. Each job depends on the gate job. It returns the IDs of the new jobs.
 func (ha *harness) createBatchesWithLargeCallbacks(n int, gate job.ID) (jobs []job.ID) {
 	large := callbackTemplate("large")
 	large.PayloadBytes = make([]byte, 512<<10)

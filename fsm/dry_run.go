@@ -12,9 +12,9 @@ import (
 
 // DryRunResult describes the effect that a submission would have if it were applied.
 type DryRunResult struct {
-	// ExistingJob is set if the submission matches an existing job and would return that job
-	// instead of creating a new one. In that case, DedupOutcome describes how the submission would
-	// be merged into the job. DedupOutcome is zero for a match by idempotency key.
+	// ExistingJob is the ID of the existing job that the submission would return instead of
+	// creating a new job, or zero. DedupOutcome describes how the submission would be merged into
+	// that job. DedupOutcome is zero if the job matched by idempotency key.
 	ExistingJob  job.ID
 	DedupOutcome job.DedupOutcome
 	// Job is the job that would be created, without an ID. It is nil if ExistingJob is set.

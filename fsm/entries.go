@@ -74,9 +74,9 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 // applyLocked applies the items while holding ApplyMu, so that a flush never sees a partly applied
 // entry.
 //
-// It returns the number of unflushed jobs as dirtyJobs, from which wakeFlusher decides whether a
-// flush is urgent. A few large rows can also make a flush urgent. If the unflushed data exceeds
-// half of MaxDirtyBytes, applyLocked therefore returns MaxDirtyJobs in place of the real number.
+// The dirtyJobs result is normally the number of unflushed jobs. wakeFlusher uses it to decide
+// whether a flush is urgent. If the unflushed data exceeds half of MaxDirtyBytes, dirtyJobs is
+// MaxDirtyJobs instead, so that a few large rows also make a flush urgent.
 func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (_ []command.Result, events *feed.Entry, dirtyJobs int, _ error) {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()

@@ -88,7 +88,7 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
 	const size, sharing = 1_000_000, 3
-	const perEntry = maxUnlinkedBytes / size // this many large dependencies fit in one log entry's memory limit
+	const perEntry = maxUnlinkedBytes / size // the number of large dependencies that fit within one log entry's memory limit
 	root := h.mustApply(submitCommand(nil)).Job
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	for range perEntry + 1 {

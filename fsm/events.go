@@ -18,17 +18,17 @@ func (m *Machine) JobEvents(ctx context.Context, id job.ID) ([]model.Event, erro
 	return m.feed.JobEvents(ctx, j)
 }
 
-// maxFeedGrowthForTriggers limits how far the feed may grow beyond its configured size. Trimming
-// normally spares events that workflow triggers or wait steps have not processed yet. Once the feed
-// is this many times its configured size, those events are trimmed too.
+// maxFeedGrowthForTriggers is how many times its configured size the event feed may reach while it
+// keeps unprocessed events. Trimming normally keeps the events that workflow triggers or wait steps
+// have not processed yet. At this size, it deletes those events too.
 const maxFeedGrowthForTriggers = 4
 
 // FeedTrimIndex reports whether the stored event feed needs trimming. If so, the leader should
 // delete the events up to the returned log index.
 //
-// Workflow triggers and wait steps both read the feed. waitCursor is the last log index that the
-// wait steps have processed. Unprocessed events are kept until the feed reaches
-// maxFeedGrowthForTriggers times its size limit.
+// Events are normally kept until both workflow triggers and wait steps have processed them.
+// waitCursor is the last log index that the wait steps have processed. If the feed grows to
+// maxFeedGrowthForTriggers times its size limit, unprocessed events are trimmed too.
 func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 	trimPoint := func(limit int64) uint64 {
 		index, err := m.feed.TrimIndexForSize(limit)

@@ -82,7 +82,7 @@ func TestFeed(t *testing.T) {
 		h := newHarness(t, Config{})
 		fill(h, 30)
 		h.reopen()
-		fill(h, 30) // the reopen emptied the ring buffer, so it holds only these later events
+		fill(h, 30) // reopening emptied the ring buffer, so the buffer holds only the events added here
 		all := readEvents(t, h.machine.Feed().Subscribe(job.EventID{}), 180)
 		for i, e := range all {
 			if want := (job.EventID{Index: uint64(i/3 + 1), N: uint32(i % 3)}); e.ID != want {

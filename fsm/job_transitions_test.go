@@ -65,8 +65,8 @@ var outcomeByAction = map[model.Action]job.Outcome{
 	model.ActSnooze:        job.OutcomeSnoozed,
 }
 
-// commandForAction returns the command that performs the given action on j. For an action that ends
-// an attempt, the last argument is the state that the job moves to.
+// commandForAction returns the command that performs the given action on j. If the action ends an
+// attempt, the command moves the job to the given state.
 func commandForAction(h *harness, a model.Action, j *model.Job, next job.State) command.Command {
 	if o, ok := outcomeByAction[a]; ok {
 		return &command.Finish{Job: j.ID, Fence: j.Fence, Outcome: o, NextState: next, RunAt: h.now}

@@ -80,7 +80,7 @@ func TestBackPressure(t *testing.T) {
 		id := h.mustApply(big).Job
 		for i := range 50 {
 			h.mustApply(&command.SetJob{Job: id, Change: job.JobChange{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
-			if x := m.Stats(); x.AppliedIndex-x.FlushedIndex > 12 { // each unflushed edit has an event that keeps its payload in memory
+			if x := m.Stats(); x.AppliedIndex-x.FlushedIndex > 12 { // each edit emits an event, which keeps that version of the payload in memory until the next flush
 				t.Fatalf("%d payload versions of one job are in memory, want at most 12", x.AppliedIndex-x.FlushedIndex)
 			}
 		}

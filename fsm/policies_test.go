@@ -71,7 +71,7 @@ func TestEditCollectingJob(t *testing.T) {
 	id := h.mustApply(c).Job
 	h.mustReject(&command.SetJob{Job: id, Change: job.JobChange{PayloadBytes: []byte{1}}}, "job_collecting")
 	h.mustApply(&command.SetJob{Job: id, Change: job.JobChange{Queue: "other"}})
-	if r := h.mustApply(c); r.Job != id { // a submission to the original queue still finds the moved job, whose deduplication key is unchanged
+	if r := h.mustApply(c); r.Job != id { // moving the job kept its deduplication key, so a submission to the original queue still merges into it
 		t.Errorf("the second payload created job %d instead of being collected", r.Job)
 	}
 	if j := h.job(id); j.State != job.Pending || j.Queue != "other" || !j.QueueChanged {
@@ -97,8 +97,8 @@ func TestCallbackUsesTypeDefaults(t *testing.T) {
 	}
 }
 
-// TestNotifyLargeDependents checks that one log entry notifies only a limited number of bytes of
-// dependent jobs, so that large dependents are spread over several entries.
+// TestNotifyLargeDependents finishes a job that has many large dependents. Notifying the dependents
+// must take several log entries, because each entry may process only a limited number of bytes.
 func TestNotifyLargeDependents(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
@@ -128,7 +128,7 @@ func TestNotifyLargeDependents(t *testing.T) {
 
 // TestRateChargesOnOldSchema checks that a dispatch stores no rate limit state while the cluster is
 // on an old schema. An upgraded leader may propose rate charges before the migration. Older nodes
-// would not store them, so upgraded nodes must not either.
+// would ignore those charges, so upgraded nodes must ignore them too.
 func TestRateChargesOnOldSchema(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})

@@ -37,8 +37,8 @@ func (m *Machine) Queue(key model.Key) (record.QueueInfo, error) {
 }
 
 // JobCountsByQueueAndType returns a namespace's job counts for each combination of queue and job
-// type. It omits jobs that were created before the schema migration that added these counters.
-// Those jobs appear only in the per-queue counts.
+// type. These counters were added by a schema migration and do not include older jobs. Only the
+// per-queue counts include those jobs.
 func (m *Machine) JobCountsByQueueAndType(namespace string) []record.TypeCounts {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
@@ -211,8 +211,9 @@ func (m *Machine) NextRateStartMicros(key model.Key) int64 {
 	return 0
 }
 
-// HasPrunableRates reports whether any rate limit key allows its next job to start before the given
-// time, in Unix microseconds. If so, command.ForgetRates has something to delete.
+// HasPrunableRates reports whether command.ForgetRates would delete anything. That is the case if
+// some rate limit key has a next allowed start time before the given time, which is in Unix
+// microseconds.
 func (m *Machine) HasPrunableRates(next int64) (found bool) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
@@ -403,8 +404,9 @@ func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*model.RunItem,
 	return i, m.liveStore.HandleReadError(err)
 }
 
-// LastID returns the highest ID that has been issued. A restore or recovery skips IDs ahead, so the
-// result may also be the last ID that was skipped.
+// LastID returns the current value of the ID counter, which is normally the highest ID issued so
+// far. A restore or recovery makes the counter jump ahead, so the result may be an ID that was
+// never issued.
 func (m *Machine) LastID() job.ID {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()

@@ -50,8 +50,8 @@ func rowTypes(t *testing.T) []reflect.Type {
 type valueGenerator struct {
 	t    *testing.T
 	rand *rand.Rand
-	// emptyAsNil makes empty slices and maps nil instead of non-nil. Two generators with the same
-	// seed that differ only in this field otherwise produce the same values.
+	// emptyAsNil makes the generator produce nil in place of an empty slice or map. It has no other
+	// effect on the values that a given seed produces.
 	emptyAsNil bool
 }
 

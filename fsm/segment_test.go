@@ -99,8 +99,9 @@ func (c *segmentComparison) runWorkload(n int) {
 	if c.rng.IntN(2) == 0 {
 		c.withSegments.flush()
 	}
-	// Append the first log lines to some jobs that may have finished already. A job with a log
-	// cannot stay in a segment.
+	// Give a few jobs their first log line. Some of these jobs may already be finished and packed
+	// into a segment. They must then leave the segment, because segments cannot hold jobs with
+	// logs.
 	for range 5 {
 		id := c.waitingJobs[keep+c.rng.IntN(len(c.waitingJobs)-keep)]
 		c.apply(&command.AppendLog{Job: id, Fence: fence, Agent: testAssignment().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})

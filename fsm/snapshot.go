@@ -103,7 +103,7 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, database.ExplainError(path, err))
 	}
 	next, err := m.dbGeneration.MoveIntoNextGeneration(path)
-	if err == nil && !restoring { // check only snapshots here, because a backup is checked before it is restored
+	if err == nil && !restoring { // skip this check for a backup, which was already checked before the restore
 		err = m.markIfCorrupt(ctx, next)
 	}
 	if err != nil {
@@ -201,9 +201,9 @@ func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err
 	if quarantined, err = database.Quarantine(m.cfg.Dir); err != nil {
 		return "", err
 	}
-	// If the quarantined database is empty, delete it. It may be the replacement for a corrupt
-	// database that an earlier reset quarantined. The corrupt one is the one worth inspecting, so
-	// it should remain the newest in quarantine.
+	// Don't keep an empty database in quarantine. An earlier reset may have quarantined a corrupt
+	// database and created this empty one in its place. The corrupt database is worth inspecting,
+	// so it should remain the newest in quarantine.
 	if m.appliedIndex.Load() == 0 && m.ClusterID() == "" {
 		if err := os.RemoveAll(quarantined); err != nil {
 			return "", err

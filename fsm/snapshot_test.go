@@ -125,7 +125,7 @@ func TestCopyAndInstall(t *testing.T) {
 	}
 	work(20)
 	marker := leader.markSnapshot(leader.lastIndex)
-	work(20) // keep working after the marker, so that the copy has rows newer than its marker
+	work(20) // complete more jobs, so that the database copy includes rows written after the snapshot marker
 	leader.mustApply(idempotentSubmit("k", "h"))
 	leader.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
 	leader.flush()

@@ -52,8 +52,8 @@ func TestOpenDetectsMismatchedWAL(t *testing.T) {
 	early := b.copyDirAsAfterCrash()
 	b.close()
 	older := fileContent(t, firstGenerationDBPath(b.cfg.Dir))
-	// Only update existing rows, so that the database file has the same page layout before and
-	// after the updates.
+	// Update existing rows without adding any, so that the database file keeps the same page
+	// layout.
 	b.open()
 	for id := job.ID(1); id <= 30; id++ {
 		b.mustApply(&command.Cancel{Job: id})

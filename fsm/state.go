@@ -51,8 +51,8 @@ type raftConfiguration struct {
 	encoded  []byte
 }
 
-// dirtyJobsAndBytes measures the changes that no flush has collected yet. It returns the number of
-// changed jobs and the total size of all changed data.
+// dirtyJobsAndBytes returns the number of changed jobs and the total size of all changed data. It
+// counts only changes that a flush has not picked up yet.
 func (s *state) dirtyJobsAndBytes() (jobs, bytes int) {
 	jobs, _ = s.tables.Jobs.Stats.DirtyRowsAndBytes()
 	return jobs, s.unflushedFeedBytes + s.tables.DirtyBytes()

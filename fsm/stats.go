@@ -14,8 +14,8 @@ type Stats struct {
 	// AppliedIndex, FlushedIndex and SyncedIndex are the indexes of the last log entries that were
 	// applied in memory, written to SQLite and fsynced, respectively.
 	AppliedIndex, FlushedIndex, SyncedIndex uint64
-	// DirtyJobs and DirtyBytes are the number of jobs and the size of all data waiting to be
-	// flushed.
+	// DirtyJobs is the number of jobs that are waiting to be flushed. DirtyBytes is the size of all
+	// unflushed data, including rows other than jobs.
 	DirtyJobs, DirtyBytes int
 	// DatabaseBytes is the size of the database file plus its write-ahead log. FeedBytes is the
 	// size of the stored events.

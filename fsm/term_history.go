@@ -24,8 +24,8 @@ type TermSpan struct {
 	// reading, so two leaders produce different hashes.
 	//
 	// Origin is zero if the history starts partway through this term, because the term's first
-	// command is then unknown. In that case, the term may also have commands before the index in
-	// First.
+	// command is then unknown. In that case, the field First may point past the true start of the
+	// term.
 	Origin uint64 `json:"origin"`
 }
 
@@ -33,15 +33,16 @@ type TermSpan struct {
 // history starts.
 func (s TermSpan) IsEmpty() bool { return s.Last < s.First }
 
-// TermHistory lists the latest terms that have commands, oldest first. A restore starts a new
-// history, so the first span may be empty or may start in the middle of a term.
+// TermHistory lists the most recent Raft terms in which commands were applied, with one span per
+// term, oldest first. A restore starts a new history, so the first span may be empty or may start
+// in the middle of a term.
 type TermHistory []TermSpan
 
 // newTermHistory returns a history that starts after the given log position.
 //
-// Unlike a nil history, which means that nothing is known, this history has one empty span. The
-// span records that no command has followed the position yet. When Extend later sees a command of a
-// newer term, it can therefore treat that command as the term's first.
+// The history has one empty span, which records that no command has followed the position yet.
+// Extend relies on this to recognize the first command of the next term. A nil history, in
+// contrast, means that nothing is known.
 func newTermHistory(index, term uint64) TermHistory {
 	return TermHistory{{Term: term, First: index + 1, Last: index}}
 }

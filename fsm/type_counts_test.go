@@ -111,7 +111,7 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 			t.Errorf("counted %+v", all)
 		}
 		if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
-			t.Errorf("CountJobs = %d, %v; want 3", n, err) // the counters miss the older jobs, so CountJobs must scan
+			t.Errorf("CountJobs = %d, %v; want 3", n, err) // the counters exclude jobs from before the migration, so CountJobs must scan
 		}
 		groups, err := h.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
 		if err != nil || groups.Total != 1 || groups.ScannedJobCount != 1 {
@@ -164,7 +164,7 @@ func TestRecentCounts(t *testing.T) {
 	h.reopen()
 	h.now = h.now.Add(record.RecentSlotWidth)
 	is(1, 0)
-	end(1, job.OutcomeFailed, job.Failed) // the ring of time slots has wrapped around, so this reuses the oldest slot
+	end(1, job.OutcomeFailed, job.Failed) // the ring buffer of time slots has wrapped around, so this job is counted in the reused oldest slot
 	h.now = h.now.Add(record.RecentSlotWidth)
 	is(0, 1)
 	h.now = h.now.Add(job.Day)

@@ -26,7 +26,7 @@ var errStateHashNotFound = job.Errorf(job.NotFound, "hash_not_found", "this node
 func (m *Machine) WaitForStateHash(ctx context.Context, index uint64) ([]byte, error) {
 	for {
 		more := m.verifier.NextStartSignal()
-		applied := m.appliedIndex.Load() // read before Find; otherwise Apply could register the verification and advance in between, and the check below would report it as missing
+		applied := m.appliedIndex.Load() // read this before calling Find; if it were read afterward, Apply could start the verification and move on in between, and the check below would wrongly report it as missing
 		if v := m.verifier.Find(index); v != nil {
 			select {
 			case <-v.Done:
@@ -84,8 +84,8 @@ func (m *Machine) startVerification(index uint64) error {
 // replace a node.
 func (m *Machine) HasCorruptSnapshot() bool { return m.snapshotIsCorrupt.Load() }
 
-// markIfCorrupt checks the rows of a generation that is not in use yet, and marks it as corrupt if
-// they are inconsistent.
+// markIfCorrupt checks the rows of a database generation before the node starts using it. If the
+// rows are inconsistent, it marks the generation as corrupt.
 func (m *Machine) markIfCorrupt(ctx context.Context, g database.Generation) error {
 	err := database.RunFileChecks(ctx, g.DatabasePath(), func(ctx context.Context, tx database.Queryer) error {
 		var index uint64

@@ -114,8 +114,8 @@ func TestRejectedRedriveChangesNothing(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)
 	a.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
-	// The redrive processes jobs in chunks. Fill the first chunk with large jobs, so that the
-	// invalid job is in a later chunk.
+	// The redrive processes jobs in chunks. The test needs the invalid job to be in a later chunk,
+	// so fill the first chunk with large jobs.
 	var ids []string
 	for size := 0; size < rest.MaxPageBytes; size += job.MaxPayloadBytes {
 		ids = append(ids, a.createDeadLetter(func(s *model.Spec) { s.Type, s.PayloadBytes = "other", make([]byte, job.MaxPayloadBytes) }).String())

@@ -54,7 +54,7 @@ func (a *API) serveAnonymous(response *rest.Response, r *http.Request, handler h
 		_ = rc.SetReadDeadline(time.Now().Add(rest.AnonymousBodyTimeout))
 	}
 	if !ok {
-		response.BodyFullyRead = true // skip draining the body, which would use memory that this request has not reserved
+		response.BodyFullyRead = true // pretend that the body was read, because draining it would use memory that this request has not reserved
 		response.WriteError(r, errTooManyAnonymousRequests)
 		return
 	}

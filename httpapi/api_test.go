@@ -125,9 +125,10 @@ func (e fakeExplainer) Explain(_ context.Context, id job.ID) ([]scheduler.Reason
 	return reasons, nil
 }
 
-// DryRun returns the result that the test configured in e[0]. If e[0] is a nonempty list, those are
-// the reasons why the job would wait. If it is an empty list, agent a1 is free. If e has no key 0,
-// DryRun returns ErrNotLeader.
+// DryRun returns a result that depends on e[0]:
+//   - A nonempty list gives the reasons why the job would wait.
+//   - An empty list means that agent a1 is free.
+//   - A missing entry causes ErrNotLeader.
 func (e fakeExplainer) DryRun(context.Context, string, *model.Spec) (scheduler.DryRunResult, error) {
 	reasons, ok := e[0]
 	switch {

@@ -117,9 +117,9 @@ func TestAuthRejectsCrossOrigin(t *testing.T) {
 		a.post("/v1/queues/default/pause", "", headers...).wantProblem(403, "cross_origin")
 		// A WebSocket upgrade uses GET but has side effects.
 		a.get(wire.ConnectPath, headers...).wantProblem(403, "cross_origin")
-		// Even plain reads of lists and streams are rejected when they are cross-origin, because
-		// they are expensive to serve. The exception is a browser navigation, such as following a
-		// link.
+		// Cross-origin requests for lists and streams are rejected even though they only read data,
+		// because they are expensive to serve. The exception is a browser navigation, such as
+		// following a link.
 		a.get("/v1/jobs", headers...).wantProblem(403, "cross_origin")
 		a.get("/v1/events", headers...).wantProblem(403, "cross_origin")
 		a.get("/v1/queues", append([]string{"Sec-Fetch-Mode", "navigate"}, headers...)...).wantStatus(200)

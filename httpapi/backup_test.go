@@ -287,8 +287,8 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	})
 	a.post("/v1/cluster/backup", "").wantProblem(507, "disk_full")
 
-	// Simulate a disk that fills up during an upload of unknown length. The reserve is zero at the
-	// first check, and larger than the disk at every later check.
+	// Simulate a disk that fills up during an upload of unknown length. The reserved disk space is
+	// zero at the first space check, and exceeds the disk's size at every later check.
 	var reserve int64
 	a.reconfigure(func(c *Config) {
 		c.DiskReserveBytes = func() int64 {

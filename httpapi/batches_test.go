@@ -153,9 +153,9 @@ func TestListBatches(t *testing.T) {
 	a.get("/v1/batches?state=opn").wantProblem(400, "invalid_value")
 }
 
-// TestExplainBatchCancellationBlockedByCallback cancels a batch that then has to wait for a nested
-// batch's callback job. The outer batch's explanation must name that job, and the fix that it
-// suggests must let the cancellation finish.
+// TestExplainBatchCancellationBlockedByCallback cancels a batch that contains a nested batch. The
+// cancellation has to wait for the nested batch's callback job. The outer batch's explanation must
+// name that job and suggest a fix. Applying the fix must let the cancellation finish.
 func TestExplainBatchCancellationBlockedByCallback(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)

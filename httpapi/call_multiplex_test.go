@@ -92,7 +92,8 @@ func TestMultiplexedCallsShareConnection(t *testing.T) {
 	defer resp.Body.Close()
 	replies := bufio.NewScanner(resp.Body)
 	for i := range 3 {
-		// The first call would never get a reply, so it is cancelled.
+		// Send three lines: a call that never gets a reply, a cancellation of that call, and an
+		// echo call. The next reply must come from the echo call.
 		fmt.Fprintf(out, `{"id":%d,"agent":"a2","type":"silent"}`+"\n"+`{"id":%d,"cancel":true}`+"\n"+`{"id":%d,"agent":"a1","type":"echo","payload":%d}`+"\n", i+1, i+1, 100+i, i)
 		if want := fmt.Sprintf(`{"id":%d,"agent":"a1","outcome":"completed","result":%d,`, 100+i, i); !replies.Scan() || !strings.HasPrefix(replies.Text(), want) {
 			t.Fatalf("got %q, want %s", replies.Text(), want)

@@ -319,7 +319,7 @@ func TestReadsOnFollower(t *testing.T) {
 	late := job.ID(0)
 	a.node.onReadIndex = func(context.Context) error {
 		if late == 0 {
-			late = a.submitJob() // the job reaches the follower only while it waits for the leader's read index
+			late = a.submitJob() // simulate lag: the job first appears when the follower asks the leader for a read index
 		}
 		return nil
 	}

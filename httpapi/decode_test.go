@@ -29,7 +29,7 @@ func TestSubmitRejectsBadInput(t *testing.T) {
 		status  int
 		code    string
 		pointer string // "-" if the problem has no field errors
-		detail  string // a substring of the first field error's detail, or of the problem's detail if there are no field errors
+		detail  string // expected substring of the error detail: the first field error's if there is one, otherwise the problem's
 	}{
 		{"malformed", `{"type":"echo"`, 400, "invalid_json", "-", "line 1, column 14"},
 		{"malformed on a later line", "{\n \"type\": echo}", 400, "invalid_json", "-", "line 2, column 10"},

@@ -53,8 +53,9 @@ func TestGetJobWaits(t *testing.T) {
 	}
 }
 
-// TestIndexHeaderCoversResponseBody checks that a replayed response has an Orrery-Index header that
-// is as new as its body. Otherwise a later read at that index could return an older revision.
+// TestIndexHeaderCoversResponseBody checks the Orrery-Index header of a replayed response. The
+// index must be at least as recent as the job in the body. Otherwise, a later read at that index
+// could return an older revision of the job.
 //
 // The test cancels a job, retries the job and then repeats the cancel request with the same request
 // ID. The replayed response shows the retried job, so its index must have increased.

@@ -30,11 +30,12 @@ type replayCase struct {
 	// separated by " ; ".
 	before, between string
 	headers         []string
-	// sameBody is set if the response does not show the current state of a resource.
+	// sameBody is set if the retry must return exactly the same body as the first try. That applies
+	// to responses that do not show a resource's current state.
 	sameBody bool
-	// deleted is set if the resource that the response would show no longer exists.
+	// deleted is set if the resource has been deleted, so that the response cannot show it.
 	deleted bool
-	// contains is a part of the body of both responses.
+	// contains is a substring that both response bodies must include.
 	contains string
 }
 
@@ -43,7 +44,8 @@ const (
 	cancelRun5      = `POST /v1/runs/5/cancel`
 	requireInput    = `PUT /v1/workflows/w {"workflow":"w","input":{"missing":{"type":"integer"}},"steps":[{"wait":"go"}]}`
 	hookAndSteps    = `"triggers":[{"webhook":{"name":"hook"}}],"steps":[{"wait":"go"}]}`
-	// The clock of a synctest bubble starts in 2000, and a minute passes between the two tries.
+	// This pause ends between the two tries. The clock of a synctest bubble starts on 2000-01-01,
+	// and the second try comes one minute after the first.
 	pauseBriefly = ` {"until":"2000-01-01T00:00:30Z"}`
 )
 
@@ -249,7 +251,9 @@ func (c replayCase) run(t *testing.T) {
 	}
 }
 
-// A node that cannot reach the leader cannot tell whether the first try took effect.
+// A request with a request ID may be a retry of a request that has already succeeded. A node that
+// cannot reach the leader has no way to check that. It must therefore respond with 503 instead of
+// rejecting the invalid payload.
 func TestResentRequestIsNotRejectedWithoutALeader(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)
@@ -260,7 +264,9 @@ func TestResentRequestIsNotRejectedWithoutALeader(t *testing.T) {
 	a.post("/v1/jobs", `{"type":"echo","payload":{}}`).wantProblem(400, "invalid_payload")
 }
 
-// The first try labels some agents, so the selector matches fewer agents on the second try.
+// This test resends a request that labels agents. The first try fails after labeling only some of
+// them. Those agents no longer match the selector, and the second try must still label all the
+// others.
 func TestResentBulkAgentActionReachesTheRemainingAgents(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)
@@ -300,7 +306,8 @@ func TestResentBulkAgentActionRepeatsNoChunk(t *testing.T) {
 	}
 }
 
-// conflictingNode changes limit k just before the first command that it proposes.
+// conflictingNode simulates a concurrent write. Just before it proposes its first command, it
+// changes the limit with the key "k".
 type conflictingNode struct {
 	*fakeNode
 	once sync.Once
@@ -337,7 +344,9 @@ func (n laggingNode) Propose(ctx context.Context, items ...command.Item) ([]comm
 	return results, err
 }
 
-// Clients treat 429 and 503 as proof that a request had no effect.
+// Once a request has committed a command, a later failure must be reported as outcome_unknown.
+// Status 429 or 503 would be wrong, because clients treat them as proof that a request had no
+// effect.
 func TestCommittedRequestIsNotReportedAsRejected(t *testing.T) {
 	t.Parallel()
 	t.Run("the wait for the log entry fails", func(t *testing.T) {

@@ -183,7 +183,8 @@ func TestRepeatedRequestAfterDeadline(t *testing.T) {
 		}
 		a.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").wantStatus(200)
 
-		// New requests with the same timestamps are rejected.
+		// The timestamps in these requests are now in the past. Only the replays above are
+		// accepted, and new requests are rejected.
 		a.post("/v1/jobs", body, "Orrery-Request-Id", "e").wantProblem(400, "invalid_value")
 		a.post("/v1/jobs", body).wantProblem(400, "invalid_value")
 		a.post("/v1/jobs", body, "Orrery-Request-Id", "d").wantProblem(422, "request_id_reused")
@@ -244,8 +245,8 @@ func TestRepeatedDeadLetterRequest(t *testing.T) {
 // Orrery-Request-Id header.
 func TestEveryWriteAcceptsRequestID(t *testing.T) {
 	t.Parallel()
-	// These operations are exempt. They store no result under a request ID, mostly because they
-	// change nothing or are idempotent.
+	// These operations do not need to accept the header. They do not store their results for
+	// replay, in most cases because they change nothing or are idempotent.
 	without := []string{"previewSchedule", "explainSubmission", "validateWorkflow", "receiveWebhook", "planRun", "multiplexCalls", "callAgent", "callAgents", "sendMessage", "joinCluster", "removeMember", "transferLeadership", "drainNode", "verifyCluster", "takeSnapshot", "createBackup", "restoreBackup"}
 	a := newTestAPI(t)
 	for _, rt := range a.routes {

@@ -76,8 +76,8 @@ func (a *API) serveHTTP2WithinBudget(response *rest.Response, r *http.Request) {
 	}
 	defer a.restServer.MemoryBudget.HTTP2Requests.Release(size)
 	a.mux.ServeHTTP(response, r)
-	// Flush before returning, so that the request stays charged to the budget until the client has
-	// accepted the response.
+	// Flush now, because the request's memory reservation is released when this function returns.
+	// The reservation must last until the client has accepted the response.
 	rc := http.NewResponseController(response.ResponseWriter)
 	defer limitHTTP2WriteTime(rc)()
 	_ = rc.Flush()

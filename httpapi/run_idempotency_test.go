@@ -28,7 +28,8 @@ func TestRepeatedStartReturnsTheRunAfterTheWorkflowChanged(t *testing.T) {
 	for _, tt := range []struct {
 		name, fields string
 		change       func(*testAPI, ...job.ID)
-		// status and code are the rejection of a request that is not a repetition.
+		// status and code are the error expected for a new request, as opposed to a retry of the
+		// original request.
 		status int
 		code   string
 	}{

@@ -261,7 +261,8 @@ func TestSetScheduleOnLaggingNode(t *testing.T) {
 	a.get("/v1/schedules/t").wantStatus(200)
 	behind(&command.SetSchedule{Name: "u", IntervalAnchor: 1000, Spec: spec})
 	a.patch("/v1/schedules/u", `{"overlap":"skip"}`).wantStatus(200)
-	// The local copy matches the request, but the leader's copy has changed.
+	// Simulate a lagging node. Its copy of the schedule equals the PUT body, so the PUT looks like
+	// a no-op. However, the leader has a newer version, which the PUT must overwrite.
 	other := spec
 	other.Description = "changed meanwhile"
 	behind(&command.SetSchedule{Name: "s", Spec: other, ExpectedRev: a.storedSchedule("s").Rev})
@@ -318,7 +319,7 @@ func TestPutScheduleReportsAllFieldErrors(t *testing.T) {
 				method, path, _ := strings.Cut(target, " ")
 				body := tt.body
 				if method == http.MethodPost && strings.Contains(body, `"name"`) {
-					continue // the "name" field is valid in a preview
+					continue // skip this case for a preview, which accepts the "name" field
 				}
 				p := a.sendRequest(method, path, body).wantProblem(400, tt.code)
 				if len(p.Errors) != len(tt.want) {

@@ -13,7 +13,7 @@ import (
 // disconnected agent still owns its attempts until its lease expires.
 type agent struct {
 	key model.Key
-	// id is the key without the namespace.
+	// id is the agent's ID, without the namespace that the key field includes.
 	id string
 	// registration is the agent's latest registration. It may not have been committed yet.
 	registration    model.Agent
@@ -75,9 +75,10 @@ type agentWorkload struct {
 	// finishingAttempts counts the attempts whose outcome is being committed. Their slots are
 	// already free.
 	finishingAttempts int
-	// reservedDispatches counts the dispatches to this agent that were proposed but have not yet
-	// appeared in the event feed. uncommittedDispatches counts the subset that is not committed
-	// yet. lastDispatchLogIndex is the log index of the latest committed dispatch.
+	// reservedDispatches counts the proposed dispatches to this agent that have not appeared in the
+	// event feed yet. uncommittedDispatches counts how many of those are still uncommitted.
+	//
+	// lastDispatchLogIndex is the log index of the latest committed dispatch.
 	reservedDispatches, uncommittedDispatches int
 	lastDispatchLogIndex                      uint64
 	// startedAttempts counts the attempts whose handler is known to have started.
@@ -111,8 +112,9 @@ const (
 	prefetchWorkTarget = 25 * time.Millisecond
 )
 
-// suspendPrefetch stops prefetching for the agent by raising its average job duration to at least
-// shortJobThreshold. Call it when one of the agent's jobs turns out not to be short.
+// suspendPrefetch stops the leader from sending the agent more jobs than it has slots. Call it when
+// one of the agent's jobs turns out to be slow. It works by raising the agent's average job
+// duration to shortJobThreshold, unless the average is already higher.
 func (a *agent) suspendPrefetch() { a.avgJobDuration = max(a.avgJobDuration, shortJobThreshold) }
 
 // inflightJobs returns the number of jobs that the agent holds or that are being dispatched to it.
@@ -160,8 +162,8 @@ func (d avgDurationsByJobType) observe(typ string, took time.Duration) {
 	d.set(typ, movingAverage(d[typ], took))
 }
 
-// set stores the average duration of a job type. It clears the map first if there is no space for a
-// new type.
+// set stores the average duration of a job type. If the type is new and the map is full, it clears
+// the map first.
 func (d avgDurationsByJobType) set(typ string, duration time.Duration) {
 	if _, known := d[typ]; !known && len(d) >= maxTypesWithAvgDuration {
 		clear(d)

@@ -10,21 +10,25 @@ import (
 )
 
 // agentClass is a set of agents that serve the same queues and job types. There are few classes
-// even when there are many agents. This struct is also used for a pool, which is a set of agents
-// that meet the same agentRequirement.
+// even when there are many agents.
+//
+// The same struct also represents a pool. A pool is the set of agents that meet one
+// agentRequirement.
 type agentClass struct {
 	queuesAndTypesKey string
 	servedQueues      map[model.Key]struct{}
 	servedJobTypes    map[string]struct{}
-	// enabledAgentCount counts the enabled agents. availableAgents holds the agents that have
-	// credit, which means that they can receive another job. readyGroupLinks holds the links to the
-	// groups that have pending jobs.
+	// enabledAgentCount is the number of enabled agents.
+	//
+	// availableAgents holds the agents that have credit, meaning that they can receive another job.
+	//
+	// readyGroupLinks links the class to the groups that have pending jobs.
 	enabledAgentCount int
 	availableAgents   agentHeap
 	readyGroupLinks   groupLinkHeap
-	// fairQueueLinks has one link for each job queue that uses fair queuing. The groups of such a
-	// queue are not listed individually in readyGroupLinks. They are kept in a fairQueue, and this
-	// link represents the whole fairQueue in readyGroupLinks.
+	// fairQueueLinks has one link for each job queue that uses fair queuing. In readyGroupLinks,
+	// this single link represents all of the queue's groups. The groups themselves are kept in a
+	// fairQueue.
 	fairQueueLinks map[model.Key]*groupClassLink
 	// These fields are used only if the class is a pool:
 	//   - poolRequirement describes the pool's members. It is nil for an ordinary class.
@@ -62,8 +66,8 @@ func queuesAndTypesKeyOf(a *model.Agent) string {
 	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), " ")
 }
 
-// addToFairQueue adds the group that l links to this class to the class's fairQueue. The class
-// keeps one fairQueue per job queue, and creates it on first use.
+// addToFairQueue adds the job group l.group to a fairQueue of this agent class. The class has one
+// fairQueue for each job queue, and creates it on first use.
 func (c *agentClass) addToFairQueue(l *groupClassLink, first window.Job) {
 	queueLink := c.fairQueueLinks[l.group.key.queue]
 	if queueLink == nil {

@@ -5,9 +5,8 @@ import "github.com/orrery-io/orrery/internal/model"
 // agentRegistry holds the agents that are connected, have an unexpired lease or still own attempts.
 type agentRegistry struct {
 	byKey map[model.Key]*agent
-	// unannouncedRows holds the stored rows of agents that this leader knows only from the state
-	// machine. A row stays here until the node that the agent is connected to announces the agent's
-	// session to this leader.
+	// unannouncedRows holds the stored rows of agents whose sessions this leader has not heard
+	// about yet. A row is removed when the agent's node announces the session.
 	unannouncedRows map[model.Key]*model.Agent
 	// idleWithStopOrder lists the agents that have a pending stop or restart request and have just
 	// finished their last attempt.

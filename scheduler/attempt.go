@@ -37,18 +37,17 @@ type attempt struct {
 	// dispatchSessionID is the session that the dispatch was sent to. If the agent later lists the
 	// attempt as held, the field changes to the session that sent the list.
 	dispatchSessionID string
-	// dispatchSeq is the sequence number of the dispatch message, or zero if the number is unknown.
-	// If an earlier leader sent the dispatch, this leader uses the number of a later message
-	// instead.
+	// dispatchSeq is the sequence number of the dispatch message, or zero if unknown. If an earlier
+	// leader sent the dispatch, this leader uses the number of a later message instead.
 	//
-	// The number shows whether an agent's list of held attempts is recent enough to include this
-	// attempt. If the agent reports a sequence number below dispatchSeq, the dispatch may still be
-	// on its way, so its absence from the list proves nothing.
+	// When an agent lists the attempts that it holds, it also reports the highest sequence number
+	// that it has received. If that number is below dispatchSeq, the dispatch may still be in
+	// transit. The leader then cannot conclude anything if the list omits this attempt.
 	dispatchSeq uint64
 	// dispatchResent is set if the dispatch was lost in transit and sent again.
 	dispatchResent bool
-	// dispatchSentAt is when the dispatch was sent, or possibly a later time. It is zero if the
-	// dispatch was sent in an earlier term.
+	// dispatchSentAt is when the dispatch was last sent. If the dispatch was sent in an earlier
+	// term, the field is zero until startAckTimeout sets it to the current time.
 	dispatchSentAt time.Duration
 	// agentJobsAtDispatch is the number of jobs that the agent held when the dispatch was sent,
 	// including this job.
@@ -75,13 +74,14 @@ type attempt struct {
 	deadlineTimer timerq.Timer
 }
 
-// heldListState tracks whether an attempt appears in its agent's held lists. A held list is the
-// list of attempts that an agent holds, which it sends in hellos and heartbeats.
+// heldListState tracks whether the agent still reports an attempt. In each hello and heartbeat, an
+// agent sends the list of attempts that it holds, called the held list.
 type heldListState struct {
-	// lastHeldListID identifies the latest list that contained the attempt.
+	// lastHeldListID is the ID of the most recent held list that included this attempt. A held list
+	// is an agent's report of the attempts that it holds.
 	lastHeldListID uint64
-	// expiresIfUnlistedAt is set only if the agent's hello omitted the attempt. Unless the agent
-	// lists the attempt again, the attempt's lease expires at this time.
+	// expiresIfUnlistedAt is when the attempt's lease expires if the agent still has not listed the
+	// attempt as held. It is set only if the agent's hello omitted the attempt.
 	expiresIfUnlistedAt time.Duration
 	// awaitResultUntil is set when the agent announces that a result will follow. The leader waits
 	// for the result until this time.
@@ -91,11 +91,11 @@ type heldListState struct {
 // attemptStopState records why an attempt must stop before its handler has finished.
 type attemptStopState struct {
 	cancelRequested     bool
-	displacedByNewerJob bool // cancellation was proposed to make room under a limit for a newer job
+	displacedByNewerJob bool // the leader proposed to cancel this job, so that a newer job can use its place under a limit
 	cancelReason        string
-	// overdueReason is set if the agent did not stop the attempt in time and was ordered to drop
-	// the attempt. The attempt then finishes when the agent stops listing it as held, or when the
-	// lease expires. See dropOverdueAttempt.
+	// overdueReason is set when the leader orders the agent to drop an attempt that it did not stop
+	// in time. The attempt then finishes when the agent no longer reports it, or when the lease
+	// expires. See dropOverdueAttempt.
 	overdueReason string
 }
 
@@ -173,7 +173,7 @@ func completedStepsToWire(row *model.Job) []wire.CompletedStep {
 func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duration, fx *deferredEffects) {
 	a := att.agent
 	att.advancePhase(onDispatchSent)
-	decided := cmp.Or(att.dispatchSentAt, max(now, 1)) // the start deadline of a resent dispatch is measured from the time it was previously sent
+	decided := cmp.Or(att.dispatchSentAt, max(now, 1)) // the time from which the start deadline is measured: now, or the previous send time if this is a resend
 	att.unsentJob, att.dispatchSessionID, att.dispatchSentAt, att.agentJobsAtDispatch = nil, a.sessionID, max(now, 1), a.inflightJobs()
 	att.dispatchSeq, att.expiresIfUnlistedAt = t.sequencer.nextAwaitingSeen(a, now), 0
 	if att.unackedKiB == 0 {
@@ -222,7 +222,7 @@ func (t *leaderTerm) resendDispatch(att *attempt, fx *deferredEffects) {
 		row, err := t.scheduler.machine.Job(ctx, att.jobID)
 		if err != nil {
 			t.log.WarnContext(ctx, "cannot read job to resend its dispatch", obs.JobID(att.jobID), obs.Err(err))
-			return // the resend is retried when the acknowledgment deadline passes
+			return // try again when the acknowledgment deadline passes
 		}
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			a := att.agent
@@ -271,7 +271,7 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 			t.dropOverdueAttempt(att, "the attempt exceeded its timeout of "+job.DurationOf(att.attemptTimeout).String()+" and the agent did not stop it", fx)
 		case reached(att.ackDeadline) && att.phase == phaseLostInTransit:
 			att.ackDeadline = now + t.settings.DispatchAckTimeout.Duration()
-			if att.agent.welcomeSent { // otherwise the dispatch is resent after the welcome
+			if att.agent.welcomeSent { // if the agent has not been welcomed yet, the dispatch is resent after the welcome
 				t.resendDispatch(att, fx)
 			}
 		case reached(att.ackDeadline) && att.phase == phaseUnlisted:
@@ -291,9 +291,8 @@ func (t *leaderTerm) sendDropOrder(att *attempt, reason string, fx *deferredEffe
 	}
 }
 
-// proposeFinish proposes the attempt's outcome. The optional onDone callback receives whether the
-// state machine accepted the command. If the proposal itself returns an error, onDone is not
-// called.
+// proposeFinish proposes the attempt's outcome. If onDone is not nil, it is called once the state
+// machine has accepted or rejected the command. It is not called if the proposal itself fails.
 func (t *leaderTerm) proposeFinish(att *attempt, fin *command.Finish, fx *deferredEffects, onDone func(accepted bool, reason string, fx *deferredEffects)) {
 	before := att.phase
 	att.advancePhase(onFinishProposed)
@@ -346,10 +345,11 @@ func (t *leaderTerm) proposeFinish(att *attempt, fin *command.Finish, fx *deferr
 	})
 }
 
-// revokeAttempt takes back an attempt that is not known to have started.
+// revokeAttempt takes an attempt back from its agent. Use it only if the agent has not reported
+// that the attempt started.
 //
-// A job with max_attempts 1 must not run twice. If the dispatch of such a job may have reached the
-// agent, the attempt is finished as lost instead.
+// A job with max_attempts 1 must not run twice. If such a job may have reached the agent,
+// revokeAttempt finishes the attempt as lost instead.
 func (t *leaderTerm) revokeAttempt(att *attempt, reason string, fx *deferredEffects) {
 	if att.phase.finishingOrFinished() || t.finishIfOverdue(att, fx) {
 		return

@@ -49,8 +49,8 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 	return att
 }
 
-// acquireConstraints adds the attempt to the usage counts of its job's limits, its tenant and its
-// spread zone.
+// acquireConstraints counts the attempt toward its job's limits. It also counts the attempt toward
+// the usage of the job's tenant and spread zone.
 func (tb *attemptTable) acquireConstraints(att *attempt, a *agent, row *model.Job) {
 	k := groupKeyOf(row)
 	if k.constraintKey == "" && len(tb.limiters.virtualTimeByFairQueue) == 0 {
@@ -162,18 +162,19 @@ func (tb *attemptTable) beginHeldList(a *agent) {
 	a.lastHeldListID = tb.currentHeldListID
 }
 
-// markListed records that att appears in the held list that is being processed.
+// markListed records that the agent still reports holding att. Call it while processing the agent's
+// list of held attempts.
 func (tb *attemptTable) markListed(a *agent, att *attempt) {
 	att.lastHeldListID, att.dispatchSessionID, att.expiresIfUnlistedAt = tb.currentHeldListID, a.sessionID, 0
 	tb.markDispatchAcked(att)
 }
 
-// provenMissingFromAgent reports whether the agent's current list of held attempts proves that the
-// agent does not have att. The seen argument is the highest sequence number that the agent had
-// received when it built the list.
+// provenMissingFromAgent reports whether the agent definitely does not have the attempt att. The
+// evidence is the agent's latest list of the attempts that it holds. The last argument is the
+// highest sequence number that the agent had received when it built that list.
 //
-// An omission is proof only if the agent had already received the dispatch or a later message.
-// Otherwise the dispatch may still be in transit.
+// If the list omits att, the dispatch may still be in transit. The omission is proof only if the
+// agent had already received the dispatch or a later message.
 func (tb *attemptTable) provenMissingFromAgent(att *attempt, seen uint64) bool {
 	if att.lastHeldListID == tb.currentHeldListID || att.phase.finishingOrFinished() || att.phase == phaseUnsent {
 		return false

@@ -32,8 +32,8 @@ func (t *leaderTerm) auditAgentCounters(a *agent) {
 			running++
 		}
 	}
-	// A reservation is released when its dispatch appears in the event feed. Once all of the
-	// agent's dispatches have appeared there, any remaining reservation has leaked.
+	// An agent's reservation is released when the dispatch appears in the event feed. So if the
+	// feed has delivered all of this agent's dispatches, a remaining reservation is a leak.
 	feedCaughtUp := a.uncommittedDispatches == 0 && a.lastDispatchLogIndex <= t.feedCursor.logIndex
 	switch {
 	case feedCaughtUp && a.reservedDispatches != 0:
@@ -53,8 +53,8 @@ func (t *leaderTerm) auditAgentCounters(a *agent) {
 	t.credits.updateAvailability(a)
 }
 
-// reportAuditRepair logs a mismatch that the audit found for an agent, and counts it in a metric.
-// The named counter had the value in "counted", and the correct value is in "is".
+// reportAuditRepair logs that the audit corrected one of an agent's counters, and increments a
+// metric. The last two arguments are the counter's wrong value and its correct value.
 func (t *leaderTerm) reportAuditRepair(a *agent, counter string, counted, is int) {
 	t.scheduler.metrics.auditRepairs.WithLabelValues(counter).Inc()
 	detail := fmt.Sprintf("corrected the %s count from %d to %d", counter, counted, is)
@@ -72,8 +72,9 @@ type auditMismatch struct {
 	onlyInStore bool
 }
 
-// auditAndLowerLeaseLoop periodically audits the attempts. After each audit, it lowers
-// Settings.LongestLease if no agent can still be using a lease that long.
+// auditAndLowerLeaseLoop periodically compares the attempts in memory with the stored jobs. After
+// each audit, it also tries to lower Settings.LongestLease. That value can be lowered once no agent
+// can still hold such a long lease.
 func (t *leaderTerm) auditAndLowerLeaseLoop(ctx context.Context) error {
 	var before map[auditMismatch]bool
 	for ctxutil.Sleep(ctx, t.scheduler.cfg.AuditInterval) {
@@ -90,11 +91,9 @@ func (t *leaderTerm) auditAndLowerLeaseLoop(ctx context.Context) error {
 }
 
 // auditAttempts compares the attempts in memory with the stored jobs. It repairs a mismatch only if
-// the previous audit found it too, because a mismatch that appears once may just mean that the
-// event feed is lagging.
+// two consecutive audits find it, because a lagging event feed can cause a temporary mismatch.
 //
-// It returns the mismatches that it found for the first time. Pass them to the next call as the
-// "before" argument.
+// It returns the newly found mismatches. Pass them as the "before" argument of the next call.
 func (t *leaderTerm) auditAttempts(ctx context.Context, before map[auditMismatch]bool) (map[auditMismatch]bool, error) {
 	rows, err := t.loadActiveJobs(ctx)
 	if err != nil {

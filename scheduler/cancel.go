@@ -18,7 +18,7 @@ func (t *leaderTerm) handleCancelRequest(id job.ID, fence job.Fence, reason stri
 	}
 	att.cancelRequested, att.cancelReason = true, reason
 	switch {
-	case att.phase.finishingOrFinished(): // the attempt is already ending; cancelRequested still applies if its result cannot be stored
+	case att.phase.finishingOrFinished(): // the attempt is already ending; if its result cannot be stored, cancelRequested takes effect later
 	case att.diskFullRejections.resultRejected:
 		t.cancelAndDiscardResult(att, fx)
 	case att.phase == phaseUnsent:
@@ -52,9 +52,9 @@ func (t *leaderTerm) dropOverdueAttempt(att *attempt, reason string, fx *deferre
 	t.sendDropOrder(att, reason, fx)
 }
 
-// finishIfOverdue finishes an overdue attempt as cancelled or timed out, and reports whether the
-// attempt was overdue. An attempt is overdue if the agent did not stop it in time. The caller must
-// be sure that the agent is no longer running the attempt.
+// finishIfOverdue finishes an attempt as cancelled or timed out if the attempt is overdue, meaning
+// that the agent did not stop it in time. It reports whether the attempt was overdue. Call it only
+// when the agent is certain to have stopped running the attempt.
 func (t *leaderTerm) finishIfOverdue(att *attempt, fx *deferredEffects) bool {
 	switch {
 	case att.overdueReason == "":

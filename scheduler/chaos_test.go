@@ -70,8 +70,8 @@ func (c *chaosDriver) takeRandomAgentAction(a *chaosAgent) {
 	for _, m := range a.takeInbox() {
 		c.handleMessage(a, m)
 	}
-	// Remove the attempts that the leader has revoked. The fake agent dropped them when the message
-	// arrived.
+	// Stop running the attempts that the leader has revoked. The fake agent stopped holding them
+	// when it received the revocation.
 	a.runningDispatches = slices.DeleteFunc(a.runningDispatches, func(d *wire.Dispatch) bool {
 		return !a.holdsJob(d.Job, d.Fence)
 	})

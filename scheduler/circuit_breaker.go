@@ -24,9 +24,9 @@ const (
 	// breakerFailureThreshold is the number of consecutive failures that are tolerated. The next
 	// failure trips the breaker.
 	breakerFailureThreshold = 2
-	// initialMaxUnstartedJobs is the number of unstarted jobs that a new agent may hold. A healthy
-	// agent with more slots is held back only briefly, because the limit doubles with each job that
-	// starts.
+	// initialMaxUnstartedJobs limits how many jobs a new agent may have received but not yet
+	// started. The limit doubles with each job that starts, so it only briefly slows a healthy
+	// agent that has more slots.
 	initialMaxUnstartedJobs = 64
 	// The pause starts at minBreakerPause and doubles with each trip, up to maxBreakerPause.
 	minBreakerPause = time.Second
@@ -62,7 +62,8 @@ type circuitBreaker struct {
 // tripped reports whether dispatches to the agent are limited because of failures.
 func (b *circuitBreaker) tripped() bool { return b.consecutiveTrips > 0 }
 
-// recordFailure records a failure. It returns the pause if the breaker trips, and zero otherwise.
+// recordFailure records a failure. If the breaker trips, it returns how long dispatches are paused.
+// Otherwise, it returns zero.
 func (b *circuitBreaker) recordFailure(failure deliveryFailure, now time.Duration) (pause time.Duration) {
 	b.consecutiveFailures++
 	b.lastFailure = failure

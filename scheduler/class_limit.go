@@ -8,24 +8,27 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// Each agent class has a link to every group of jobs that the class serves. There can be one group
-// for each combination of the class's queues and job types. These groups cannot be evicted from
-// memory. When an agent connects, the leader therefore checks that the links fit within a memory
-// limit. Agents with the same queues and types share a class, so their links are counted only once.
+// The leader limits the memory that links between agent classes and job groups can use. An agent
+// class is the set of agents with the same queues and job types. The class has a link to every
+// group that it serves, and there can be one group for each pair of queue and type. These groups
+// cannot be evicted from memory. When an agent connects, the leader therefore checks that the links
+// of its class fit within the limit. Additional agents of the same class add no links.
 
 const (
-	// groupLinkBytes is the estimated memory for one group in one class.
+	// groupLinkBytes is the estimated memory of one link between an agent class and a group that
+	// the class serves.
 	groupLinkBytes = 96
-	// maxFreeGroupLinksPerClass is the number of links that a class may have without counting
-	// toward the memory limit.
+	// maxFreeGroupLinksPerClass is the size of the largest agent class that is exempt from the
+	// memory limit. A class's size is its number of links: one for each combination of queue and
+	// job type.
 	maxFreeGroupLinksPerClass = 256
 )
 
 var classHashSeed = maphash.MakeSeed()
 
-// classMemoryCost describes how much an agent's class counts toward the memory limit. It is the
-// zero value for a small class, which has at most maxFreeGroupLinksPerClass combinations of queue
-// and job type.
+// classMemoryCost describes how much an agent's class counts toward the memory limit. A small class
+// is free, and its cost is the zero value. A class is small if it serves at most
+// maxFreeGroupLinksPerClass combinations of queue and job type.
 type classMemoryCost struct {
 	classHash      uint64 // hash of the class's namespace, queues and types
 	groupLinkCount int
@@ -39,9 +42,12 @@ func classMemoryCostOf(row *model.Agent) classMemoryCost {
 	return classMemoryCost{maphash.String(classHashSeed, queuesAndTypesKeyOf(row)), links}
 }
 
-// checkClassMemoryLimit returns an error if adding the agent's class would make the group links of
-// all large classes exceed maxBytes. As an exception, a class of any size is accepted if it would
-// be the only large class. A class is large if it has more than maxFreeGroupLinksPerClass links.
+// checkClassMemoryLimit returns an error if the leader lacks the memory for a connecting agent's
+// class. A class needs one group link for each combination of queue and job type that it serves.
+//
+// Only large classes count, which are those with more than maxFreeGroupLinksPerClass links.
+// Together, their links may use at most maxBytes. However, a class of any size is accepted if it
+// would be the only large class.
 func (reg *agentRegistry) checkClassMemoryLimit(key model.Key, b classMemoryCost, maxBytes int) *wire.Error {
 	if b.groupLinkCount == 0 {
 		return nil

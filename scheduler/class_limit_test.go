@@ -28,7 +28,7 @@ func TestDistinctSetsOfQueuesAndTypesAreLimited(t *testing.T) {
 		broad("like-a", "q1").connect()
 		h.connectAgent("narrow", 1)
 
-		second.hello.Queues = []string{"q4"} // the new class fits, because it replaces this agent's previous class
+		second.hello.Queues = []string{"q4"} // the agent's new class replaces its previous class, so it fits within the limit
 		second.connect()
 		second.disconnect()
 		third.connect()

@@ -9,14 +9,15 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// leaderConfirmQueue holds the responses that may be sent only if this node is still the leader.
+// leaderConfirmQueue holds responses to agents until a quorum confirms that this node is still the
+// leader.
 //
-// After a network partition or a process pause, a replaced leader may not know that it has been
-// replaced. Lease renewals, welcomes, drop orders and result rejections therefore wait until a
-// quorum confirms the leadership. The confirmation must start after the agent's message was read.
-// If the leadership is not confirmed, no response is sent and the agents' leases expire.
+// After a network partition or a process pause, a leader may not know that it has been replaced.
+// Such a node must not renew leases, welcome agents, tell agents to drop attempts, or reject
+// results. These responses therefore wait in the queue. The quorum check must start after the
+// agent's message was read. If the check fails, no response is sent and the agents' leases expire.
 //
-// A response that results from a command committed in this term needs no confirmation.
+// A response does not have to wait if it results from a command that was committed in this term.
 //
 // The queue has no size limit. It stays small because a leader without a quorum soon steps down.
 type leaderConfirmQueue struct {
@@ -43,7 +44,9 @@ func (cq *leaderConfirmQueue) takeCallbacks() []func(now time.Duration, fx *defe
 // this time share the next confirmation.
 const leaderConfirmInterval = 10 * time.Millisecond
 
-// confirmLeadershipLoop requests one confirmation for each batch of waiting responses.
+// confirmLeadershipLoop confirms this node's leadership for the callbacks that are waiting in
+// leaderConfirmQueue. One confirmation serves all the callbacks that were queued before it was
+// requested.
 func (t *leaderTerm) confirmLeadershipLoop(ctx context.Context) error {
 	refused := false
 	for {

@@ -23,8 +23,9 @@ import (
 type creditTracker struct {
 	// inflightKiB is the size of all dispatches in flight.
 	inflightKiB int
-	// dispatchSeq is a logical clock that advances with each dispatch and each new agent. An agent
-	// records its value in lastDispatchSeq, which shows which agent has waited longest for a job.
+	// dispatchSeq is a logical clock that advances with each dispatch and each new agent. The
+	// current value is copied to that agent's lastDispatchSeq. The agent with the lowest value has
+	// therefore waited longest for a job.
 	dispatchSeq     uint64
 	avgJobDurations avgDurationsByJobType
 
@@ -39,8 +40,9 @@ type creditTracker struct {
 	dispatchWakeup      chan struct{}
 }
 
-// initAgent initializes a new agent. Among equally loaded agents, the new agent is the last to
-// receive a job. Its circuit breaker initially limits how many unstarted jobs it may hold.
+// initAgent initializes the dispatch state of a new agent. The agent is treated as if it had just
+// received a job, so equally loaded agents are served before it. Its circuit breaker starts with a
+// limit of initialMaxUnstartedJobs.
 func (cr *creditTracker) initAgent(a *agent) {
 	cr.dispatchSeq++
 	a.lastDispatchSeq = cr.dispatchSeq
@@ -87,8 +89,8 @@ func (cr *creditTracker) updateAvailability(a *agent) {
 	}
 }
 
-// reserveCredit takes one credit for a dispatch of the given size. The caller must then call
-// settleReservation exactly once.
+// reserveCredit uses one of the agent's dispatch credits for a job whose size is given in KiB. The
+// caller must later call settleReservation exactly once.
 func (cr *creditTracker) reserveCredit(a *agent, kib int) {
 	a.reservedDispatches++
 	a.uncommittedDispatches++
@@ -99,10 +101,9 @@ func (cr *creditTracker) reserveCredit(a *agent, kib int) {
 	cr.updateAvailability(a)
 }
 
-// settleReservation records the outcome of a proposed dispatch. The index argument is the log index
-// at which the dispatch was committed, or zero if it was not committed. With zero, the reserved
-// credit is released immediately. Otherwise it stays reserved until the dispatch appears in the
-// event feed.
+// settleReservation records the outcome of a proposed dispatch. If the dispatch was committed, pass
+// its log index. The agent's credit then stays reserved until the dispatch appears in the event
+// feed. If the dispatch was not committed, pass zero, which releases the credit immediately.
 func (cr *creditTracker) settleReservation(a *agent, index uint64) {
 	a.uncommittedDispatches--
 	if index == 0 {
@@ -120,9 +121,9 @@ func (cr *creditTracker) releaseCredit(a *agent) {
 	}
 }
 
-// decrementReservation removes one of the agent's reservations. Only the total size of the
-// reservations is tracked, so the total is reduced by the average size. Unlike releaseCredit, this
-// method does not update the agent's position in the heaps of available agents.
+// decrementReservation removes one of the agent's reserved dispatches. The size of each reservation
+// is not tracked, so it subtracts their average size from the total. Unlike releaseCredit, it does
+// not update the agent's position in the heaps of available agents.
 func (cr *creditTracker) decrementReservation(a *agent) {
 	if a.reservedDispatches == 0 {
 		return

@@ -71,8 +71,9 @@ func (a *agent) toAssignCommand() command.Assign {
 	return command.Assign{Agent: a.id, Session: a.sessionID, Node: a.nodeID}
 }
 
-// settleDispatches releases the credit of the dispatches that were not committed. Committed
-// dispatches keep their credit until the event feed reports them.
+// settleDispatches handles the results of proposed dispatches. If a dispatch was not committed, the
+// agent capacity (credit) that was reserved for it is released. A committed dispatch keeps its
+// reservation until the event feed reports the dispatch.
 func (t *leaderTerm) settleDispatches(ctx context.Context, decisions []dispatchDecision, results []command.Result, err error) {
 	t.withLockThenRunEffects(ctx, func(*deferredEffects) {
 		for i, d := range decisions {

@@ -45,7 +45,7 @@ func TestDispatch(t *testing.T) {
 			low, first, second, high := h.submitJob(model.Spec{Priority: 1}), h.submitJob(model.Spec{}), h.submitJob(model.Spec{}), h.submitJob(model.Spec{Priority: 9})
 			want = append(want, high, first, second, low)
 			for _, id := range want {
-				time.Sleep(100 * time.Millisecond) // make each job take long enough that the next one is not prefetched
+				time.Sleep(100 * time.Millisecond) // slow down each job, so that the leader does not dispatch the next job in advance
 				a.completeAttempt(d)
 				if d = a.acceptOnlyDispatch(); d.Job != id {
 					t.Fatalf("got job %d, want %d", d.Job, id)

@@ -26,9 +26,9 @@ const (
 // wall clock changes, so the loop must wake up regularly to notice such a change.
 const maxDueLoopSleep = 30 * time.Second
 
-// wallClockAlarm wakes runWhenDue for jobs that were added after its last database query. When the
-// event feed reports such a job, the alarm is set to the job's time, unless it is already set to an
-// earlier time.
+// wallClockAlarm wakes runWhenDue when a newly added job becomes due. runWhenDue does not know
+// about jobs that were added after its last database query, so the event feed sets the alarm for
+// each of them. The alarm keeps only the earliest time.
 type wallClockAlarm struct {
 	mu             sync.Mutex
 	earliestWakeAt job.Time // zero if there is none
@@ -93,17 +93,17 @@ func (p *dueJobProcessor) watchExpiry(row *model.Job) {
 	}
 }
 
-// runWhenDue calls the act function immediately, and then each time that work is due. The function
+// runWhenDue calls the given callback immediately, and again whenever work is due. The callback
 // returns the next time at which it has work, or zero if it has none. runWhenDue sleeps until that
-// time or until the alarm's time, whichever is earlier.
+// time, or wakes earlier if the alarm is set to an earlier time.
 func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallClockAlarm, act func(context.Context) (next job.Time, err error)) error {
 	tm := time.NewTimer(0)
 	defer tm.Stop()
 	<-tm.C
 	for {
-		// Clear the alarm, because the query in the act function is about to find the same jobs. A
-		// job is in the state machine before it sets the alarm, and flushStoreAndRun writes the
-		// state machine to the database before the query runs.
+		// Clear the alarm. No wakeup is lost, because the query below sees the jobs that set the
+		// alarm: each job enters the state machine before it sets the alarm, and flushStoreAndRun
+		// flushes the state machine to the database before the query runs.
 		a.takeWakeTime()
 		next, err := p.flushStoreAndRun(ctx, act)
 		if ctx.Err() != nil {
@@ -163,7 +163,7 @@ func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error
 	}
 }
 
-// nextReadyCommandJobCount returns how many of the jobs fit in the next Ready command.
+// nextReadyCommandJobCount returns how many jobs from the start of ids fit in one Ready command.
 func (p *dueJobProcessor) nextReadyCommandJobCount(ids []job.ID) int {
 	size := 0
 	for i, id := range ids[:min(len(ids), maxJobsPerReadyCommand)] {

@@ -43,7 +43,8 @@ func (o *envelopeOutbox) push(envelopes []wire.Envelope) (sender bool) {
 	return sender
 }
 
-// take removes and returns all envelopes. If there are none, the caller is no longer the sender.
+// take removes and returns all envelopes. If there are none, it clears senderActive, and the
+// calling goroutine must stop sending.
 func (o *envelopeOutbox) take() []wire.Envelope {
 	envelopes := o.envelopes
 	o.envelopes, o.senderActive = nil, len(envelopes) > 0

@@ -25,8 +25,8 @@ const (
 	TypePaused WaitReasonKind = "type_paused"
 	// KeyPaused means that a limit that applies to the job is paused.
 	KeyPaused WaitReasonKind = "key_paused"
-	// RestoreHold means that the cluster was restored or recovered, and is waiting for earlier
-	// leases to expire.
+	// RestoreHold means that dispatching is suspended after a restore or recovery. The cluster is
+	// waiting for the leases that it granted earlier to expire.
 	RestoreHold WaitReasonKind = "restored"
 	// DiskCritical means that the cluster has too little disk space to dispatch jobs or store
 	// results.
@@ -43,8 +43,8 @@ const (
 	// InvalidSelector means that the job was stored with a selector that this version of Orrery
 	// rejects. The condition is permanent.
 	InvalidSelector WaitReasonKind = "invalid_selector"
-	// Each of the remaining kinds describes a single agent. It explains why the agent cannot
-	// receive the job now, although it matches the job.
+	// Each of the remaining kinds describes one agent that matches the job, and explains why that
+	// agent cannot receive the job now.
 	AgentDraining WaitReasonKind = "agent_draining"
 	AgentCordoned WaitReasonKind = "agent_cordoned"
 	AgentHeldBack WaitReasonKind = "agent_held_back"
@@ -130,7 +130,7 @@ func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatch
 	var reasons []Reason
 	k := groupKeyOf(row)
 	if ex.readyGroups.groups[k] == nil && ex.readyGroups.memoryBudget.mayBeSpilled(k) {
-		g := ex.readyGroups.getOrAddGroup(k) // create a group temporarily, because the gates check groups and not jobs
+		g := ex.readyGroups.getOrAddGroup(k) // the gates check groups, not single jobs, so create a temporary group for this job
 		reasons = ex.explainGates(g)
 		if k.constraintKey != "" {
 			reasons = append(reasons, Reason{Kind: FairnessWait, Text: "queue " + nameWithoutNamespace(k.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs are loaded and dispatched in rotation"})
@@ -428,7 +428,8 @@ func ExplainMissingHandler(agents []*model.Agent, namespace string, s *model.Spe
 // type and queue.
 type selectorMatches struct {
 	matchedByAgentID map[string]bool
-	// mismatchText is set if at least one agent was evaluated and none matched.
+	// mismatchText explains why no agent matched. It is empty if an agent matched, or if there were
+	// no agents to evaluate.
 	mismatchText string
 	// parseErr is set if the selector does not compile.
 	parseErr error

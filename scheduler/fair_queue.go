@@ -12,18 +12,20 @@ type tenant struct {
 	queue       model.Key
 	fairnessKey string
 	weight      int
-	// inflightJobs counts the tenant's attempts and the dispatches that are reserved for it.
-	// virtualTime measures how much service the tenant has received, and advances by 1/weight with
-	// each dispatch. A new tenant starts at the queue's current virtual time.
+	// inflightJobs counts the tenant's current attempts, plus its dispatches that are not committed
+	// yet.
+	//
+	// virtualTime measures how much service the tenant has received. Each dispatch adds 1/weight. A
+	// new tenant starts at the queue's current virtual time.
 	inflightJobs int
 	virtualTime  float64
 	lanes        []*tenantLane
 	refCount     int
 }
 
-// servedBefore reports whether t is served before o. Each tenant's number of jobs in flight is
-// divided by its weight, and the lower result is served first. In a tie, the lower virtual time is
-// served first. A nil tenant precedes all other tenants.
+// servedBefore reports whether tenant t should be served before tenant o. The tenant with fewer
+// jobs in flight relative to its weight goes first. In a tie, the tenant with the lower virtual
+// time goes first. A nil tenant goes before all others.
 func (t *tenant) servedBefore(o *tenant) bool {
 	if t == nil || o == nil {
 		return t == nil && o != nil
@@ -45,7 +47,8 @@ func (t *tenant) fixHeapPositions() {
 // zero value is an empty queue.
 type fairQueue struct {
 	lanes []*tenantLane
-	// laneByTenant is nil until there are laneMapThreshold lanes.
+	// laneByTenant indexes the lanes by tenant. It stays nil until the number of lanes reaches
+	// laneMapThreshold.
 	laneByTenant map[*tenant]*tenantLane
 }
 
@@ -60,9 +63,9 @@ type tenantLane struct {
 	// tenant is nil for groups of queues without fair queuing.
 	tenant     *tenant
 	groupLinks groupLinkHeap
-	// positionInTenantLanes is the lane's index in tenant.lanes plus one, or zero if the lane is
-	// not in that slice. A lane is left out of the slice while it is the only lane in its fair
-	// queue. See addLane.
+	// positionInTenantLanes is the lane's position in tenant.lanes, counting from 1. It is zero if
+	// the lane is not in that slice. A fair queue's lane is not added to the slice until the queue
+	// has a second lane; see addLane.
 	positionInTenantLanes int
 }
 
@@ -92,9 +95,10 @@ func (q *fairQueue) findLane(t *tenant) *tenantLane {
 
 // addLane adds a lane for a tenant.
 //
-// A lane that is alone in its fair queue is not added to tenant.lanes. That slice lists the lanes
-// to reposition whenever the tenant's counts change, and a single lane cannot move. This saves work
-// when one tenant is the only waiter on many limits, each of which has its own fair queue.
+// The slice tenant.lanes lists the lanes to reposition when the tenant's counts change. The only
+// lane of a fair queue cannot move, so it is left out of that slice until a second lane is added.
+// This saves work when one tenant is the only waiter on many limits, because each limit has its own
+// fair queue.
 func (q *fairQueue) addLane(t *tenant) *tenantLane {
 	l := &tenantLane{fairQueue: q, tenant: t}
 	if len(q.lanes) == 1 {

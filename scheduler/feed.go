@@ -53,15 +53,15 @@ func (t *leaderTerm) advanceFeedCursor(index uint64) {
 	t.readyGroups.retryDeferredRemovals()
 }
 
-// loadMissingJobRows fills in the job rows that events lack. An event lacks its row if the event
-// was read from the store.
+// loadMissingJobRows attaches the job's row to each event that needs one. Events that were read
+// from the store have no rows.
 //
 // If a job's state has changed since the event, the row is left nil. A later event will report the
 // new state.
 func (t *leaderTerm) loadMissingJobRows(ctx context.Context, events []model.Event) []model.Event {
 	missing := func(e model.Event) bool {
-		// A cancelled or expired job needs its row too. The job must be removed from its group, and
-		// the row identifies the group.
+		// Also load the row of a cancelled or expired job. The scheduler needs the row to find the
+		// job's group and remove the job from it.
 		withdrawn := e.Type == job.JobCancelled || e.Type == job.JobExpired
 		return e.Row == nil && e.Job != 0 && (e.State.Waiting() || e.State.Active() || withdrawn)
 	}
@@ -127,7 +127,7 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 		t.localSchedules.reload(e.Subject.Key())
 		return
 	case job.JobReleasingDependents:
-		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time) // wake expiryLoop, which is also responsible for releasing a job's dependents
+		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time) // wake expiryLoop, because that loop also releases the dependents of finished jobs
 		return
 	default:
 	}
@@ -194,7 +194,7 @@ func (t *leaderTerm) handleActiveJobEvent(e *model.Event, now time.Duration, fx 
 		if e.Row != nil && e.Row.Fence == e.Fence {
 			t.handleDispatched(e.Row, now, fx)
 		} else if a != nil {
-			t.credits.updateAvailability(a) // the job has changed since this event, so create no attempt
+			t.credits.updateAvailability(a) // this dispatch is out of date, so don't track an attempt for it; only update the agent's availability
 		}
 	case job.JobStarted:
 		if att := t.attempts.byJobID[e.Job]; att != nil && att.fence == e.Fence {

@@ -17,13 +17,15 @@ type dispatchGate interface {
 // dispatchBlocker is a condition that blocks groups, such as a pause or a full limit. When the
 // condition may have changed, the gate that owns the blocker unblocks the groups.
 type dispatchBlocker struct {
-	// explain returns a description of the blocker for users. It is called with the mutex held. It
-	// is nil for a concurrency or rate limit, which waitExplainer describes itself.
+	// explain returns a description of the blocker for users. It is called with the mutex held. The
+	// field is nil if the blocker is a concurrency or rate limit, because waitExplainer builds
+	// those descriptions.
 	explain       func() Reason
 	blockedGroups fairQueue
-	// limiter is set if the blocker is a concurrency or rate limit. When such a limit has capacity
-	// again, its groups are unblocked one at a time. recheckQueued is set while the blocker is in
-	// limiters.limitsToRecheck.
+	// limiter is set if the blocker is a concurrency or rate limit. When the limit has capacity
+	// again, the blocked groups are released one at a time.
+	//
+	// recheckQueued is true while the blocker is in the list limiters.limitsToRecheck.
 	limiter       limiter
 	recheckQueued bool
 }
@@ -48,8 +50,8 @@ func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
 	return false
 }
 
-// unblockGroups releases all groups that b blocks, so that they are checked against the gates
-// again.
+// unblockGroups unblocks the job groups that are waiting on the given blocker. The groups must pass
+// the dispatch gates again before their jobs are dispatched.
 func (rg *readyGroups) unblockGroups(b *dispatchBlocker) {
 	for _, g := range b.blockedGroups.drain() {
 		g.blockedBy = nil
@@ -57,8 +59,8 @@ func (rg *readyGroups) unblockGroups(b *dispatchBlocker) {
 	}
 }
 
-// dispatchGates holds the gates other than limits: pauses, the hold after a restore, and low disk
-// space.
+// dispatchGates holds the checks, other than limits, that can block a dispatch. They block jobs
+// while a queue, type or key is paused, after a restore, and while disk space is low.
 type dispatchGates struct {
 	queuePauseGate queuePauseGate
 	typePauseGate  typePauseGate

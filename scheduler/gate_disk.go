@@ -20,7 +20,8 @@ type diskGate struct {
 
 func (d *diskGate) blockerFor(*readyGroup) *dispatchBlocker { return d.blocker }
 
-// installDiskGate makes the disk gate the first gate.
+// installDiskGate adds the gate that blocks dispatching while disk space is critically low. It goes
+// at the front of the list of gates.
 func (dg *dispatchGates) installDiskGate() {
 	dg.diskGate.pollTimer.Owner = &dg.diskGate
 	dg.readyGroups.gates = append([]dispatchGate{&dg.diskGate}, dg.readyGroups.gates...)

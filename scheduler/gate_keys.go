@@ -39,8 +39,8 @@ func (p *keyPauseGate) pausedLimit(g *readyGroup) *model.Limit {
 	return nil
 }
 
-// setPausedKeys blocks the groups that are subject to a paused limit, and unblocks the groups of
-// limits that are no longer paused.
+// setPausedKeys blocks each group of jobs that uses a paused limit. It also unblocks the groups
+// whose limit is no longer paused.
 func (dg *dispatchGates) setPausedKeys(limits []*model.Limit) {
 	p := &dg.keyPauseGate
 	p.pausedKeys = model.PausedKeysOf(limits)

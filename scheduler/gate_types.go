@@ -15,7 +15,8 @@ func (p typePauseGate) blockerFor(g *readyGroup) *dispatchBlocker {
 	return p[g.key.namespacedTypeKey()]
 }
 
-// namespacedTypeKey returns the key of the group's job type in the namespace of its queue.
+// namespacedTypeKey returns the group's job type, qualified with a namespace. The namespace comes
+// from the group's queue.
 func (k groupKey) namespacedTypeKey() model.Key {
 	namespace, _ := k.queue.Split()
 	return model.KeyOf(namespace, k.jobType)

@@ -36,18 +36,19 @@ type readyGroup struct {
 
 	// refilling is set while a database read to refill the window is queued or running.
 	//
-	// arrivedDuringRefill saves the jobs that become ready during that time and sort after the end
-	// of the window. The read may miss these jobs.
+	// The read may miss jobs that become ready in the meantime. If such a job sorts after the end
+	// of the window, it is saved in arrivedDuringRefill.
 	refilling           bool
 	arrivedDuringRefill []window.Job
 
 	// These fields keep a new job from overtaking jobs whose submission is still being committed.
-	// Such jobs are not in the window yet, so Scheduler.Prepare could mistake the group for empty
-	// and dispatch the new job immediately.
+	// Such jobs are not in the group's window yet. Scheduler.Prepare could therefore treat the
+	// group as empty and dispatch the new job immediately.
 	//
 	// unassignedProposals counts the uncommitted log entries that add a job to this group without
-	// dispatching it. lastSkippedByPrepare is the latest such entry. Prepare assigns no agents to
-	// the group's jobs until the count is zero and the event feed has reached awaitedFeedIndex.
+	// dispatching it. lastSkippedByPrepare is the latest such entry. Prepare resumes assigning
+	// agents to the group's jobs once the count is zero and the event feed has reached
+	// awaitedFeedIndex.
 	unassignedProposals  int
 	awaitedFeedIndex     uint64
 	lastSkippedByPrepare *preparedDispatches
@@ -67,9 +68,9 @@ func (g *readyGroup) tenant() *tenant {
 	return g.constraints.tenant
 }
 
-// firstJob returns the job that determines the group's sort position. If the window is empty, it
-// returns a placeholder. The placeholder sorts first if the group may have jobs on disk, and last
-// otherwise.
+// firstJob returns the group's next job, which determines how the group sorts among other groups.
+// If the group has no jobs in memory, firstJob returns a placeholder. The placeholder sorts first
+// if the group may have jobs in the database, and last otherwise.
 func (g *readyGroup) firstJob() window.Job {
 	if first, ok := g.jobWindow.Head(); ok {
 		return first
@@ -96,15 +97,17 @@ func (r *agentRequirement) needsPool() bool {
 	return r.selectorText != "" || r.placement != "" || r.onlyAgentID != ""
 }
 
-// groupClassLink connects a group to an agent class. While the group has pending jobs and is not
-// blocked, the link is in the class's heap or fair queue.
+// groupClassLink connects a group of pending jobs to a class of agents that can run them. The class
+// keeps the link in its heap or fair queue while the group has jobs and is not blocked.
 type groupClassLink struct {
 	minheap.Position
 
 	class *agentClass
 	group *readyGroup
-	// lane is set while the link is in a fair queue. If the link represents a whole fair queue
-	// rather than one group, the fairQueue field is set and the group field is nil.
+	// lane is set while this link is a member of a fair queue.
+	//
+	// The fairQueue field is set on a different kind of link, which represents a whole fair queue.
+	// Such a link has a nil group.
 	lane      *tenantLane
 	fairQueue *fairQueue
 	// sortKeyJob is a cached copy of the group's first job, and determines the link's position in
@@ -115,9 +118,11 @@ type groupClassLink struct {
 // hasAgents reports whether a connected agent serves the group.
 func (g *readyGroup) hasAgents() bool { return len(g.classLinks) > 0 }
 
-// clearLargeWindowIfUnserved frees memory by clearing the group's window, but only if no agent
-// serves the group. The window is cleared if it holds more than maxUnservedWindowJobs jobs, or if
-// the windows of all groups together exceed their memory budget.
+// clearLargeWindowIfUnserved frees memory by dropping the jobs that the group keeps in memory (its
+// window). It does nothing if an agent serves the group. Otherwise, it clears the window in two
+// cases:
+//   - The window holds more than maxUnservedWindowJobs jobs.
+//   - The windows of all groups together exceed their memory budget.
 func (g *readyGroup) clearLargeWindowIfUnserved() {
 	if !g.hasAgents() && (g.jobWindow.Len() > maxUnservedWindowJobs || g.jobWindow.Len() > 0 && g.jobWindow.SharedUsageOverBudget()) {
 		g.jobWindow.Clear()

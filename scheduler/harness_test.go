@@ -444,8 +444,8 @@ func (f *fakeAgent) holdAttempt(d *wire.Dispatch) {
 	f.heldList = append(f.heldList, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
 }
 
-// holdsJob reports whether the agent holds the job with the given fencing token. Zero matches any
-// token.
+// holdsJob reports whether the agent holds an attempt of the given job with the given fencing
+// token. Pass a zero token to match any attempt of the job.
 func (f *fakeAgent) holdsJob(id job.ID, fence job.Fence) bool {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()

@@ -25,20 +25,22 @@ func (h *agentHeap) insertOrFix(e *agentHeapEntry) { minheap.Put(&h.entries, e, 
 func (h *agentHeap) remove(e *agentHeapEntry) { minheap.Remove(&h.entries, e, h.order.prefers) }
 
 // groupLinkHeap is a heap of groups, ordered by each group's first job. The order is updated
-// lazily. When a group gains an earlier job, insertOrPromote moves it forward immediately. When a
-// group loses its first job, it keeps its position until it reaches the top of the heap, where
-// readyGroups.nextDispatchableGroup moves it back.
+// lazily:
+//   - When a group gains an earlier job, insertOrPromote moves the group forward immediately.
+//   - When a group loses its first job, the group stays in place. Once it reaches the top of the
+//     heap, readyGroups.nextDispatchableGroup corrects its position.
 type groupLinkHeap []*groupClassLink
 
-// insertOrPromote inserts l, or moves it forward if its first job is now earlier.
+// insertOrPromote inserts l into the heap, with the given job as its sort key. If l is already in
+// the heap, the sort key changes only if the given job sorts before the current key.
 func (h *groupLinkHeap) insertOrPromote(l *groupClassLink, first window.Job) {
 	if !l.InHeap() || first.Before(l.sortKeyJob) {
 		h.setSortKey(l, first)
 	}
 }
 
-// setSortKey makes the given job the sort key of l and repositions l in the heap. It inserts l if
-// necessary.
+// setSortKey sets the job by which the link l is sorted, and moves l to its new place in the heap.
+// If l is not in the heap, it is inserted.
 func (h *groupLinkHeap) setSortKey(l *groupClassLink, first window.Job) {
 	l.sortKeyJob = first
 	minheap.Put(h, l, linkSortsBefore)

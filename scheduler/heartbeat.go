@@ -39,7 +39,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	drop := t.reconcileHeldAttempts(a, hb.HeldAttempts, hb.UnackedResults, now, fx)
 	a.seenSeqs.seenSeq = hb.HighestDispatchSeq
 	for _, att := range a.attempts {
-		att.expiresIfUnlistedAt = 0 // unlike a hello, a heartbeat also renews the attempts that it omits; their dispatch may be in transit
+		att.expiresIfUnlistedAt = 0 // a heartbeat renews even the attempts that it does not list (a hello does not), because their dispatch may be in transit
 		switch {
 		case att.awaitResultUntil > now, !t.attempts.provenMissingFromAgent(att, hb.HighestDispatchSeq):
 		case t.finishIfOverdue(att, fx):
@@ -54,7 +54,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		}
 	}
 	if hb.HighestDispatchSeq < a.seenSeqs.welcomeSeq {
-		return // don't renew the lease, because the agent had not yet seen this session's welcome
+		return // don't renew the lease: the agent sent this heartbeat before it received this session's Welcome message
 	}
 	session, seq, seen := env.Session, hb.Seq, hb.HighestDispatchSeq
 	t.leaderConfirmQueue.afterConfirmation(func(now time.Duration, fx *deferredEffects) {
@@ -71,9 +71,9 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 // returns the attempts that the agent must drop, because they are overdue or no longer assigned to
 // the agent.
 //
-// The "held" list contains the attempts that the agent is working on or has queued. The "outbox"
-// list contains the attempts whose results the agent has yet to deliver. The agent is not told to
-// drop the latter, because the leader accepts or rejects each result when it arrives.
+// The "held" list contains the attempts that the agent is running or has queued. The "outbox" list
+// contains finished attempts with undelivered results. Attempts in the outbox are not dropped,
+// because the leader accepts or rejects each result when it arrives.
 func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAttempt, now time.Duration, fx *deferredEffects) (drop []wire.HeldAttempt) {
 	t.attempts.beginHeldList(a)
 	for _, x := range held {
@@ -108,12 +108,12 @@ func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAtt
 }
 
 // rebindAttemptsToSession moves the attempts that are listed in an agent's hello message to the
-// agent's new session. If the hello proves that the agent does not hold an attempt, the leader
-// finishes that attempt.
+// agent's new session.
 //
-// An omission alone is not proof, because the hello may be out of date. The agent may have opened
-// and closed another session after sending the hello. The leader decides on an omitted attempt when
-// the new session's first heartbeat arrives.
+// If the hello omits an attempt, the agent may still hold it. The hello can be out of date, because
+// the agent may have opened and closed another session since sending it. The leader therefore
+// finishes an omitted attempt only if it can prove that the agent does not hold the attempt.
+// Without proof, the leader waits for the new session's first heartbeat.
 func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now time.Duration, fx *deferredEffects) (drop []wire.HeldAttempt) {
 	drop = t.reconcileHeldAttempts(a, env.OpenSessionHello.HeldAttempts, env.OpenSessionHello.UnackedResults, now, fx)
 	for _, x := range env.OpenSessionHello.UnackedResults {
@@ -135,9 +135,9 @@ func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now ti
 			continue
 		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, env.OpenSessionHello.HighestDispatchSeq):
 			// The agent may not have received the dispatch yet. If the dispatch was sent to this
-			// session, check whether it reached the agent's node or was lost on the way. Also start
-			// the acknowledgment timeout, which is not running yet if the previous leader sent the
-			// dispatch.
+			// session, record whether it reached the agent's node or was lost on the way. Also
+			// start the acknowledgment timeout. If the previous leader sent the dispatch, that
+			// timeout is not running yet.
 			if !att.phase.acknowledged() && att.dispatchSessionID == a.sessionID {
 				if reached[att] {
 					att.advancePhase(onReachedNode)
@@ -158,8 +158,8 @@ func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now ti
 	return drop
 }
 
-// expireIfUnlistedInHellos is called for an attempt that the agent's hello message omits. If hellos
-// have been omitting the attempt for a whole lease duration, it finishes the attempt as lost and
+// expireIfUnlistedInHellos is called for an attempt that is missing from the agent's hello message.
+// If the attempt has been missing for a whole lease duration, the function finishes it as lost and
 // returns true.
 //
 // This handles an agent that keeps crashing before its first heartbeat. Each restart sends a hello,
@@ -178,8 +178,8 @@ func (t *leaderTerm) expireIfUnlistedInHellos(att *attempt, now time.Duration, f
 	return true
 }
 
-// startAckTimeout sets an acknowledgment deadline for att if its dispatch was sent in an earlier
-// term.
+// startAckTimeout starts the acknowledgment timeout for an attempt that was dispatched in an
+// earlier term. It does nothing if the attempt's timeout has already been started.
 func (t *leaderTerm) startAckTimeout(att *attempt, now time.Duration) {
 	if att.dispatchSentAt == 0 {
 		att.dispatchSentAt, att.ackDeadline = max(now, 1), now+t.settings.DispatchAckTimeout.Duration()

@@ -40,7 +40,7 @@ func TestEditedJobIsRescheduled(t *testing.T) {
 				if d.Job != id {
 					t.Fatalf("got job %d, want %d", d.Job, id)
 				}
-				time.Sleep(100 * time.Millisecond) // make each job take long enough that the next one is not prefetched
+				time.Sleep(100 * time.Millisecond) // slow down each job, so that the leader does not dispatch the next job in advance
 				a.completeAttempt(d)
 			}
 		})

@@ -40,7 +40,7 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 	}
 	slices.SortFunc(uses, func(a, b api.KeyUsage) int {
 		if x, y := a.Key == prefix, b.Key == prefix; x != y {
-			return cmp.Compare(len(a.Key), len(b.Key)) // the key that equals prefix is the shorter of the two, so it sorts first
+			return cmp.Compare(len(a.Key), len(b.Key)) // sort the exact match first; it is shorter than any other key with this prefix
 		}
 		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.RunningUnits, a.RunningUnits), strings.Compare(a.Key, b.Key))
 	})
@@ -82,7 +82,7 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name stri
 	}
 }
 
-// addWaitingJobsToUsage adds the jobs that are blocked in q to the waiting count of u.
+// addWaitingJobsToUsage counts the blocked jobs in the queue q and adds them to u.Waiting.
 func addWaitingJobsToUsage(u *api.KeyUsage, q *fairQueue) {
 	for _, lane := range q.lanes {
 		for _, l := range lane.groupLinks {

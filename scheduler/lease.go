@@ -34,11 +34,13 @@ type agentLease struct {
 	renewedAtWall time.Time
 	// lastHeartbeatAckAt is when a heartbeat of the current session was last acknowledged, or zero.
 	lastHeartbeatAckAt time.Duration
-	// grantedDuration is the longest lease duration that the agent may be using, measured from
-	// renewedAt. expiresAt is the time by which all leases granted to the agent have expired,
-	// including any earlier, longer lease.
+	// grantedDuration is the longest lease that the agent may be using, measured from renewedAt.
+	//
+	// expiresAt is when the last of the agent's leases expires. It can be later than renewedAt +
+	// grantedDuration if the agent was granted a longer lease earlier.
 	grantedDuration, expiresAt time.Duration
-	// offeredDuration is the duration in the latest welcome, whose sequence number is offerWelcomeSeq.
+	// offeredDuration is the lease duration offered in the latest welcome message. offerWelcomeSeq
+	// is that message's sequence number.
 	offeredDuration time.Duration
 	offerWelcomeSeq uint64
 	expiryTimer     timerq.Timer
@@ -52,9 +54,9 @@ func (l *agentLease) offerDuration(d time.Duration, seq uint64) {
 	l.expiresAt = max(l.expiresAt, l.renewedAt+l.grantedDuration)
 }
 
-// acceptOfferIfSeen switches the lease to offeredDuration if the agent has received the welcome
-// message that offered it. The "seen" argument is the highest sequence number that the agent has
-// received.
+// acceptOfferIfSeen switches the lease to offeredDuration once the agent has received the welcome
+// message that offered this duration. The argument is the highest sequence number that the agent
+// has received.
 func (l *agentLease) acceptOfferIfSeen(seen uint64) {
 	if seen >= l.offerWelcomeSeq {
 		l.grantedDuration = l.offeredDuration

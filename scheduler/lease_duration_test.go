@@ -16,7 +16,7 @@ func TestLeaseSetting(t *testing.T) {
 			a := h.connectAgent("x", 1)
 			id := h.submitJob(model.Spec{})
 			a.acceptOnlyDispatch()
-			a.partitionFromLeader() // the agent never receives the new duration
+			a.partitionFromLeader() // the agent never learns that the lease setting was shortened
 			h.setSetting("lease", short)
 			h.advanceClock(13 * time.Second)
 			h.wantJobState(id, job.Dispatched)

@@ -19,8 +19,9 @@ import (
 type limiters struct {
 	semaphores   map[model.Key]*semaphore
 	rateLimiters map[model.Key]*rateLimiter
-	// idleRateNextStarts holds the earliest next start time of each rate key whose rateLimiter was
-	// deleted because no job uses the key. An entry is kept until its time has passed.
+	// idleRateNextStarts preserves the state of deleted rate limiters. A key's rateLimiter is
+	// deleted when no job uses the key. This map then stores the earliest time at which the key's
+	// next job may start. The entry is kept until that time has passed.
 	//
 	// The state machine stores these times too, but its clock can jump, so this map takes
 	// precedence. The map holds at most maxIdleRateLimiters keys. For other keys, the state
@@ -40,7 +41,8 @@ type limiters struct {
 	// committedReservations holds the reservations of committed dispatches until the event feed
 	// reports those dispatches.
 	committedReservations []committedReservation
-	// whenFullGroups lists the blocked groups whose when_full policy must be applied.
+	// whenFullGroups lists the groups that are blocked by a limit and have a when_full policy.
+	// whenFullLoop takes groups from this list and applies their policies.
 	whenFullGroups []*readyGroup
 
 	store                          rateStore
@@ -85,7 +87,8 @@ type dispatchConstraints struct {
 	spreadZones *spreadZones
 	// hasWhenFullPolicy is set if any limit has a when_full policy other than waiting.
 	hasWhenFullPolicy bool
-	// refCount counts the references from the group, its attempts and its reservations.
+	// refCount counts this value's users: the group, the group's attempts and the group's
+	// reservations.
 	refCount int
 }
 
@@ -127,7 +130,7 @@ type rateLimiter struct {
 	// is the rate of the most recently created group.
 	declaredRate  *job.RateLimit
 	requestedRate job.RateLimit
-	// nextStartMicros is the earliest time at which the next job may start, on the clock of
+	// nextStartMicros is the earliest time at which the next job may start. Compare it with
 	// limiters.rateClockMicros.
 	nextStartMicros int64
 	limiters        *limiters
@@ -159,20 +162,18 @@ func (li *limiters) rateClockMicros() int64 {
 	return li.rateClockOffsetMicros + li.clock.now().Microseconds()
 }
 
-// initRateClock sets the rate clock to the timestamp of the latest log entry. If no entry was
-// written recently, the rate clock starts behind the wall clock. It never starts ahead of the log's
-// timestamps.
+// initRateClock sets the rate clock to the timestamp of the latest log entry. The rate clock
+// therefore never starts ahead of the log. After an idle period, it starts behind the wall clock.
 func (li *limiters) initRateClock(log job.Time) {
 	li.rateClockOffsetMicros = int64(log)*1000 - li.clock.now().Microseconds()
 }
 
 // updateLogClockSkew returns how far the timestamps of log entries are ahead of rateClockMicros, in
-// microseconds. The timestamps get ahead in two cases:
-//   - The term starts after an idle period or an outage.
-//   - The wall clock is set forward.
+// microseconds. They get ahead when a term starts after an idle period or an outage, and when the
+// wall clock is set forward.
 //
-// The log's latest timestamp advances only when an entry is written, so a single measurement can be
-// too low. The result is therefore the largest difference seen so far.
+// The result is the largest difference seen so far. A single measurement can be too low, because
+// the log's latest timestamp advances only when an entry is written.
 func (li *limiters) updateLogClockSkew() int64 {
 	li.logClockSkewMicros = max(li.logClockSkewMicros, int64(li.store.LastEntryTime())*1000-li.rateClockMicros())
 	return li.logClockSkewMicros
@@ -346,9 +347,9 @@ func (li *limiters) reserveForDispatch(s *dispatchConstraints, to *agent) (res l
 	return res, charges
 }
 
-// settleReservation records the outcome of a proposed dispatch. The index argument is the log index
-// at which the dispatch was committed, or zero if it was not committed. With zero, the reservation
-// is released immediately. Otherwise it is kept until the dispatch appears in the event feed.
+// settleReservation records the outcome of a proposed dispatch. If the dispatch was committed, pass
+// its log index. The reservation is then kept until the dispatch appears in the event feed. If the
+// dispatch was not committed, pass zero, which releases the reservation immediately.
 func (li *limiters) settleReservation(r limitReservation, index uint64) {
 	switch {
 	case r.constraints == nil:
@@ -359,8 +360,8 @@ func (li *limiters) settleReservation(r limitReservation, index uint64) {
 	}
 }
 
-// releaseReportedReservations releases the reservation of each dispatch that the event feed has
-// reported.
+// releaseReportedReservations releases the limit capacity that was reserved for committed
+// dispatches. It keeps a reservation until the event feed has reported the dispatch.
 func (li *limiters) releaseReportedReservations() {
 	kept := li.committedReservations[:0]
 	for _, r := range li.committedReservations {

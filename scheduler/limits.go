@@ -20,12 +20,13 @@ type limiter interface {
 	// hasCapacity reports whether a job with the given constraints may start now.
 	hasCapacity(s *dispatchConstraints) bool
 	// armWakeup schedules a recheck for the time when the limiter will have capacity for a job with
-	// the given constraints. A semaphore cannot predict that time, so it does nothing.
+	// the given constraints. For a semaphore, that time is unpredictable, so the method does
+	// nothing.
 	armWakeup(s *dispatchConstraints)
 }
 
-// pruneIdleRates deletes the entries of idleRateNextStarts that are in the past. It returns the
-// current time on the log's clock, in microseconds.
+// pruneIdleRates deletes each entry of idleRateNextStarts whose next start time has passed. It
+// returns the current time in microseconds, adjusted to the clock that timestamps log entries.
 func (li *limiters) pruneIdleRates() int64 {
 	now := li.rateClockMicros()
 	maps.DeleteFunc(li.idleRateNextStarts, func(_ model.Key, next int64) bool { return next <= now })
@@ -131,8 +132,8 @@ func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 }
 
 // unblockLimitWaiters unblocks groups whose limits have capacity again, one group at a time. It
-// returns true as soon as the matcher has work, which means that an agent class has both a pending
-// job and a free agent. It returns false if it runs out of groups to unblock first.
+// stops and returns true as soon as some agent class has both a pending job and a free agent. It
+// returns false if no more groups can be unblocked.
 func (rg *readyGroups) unblockLimitWaiters() bool {
 	limiters := rg.limiters
 	for len(limiters.limitsToRecheck) > 0 {

@@ -56,9 +56,11 @@ func (l *localSchedules) remove(key model.Key) {
 	}
 }
 
-// rejectForeignTicks rejects a report whose schedule has the same name as one of this cluster's
-// schedules but a different creation time, and reports whether it did. Comparing schedule IDs is not
-// enough, because the agent may have received its schedule from another cluster.
+// rejectForeignTicks rejects a report of ticks if it belongs to a deleted schedule or to a schedule
+// of another cluster. It returns true if it rejected the report.
+//
+// It detects this by comparing the schedule's creation time with that of the stored schedule of the
+// same name. Comparing IDs is not enough, because another cluster may use the same ID.
 func (l *localSchedules) rejectForeignTicks(a *agent, m *wire.Ticks, fx *deferredEffects) bool {
 	namespace, _ := a.key.Split()
 	row, err := l.store.Schedule(model.KeyOf(namespace, m.ScheduleName))
@@ -75,9 +77,10 @@ type localScheduleSync struct {
 	// listVersion is the version of the schedule list that the agent is assumed to have. It is
 	// updated when the agent reports its version and when the leader sends a new list.
 	listVersion string
-	// subscribed is set once the session has requested its schedules. sendPending is set while the
-	// response waits for a quorum to confirm the leadership. savingTicks is set while a report of
-	// ticks is being committed.
+	// These flags track the session's local schedules:
+	//   - subscribed: the session has requested its schedules.
+	//   - sendPending: the response is waiting for a quorum to confirm this node's leadership.
+	//   - savingTicks: a tick report is being committed.
 	subscribed, sendPending, savingTicks bool
 }
 
@@ -92,10 +95,9 @@ func (l *localSchedules) reload(key model.Key) {
 	}
 }
 
-// maxScheduleBytesPerRound limits the total size of the schedules that are encoded after one
-// leadership confirmation. Without a limit, the encoding could use a lot of memory. Each schedule
-// includes a copy of its job type's defaults, and all agents may request their schedules at the
-// same time.
+// maxScheduleBytesPerRound limits how many bytes of schedules the leader encodes each time a quorum
+// confirms its leadership. The limit bounds memory use: all agents may request their schedules at
+// once, and each schedule includes a copy of its job type's defaults.
 const maxScheduleBytesPerRound = 4 << 20
 
 // sendToAgentIfChanged sends an agent its local schedules, unless the agent already has them.

@@ -19,7 +19,8 @@ func TestLocalSchedulesAreSentInRounds(t *testing.T) {
 		var agents []*fakeAgent
 		for i := range 4 {
 			id := fmt.Sprint("a", i)
-			// One oversized schedule simulates many schedules of the maximum valid size.
+			// Use one oversized schedule per agent as a stand-in for many schedules of a valid
+			// size.
 			template := specWithTestDefaults(model.Spec{Payload: job.JSON(`"` + strings.Repeat("x", maxScheduleBytesPerRound/2) + `"`)})
 			spec := model.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: id, Template: model.Template{Spec: template}}
 			model.NormalizeScheduleSpec(&spec)
@@ -27,7 +28,7 @@ func TestLocalSchedulesAreSentInRounds(t *testing.T) {
 			h.advanceClock(leaderConfirmInterval)
 			agents = append(agents, h.connectAgent(id, 1))
 		}
-		for _, a := range agents { // all requests arrive before the next confirmation
+		for _, a := range agents { // send all requests before the leader next confirms its leadership
 			a.sendMessages(wire.Message{Schedules: &wire.Schedules{}})
 		}
 		served := func() (n int) {

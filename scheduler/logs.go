@@ -17,8 +17,9 @@ import (
 // exceed the limit, and counts them in a metric. The agent still has the dropped lines and resends
 // them later.
 const (
-	// logResendInterval is the minimum time between requests to resend an attempt's log lines. If a
-	// result is waiting for the lines, the request is sent without this delay.
+	// logResendInterval is the minimum time between two requests that ask the agent to resend an
+	// attempt's log lines. The interval does not apply if the missing lines are holding up the
+	// attempt's result.
 	logResendInterval = time.Second
 	// maxLogResends is how many times the leader requests missing log lines. After that, the leader
 	// commits the result without the lines.
@@ -36,12 +37,12 @@ func (t *leaderTerm) handleLog(a *agent, m *wire.Log, now time.Duration, fx *def
 	}
 }
 
-// proposeNewLogLines proposes the lines that follow the last accepted line. If there is a gap, it
-// asks the agent to resend the missing lines. Proposals are committed in order, so the lines are
-// committed before the attempt's outcome.
+// proposeNewLogLines proposes the lines in m that come after the last accepted line. If their
+// sequence numbers leave a gap, it asks the agent to resend the missing lines. Proposals commit in
+// order, so these lines are stored before the attempt's outcome.
 func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now time.Duration, fx *deferredEffects) {
 	if att.phase.finishingOrFinished() {
-		return // the lines are duplicates, or the agent will resend them with the result
+		return // drop the lines: either they are duplicates, or the agent will resend them with its result
 	}
 	lines, size, gap := logLinesAfter(m.Lines, att.acceptedLogSeq)
 	if gap && now >= att.nextLogResendAt {
@@ -64,8 +65,8 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 		default:
 			att.committedLogSeq = max(att.committedLogSeq, recorded)
 			if !att.phase.finishingOrFinished() {
-				// A finishing attempt needs no LogAck, because acknowledging its result also
-				// acknowledges its lines.
+				// Acknowledge the lines. A finishing attempt skips this step, because the
+				// acknowledgment of its result also covers its lines.
 				fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: recorded}})
 			}
 		}
@@ -88,7 +89,7 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 		if err == nil {
 			i := slices.IndexFunc(row.Attempts, func(attempt job.Attempt) bool { return attempt.Fence == m.Fence && attempt.Agent == a.id })
 			if i >= 0 && row.Attempts[i].FinishedAt == 0 {
-				return // the attempt has not finished, so the agent will resend the lines
+				return // the stored attempt is still unfinished; send no acknowledgment, so that the agent resends the lines
 			}
 			recent = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLogWindow) >= job.TimeOf(time.Now())
 		}
@@ -96,11 +97,11 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 	})
 }
 
-// recordLateLog proposes the log lines of an attempt that has already finished. The state machine
-// may still reject them.
+// recordLateLog proposes log lines that arrived after their attempt finished. The state machine may
+// still reject them.
 //
-// The "recent" argument must be true only if the attempt finished within lateLogWindow. If it is
-// false, the lines are acknowledged to the agent but not proposed.
+// The "recent" argument indicates that the attempt finished no more than lateLogWindow ago. If it
+// is false, recordLateLog acknowledges the lines to the agent and discards them.
 func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *deferredEffects) {
 	ackLines := func(fx *deferredEffects) {
 		fx.sendToAgent(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, AckedThroughSeq: m.Lines[len(m.Lines)-1].Seq}})
@@ -126,11 +127,13 @@ func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx 
 	})
 }
 
-// proposeAppendLog proposes log lines and calls the done callback with the outcome:
+// proposeAppendLog proposes log lines and passes the outcome to the callback:
 //
-//   - If the lines were committed, "recorded" is the sequence number of the last stored line.
-//   - If the state machine rejected the lines, the callback sees them as committed.
-//   - If the proposal returned an error, "known" is false. In the other cases it is true.
+//   - If the lines were committed, "recorded" is the sequence number of the last stored line, and
+//     "known" is true.
+//   - If the state machine rejected the lines, they are reported as committed, so that the agent
+//     does not resend them.
+//   - If the proposal returned an error, "known" is false.
 func (buf *reportProposer) proposeAppendLog(c *command.AppendLog, size int, fx *deferredEffects, done func(recorded int64, known bool, fx *deferredEffects)) {
 	buf.usedBytes += size
 	last := c.Lines[len(c.Lines)-1].Seq
@@ -150,8 +153,9 @@ func (buf *reportProposer) proposeAppendLog(c *command.AppendLog, size int, fx *
 	})
 }
 
-// requestMissingLogLines reports whether a result must wait for earlier log lines that the leader
-// has not received. If so, it asks the agent to resend those lines.
+// requestMissingLogLines checks whether the leader lacks log lines that precede an attempt's
+// result. If so, it asks the agent to resend those lines and returns true, which means that the
+// result must wait.
 func (buf *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *deferredEffects) bool {
 	if res.LastLogSeq <= att.acceptedLogSeq || att.diskFullRejections.logRejected {
 		return false
@@ -164,9 +168,9 @@ func (buf *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelo
 	return true
 }
 
-// logLinesAfter returns the lines that follow the sequence number in "last", and their total size
-// in bytes. If a line is missing from the sequence, it stops there and sets gap to true. Lines that
-// the agent reports as dropped do not count as missing.
+// logLinesAfter returns the lines whose sequence numbers are greater than "last", and their total
+// size in bytes. If a sequence number is missing, it returns only the lines before that gap and
+// sets the gap result to true. Lines that the agent reports as dropped do not count as a gap.
 func logLinesAfter(all []wire.LogLine, last int64) (lines []job.LogLine, size int, gap bool) {
 	for i := range all {
 		l := &all[i]

@@ -27,8 +27,8 @@ func (m *mailbox[T]) push(items []T) {
 	chanutil.Notify(m.wakeup)
 }
 
-// takeAll removes and returns all items. Pass the result of the previous call as the spare
-// argument, so that the mailbox can reuse its memory.
+// takeAll removes and returns all items. Pass in the slice that the previous call returned, so that
+// the mailbox can reuse its memory.
 func (m *mailbox[T]) takeAll(spare []T) []T {
 	clear(spare)
 	m.mu.Lock()

@@ -107,10 +107,12 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 	return decisions
 }
 
-// preferEarlierGroup keeps jobs in dispatch order when an agent receives work through both its
-// class and its pools. The matcher has picked group g for the next agent of c. If that agent's
-// class or one of its pools has a dispatchable job that sorts before the first job of g,
-// preferEarlierGroup returns the group with the earliest such job. Otherwise it returns g.
+// preferEarlierGroup keeps jobs in dispatch order for an agent that receives jobs from several
+// sources: its class and each of its pools.
+//
+// The matcher has picked the group g for the next agent in c. preferEarlierGroup checks that
+// agent's other sources for dispatchable jobs that should go before the first job of g. It returns
+// the group that has the earliest job, which may be g itself.
 func (mt *dispatchMatcher) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
 	a := c.availableAgents.entries[0].agent
 	if len(a.poolHeapEntries) == 0 {

@@ -98,9 +98,9 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// refreshOldestJobAges queries the database for the ready time of the oldest pending job in each of
-// the given queues. The caller passes the queues that currently have their own series. A queue that
-// gets its own series after this call reports no age until the next refresh.
+// refreshOldestJobAges reads from the database when each queue's oldest pending job became ready.
+// The caller passes the queues that currently have their own metric series. If another queue gets a
+// series later, that series has no age until the next refresh.
 func (q *queueMetrics) refreshOldestJobAges(named []record.QueueInfo, now time.Time) {
 	ctx, cancel := context.WithTimeout(context.Background(), oldestJobAgeQueryTimeout)
 	defer cancel()

@@ -11,15 +11,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// labeledKeySet is the set of queues or job types that have their own series.
+// labeledKeySet is the set of queues or job types that have their own metric series.
 type labeledKeySet map[model.Key]struct{}
 
-// selectBusiest chooses which queues or job types get their own series. It returns the entries with
-// the most jobs, up to the given limit, as "named", and the remaining entries as "others". It
-// reorders the input slice.
+// selectBusiest chooses which queues or job types get their own metric series. The first result
+// holds the entries with the most jobs, up to the given limit. The second result holds the
+// remaining entries. The input slice may be reordered.
 //
-// The chosen keys are stored in k. In the next call, their job counts are doubled, so that the
-// choice stays stable.
+// k remembers the chosen keys. The next call doubles their job counts when it ranks the entries,
+// which keeps the choice stable.
 func (k *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named, others []record.QueueInfo) {
 	weight := func(x *record.QueueInfo) (n int64) {
 		if x.Key() == overflowMetricLabel {

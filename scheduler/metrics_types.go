@@ -10,9 +10,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// overflowMetricLabel is the label value for everything that does not have its own series. If a
-// queue, job type or error kind happens to have this name, it is counted in the overflow series
-// too.
+// overflowMetricLabel is the label value of the overflow series. That series counts the queues, job
+// types and error kinds that have no series of their own. It also counts any that happen to be
+// named "_other".
 const overflowMetricLabel = "_other"
 
 // maxErrorKindsPerType limits the number of error kinds that have their own series for one job
@@ -23,10 +23,9 @@ const maxErrorKindsPerType = 10
 // evicted.
 const typeSeriesIdleTimeout = time.Hour
 
-// typeMetrics counts attempts by job type. The first maxLabeledTypes job types get their own
-// series, and later types share the overflow series. If there are more types than the limit, idle
-// types lose their series to make space. A type is idle if it has had no attempts for
-// typeSeriesIdleTimeout.
+// typeMetrics counts attempts by job type. Up to maxLabeledTypes job types get their own series,
+// and the rest share one overflow series. When there are too many types, the series of idle types
+// are evicted to make room. A type is idle after typeSeriesIdleTimeout without an attempt.
 type typeMetrics struct {
 	attempts, failures *prometheus.CounterVec
 	durations          *prometheus.HistogramVec

@@ -13,9 +13,9 @@ const (
 	phaseSent
 	// phaseLostInTransit means that the dispatch did not reach the agent's node and must be resent.
 	phaseLostInTransit
-	// phaseUnlisted means that the agent did not list the attempt as held, even though the agent
-	// has seen the dispatch or a later message. The agent has until attempt.ackDeadline to list the
-	// attempt.
+	// phaseUnlisted means that the agent should hold the attempt, but omitted it from its list of
+	// held attempts. The agent has already seen the dispatch or a later message. It has until
+	// attempt.ackDeadline to list the attempt.
 	phaseUnlisted
 	// phaseUndelivered means that the dispatch never reached the agent and never will.
 	phaseUndelivered
@@ -60,8 +60,8 @@ const (
 	// dispatch.
 	onLostInTransit
 	onReachedNode
-	// onUnlisted means that the agent's list of held attempts omitted this attempt, although the
-	// agent has seen the dispatch or a later message.
+	// onUnlisted means that the agent reported which attempts it holds, and this attempt was
+	// missing. It applies only if the agent had already seen the dispatch or a later message.
 	onUnlisted
 	// onUndelivered is the node's report that the dispatch will never reach the agent.
 	onUndelivered

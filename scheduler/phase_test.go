@@ -11,8 +11,8 @@ func TestPhaseTransitions(t *testing.T) {
 		phase attemptPhase
 		// The want field lists the events that cause a transition, each with the next phase.
 		want string
-		// These are the expected results of mayHaveReachedAgent, acknowledged and
-		// finishingOrFinished.
+		// The fields below are the expected results of mayHaveReachedAgent, acknowledged and
+		// finishingOrFinished, in that order.
 		away, acknowledged, over bool
 	}{
 		{phaseUnsent, "send→sent propose_finish→finishing commit_finish→finished", false, false, false},

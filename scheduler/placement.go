@@ -28,15 +28,15 @@ type placement struct {
 	// heartbeats.
 	gaugeDependentPools map[*agentClass]struct{}
 	// selectorCache holds the compiled selectors. A compiled selector can use over 100 KB, so pools
-	// look their selector up here instead of keeping a copy. The cache may be used without holding
-	// the term's mutex.
+	// fetch selectors from this cache instead of keeping their own copies. You can use the cache
+	// without holding the term's mutex.
 	selectorCache selector.Cache
 	// poolsAwaitingSelection holds, by namespace, the pools that are waiting for selectionLoop to
 	// determine their members.
 	poolsAwaitingSelection map[string][]*agentClass
 	selectionWakeup        chan struct{}
-	// idlePoolSweepThreshold is the number of pools at which closeIdlePools starts to look for idle
-	// pools. If the value is negative, closeIdlePools looks regardless of the number of pools.
+	// idlePoolSweepThreshold keeps closeIdlePools from scanning too often. No scan happens while
+	// there are fewer pools than this number. A negative value forces a scan.
 	idlePoolSweepThreshold int
 	stickyKeys             map[model.Key]*stickyKey
 
@@ -77,9 +77,9 @@ func (pl *placement) disableAgent(a *agent) {
 	pl.readyGroups.removeClassMember(c)
 }
 
-// retainStickyOrSpread looks up the shared state that the placement p needs, increments its
-// reference count and stores it in c. That state is a sticky key for sticky placement, and the
-// pool's zones for spread placement.
+// retainStickyOrSpread attaches shared placement state to c and increments that state's reference
+// count. For sticky placement, the state is the sticky key. For spread placement, it is the pool's
+// set of zones.
 func (pl *placement) retainStickyOrSpread(c *dispatchConstraints, k groupKey, p model.Placement) {
 	if p.Strategy == model.Sticky {
 		namespace, _ := k.queue.Split()

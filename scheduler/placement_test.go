@@ -162,7 +162,7 @@ func TestStickyPlacement(t *testing.T) {
 					a := h.connectAgent("a", 1)
 					h.submitJob(spec)
 					a.acceptOnlyDispatch()
-					other := h.connectAgent("b", 2) // two slots, because b may receive a's first job as well as the second job
+					other := h.connectAgent("b", 2) // b needs two slots, because it may also receive the first job once agent a is removed
 					second := h.submitJob(spec)
 					h.wantJobState(second, job.Pending)
 					removeAgent(h, a)

@@ -10,13 +10,14 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 )
 
-// A pool is the set of agents that meet a particular agentRequirement. A requirement has a queue
-// and a job type. It also has a selector or a placement strategy. An agent can belong to several
-// pools in addition to its own class.
+// A pool is the set of agents that meet one agentRequirement. A requirement consists of a queue, a
+// job type, and a selector or placement strategy. Each agent belongs to one class, and can also
+// belong to several pools.
 //
 // A pool is created on demand, and can be closed once it has no pending jobs. Index keys
-// (selector.IndexKey) are used to look up a pool's candidate agents and an agent's candidate pools.
-// If a job selects one agent out of ten thousand, only that agent has to be examined.
+// (selector.IndexKey) narrow the search in both directions: for the agents of a pool, and for the
+// pools of an agent. If a job selects one agent out of ten thousand, only that agent has to be
+// examined.
 
 // agentHeapEntry is an agent's position in the heap of a class or pool.
 type agentHeapEntry struct {
@@ -82,9 +83,9 @@ func (pl *placement) getOrAddPool(r agentRequirement) *agentClass {
 // poolMemberBytes is the estimated memory for one agent in one pool.
 const poolMemberBytes = 100
 
-// updatePoolMemoryCharge charges the memory for a pool's members to the groupMemoryBudget,
-// replacing the previous charge. Until the pool's selector has been evaluated, it assumes that
-// every candidate agent will be a member.
+// updatePoolMemoryCharge updates how much of the groupMemoryBudget a pool uses for its member
+// agents. The members are unknown until the pool's selector has been evaluated. Until then, the
+// pool is charged for every agent that could match.
 func (pl *placement) updatePoolMemoryCharge(c *agentClass) {
 	members := len(c.members)
 	if c.closed {
@@ -158,8 +159,8 @@ func (pl *placement) joinPools(a *agent) {
 	}
 }
 
-// isPoolCandidate reports whether an agent meets every part of the pool's requirement except the
-// selector. It does not evaluate the selector.
+// isPoolCandidate reports whether an agent could belong to the pool. It checks the pool's queue,
+// job type and required agent ID, but does not evaluate the pool's selector.
 func (c *agentClass) isPoolCandidate(a *agent) bool {
 	_, queue := a.class.servedQueues[c.poolRequirement.queue]
 	_, typ := a.class.servedJobTypes[c.poolRequirement.jobType]
@@ -196,7 +197,7 @@ func (pl *placement) joinPool(a *agent, c *agentClass) {
 		e.spreadZone = c.spreadZones.zoneOf(a)
 	}
 	a.poolHeapEntries = append(a.poolHeapEntries, e)
-	if a.classHeapEntry.InHeap() { // the agent has credit if it is in its class's heap, so make it available in the pool too
+	if a.classHeapEntry.InHeap() { // only agents with credit are in the class heap, and such an agent can take the pool's jobs too
 		c.markAvailable(e)
 	}
 	pl.readyGroups.addClassMember(c)
@@ -238,9 +239,9 @@ func (pl *placement) handleGaugeChange(a *agent) {
 // pools, the idle pools are kept so that later jobs can reuse them.
 const maxIdlePools = 64
 
-// closeIdlePools closes the pools that have no jobs. It skips the scan while there are fewer than
-// max(maxIdlePools, idlePoolSweepThreshold) pools. Set idlePoolSweepThreshold to a negative value
-// to force a scan.
+// closeIdlePools closes the pools that have no jobs. To avoid frequent scans, it does nothing until
+// the number of pools has reached both maxIdlePools and idlePoolSweepThreshold. To force a scan,
+// set idlePoolSweepThreshold to a negative value.
 func (pl *placement) closeIdlePools() {
 	if pl.idlePoolSweepThreshold >= 0 && len(pl.pools) < max(maxIdlePools, pl.idlePoolSweepThreshold) {
 		return

@@ -56,7 +56,7 @@ func TestAgentSelectors(t *testing.T) {
 			middle := h.submitJob(model.Spec{Priority: 3})
 			high := h.submitJob(model.Spec{Priority: 5, Requires: "name=a"})
 			for _, want := range []job.ID{high, middle, low} {
-				h.advanceClock(time.Second) // make each job take long enough that the next one is not prefetched
+				h.advanceClock(time.Second) // slow down each job, so that the leader does not dispatch the next job in advance
 				a.completeAttempt(d)
 				if d = a.acceptOnlyDispatch(); d.Job != want {
 					t.Fatalf("got job %d, want %d", d.Job, want)
@@ -170,7 +170,7 @@ func (h *harness) checkSelectorInvariants() {
 		}
 	}
 	for r, c := range t.placement.pools {
-		s, _ := selector.Parse(r.selectorText) // ignore the error, because isPoolCandidate is false for invalid selectors
+		s, _ := selector.Parse(r.selectorText) // the error can be ignored, because isPoolCandidate returns false for an invalid selector
 		n := 0
 		for _, a := range t.agents.byKey {
 			in := false

@@ -145,9 +145,9 @@ func (e *preparedDispatches) settleReservations(results []command.Result, err er
 	t := e.term
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	// Find this entry's log index, which is the highest index in the results. The results can have
-	// different indexes, because a retried request returns its original result from an earlier
-	// entry. The index is used below to ignore dispatches that such an earlier entry made.
+	// Find this entry's log index. The code below uses it to ignore dispatches that an earlier
+	// entry made. A retried request returns its original result, which has the index of an earlier
+	// entry. This entry's index is therefore the highest index among the results.
 	entryIndex := uint64(0)
 	for i := range results {
 		entryIndex = max(entryIndex, results[i].Index)
@@ -173,11 +173,12 @@ func (e *preparedDispatches) settleReservations(results []command.Result, err er
 	}
 }
 
-// dispatchedByEntry reports whether the result r shows that the newly prepared log entry dispatched
-// the job. It returns false for a result that was replayed from an earlier entry.
+// dispatchedByEntry reports whether the newly prepared log entry dispatched the job, judging by the
+// result r. It returns false if r was replayed from an earlier entry.
 //
-// entryIndex is the highest log index among the entry's results. The "after" argument is an index
-// that was already applied when the entry was prepared, so a new result must have a higher index.
+// entryIndex is the highest log index among the entry's results. The "after" argument is the
+// applied index at the time when the entry was prepared. A new result must have a higher index than
+// that.
 func dispatchedByEntry(r *command.Result, entryIndex, after uint64) bool {
 	return r.Dispatched && !r.Replayed && r.Index == entryIndex && entryIndex > after
 }

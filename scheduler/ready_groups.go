@@ -10,19 +10,20 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// readyGroups holds the pending jobs in groups, and links each group to the agent classes that
-// serve the group. It tracks which classes have both pending jobs and credit. For each class, it
-// also tracks which group is served first.
+// readyGroups holds the pending jobs in groups. It links each group to the agent classes that can
+// run its jobs. It tracks which classes have both pending jobs and the capacity (credit) to receive
+// them. For each class, it also tracks which group is served first.
 type readyGroups struct {
 	groups map[groupKey]*readyGroup
 	// byRequirement indexes the groups by their agent requirement.
 	byRequirement map[agentRequirement][]*readyGroup
-	// classesByKey holds the agent classes by queuesAndTypesKey. Pools are kept in placement
-	// instead.
+	// classesByKey holds the agent classes, keyed by queuesAndTypesKey. It excludes the classes
+	// that are pools, which the placement component stores.
 	classesByKey map[string]*agentClass
-	// classesToMatch lists the classes that may have both pending jobs and credit.
+	// classesToMatch lists the agent classes for which a dispatch may be possible: they may have
+	// both pending jobs and an agent with credit.
 	classesToMatch []*agentClass
-	// refillQueue lists the groups that wait for groupLoader.
+	// refillQueue lists the groups that are waiting for groupLoader to load more of their jobs.
 	refillQueue []*readyGroup
 	// deferredRemovals lists empty groups that cannot be removed yet, because the event feed may
 	// still report a job for them.
@@ -87,9 +88,10 @@ func (rg *readyGroups) removeJob(k groupKey, id job.ID) {
 
 // getOrAddGroup returns the group for a key, creating the group if needed.
 //
-// Every group with pending jobs is in memory, unless the group was spilled (evicted). A new group
-// therefore normally has no jobs in the database. If the key may have been spilled, the new group's
-// window is marked as incomplete so that it gets refilled.
+// A new group normally has no jobs in the database, because groups with pending jobs stay in
+// memory. The exception is a group that was spilled (evicted) earlier. If that is possible for this
+// key, getOrAddGroup marks the new group's window as incomplete, so that its jobs are loaded from
+// the database.
 func (rg *readyGroups) getOrAddGroup(k groupKey) *readyGroup {
 	if g := rg.groups[k]; g != nil {
 		return g
@@ -142,8 +144,9 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 	rg.memoryBudget.charge(g.budgetAccount(), g.chargedBytes)
 }
 
-// indexAndLinkGroup registers g under the agent requirement r. It adds g to byRequirement, and
-// links g to the pool for r or, if r needs no pool, to the agent classes that serve g.
+// indexAndLinkGroup adds group g to byRequirement under the agent requirement r. It then links g to
+// the agents that can run its jobs. If r needs a pool, g is linked to that pool. Otherwise g is
+// linked to each agent class that serves it.
 func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
 	g.agentRequirement, g.indexInRequirementList = r, len(rg.byRequirement[r])
 	rg.byRequirement[r] = append(rg.byRequirement[r], g)
@@ -204,8 +207,8 @@ func (rg *readyGroups) removeIfUnused(g *readyGroup) {
 	rg.removeGroup(g)
 }
 
-// retryDeferredRemovals tries again to remove the empty groups that were kept until the event feed
-// caught up.
+// retryDeferredRemovals tries again to remove empty groups. Their removal was postponed because the
+// event feed could still report a job for them.
 func (rg *readyGroups) retryDeferredRemovals() {
 	groups := rg.deferredRemovals
 	rg.deferredRemovals = nil
@@ -254,7 +257,7 @@ func (rg *readyGroups) getOrAddClass(a *model.Agent) *agentClass {
 	rg.classesByKey[sig] = c
 	if rg.memoryBudget.unservedGroupsSpilled {
 		for q := range c.servedQueues {
-			rg.memoryBudget.markQueueSpilled(q) // groups without an agent were evicted earlier; rescan the queue in case this class serves them
+			rg.memoryBudget.markQueueSpilled(q) // groups that no agent served were evicted earlier; rescan the queue, because the new class may serve them
 		}
 	}
 	rg.forEachGroupOfClass(c, func(g *readyGroup) { rg.linkGroupToClass(g, c) })
@@ -308,9 +311,9 @@ func (rg *readyGroups) forEachGroupOfClass(c *agentClass, f func(*readyGroup)) {
 	}
 }
 
-// offerGroupToClasses offers a group's first job to the agent classes that serve the group. It also
-// requests a refill of the group's window if necessary. Call it whenever the group gains a job,
-// gains an agent or is unblocked.
+// offerGroupToClasses makes a group's first job available for dispatch to each agent class that
+// serves the group. If the group has too few jobs in memory, it also requests more from the
+// database. Call it whenever the group gains a job, gains an agent or is unblocked.
 func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 	if len(g.classLinks) == 0 {
 		return

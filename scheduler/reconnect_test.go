@@ -135,9 +135,9 @@ func TestReconnect(t *testing.T) {
 	})
 }
 
-// TestRevokedAttemptIsNotSent revokes a dispatch before it is sent, and delays the commit of the
-// revocation. The agent's session is announced during the delay, and the agent must not receive the
-// dispatch.
+// TestRevokedAttemptIsNotSent checks that an agent does not receive a revoked dispatch. The leader
+// revokes the dispatch before sending it, and the test keeps the revocation from committing. The
+// agent's session is announced while the revocation is still uncommitted.
 func TestRevokedAttemptIsNotSent(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
@@ -149,7 +149,8 @@ func TestRevokedAttemptIsNotSent(t *testing.T) {
 			}
 			return nil
 		})
-		// Simulate a dispatch by the previous leader to an agent that has not been announced yet.
+		// Simulate a dispatch by the previous leader. The agent's session has not been announced to
+		// the new leader yet.
 		id := h.submitJob(model.Spec{MaxAttempts: 1})
 		h.mustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: a.sessionID, Node: "n1"}})
 		a.announceSession()
@@ -171,7 +172,7 @@ func TestDuplicateAgentID(t *testing.T) {
 		one := h.connectAgent("x", 1)
 		two := &fakeAgent{harness: h, id: "x", hello: one.hello}
 		h.agents = append(h.agents, two)
-		two.connect() // no warning yet: the agent may just be reconnecting after a half-open connection
+		two.connect() // the first replacement logs no warning, because it may be the same process reconnecting
 		if logs.contains("two processes") {
 			t.Error("got a warning after the first replacement, want none")
 		}

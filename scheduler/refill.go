@@ -113,8 +113,8 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 		return err
 	}
 	if g.jobWindow.CoveredThrough != after || g.jobWindow.HoldsAllJobs {
-		// The window changed during the read, so the jobs that were read no longer start where the
-		// window ends. Discard these jobs.
+		// Discard the jobs that were just read. The window changed during the query, so these jobs
+		// no longer continue from the end of the window.
 		gl.readyGroups.offerGroupToClasses(g)
 		return nil
 	}
@@ -132,9 +132,9 @@ func (k groupKey) toQueryGroup() query.ReadyGroup {
 	return query.ReadyGroup{Queue: k.queue, Type: k.jobType, ConstraintKey: k.constraintKey}
 }
 
-// readPendingJobs returns up to limit pending jobs that sort after the given position. It also
-// returns the position of the last job that was read. The third result is true if the group has no
-// more jobs.
+// readPendingJobs reads a group's pending jobs that sort after the given position, up to the given
+// limit. The "reached" result is the position of the last job read. The "all" result is true if the
+// group has no further jobs.
 func (gl *groupLoader) readPendingJobs(ctx context.Context, k groupKey, after window.Job, limit int) (entries []window.Job, reached window.Job, all bool, err error) {
 	pos := query.ReadyPos{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}
 	rows, err := gl.store.ReadyJobs(ctx, k.toQueryGroup(), pos, limit)

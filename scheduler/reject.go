@@ -29,7 +29,7 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 	}
 	t.rejectBackoffs.add(att, now)
 	if !att.phase.acknowledged() || a.startedAttempts == 0 {
-		t.credits.recordBreakerFailure(att, failureRejected, now) // the condition exempts a busy agent that is only handing back a job from its queue
+		t.credits.recordBreakerFailure(att, failureRejected, now) // not counted if a busy agent merely returns a job that it had queued
 	}
 	reason := textutil.ValidUTF8Prefix(m.Reason, maxFailureMessageBytes)
 	if reason == "" {
@@ -58,8 +58,9 @@ type rejectBackoff struct {
 	jobID          job.ID
 	untilByAgent   map[string]time.Duration
 	rejectionCount int
-	// parkedGroup and parkedJob are set while the job is parked. A job is parked when every agent
-	// with credit has recently failed to accept the job.
+	// parkedGroup and parkedJob are set while the job is parked, which means temporarily removed
+	// from its group. This happens when every agent that has room for the job has recently failed
+	// to accept it.
 	parkedGroup *readyGroup
 	parkedJob   window.Job
 	timer       timerq.Timer
@@ -90,10 +91,9 @@ func (rb *rejectBackoffs) add(att *attempt, now time.Duration) {
 	rb.timers.Set(&av.timer, now+2*maxRejectBackoff)
 }
 
-// parkJob takes a job out of dispatching because every available agent recently failed to accept
-// it. The job returns to its group when the earliest agent's backoff ends, or after
-// minRejectBackoff if that is sooner. The second limit exists because a different agent may become
-// free in the meantime.
+// parkJob sets a job aside for a while, because every available agent recently failed to accept it.
+// The job returns to its group as soon as the backoff of one of those agents ends. It returns after
+// minRejectBackoff at the latest, because a different agent may become free in the meantime.
 func (rb *rejectBackoffs) parkJob(g *readyGroup, j window.Job) {
 	av := rb.byJob[j.ID]
 	now := rb.clock.now()
@@ -107,7 +107,9 @@ func (rb *rejectBackoffs) parkJob(g *readyGroup, j window.Job) {
 	rb.timers.Set(&av.timer, earliest)
 }
 
-// handleTimer returns a parked job to its group, or deletes an entry that is no longer needed.
+// handleTimer runs when the timer of a job's backoff entry fires. If the job is parked (set aside
+// until a backoff ends), handleTimer returns it to its group for dispatch. Otherwise, it deletes
+// the entry.
 func (rb *rejectBackoffs) handleTimer(av *rejectBackoff, now time.Duration) {
 	if g := av.parkedGroup; g != nil {
 		av.parkedGroup = nil

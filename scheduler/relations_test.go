@@ -32,8 +32,9 @@ func TestDebounce(t *testing.T) {
 	})
 }
 
-// TestDeduplicatedSubmitReleasesReservation checks that the leader releases an agent's reservation
-// when a submission is deduplicated. Otherwise the harness reports an audit repair.
+// TestDeduplicatedSubmitReleasesReservation checks that the leader releases the agent slot that it
+// reserved for a submission if the submission turns out to be a duplicate. If the reservation
+// leaked, the scheduler's audit would repair it, and the harness would report the repair.
 func TestDeduplicatedSubmitReleasesReservation(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {

@@ -193,7 +193,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 			a := h.connectAgent("x", 1)
 			id := h.submitJob(model.Spec{})
 			a.acceptOnlyDispatch()
-			late := &fakeAgent{harness: h, id: "x", hello: a.hello, skipHeartbeats: true} // this session's hello omits the attempt, as if it had been sent before the dispatch
+			late := &fakeAgent{harness: h, id: "x", hello: a.hello, skipHeartbeats: true} // simulate a hello that was sent before the dispatch but arrives late, and so does not list the attempt
 			h.agents = append(h.agents, late)
 			late.connect()
 			h.advanceClock(2 * time.Second)

@@ -22,8 +22,9 @@ const (
 	maxFailureStackBytes   = 64 << 10
 )
 
-// duplicateResult is a result that arrived for an attempt that is finishing, finished or unknown.
-// It also records the session that sent the result.
+// duplicateResult is a result that an agent sent for an attempt that is no longer running. The
+// attempt is finishing, finished or unknown. The struct also records the session that sent the
+// result.
 type duplicateResult struct {
 	senderEnvelope wire.Envelope
 	result         *wire.Result
@@ -38,7 +39,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	if a != nil {
 		att = t.attempts.findOwnedByAgent(a, res.Job, res.Fence)
 	}
-	defer t.resultBacklogBytes.Add(-wireResultBytes(res)) // if the result is proposed, proposeFinish adds it to the backlog again
+	defer t.resultBacklogBytes.Add(-wireResultBytes(res)) // remove the result from the backlog; proposeFinish adds it back if it proposes the result
 	switch {
 	case att == nil:
 		t.ackResultFromStoredJob(duplicateResult{from, resultWithoutValue(res)}, fx)
@@ -47,7 +48,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 		att.duplicateResults = append(att.duplicateResults, duplicateResult{from, resultWithoutValue(res)})
 		return
 	case t.reportProposer.requestMissingLogLines(att, from, res, fx):
-		return // the agent resends the result after the missing lines
+		return // the agent will send the missing log lines and then resend the result
 	}
 	if att.dispatchSentAt > 0 && !att.slotFreed {
 		t.credits.avgJobDurations.observe(att.jobType, a.observeJobDuration(now-att.dispatchSentAt, att.agentJobsAtDispatch))

@@ -244,8 +244,9 @@ func TestResultAcknowledgment(t *testing.T) {
 	})
 }
 
-// TestLostResultAckDoesNotRevokeAttempt checks that a committed result whose acknowledgment was
-// lost is acknowledged again, and that its attempt is never revoked.
+// TestLostResultAckDoesNotRevokeAttempt drops the acknowledgment of a committed result. The leader
+// must not revoke the attempt. When the agent resends the result, the leader must acknowledge it
+// again.
 func TestLostResultAckDoesNotRevokeAttempt(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {

@@ -76,11 +76,11 @@ func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, f
 	return op.decideRetry(att, outcome, failure, att.retryPolicy.Allows(failure), retryAfter)
 }
 
-// finishAfterInterruption is like finishAfterFailure, but for an attempt that ended without an
-// error from its handler, for example because its agent was lost or shut down.
+// finishAfterInterruption is like finishAfterFailure, but for an attempt whose handler returned no
+// error. For example, the agent may have been lost or shut down.
 //
-// It ignores the job's retry.on filter. If that filter listed only the handler's errors, applying
-// it here would make the first lost agent fail the job.
+// It ignores the job's retry.on filter, which may list only errors that the handler returns. With
+// such a filter, losing a single agent would fail the job permanently.
 func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.Finish {
 	filter := job.Retry{Except: att.retryPolicy.Except}
 	return op.decideRetry(att, outcome, failure, filter.Allows(failure), retryAfter)
@@ -184,8 +184,8 @@ func (op *outcomePolicy) atStepLimit(att *attempt) bool {
 	return err == nil && row.Steps != nil && len(row.Steps.Done) >= job.MaxSteps
 }
 
-// finishForSuspendedStep returns the outcome of an attempt whose step sleeps or waits for a signal.
-// This outcome is not a failure, and it does not count toward max_snoozes.
+// finishForSuspendedStep returns the Finish command for an attempt that ended because a step is
+// sleeping or waiting for a signal. The attempt counts neither as a failure nor toward max_snoozes.
 func finishForSuspendedStep(att *attempt, res *wire.Result) *command.Finish {
 	fin := &command.Finish{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled,

@@ -42,9 +42,9 @@ type Config struct {
 	// Registerer registers the scheduler's metrics. If it is nil, they are not registered.
 	Registerer prometheus.Registerer
 
-	// RecordStartAfter is how long the leader waits before it marks a job as running on the basis
-	// of heartbeats alone. Some agents send no start message, and report started attempts only in
-	// their heartbeats. Zero means 1s.
+	// RecordStartAfter applies to agents that send no start message, and report started attempts
+	// only in their heartbeats. It is how long the leader waits before it marks such a job as
+	// running. Zero means 1s.
 	RecordStartAfter time.Duration
 	// AuditInterval is the time between audits, which compare the attempts and leases in memory
 	// with the stored state. Zero means 1m.
@@ -107,13 +107,14 @@ type preTermEnvelope struct {
 	envelope   wire.Envelope
 }
 
-// These constants limit how many envelopes are kept, and for how long, while this node is not
-// running a leader term. Normally, such envelopes reach only a node that is about to become the
-// leader.
+// Envelopes from agents are buffered while this node is not running a leader term. These constants
+// limit how many are kept, and for how long. Normally, this happens only on a node that is about to
+// become the leader.
 const (
 	preTermEnvelopeTTL  = 10 * time.Second
 	maxPreTermEnvelopes = 20_000
-	// maxPreTermResultBytes limits the total size of the results in those envelopes.
+	// maxPreTermResultBytes limits the total size of the job results in the envelopes that are held
+	// until this node's leader term starts.
 	maxPreTermResultBytes = 8 << 20
 )
 

@@ -36,7 +36,8 @@ type poolMembership struct {
 	// set, selectionLoop must evaluate all candidates instead.
 	agentsToEvaluate  map[*agent]struct{}
 	evaluateAllAgents bool
-	// selectorIsSimple is set if the selector may be evaluated under the mutex.
+	// selectorIsSimple is set if the selector is cheap enough to evaluate while holding the
+	// scheduler's mutex. See selector.IsSimple.
 	selectorIsSimple bool
 	// selectorCompiled is set once the selector has been parsed and the pool has been added to
 	// placement.poolsByIndexKey.
@@ -46,14 +47,15 @@ type poolMembership struct {
 	// selectorEvaluated is set once selectionLoop has evaluated the selector.
 	selectorEvaluated bool
 	closed            bool
-	// soleAgentMismatched is set if the pool is restricted to one agent and selectionLoop found
-	// that the agent does not match.
+	// soleAgentMismatched applies to a pool that is restricted to one agent. It is set if
+	// selectionLoop found that this agent does not match the pool's selector.
 	soleAgentMismatched bool
 }
 
-// matchSelectorInline reports whether an agent belongs to a pool. Its second result is false if the
-// selector is too complex to evaluate here, or if the budget b runs out. The caller must then leave
-// the decision to selectionLoop.
+// matchSelectorInline tries to decide immediately whether an agent belongs to the pool c.
+//
+// It returns decided == false if the pool's selector is too complex to evaluate here, or if the
+// budget b runs out. The caller must then leave the decision to selectionLoop.
 func (c *agentClass) matchSelectorInline(a *agent, cache *selector.Cache, b *budget.Budget) (member, decided bool) {
 	switch {
 	case !c.isPoolCandidate(a):
@@ -68,8 +70,8 @@ func (c *agentClass) matchSelectorInline(a *agent, cache *selector.Cache, b *bud
 	return member, b.Err() == nil
 }
 
-// updateMembership updates an agent's membership in a pool immediately if possible, and otherwise
-// leaves the update to selectionLoop.
+// updateMembership decides whether the agent belongs to the pool c. If the pool's selector is too
+// expensive to evaluate here, selectionLoop makes the decision later.
 func (pl *placement) updateMembership(a *agent, c *agentClass, b *budget.Budget) {
 	if member, decided := c.matchSelectorInline(a, &pl.selectorCache, b); decided {
 		pl.setPoolMembership(a, c, member)
@@ -167,8 +169,8 @@ func (pl *placement) newSelectionRound(c *agentClass) *selectionRound {
 	return r
 }
 
-// evaluateSlice performs up to selectorCostPerSlice of the round's work, and reports whether the
-// round is complete. It runs without the mutex.
+// evaluateSlice continues a selection round until the round is complete or has cost
+// selectorCostPerSlice. It reports whether the round is complete. It runs without the mutex.
 func (r *selectionRound) evaluateSlice(cache *selector.Cache) bool {
 	if r.selector == nil && (r.compileOnly || len(r.agents) > 0) {
 		r.selector, r.compileErr = cache.Parse(r.pool.poolRequirement.selectorText)
@@ -176,9 +178,9 @@ func (r *selectionRound) evaluateSlice(cache *selector.Cache) bool {
 	if r.compileOnly {
 		return true
 	}
-	// The loop below stops starting evaluations after selectorCostPerSlice. Make the budget twice
-	// that large, so that the last evaluation can finish. The extra half is enough, because the
-	// cost limit of a single evaluation is much lower.
+	// The loop below starts no new evaluation once it has spent selectorCostPerSlice. Set the
+	// budget to twice that amount, so that the last evaluation can finish. That is enough, because
+	// a single evaluation is limited to much less than selectorCostPerSlice.
 	b := budget.WithLimit(2 * selectorCostPerSlice)
 	for len(r.matchResults) < len(r.agents) && b.Used() < selectorCostPerSlice {
 		r.matchResults = append(r.matchResults, r.compileErr == nil && r.selector.MatchesWithin(r.agentSnapshots[len(r.matchResults)], b))
@@ -199,9 +201,9 @@ func (pl *placement) finishSelectionRound(r *selectionRound) {
 		c.selectorEvaluated = true
 	}
 	for i, a := range r.agents {
-		// Skip the result if the agent was disabled while the selector was being evaluated. Also
-		// skip it if the agent was enabled again, which changes its snapshot. That agent will be
-		// reevaluated.
+		// The agent may have changed while the selector was being evaluated. Ignore the result if
+		// the agent is now disabled. Also ignore it if the agent has a new snapshot because it was
+		// enabled again. In that case, the selector will be evaluated again.
 		if a.class != nil && a.registrationSnapshot == r.agentSnapshots[i].Agent {
 			pl.setPoolMembership(a, c, r.matchResults[i])
 			c.soleAgentMismatched = !r.matchResults[i]

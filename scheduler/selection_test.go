@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// runSelectionRounds does the work of selectionLoop until none is left.
+// runSelectionRounds runs selection rounds, as selectionLoop would, until no rounds remain.
 func (t *dispatchMatcher) runSelectionRounds() {
 	rounds := make(map[string]*selectionRound)
 	for t.placement.startSelectionRounds(rounds); len(rounds) > 0; t.placement.startSelectionRounds(rounds) {

@@ -12,20 +12,22 @@ const seqCounterBits = 40
 // the Raft term, so numbers also increase across terms.
 type messageSequencer struct{ lastSeq uint64 }
 
-// agentSeenSeqs tracks which sequence numbers an agent has seen.
+// agentSeenSeqs tracks which of the leader's messages an agent has received, by sequence number.
 type agentSeenSeqs struct {
-	// welcomeSeq is the sequence number of the session's first welcome. It is zero if the session
-	// was already open and its node only announced it again.
+	// welcomeSeq is the sequence number that was sent in the session's first welcome message. It is
+	// zero if the leader learned of the session when a node re-announced it.
 	welcomeSeq uint64
-	// seenSeq is the number that the latest heartbeat reported.
+	// seenSeq is the highest sequence number that the agent has seen, according to its latest
+	// heartbeat.
 	seenSeq uint64
-	// highestSeqBeyondSequencer is a sequence counter for this agent alone. It is used only if the
-	// agent reports a number higher than any that this leader has issued. Messages to the agent are
-	// then numbered from this counter, which holds the highest number issued so far. See
+	// highestSeqBeyondSequencer is normally unused. It is set if the agent reports a sequence
+	// number that is higher than any that this leader has issued. The field then replaces the
+	// shared counter for this agent, and holds the number of the latest message to the agent. See
 	// skipPastSeenSeq.
 	highestSeqBeyondSequencer uint64
-	// firstUnseenSeq is the lowest sequence number of this session that no heartbeat has confirmed
-	// yet, or zero. unseenSince is when that number was issued.
+	// firstUnseenSeq is the lowest sequence number sent in this session that the agent has not yet
+	// confirmed in a heartbeat. It is zero if there is no such number. unseenSince is when the
+	// number was issued.
 	firstUnseenSeq uint64
 	unseenSince    time.Duration
 }
@@ -40,8 +42,8 @@ func (sq *messageSequencer) next(a *agent) uint64 {
 	return a.seenSeqs.highestSeqBeyondSequencer
 }
 
-// nextAwaitingSeen is like the next method, but also records that the agent is expected to report
-// the returned number as seen.
+// nextAwaitingSeen returns the next sequence number for a message to the agent. Unlike the next
+// method, it also records that the agent is expected to confirm that it has seen this number.
 func (sq *messageSequencer) nextAwaitingSeen(a *agent, now time.Duration) uint64 {
 	n := sq.next(a)
 	if a.seenSeqs.firstUnseenSeq == 0 {
@@ -55,12 +57,12 @@ func (sq *messageSequencer) highestIssued(a *agent) uint64 {
 	return max(sq.lastSeq, a.seenSeqs.highestSeqBeyondSequencer)
 }
 
-// skipPastSeenSeq handles an agent that reports a sequence number higher than any that this leader
-// has issued. Sequence numbers contain the Raft term, and the term can decrease after a recovery or
-// a restore into a new cluster.
+// skipPastSeenSeq handles an agent that reports a higher sequence number than this leader has
+// issued. This can happen because sequence numbers contain the Raft term. The term can decrease
+// after a recovery, or after a restore into a new cluster.
 //
-// The agent would then appear to have seen every new message already. To prevent this,
-// skipPastSeenSeq renumbers the agent's existing dispatches above the reported number. Later
+// Such an agent would appear to have seen every new message already. To prevent this,
+// skipPastSeenSeq gives the agent's existing dispatches a number above the reported one. Later
 // messages to the agent continue from there.
 func (sq *messageSequencer) skipPastSeenSeq(a *agent, seen uint64) {
 	if seen <= sq.highestIssued(a) {
@@ -76,13 +78,13 @@ func (sq *messageSequencer) skipPastSeenSeq(a *agent, seen uint64) {
 	a.lease.offerWelcomeSeq = n
 }
 
-// observeSeenAndCheckStalled records the sequence number that a heartbeat reports as seen, and
-// reports whether the agent is stalled. An agent is stalled if a message to it has remained
-// unconfirmed for longer than the agent's lease.
+// observeSeenAndCheckStalled records the highest sequence number that the agent has received, as
+// reported in a heartbeat. It reports whether the agent is stalled, which means that the agent has
+// left a message unconfirmed for longer than its lease.
 //
-// The caller closes the session of a stalled agent. The leader treats an attempt that a heartbeat
-// omits as lost only after the agent has confirmed the dispatch. A stalled agent confirms nothing,
-// so its lost attempts would otherwise go undetected.
+// The caller closes the session of a stalled agent. Otherwise, the leader could not detect that
+// agent's lost attempts. An attempt counts as lost only if the agent confirms the dispatch and
+// omits the attempt from a heartbeat, and a stalled agent confirms nothing.
 func (a *agent) observeSeenAndCheckStalled(seen uint64, now time.Duration) bool {
 	if seen >= a.seenSeqs.firstUnseenSeq {
 		a.seenSeqs.firstUnseenSeq = 0

@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// TestSequenceNumbers covers delayed heartbeats and hellos, which the agent sent before it received
-// a later dispatch.
+// TestSequenceNumbers checks how the leader handles delayed heartbeats and hellos. The agent sent
+// such a message before it received a dispatch, so the message does not list the new attempt.
 func TestSequenceNumbers(t *testing.T) {
 	t.Parallel()
 	// The stale function builds a heartbeat from the agent's current state, to be delivered later.
@@ -32,7 +32,7 @@ func TestSequenceNumbers(t *testing.T) {
 			late := stale(x)
 			id := h.submitJob(model.Spec{})
 			d := x.takeDispatches()[0]
-			x.holdAttempt(d) // the job runs, but its acknowledgment arrives after the heartbeat
+			x.holdAttempt(d) // the agent runs the job, but does not acknowledge the dispatch until after the late heartbeat
 			h.advanceClock(7 * time.Second)
 			x.sendMessages(late)
 			x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})

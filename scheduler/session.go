@@ -30,8 +30,8 @@ func (t *leaderTerm) getOrAddAgent(key model.Key) *agent {
 	return a
 }
 
-// removeAgentIfGone removes an agent unless the agent has connected again. Call it only if the
-// agent's lease has expired and the agent has no attempts.
+// removeAgentIfGone removes an agent if it is still disconnected. The agent's lease must have
+// expired, and the agent must have no attempts.
 func (t *leaderTerm) removeAgentIfGone(a *agent) {
 	if t.agents.removeIfDisconnected(a) {
 		t.leases.stop(a)
@@ -39,8 +39,9 @@ func (t *leaderTerm) removeAgentIfGone(a *agent) {
 	}
 }
 
-// isNewAgent reports whether the state machine has no record of an agent with this key. Such an
-// agent cannot still hold a longer lease that was granted earlier.
+// isNewAgent reports whether the state machine has no record of an agent with this key. The answer
+// matters after the lease setting is reduced: a known agent may still hold an older, longer lease,
+// but a new agent cannot.
 func (t *leaderTerm) isNewAgent(key model.Key) bool {
 	_, err := t.scheduler.machine.Agent(key)
 	return errors.Is(err, job.ErrAgentNotFound)
@@ -91,7 +92,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	draining := a.registration.Session == env.Session && a.registration.Status == job.AgentDraining
 	a.registration, a.classMemoryCost = row, cost
 	if draining {
-		a.registration.Status = job.AgentDraining // the hello is out of date: the agent started draining later in this session
+		a.registration.Status = job.AgentDraining // the agent started draining after it sent this hello, so keep that status
 	}
 	a.registration.FirstSeenAt, a.registration.ConnectedAt = first, job.TimeOf(a.connectedAt)
 	t.loadCordonAndLabelsOnConnect(a, &env, fx)
@@ -121,17 +122,17 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 			return
 		}
 		if a.lease.renewedAt == now {
-			// Undo the lease renewal from this connection. The agent was not welcomed, and a failed
-			// reconnect must not extend the lease.
+			// The agent was not welcomed, so undo the lease renewal that this connection caused. A
+			// failed reconnect must not extend the lease.
 			t.leases.rollBackRenewal(a, renewedAt, leaseEnd)
 		}
 		fx.closeSession(a.newEnvelope(), registrationError(err))
 	})
 }
 
-// checkAgentCluster rejects an agent that was last welcomed by an unrelated cluster. That cluster
-// may have issued the same job IDs and fencing tokens as this one. An agent of a cluster whose data
-// was restored or recovered into this one is accepted.
+// checkAgentCluster rejects an agent whose previous session was with an unrelated cluster. That
+// cluster may have issued the same job IDs and fencing tokens as this one. A cluster counts as
+// related if this cluster was restored or recovered from its data.
 func (t *leaderTerm) checkAgentCluster(env wire.Envelope) *wire.Error {
 	machine, id := t.scheduler.machine, env.OpenSessionHello.ClusterID
 	if id == "" || id == machine.ClusterID() {

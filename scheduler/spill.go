@@ -37,51 +37,55 @@ const (
 	// separately.
 	groupOverheadBytes, limitKeyOverheadBytes, poolOverheadBytes = 1000, 400, 1500
 
-	// spillScanInterval is the interval between scans while a queue is spilled. spillScanPageSize
-	// is the number of groups that are read from one queue before moving to the next.
+	// spillScanInterval is how often the database is scanned while a queue is spilled, which means
+	// that some of its groups are not in memory. A scan reads spillScanPageSize groups from one
+	// queue before it moves to the next queue.
 	spillScanInterval = 50 * time.Millisecond
 	spillScanPageSize = 128
 	// groupCleanupInterval is the minimum time between two eviction rounds. It is also the minimum
 	// time between two searches for unused groups and pools.
 	groupCleanupInterval = time.Second
-	// These constants are the number of eviction rounds that a group survives before it can be
-	// evicted. blockedGroupGraceRounds applies if the group has no agent or is blocked by a gate.
-	// runnableGroupGraceRounds applies if the group is only waiting for a busy agent.
+	// Unless the memory budget is exceeded, a group survives this many eviction rounds:
+	//   - blockedGroupGraceRounds, if the group has no agent or is blocked by a gate.
+	//   - runnableGroupGraceRounds, if the group is only waiting for a busy agent.
 	blockedGroupGraceRounds, runnableGroupGraceRounds = 1, 10
 )
 
-// unservedGroupsAccount is a special key in groupMemoryBudget.bytesByQueue that groups without
-// constraints share. Such a group is charged to this key if, when the group was created, no agent
-// served its queue and job type.
+// unservedGroupsAccount is a special key in groupMemoryBudget.bytesByQueue. A group's memory is
+// charged to this shared key if the group has no constraints and was created while no agent served
+// its queue and job type.
 const unservedGroupsAccount model.Key = ""
 
-// groupMemoryBudget accounts for the memory that groups use. A group is exempt if it has no
-// constraints and an agent serves it.
+// groupMemoryBudget tracks and limits the memory that ready groups use. A group does not count
+// toward the budget if it has no constraints and an agent serves it.
 type groupMemoryBudget struct {
 	maxBytes, usedBytes int
 	bytesByQueue        map[model.Key]int
 	// spilledQueues holds the queues that may have pending jobs whose group is not in memory.
 	spilledQueues map[model.Key]*spilledQueueReload
-	// unservedGroupsSpilled is set for the rest of the term once a group without constraints has been
-	// spilled.
+	// unservedGroupsSpilled becomes true when a group without constraints is spilled (left out of
+	// memory) because no agent serves it. It stays true for the rest of the term.
 	unservedGroupsSpilled bool
-	// possiblyEmptyGroups holds blocked groups that may have no jobs left. The scheduler normally
-	// discovers that a group is empty when it tries to load more of the group's jobs from the
-	// database. It does not do that for most blocked groups, so removeEmptyGroups checks them
-	// instead.
+	// possiblyEmptyGroups holds blocked groups that may have no jobs left. removeEmptyGroups checks
+	// these groups.
+	//
+	// The scheduler normally discovers that a group is empty when it tries to load more of the
+	// group's jobs from the database. Most blocked groups need the separate check because the
+	// scheduler does not load jobs for them.
 	possiblyEmptyGroups map[*readyGroup]struct{}
 	spillWakeup         chan struct{}
 }
 
-// spilledQueueReload is the state of a scan over the groups of a spilled queue. One complete scan
-// is called a pass. Other goroutines may set needsRescan, but only spillLoop uses the remaining
-// fields.
+// spilledQueueReload tracks the reloading of a queue whose groups were evicted from memory. The
+// reload scans the queue's groups, and one complete scan is called a pass. Any goroutine may set
+// needsRescan. Only spillLoop uses the other fields.
 type spilledQueueReload struct {
 	// needsRescan is set if a group was spilled since the pass started.
 	needsRescan bool
 	// cursor is the last group that was handled. It is zero between passes.
 	cursor query.ReadyGroup
-	// waitingForMemorySince is when the pass first had to wait for an eviction, or zero.
+	// waitingForMemorySince is when the current pass first had to wait for other groups to be
+	// evicted from memory. It is zero if the pass has not waited.
 	waitingForMemorySince time.Duration
 	waitingForMemory      bool
 	nextReloadPassAt      time.Duration
@@ -94,8 +98,8 @@ func newGroupBudget(limit int) groupMemoryBudget {
 	}
 }
 
-// queueUsageBelowFreeFraction reports whether a queue uses less than 1/parts of the amount of
-// memory that is still free. For example, with 100 MB free and parts = 2, the queue must use less
+// queueUsageBelowFreeFraction reports whether a queue uses less memory than the budget's free
+// memory divided by parts. For example, with 100 MB free and parts = 2, the queue must use less
 // than 50 MB.
 //
 // Limiting each queue relative to the free memory leaves space for other queues.
@@ -113,11 +117,11 @@ func (b *groupMemoryBudget) charge(queue model.Key, bytes int) {
 	}
 }
 
-// hasRoomForGroup reports whether the memory budget has space to create the group for k.
+// hasRoomForGroup reports whether the memory budget has space to create the group with key k.
 //
-// If k's queue is spilled, the limit is stricter than the one that spillLoop uses. This reserves
-// space for the groups that spillLoop loads from the database. Without the reserve, new jobs could
-// take all the space, and older jobs would never be loaded.
+// The limit is stricter if k's queue is spilled, which means that some of its groups are only in
+// the database. The stricter limit leaves space for spillLoop to load those groups. Otherwise new
+// jobs could take all the space, and older jobs would never be loaded.
 func (b *groupMemoryBudget) hasRoomForGroup(k groupKey) bool {
 	if k.constraintKey == "" {
 		return b.queueUsageBelowFreeFraction(unservedGroupsAccount, 3)
@@ -128,8 +132,8 @@ func (b *groupMemoryBudget) hasRoomForGroup(k groupKey) bool {
 	return b.queueUsageBelowFreeFraction(k.queue, 1)
 }
 
-// mayBeSpilled reports whether the group for k may have been spilled. If so, the database may have
-// pending jobs for k although no such group is in memory.
+// mayBeSpilled reports whether the group with key k may have been spilled (evicted from memory). If
+// so, the database may have pending jobs for k even though the group is not in memory.
 func (b *groupMemoryBudget) mayBeSpilled(k groupKey) bool {
 	if k.constraintKey == "" {
 		return b.unservedGroupsSpilled
@@ -146,8 +150,8 @@ func (b *groupMemoryBudget) markGroupSpilled(k groupKey) {
 	}
 }
 
-// exemptFromBudget reports whether k has no constraints and is served by an agent. Such a group is
-// always created, regardless of the budget.
+// exemptFromBudget reports whether the group with key k is created even when the memory budget is
+// used up. A group is exempt if it has no constraints and some agent serves it.
 func (rg *readyGroups) exemptFromBudget(k groupKey) bool {
 	if k.constraintKey != "" {
 		return false
@@ -185,8 +189,8 @@ func (g *readyGroup) estimateBytes() int {
 		}
 		return groupOverheadBytes + 3*(len(g.key.queue)+len(g.key.jobType))
 	}
-	// The constraints are stored three times: encoded, decoded, and as keys of limiters or of a
-	// pool.
+	// Multiply by 3, because the group's constraints are in memory three times: once encoded, once
+	// decoded, and once as the keys of limiters or of a pool.
 	n := groupOverheadBytes + 3*(len(g.key.constraintKey)+len(g.key.queue)+len(g.key.jobType)) + limitKeyOverheadBytes*(len(g.constraints.semaphoreClaims)+len(g.constraints.rateClaims))
 	if g.agentRequirement.needsPool() || g.constraints.stickyKey != nil {
 		n += poolOverheadBytes
@@ -201,9 +205,9 @@ func (rg *readyGroups) getGroupOrMarkSpilled(k groupKey) *readyGroup {
 	if g := rg.groups[k]; g != nil {
 		return g
 	}
-	// Spill the group if it does not fit. As an exception, a group with a when_full policy is
-	// created as long as the total budget has space, even if its queue has used up its share. The
-	// policy must be applied immediately, which is possible only if the group is in memory.
+	// Spill the group if it does not fit in the memory budget. A group with a when_full policy may
+	// exceed its queue's share, as long as the total budget has space. The policy must be applied
+	// immediately, and that requires the group to be in memory.
 	if b := &rg.memoryBudget; !b.hasRoomForGroup(k) && !rg.exemptFromBudget(k) && (b.usedBytes >= b.maxBytes || !hasWhenFullPolicy(k)) {
 		b.markGroupSpilled(k)
 		return nil
@@ -262,7 +266,7 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 		gl.mu.Lock()
 		gl.evictGroups()
 		if gl.placement.idlePoolSweepThreshold = 0; len(gl.readyGroups.memoryBudget.spilledQueues) > 0 {
-			gl.placement.idlePoolSweepThreshold = -1 // force idle pools to close, to free memory for the spilled groups
+			gl.placement.idlePoolSweepThreshold = -1 // force idle pools to close, so that evicted job groups have memory to be reloaded into
 		}
 		gl.placement.closeIdlePools()
 		if len(gl.readyGroups.memoryBudget.spilledQueues)+len(gl.readyGroups.memoryBudget.possiblyEmptyGroups) > 0 {
@@ -272,8 +276,8 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 	}
 }
 
-// scanSpilledQueues advances the scan of each spilled queue by a page. It reports whether a scan can
-// continue immediately.
+// scanSpilledQueues loads the next page of job groups for each queue whose groups were evicted from
+// memory. It returns true if the caller can load another page immediately.
 func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err error) {
 	due, flush := make(map[model.Key]*spilledQueueReload), false
 	gl.mu.Lock()
@@ -290,8 +294,8 @@ func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err er
 	}
 	gl.mu.Unlock()
 	if flush {
-		// needsRescan was just reset, so this pass must find every job that was spilled before the
-		// reset. Flush the store so that the pass sees these jobs.
+		// Flush the store so that this pass sees every job that has been spilled so far. Because
+		// needsRescan was just cleared, no later pass would look for a job that this pass missed.
 		if err := gl.store.Flush(ctx); err != nil {
 			return false, err
 		}
@@ -306,7 +310,9 @@ func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err er
 	return more, nil
 }
 
-// scanSpilledQueue loads up to a page of groups, and reports whether the scan can continue immediately.
+// scanSpilledQueue loads the next page of a queue's job groups from the database into memory. It
+// returns true if the caller can load another page immediately. It returns false if the scan has
+// finished or the memory budget is full.
 func (gl *groupLoader) scanSpilledQueue(ctx context.Context, queue model.Key, s *spilledQueueReload) (bool, error) {
 	for range spillScanPageSize {
 		next := s.cursor
@@ -327,8 +333,8 @@ func (gl *groupLoader) scanSpilledQueue(ctx context.Context, queue model.Key, s 
 	return true, nil
 }
 
-// loadSpilledGroup creates the group for k if that group is spilled. It returns false if the memory
-// budget has no space for the group.
+// loadSpilledGroup recreates the group for k in memory if that group was spilled (evicted). It
+// returns false if the memory budget has no space for the group.
 func (gl *groupLoader) loadSpilledGroup(k groupKey) bool {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
@@ -338,13 +344,13 @@ func (gl *groupLoader) loadSpilledGroup(k groupKey) bool {
 	if k.constraintKey != "" && !gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(k.queue, 1) {
 		return false
 	}
-	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(k)) // create the group, but drop it if its jobs have been cancelled since they were read
+	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(k)) // create the group, then drop it if its jobs were cancelled after the scan read them
 	return true
 }
 
-// finishSpillScan ends a pass over a spilled queue. If the pass had to wait for evictions, the next
-// pass is delayed for as long as this one waited. The delay limits the CPU time that is spent on
-// reloading jobs that stay blocked.
+// finishSpillScan ends a pass over a spilled queue. If the pass spent time waiting for evictions to
+// free memory, the next pass is delayed by the same amount of time. The delay limits the CPU time
+// spent on reloading jobs that stay blocked.
 func (gl *groupLoader) finishSpillScan(queue model.Key, s *spilledQueueReload) {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
@@ -358,11 +364,12 @@ func (gl *groupLoader) finishSpillScan(queue model.Key, s *spilledQueueReload) {
 	s.cursor, s.waitingForMemorySince = query.ReadyGroup{}, 0
 }
 
-// evictGroups frees memory when a scan is waiting for space or the budget is exceeded. It spills
-// groups from the queues that use a large part of the budget.
+// evictGroups frees memory by spilling groups (removing them from memory). It acts only if a scan
+// is waiting for memory or the budget is exceeded. It chooses groups from the queues that use a
+// large part of the budget.
 //
-// A group is normally spilled only after it has survived several calls to evictGroups, known as its
-// grace rounds. While the budget is exceeded, groups get no grace rounds.
+// Normally, a group gets a grace period of one or more calls to evictGroups before it is spilled.
+// While the budget is exceeded, there is no grace period.
 func (gl *groupLoader) evictGroups() {
 	stalled := false
 	for _, s := range gl.readyGroups.memoryBudget.spilledQueues {

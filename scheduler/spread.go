@@ -111,8 +111,8 @@ func (c *agentClass) forEachAvailable(f func(*agentHeapEntry)) {
 	}
 }
 
-// newSpreadZonesIfSpread returns an empty set of zones for the pool c, or nil if p does not use the
-// spread strategy.
+// newSpreadZonesIfSpread returns an empty set of zones for the pool c. It returns nil if the
+// placement p does not use the "spread" strategy.
 func newSpreadZonesIfSpread(c *agentClass, p model.Placement) *spreadZones {
 	if p.Strategy != model.Spread {
 		return nil

@@ -32,7 +32,8 @@ type stickyStore interface {
 	StickyAgent(key model.Key) string
 }
 
-// retainStickyKey returns a sticky key and adds a reference to it.
+// retainStickyKey returns the stickyKey for key, creating it if needed, and increments its
+// reference count.
 func (pl *placement) retainStickyKey(key model.Key) *stickyKey {
 	s := pl.stickyKeys[key]
 	if s == nil {
@@ -43,8 +44,8 @@ func (pl *placement) retainStickyKey(key model.Key) *stickyKey {
 	return s
 }
 
-// stickyAgentEligible reports whether the holder of the sticky key s may run jobs that have the
-// requirement r.
+// stickyAgentEligible reports whether the agent that is assigned to a sticky key may run jobs with
+// the given requirement.
 func (pl *placement) stickyAgentEligible(s *stickyKey, r agentRequirement) bool {
 	namespace, _ := s.key.Split()
 	a := pl.agents.byKey[model.KeyOf(namespace, s.agentID)]
@@ -62,15 +63,16 @@ func (pl *placement) stickyAgentEligible(s *stickyKey, r agentRequirement) bool 
 			return matches
 		}
 	}
-	// The selector is too expensive to evaluate here. Assume that the agent matches until
-	// selectionLoop finds otherwise. In the meantime, the jobs wait for this agent.
+	// The selector is too expensive to evaluate here, so selectionLoop evaluates it later. Until
+	// then, assume that the agent matches, and let the jobs wait for this agent.
 	r.onlyAgentID = s.agentID
 	c := pl.pools[r]
 	return c == nil || !c.soleAgentMismatched
 }
 
-// requirementFor returns a group's agent requirement. If the group has a sticky key and the key's
-// holder is eligible, the requirement allows only that agent.
+// requirementFor returns the requirement that an agent must meet to run the jobs of group g. If the
+// group's sticky key is assigned to an agent that is still eligible, only that agent meets the
+// requirement.
 func (pl *placement) requirementFor(g *readyGroup) agentRequirement {
 	r := requirementOf(g.key)
 	if g.constraints != nil && g.constraints.stickyKey != nil && pl.stickyAgentEligible(g.constraints.stickyKey, r) {
@@ -91,8 +93,8 @@ func (pl *placement) assignStickyKey(g *readyGroup, a *agent) {
 	}
 }
 
-// recheckStickyGroups reindexes the groups whose sticky key is held by the given agent. It is
-// called when the agent's eligibility may have changed.
+// recheckStickyGroups reindexes the job groups that a sticky key pins to the given agent. It is
+// called when the agent may have become eligible or ineligible for jobs.
 func (pl *placement) recheckStickyGroups(a *agent) {
 	var groups []*readyGroup
 	for c := range pl.poolsByIndexKey[agentIDIndexKey(a.id)] {

@@ -228,9 +228,9 @@ func (t *leaderTerm) adoptAttempt(ctx context.Context, row *model.Job) (err erro
 		att.committedLogSeq = att.acceptedLogSeq
 	}
 	if uint64(att.fence) > a.registration.SessionLogIndex {
-		// The fencing token is a log index, so this comparison shows that the attempt was
-		// dispatched after the agent's latest session began. The dispatch may still be in transit
-		// on that session.
+		// The attempt was dispatched after the agent's latest session began, so the dispatch may
+		// still be in transit on that session. The comparison works because a fencing token is a
+		// log index.
 		att.dispatchSessionID = a.sessionID
 	}
 	return nil

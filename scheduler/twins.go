@@ -15,8 +15,8 @@ type twinSync struct {
 	// ackedVersion is the version that the agent has acknowledged.
 	subscribed                bool
 	ackedVersion, sentVersion uint64
-	// ackOverdue is set if the agent has sent a heartbeat since sentVersion was sent, but has not
-	// acknowledged that version.
+	// ackOverdue is set if the agent should have acknowledged sentVersion by now but has not. An
+	// acknowledgment is overdue once the agent has sent a heartbeat after the version was sent.
 	ackOverdue bool
 	// savingReport is set while a report is being committed.
 	savingReport bool
@@ -45,8 +45,10 @@ func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
 }
 
 // resendTwin resends the desired state if the agent has not acknowledged it. Call it on each
-// heartbeat. It resends only on the second heartbeat without an acknowledgment, because the first
-// heartbeat may have been sent just before the acknowledgment.
+// heartbeat.
+//
+// It waits for a second heartbeat before it resends. When the first heartbeat arrives, the
+// acknowledgment may still be on its way.
 func (t *leaderTerm) resendTwin(a *agent, fx *deferredEffects) {
 	switch {
 	case a.twinSync.sentVersion == a.twinSync.ackedVersion:

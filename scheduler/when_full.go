@@ -20,8 +20,8 @@ type whenFullEnforcer struct {
 	log      *slog.Logger
 }
 
-// queueWhenFullCheck queues a blocked group for whenFullLoop. It does nothing if the group's jobs
-// simply wait when their limits are full.
+// queueWhenFullCheck asks whenFullLoop to apply the when_full policy of a group that is blocked by
+// a limit. It does nothing if the group has no such policy, because its jobs then simply wait.
 func (li *limiters) queueWhenFullCheck(g *readyGroup) {
 	if g.constraints.hasWhenFullPolicy {
 		li.whenFullGroups = append(li.whenFullGroups, g)
@@ -30,9 +30,8 @@ func (li *limiters) queueWhenFullCheck(g *readyGroup) {
 }
 
 // needsWhenFullPolicy reports whether the group is blocked by a limit and has a when_full policy.
-// The policy can act only on jobs that are in memory, in the group's window. The scheduler
-// therefore keeps loading this group's jobs from the database, which it does not do for other
-// blocked groups.
+// The scheduler normally stops loading a blocked group's jobs from the database. It keeps loading
+// them for such a group, because the policy can act only on jobs that are in memory.
 func (g *readyGroup) needsWhenFullPolicy() bool {
 	return g.blockedBy != nil && g.blockedBy.limiter != nil && g.constraints.hasWhenFullPolicy
 }
@@ -61,8 +60,8 @@ func (t *leaderTerm) whenFullLoop(ctx context.Context) error {
 	}
 }
 
-// apply enforces the when_full policy of the limiter l, which blocks the group g. Of the group's
-// pending jobs, it considers only those that are loaded in memory (g.jobWindow).
+// apply enforces the when_full policy of the limiter l, which is blocking the group g. The policy
+// affects only the pending jobs that are loaded in memory (g.jobWindow).
 func (wf *whenFullEnforcer) apply(g *readyGroup, l limiter, fx *deferredEffects) {
 	waiting := g.jobWindow.IDs()
 	if len(waiting) == 0 {
@@ -163,12 +162,12 @@ func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, c *semaphoreClaim, waiti
 	}
 }
 
-// recheckWhenFullWaiters applies the CancelOldest and KeepNewest policies again to the jobs that
-// wait for c's semaphore.
+// recheckWhenFullWaiters applies the CancelOldest or KeepNewest policy again to the jobs that are
+// waiting for c's semaphore.
 //
-// These policies compare the waiting jobs with the running attempts. While a job's dispatch is
-// being committed, the job is in neither set. A check that ran during that time overlooked the job
-// and must be repeated.
+// Both policies compare the waiting jobs with the running attempts. A job is neither waiting nor
+// running while its dispatch is being committed. A check during that time misses the job, so the
+// check must be repeated.
 func (li *limiters) recheckWhenFullWaiters(c *semaphoreClaim) {
 	if c.whenFull != job.CancelOldest && c.whenFull != job.KeepNewest {
 		return

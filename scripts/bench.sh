@@ -417,8 +417,8 @@ measure() {
 	fi
 }
 
-# This function implements --compare. It runs the "table" section alternately against nodes built
-# from the other revision and nodes built from this revision.
+# This function implements --compare. It runs the "table" benchmarks on two builds in turn: the
+# revision given with --compare, and the current revision.
 both() {
 	local old=$work/old
 	worktree=$work/tree

@@ -217,7 +217,7 @@ step_bench_tools() {
 # the lowest priority.
 run_all() {
 	local name status=0
-	run_step generated # rewrites files, so nothing else may run yet
+	run_step generated # this step rewrites files, so it must finish before any other step starts
 	set -m             # starts the background job in its own process group, so that cleanup can stop the whole group
 	nice -n 19 scripts/check.sh race-build lint spelling >"$tmp/background" 2>&1 &
 	background=$!

@@ -56,7 +56,7 @@ func (c *childProcess) anonymousRSSBytes() (n int64) {
 	c.t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.PID()))
 	if err != nil {
-		return 0 // the process has exited; other checks report that
+		return 0 // the process has exited, which other checks will report
 	}
 	for line := range strings.Lines(string(b)) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == "RssAnon:" {

@@ -340,8 +340,8 @@ func checkStartupOnFullDisk(ctx context.Context, t *testing.T, disk, addr string
 	if output := runUntilStartupError(ctx, t, empty...); !containsAll(output, "full", "space") {
 		t.Errorf("a new node did not report the full disk:\n%s", output)
 	}
-	// The existing node's files may have enough unused space for it to start. In that case, it
-	// reports the full disk at the first write that grows a file.
+	// The existing node may manage to start on the full disk, because its files can contain unused
+	// space. Keep submitting jobs, so that a file has to grow and the node reports the full disk.
 	writing, stopWriting := context.WithCancel(ctx)
 	var writer sync.WaitGroup
 	writer.Go(func() {

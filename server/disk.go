@@ -35,10 +35,10 @@ func (s *Server) diskCriticalFunc() func() bool {
 	return func() bool { return s.raftNode.DiskLevel() >= disk.Critical }
 }
 
-// snapshotThreshold returns the size of the Raft log that triggers a snapshot. byMemory is the
-// threshold chosen so far: Config.SnapshotThreshold if that is set, or else a share of the memory
-// budget. A configured threshold is returned unchanged. A derived threshold is lowered to fit the
-// disk reserve.
+// snapshotThreshold returns the size of the Raft log that triggers a snapshot. If
+// Config.SnapshotThreshold is set, the argument holds that value and is returned unchanged.
+// Otherwise the argument is a share of the memory budget, and snapshotThreshold lowers it if needed
+// to fit the disk reserve.
 func (s *Server) snapshotThreshold(byMemory int64) int64 {
 	if s.cfg.SnapshotThreshold != 0 {
 		return byMemory
@@ -46,11 +46,11 @@ func (s *Server) snapshotThreshold(byMemory int64) int64 {
 	return s.capToDiskReserve(byMemory)
 }
 
-// capToDiskReserve caps limit at an eighth of the disk reserve, or at 1 MiB if that is larger. If
-// there is no reserve, it returns limit unchanged.
+// capToDiskReserve caps limit at one eighth of the disk reserve. The cap is at least 1 MiB. If
+// there is no reserve, limit is returned unchanged.
 //
-// Use it to size anything that will need disk space later or holds it temporarily, such as a write
-// buffer or the Raft log. Together, these must fit in the reserve even on a small disk.
+// Use it to size temporary or deferred uses of the disk, such as the Raft log or a write buffer.
+// The cap lets all of them fit in the reserve together, even on a small disk.
 func (s *Server) capToDiskReserve(limit int64) int64 {
 	if s.diskBudget.ReserveBytes() == 0 {
 		return limit

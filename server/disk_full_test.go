@@ -117,7 +117,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 			t.Fatalf("job %d did not complete in one attempt: %v\n%s", id, err, n.stderr)
 		}
 	}
-	for _, id := range withheld[1:] { // in a long test run, these results alone would keep the disk low, so delete the jobs
+	for _, id := range withheld[1:] { // delete the jobs: in a long test run, their results alone are large enough to keep disk space low
 		if err := n.client.Delete(ctx, id); err != nil {
 			t.Fatal(err)
 		}

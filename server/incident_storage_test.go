@@ -37,7 +37,8 @@ func (in *incident) requireRoot(purpose string) {
 	}
 }
 
-// provokeAfterKill returns a function that kills the first node and then calls provoke.
+// provokeAfterKill wraps a function that provokes an incident. The wrapper kills the first node and
+// then calls that function.
 func provokeAfterKill(provoke func(*incident) string) func(*incident) string {
 	return func(in *incident) string {
 		in.nodes[0].Kill()
@@ -308,9 +309,10 @@ func provokeMovedLogDir(in *incident) string {
 	return n.stderr.String()
 }
 
-// provokeMovedLogDirsWithLaggingNode moves the Raft log directory of each running node, which makes
-// the node save a rescue backup and exit. One more job is acknowledged after the first node has
-// exited, so that node's backup lacks the job.
+// provokeMovedLogDirsWithLaggingNode moves each node's Raft log directory while the node is
+// running. Each node then saves a rescue backup and exits. The first node exits first, and the
+// other nodes accept one more job before they exit. The first node's backup therefore lacks that
+// job.
 func provokeMovedLogDirsWithLaggingNode(in *incident) string {
 	message := provokeMovedLogDir(in)
 	others := in.nodes[1:]
@@ -380,8 +382,8 @@ func restoreMostRecentRescueFile(in *incident, _ []string) {
 }
 
 // provokeDamagedRow damages a job's row in the first node's database, restarts the node and
-// requests that job. It uses a finished job, because the node does not read finished jobs at
-// startup.
+// requests that job. The job is a finished one, so that the node does not already read the damaged
+// row at startup.
 func provokeDamagedRow(in *incident) string {
 	n := in.nodes[0]
 	j, err := n.client.Submit(timeoutContext(in.t), api.Submission{Type: "damaged"})
@@ -432,7 +434,8 @@ func provokeRestoreOntoSmallFollower(in *incident) string {
 	return err.Error()
 }
 
-// provokeBadBackup restores a changed copy of the backup and returns the error.
+// provokeBadBackup returns a function that modifies a copy of the backup with the given callback,
+// tries to restore the copy, and returns the error message.
 func provokeBadBackup(change func([]byte) []byte) func(*incident) string {
 	return func(in *incident) string {
 		b, err := os.ReadFile(filepath.Join(in.nodes[0].dataDir, incidentBackupPath))

@@ -65,8 +65,8 @@ func (in *incident) submit(n *testNode) {
 	in.ackedJobTypes[j.ID] = kind
 }
 
-// snapshotAllNodes makes every node take a snapshot. After a snapshot, a node's log store records
-// that the node has a database.
+// snapshotAllNodes makes every node take a snapshot. As a side effect, each node records in its log
+// store that it has a database.
 func (in *incident) snapshotAllNodes() {
 	in.t.Helper()
 	in.checkJobs()
@@ -248,7 +248,8 @@ func (in *incident) recoverNode(n *testNode) {
 // damageFunc changes the data directory of a stopped node.
 type damageFunc func(in *incident, dir string)
 
-// damageAllNodes stops and damages every node, and returns the first node's startup error.
+// damageAllNodes returns a function that stops every node and damages its data directory. The
+// function then tries to start the first node, and returns the startup error.
 func damageAllNodes(d damageFunc) func(*incident) string {
 	return func(in *incident) string {
 		in.stop(in.nodes...)
@@ -259,7 +260,8 @@ func damageAllNodes(d damageFunc) func(*incident) string {
 	}
 }
 
-// damageFirstNode stops and damages the first node, and returns its startup error.
+// damageFirstNode returns a function that stops the first node and damages its data directory. The
+// function then tries to start the node, and returns the startup error.
 func damageFirstNode(d damageFunc) func(*incident) string {
 	return func(in *incident) string {
 		in.stop(in.nodes[0])
@@ -268,8 +270,8 @@ func damageFirstNode(d damageFunc) func(*incident) string {
 	}
 }
 
-// damageAllDatabasesAndReadReadyz damages every database so that each node drops its state and
-// waits for a leader. It returns the response of /readyz.
+// damageAllDatabasesAndReadReadyz damages the database of every node, and returns the response of
+// /readyz. The damage makes each node discard its state and wait for a leader.
 func damageAllDatabasesAndReadReadyz(d damageFunc) func(*incident) string {
 	return func(in *incident) (body string) {
 		// Submit a job just before killing the nodes. It is then in the Raft logs, but probably not
@@ -301,8 +303,8 @@ func damageAllDatabasesAndReadReadyz(d damageFunc) func(*incident) string {
 	}
 }
 
-// provokeAfterCompaction returns a function that compacts the Raft logs by restoring the backup,
-// and then calls the given function.
+// provokeAfterCompaction wraps a function that provokes an incident. The wrapper first restores the
+// backup, which compacts the Raft logs.
 func provokeAfterCompaction(provoke func(*incident) string) func(*incident) string {
 	return func(in *incident) string {
 		in.compactLogsByRestore()

@@ -22,9 +22,9 @@ import (
 
 const mib = 1 << 20
 
-// memoryShareBytes returns the node's memory budget divided by parts, in bytes, clamped between
-// minMiB and maxMiB. For example, parts = 16 selects a sixteenth of the budget. Callers set maxMiB
-// to the size beyond which more memory no longer helps the component.
+// memoryShareBytes returns a fraction of the node's memory budget, in bytes. For example, parts =
+// 16 selects a sixteenth of the budget. The result is clamped between minMiB and maxMiB. Set maxMiB
+// to the largest size that still benefits the component.
 func memoryShareBytes(b *memory.Budget, parts, minMiB, maxMiB int64) int {
 	return int(b.ClampedShare(parts, minMiB*mib, maxMiB*mib))
 }

@@ -29,8 +29,8 @@ func TestAgentMessagesReachListeners(t *testing.T) {
 	})
 	runAgent(t, c, s.URL(), "deaf", func(*agent.Agent) {})
 
-	// The subscription starts asynchronously. The test knows that it is active only when the first
-	// message arrives.
+	// The subscription starts asynchronously. Keep sending messages until one arrives, which proves
+	// that the subscription is active.
 	received := make(chan api.AgentMessage)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

@@ -14,8 +14,9 @@ import (
 	"github.com/orrery-io/orrery/server/recovery"
 )
 
-// TestRecoveryDryRunChangesNothing inspects the data directory of a node that was stopped or
-// killed, with various kinds of damage. A real recovery must then reach the reported index.
+// TestRecoveryDryRunChangesNothing does a dry run of recovery on data directories with various
+// kinds of damage. Each directory belongs to a node that was stopped or killed. A real recovery
+// must then reach the log index that the dry run reported.
 func TestRecoveryDryRunChangesNothing(t *testing.T) {
 	t.Parallel()
 	damages := map[string]struct {

@@ -165,9 +165,9 @@ func TestRollingReplacement(t *testing.T) {
 	}
 }
 
-// When a node is replaced at a new address, the cluster cannot remove the old node's ID
-// automatically. The new node must not report that it is ready until the operator has removed that
-// ID.
+// A new node replaces an old node, but at a different address. The cluster therefore cannot remove
+// the old node automatically. The new node must not report that it is ready until the operator has
+// removed the old node.
 func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
@@ -178,7 +178,8 @@ func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
 	n.spawn(joinEnvFor(nodes[0]))
 	n.waitUntilUnready("orrery cluster remove " + old)
 
-	// A restart does not end the wait, but an established member becomes ready again.
+	// Restart the new node and an established member. The established member must become ready
+	// again. The new node must stay unready until the old ID is removed.
 	for _, restarted := range []*testNode{n, nodes[0]} {
 		restarted.stop()
 		restarted.spawn(joinEnvFor(nodes[1]))
@@ -229,7 +230,8 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 		n.waitForConflict("belongs to another cluster")
 	}
 
-	// A new node must not join the second cluster, which would then accept writes again.
+	// The accidental second cluster must reject a new node. With a second member, that cluster
+	// would accept writes again.
 	newcomer := c.addNodes(1)[0]
 	newcomer.spawn(joinEnvFor(bootstrapNode))
 	newcomer.waitForOutput("this node has started a new cluster")
@@ -266,7 +268,8 @@ func TestClonedDataDirectory(t *testing.T) {
 	c.waitForAgreement(3, nodes...)
 	submitToEachAndReadOnAll(t, nodes...)
 
-	// The clone lacks acknowledged entries, so it must not take over when the original is down.
+	// Stop the original node. The clone must still refuse to start, because it lacks log entries
+	// that the original has acknowledged.
 	original.stop()
 	clone.spawn()
 	clone.waitForOutput("this data directory is a copy")
@@ -303,9 +306,9 @@ func TestCloneOfSingleNode(t *testing.T) {
 	c.waitForAgreement(2, nodes...)
 }
 
-// A node whose data directory was rolled back to an old copy can, together with a lagging node,
-// elect a leader that lacks committed entries. The third node still has those entries, and must
-// keep them and report the problem.
+// This test rolls one node's data directory back to an old copy. That node and a lagging node then
+// elect a leader that lacks committed entries. The third node still has those entries. It must keep
+// them and report the problem.
 func TestRolledBackMajority(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
@@ -338,9 +341,10 @@ func TestRolledBackMajority(t *testing.T) {
 	rolledBack.spawn()
 	lagging.spawn()
 	waitForNodesReady(t, rolledBack, lagging)
-	// Make sure that the other two nodes commit a job in a later term than the intact node's. If
-	// all three were in the same term, the intact node could win an election with its longer log.
-	// The other two would then exit, whereas this test expects the intact node to exit.
+	// Move the two running nodes to a later term than the stopped, intact node, and then commit a
+	// job in that term. The test expects the intact node to exit when it restarts. If all three
+	// nodes were in the same term, the intact node could win an election with its longer log, and
+	// the other two would exit instead.
 	c.eventually("a term after that of the lost entries", func() (bool, string) {
 		info, err := lagging.fetchClusterInfo()
 		if err == nil && info.Term > lost.Term {
@@ -482,7 +486,8 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	first.waitForOutput("this data directory is a copy from before node")
 	<-first.Exited
 
-	// The copy must not run again, even if no other node is there to detect it.
+	// The node with the copied data directory must keep refusing to run, even when the other nodes
+	// are down and cannot detect the copy.
 	for _, n := range nodes[1:] {
 		n.Kill()
 	}
@@ -508,9 +513,9 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	c.eventually("the recovered copy is ready", separate.probeReadyz)
 }
 
-// A node that starts from an old copy of its data directory can run as a one-node cluster and admit
-// a new member. When the real members return, the node has no record of them. It must not evict
-// them, even though it is no longer a one-node cluster.
+// In this test, a node starts from an old copy of its data directory, runs as a one-node cluster,
+// and admits a new member. The members of the real cluster then return. The node has no record of
+// them, but it must not evict them, even though it now has a second member.
 func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "grows a cluster twice")
@@ -539,9 +544,9 @@ func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
 	member.waitForOutput("the leader has no record of it")
 	member.waitForOutput("stop them too and run `orrery cluster recover`")
 
-	// Follow the advice in the message. A restart is not enough for the node in the member
-	// variable: its configuration lists two voters, so it cannot elect a leader alone and has to be
-	// recovered.
+	// Follow the advice in the message: stop the other nodes and recover the member node.
+	// Restarting it would not be enough. Its configuration lists two voters, so it cannot elect a
+	// leader alone.
 	first.stop()
 	late.stop()
 	member.stop() // fails the test if the member has exited with an error

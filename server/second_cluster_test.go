@@ -61,8 +61,9 @@ func (n *testNode) waitForResponse(path, text string) {
 	})
 }
 
-// Only a recovery ends the second_cluster state while keeping the node's data. Afterward, nodes of
-// the original cluster must not block the node again.
+// TestSecondClusterLastsUntilRecovery checks that a node stays in the second_cluster state across
+// restarts, until an operator runs a recovery on it. After the recovery, the node must still have
+// its data, and must stay ready when the nodes of the original cluster come back.
 func TestSecondClusterLastsUntilRecovery(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
@@ -130,8 +131,9 @@ func TestSecondClusterSendsItsAgentsElsewhere(t *testing.T) {
 	})
 }
 
-// A leftover node must not stop a cluster that was rebuilt on the same addresses, so a second
-// cluster with several members stays ready. Both sides must report the conflict.
+// Two clusters that both have several members discover each other. Both must report the conflict,
+// and both must stay ready. If they stopped instead, a node left over from an old cluster could
+// take down a cluster that was rebuilt on the same addresses.
 func TestSecondClusterWithSeveralMembersIsOnlyReported(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)

@@ -275,9 +275,9 @@ func provokeBadFlags(env ...string) func(*incident) string {
 	}
 }
 
-// provokeBadCertificate returns a function that restarts the first node with a certificate modified
-// by the "change" callback, and returns the node's log. The node starts despite the bad
-// certificate, because its cluster may need the node.
+// provokeBadCertificate returns a function that restarts the first node with a bad certificate and
+// returns the node's log. The change callback makes the certificate bad. The node must still start,
+// because its cluster may need it.
 func provokeBadCertificate(change func(*x509.Certificate)) func(*incident) string {
 	return func(in *incident) string {
 		cert, key := writeCertificate(in.t, in.t.TempDir(), 1, time.Hour, change)
@@ -314,7 +314,8 @@ func suggestRestartWithEnv(pattern string, env ...string) suggestion {
 	}}
 }
 
-// suggestUndoAndRestart removes the cause of the error and starts the first node.
+// suggestUndoAndRestart returns a suggestion for error messages that match pattern. Following the
+// suggestion removes the cause of the error and starts the first node.
 func suggestUndoAndRestart(pattern string) suggestion {
 	return suggestion{pattern, func(in *incident, _ []string) {
 		in.removeCause()

@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/server/recovery"
 )
 
-// TestSuggestionsForRecovery carries out the advice in the errors with which a recovery refuses to
-// run.
+// TestSuggestionsForRecovery makes a recovery fail in various ways, and then follows the advice in
+// each error message.
 func TestSuggestionsForRecovery(t *testing.T) {
 	t.Parallel()
 	asOwner := suggestion{"run `orrery cluster recover --data (\\S+)` as that user, for example with `sudo -u (\\S+)`", recoverAsNamedUser}
@@ -61,8 +61,8 @@ func runChildRecovery(ctx context.Context) error {
 	return recoverDir(ctx, os.Getenv(dataDirEnv))
 }
 
-// provokeRecoveryAsRoot gives the damaged data directory to another user and tries to recover it.
-// A dry run must still work, and neither attempt may change the directory.
+// provokeRecoveryAsRoot tries to recover a damaged data directory that belongs to another user. The
+// dry run must succeed and the real recovery must fail. Neither may change the directory.
 func provokeRecoveryAsRoot(d damageFunc) func(*incident) string {
 	return func(in *incident) string {
 		dir := in.nodes[0].dataDir
@@ -91,8 +91,9 @@ func recoverAsNamedUser(in *incident, match []string) {
 	in.start(in.nodes[0])
 }
 
-// provokeRecoveryBehindRescueFile tries to recover the first node, which lacks an acknowledged job.
-// The second node has saved a rescue file with that job, and the third node is intact.
+// provokeRecoveryBehindRescueFile runs a recovery on a node whose data is older than a rescue file,
+// and returns the resulting error text. The first node, which is recovered, lacks an acknowledged
+// job. The second node has saved a rescue file that contains the job. The third node is intact.
 func provokeRecoveryBehindRescueFile(in *incident) string {
 	lagging, rescued, intact := in.nodes[0], in.nodes[1], in.nodes[2]
 	in.stop(lagging)

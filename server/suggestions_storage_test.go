@@ -105,7 +105,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{
 			"volume gone, fstab line removed", 3, true, provokeUnmountedVolume, "is not mounted",
 			suggestion{`remove that line from /etc/fstab to start a new, empty node`, func(in *incident, _ []string) {
-				in.start(in.nodes[0]) // this start sees the real /etc/fstab, which has no line for the volume
+				in.start(in.nodes[0]) // this time the node reads the real /etc/fstab, which does not list the volume
 				in.awaitVoters(in.nodes[0])
 			}},
 		},
@@ -136,8 +136,8 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.removeCause = func() { in.must(log.Close()) }
 		}), "another process uses the log", suggestUndoAndRestart(`stop that process first`)},
 
-		// These cases restore the original version number, to show that the failed start did not
-		// change the data.
+		// These cases raise a file's version number, so that the node fails to start. They then put
+		// the original number back, to show that the failed start did not change the data.
 		{"newer layout", 1, true, damageAllNodes(damageByReplacingText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", suggestUndoAndRestart(`start the node with that version or a newer one`)},
 		{"newer bootstrap.json", 3, true, damageFirstNode(damageByReplacingText(datadir.BootstrapFile, `"layout": 1`, `"layout": 2`)), "newer version", suggestUndoAndRestart(`start this node with that version`)},
 
@@ -147,7 +147,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{
 			"write-ahead log of another database, original put back", 1, true,
 			func(in *incident) string {
-				in.stop(in.nodes...) // restart the nodes first, because a new database has all its data in the write-ahead log and none in the main file
+				in.stop(in.nodes...) // restart first, so that the data reaches the main file; a new database keeps all of it in the write-ahead log
 				in.start(in.nodes...)
 				in.snapshotAllNodes()
 				return provokeAfterKill(damageAllNodes(undoableDamage(stateDatabasePath, replaceDatabaseWithBackup)))(in)
@@ -229,7 +229,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		}}},
 		{"restore another file", 1, true, provokeBadBackup(func(b []byte) []byte { return b[100:] }), "backup", goodBackup("use a file created by `orrery backup`")},
 		{"restore onto a small disk", 1, true, func(in *incident) string {
-			backup := filepath.Join(in.nodes[0].dataDir, incidentBackupPath) // use the copy on the original disk, because the node would prune a backup on the small volume
+			backup := filepath.Join(in.nodes[0].dataDir, incidentBackupPath) // get this path before the node moves to the small volume, where the node would delete its copy of the backup
 			mount := in.moveToOwnVolume()
 			in.start(in.nodes[0])
 			in.runCommand("fallocate", "-l", "240M", filepath.Join(mount, "filler"))

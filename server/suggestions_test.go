@@ -76,7 +76,7 @@ func TestSuggestions(t *testing.T) {
 		{"single node, database overwritten", 1, true, damageAllNodes(overwriteWithGarbage("db/gen-1/state.db")), "not a SQLite database", suggestRestoreBackup},
 		{"single node, backup copied over the database", 1, true, damageAllNodes(replaceDatabaseWithBackup), "is a backup", suggestRestoreBackup},
 		{"single node, write-ahead log of another database", 1, true, func(in *incident) string {
-			in.stop(in.nodes...) // restart the node first, because a new database has all its data in the write-ahead log and none in the main file
+			in.stop(in.nodes...) // restart the node to fill the main database file; a new database has all its data in the write-ahead log
 			in.start(in.nodes...)
 			in.snapshotAllNodes()
 			in.nodes[0].Kill()
@@ -209,8 +209,9 @@ func TestSuggestions(t *testing.T) {
 	})
 }
 
-// provokeCopyWithOwnHistory runs a copy of the whole cluster and submits a job to it, as an operator
-// might during a rehearsal. It then starts the real cluster, but with the first node's copy.
+// provokeCopyWithOwnHistory runs a copy of the whole cluster and submits a job to it, as an
+// operator might during a rehearsal. It then restarts the real cluster, but leaves the first node
+// on its copied data directory.
 func provokeCopyWithOwnHistory(in *incident) string {
 	in.stop(in.nodes...)
 	for _, n := range in.nodes {

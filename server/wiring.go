@@ -117,7 +117,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 	s.leaderServiceList = s.leaderServices(workflows)
 	conf := withClusterMemoryLimits(s.memoryBudget, s.clusterConfig(s.prepareEntryFunc(workflows)))
 	conf.DiskReserveBytes, conf.DiskAllowance = s.diskBudget.ReserveBytes, s.diskBudget.Allowance
-	if s.cfg.DiskReserve >= 0 { // a disabled disk budget rarely refreshes its cached free space, so use the value only if the budget is enabled
+	if s.cfg.DiskReserve >= 0 { // a negative reserve disables the disk budget, whose cached free space is then rarely refreshed
 		conf.CachedDiskFreeBytes = s.diskBudget.FreeBytes
 	}
 	conf.DiskLevel, conf.SnapshotThresholdBytes = s.diskBudget.Level, s.snapshotThreshold(conf.SnapshotThresholdBytes)

@@ -109,8 +109,8 @@ func (s *workflowSample) connect(nodes []*testNode) {
 	}
 }
 
-// add generates a program and stores its workflows. It returns nil if the program waits for more
-// signals than the test sends, because its run would never finish.
+// add generates a test program and stores its workflows. It returns nil for a program that would
+// never finish, because it waits for more signals than the test sends.
 func (s *workflowSample) add(seed uint64) *sampledProgram {
 	p := &sampledProgram{Program: referencetest.GenerateUntimed(seed), outcomes: make(map[job.ID]referencetest.Outcome)}
 	for _, e := range referencetest.Interpret(p.Program) {
@@ -225,8 +225,8 @@ func isConflict(err error) bool {
 }
 
 // withoutInterleaving normalizes a list of events, so that two lists compare equal even if
-// concurrent jobs ran in a different order. The result has two parts: the events that have a
-// deterministic order, in that order, and then a sorted copy of all events.
+// concurrent jobs ran in a different order. The result starts with the events whose order is
+// deterministic, in their original order. A sorted copy of all events follows.
 func withoutInterleaving(events []string) []string {
 	ordered := slices.DeleteFunc(slices.Clone(events), func(e string) bool {
 		return strings.HasPrefix(e, "[") && !strings.HasPrefix(e, `["`+referencetest.Ordered)

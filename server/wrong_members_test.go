@@ -18,11 +18,12 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// A node must receive live updates even from a member that is missing from its own member list.
+// A node must receive live updates even from a member that is missing from its own member list. The
+// test checks this with job progress, which is delivered only as a live update.
 //
-// The list can be wrong if the node started from an old copy of its data directory. If the node's
-// log index, term and rows match those of the other nodes, it is never resynchronized, so the list
-// stays wrong. The test uses job progress, which is delivered only as a live update.
+// The list can be wrong if the node started from an old copy of its data directory. It stays wrong
+// if the node's log index, term and rows match those of the other nodes, because the node is then
+// never resynchronized.
 func TestLiveUpdatesFromUnlistedMember(t *testing.T) {
 	t.Parallel()
 	in := &incident{t: t, nodes: newTestCluster(t).addNodes(3)}

@@ -22,7 +22,7 @@ const memoryBytesPerRemoteCall, callInputMemoryBytes = 64 << 10, 512 << 10
 // time. It stops as soon as onMessage returns an error.
 func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallAgentsRequest, onMessage func(agent model.Key, m *wire.Message) error) error {
 	sink := replySink{cancelCall: func(error) {}, onMessage: onMessage}
-	if len(req.Agents) == 1 && req.Input == nil { // with only one agent, there are no other calls to cancel
+	if len(req.Agents) == 1 && req.Input == nil { // fast path: a single agent needs no fan-out and no shared cancellation
 		r.callAgentsOnNode(ctx, r.nodeIDOfAgent(req.Agents[0]), &perNodeCallRequest{agents: []model.Key{req.Agents[0].Key()}, call: &req.Call}, &sink)
 		if sink.callbackErr != nil {
 			return sink.callbackErr

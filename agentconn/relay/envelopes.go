@@ -135,13 +135,13 @@ func (r *Relay) handleEnvelopesFromLeader(from string, body []byte) {
 	r.hub.Deliver(envs)
 }
 
-// maxResultBacklogWait limits how long waitWhileCongested delays the messages from another node's
-// agents. The delay must be short, so that the sending node does not appear dead. Even several
-// delays in a row must not cause an agent's lease to expire.
+// maxResultBacklogWait limits how long waitWhileCongested delays the agent messages that another
+// node forwards. The delay must be short enough that the other node does not appear dead, and that
+// several delays in a row do not let an agent's lease expire.
 const maxResultBacklogWait = time.Second
 
-// waitWhileCongested applies backpressure. It blocks while this node's backlog of job results
-// waiting to be recorded is full, but for no longer than maxResultBacklogWait.
+// waitWhileCongested applies backpressure. It blocks while this node has too many job results
+// waiting to be recorded. It waits at most maxResultBacklogWait.
 func (r *Relay) waitWhileCongested() {
 	for until := time.Now().Add(maxResultBacklogWait); r.isResultBacklogFull != nil && r.isResultBacklogFull() && time.Now().Before(until); {
 		time.Sleep(5 * time.Millisecond)

@@ -146,7 +146,7 @@ func (s *simCluster) setDraining(id string, on bool) {
 	s.drainingNodes[id] = on
 }
 
-// lossyMesh drops messages according to simNode.lossyMessagesLeft.
+// lossyMesh is a mesh that drops every third message while simNode.lossyMessagesLeft is positive.
 type lossyMesh struct {
 	*link.Mesh
 

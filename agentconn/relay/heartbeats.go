@@ -16,10 +16,9 @@ const heartbeatBatchInterval = 50 * time.Millisecond
 // sent immediately. Further heartbeats within heartbeatBatchInterval are buffered and sent
 // together.
 //
-// A buffered heartbeat may be out of date when it arrives, because later messages can overtake it.
-// For example, the agent may have received an attempt in the meantime. This is safe: if an attempt
-// was dispatched after a heartbeat was sent, the leader does not expect the heartbeat to list the
-// attempt.
+// Later messages can overtake a buffered heartbeat. The agent may therefore hold an attempt by the
+// time its empty heartbeat reaches the leader. This is safe, because the leader expects a heartbeat
+// to list only the attempts that were dispatched before it was sent.
 type heartbeatBatch struct {
 	mu           sync.Mutex
 	timerRunning bool

@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// logSubscribeRetryInterval is how often a log subscription tries to connect to the nodes that it
-// is not yet streaming from. These are new nodes and nodes that were unreachable.
+// logSubscribeRetryInterval is how often a log subscription tries to connect to new nodes and to
+// nodes that were unreachable.
 const logSubscribeRetryInterval = time.Second
 
 // streamMemoryBytes is the memory charged for the buffers of one stream to another node.

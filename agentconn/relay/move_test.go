@@ -138,7 +138,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 
 	t.Run("agent uses a newly announced node", func(t *testing.T) {
 		runSimCluster(t, 2, func(c *simCluster) {
-			c.setDraining("n2", true) // keep n2 out of the agent's initial node list
+			c.setDraining("n2", true) // hide n2, so that the agent does not learn about it when it first connects
 			c.startAgent("a", 1, []string{"http://n1"}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
 			c.waitUntil("the agent is connected", func() bool { return c.nodeIDOfAgent("a") == "n1" })
 			c.setDraining("n2", false)

@@ -95,11 +95,11 @@ type Relay struct {
 	leaderID    string // the leader's ID, learned from Raft or from a message that the leader sent
 	highestTerm uint64 // the highest term seen
 	isLeader    bool
-	// needsAnnounceToLeader is set when a message to the leader may have been lost, so this node
-	// must announce its sessions again.
+	// needsAnnounceToLeader is set when a message to the leader may have been lost. This node must
+	// then announce its sessions again.
 	//
-	// nodesNeedingResync is used while this node is the leader. It holds the nodes that may have
-	// missed a message, which must be asked to announce their sessions again.
+	// nodesNeedingResync is used only on the leader. It holds the nodes that may have missed a
+	// message. The leader must ask those nodes to announce their sessions again.
 	needsAnnounceToLeader bool
 	nodesNeedingResync    map[string]bool
 }

@@ -17,7 +17,8 @@ const (
 )
 
 // runInWaves calls f(0) through f(n-1), each in its own goroutine, and waits for them to return. It
-// starts no new wave after ctx ends.
+// starts the calls in waves of callsPerWave. The next wave starts when the current wave finishes,
+// or after waveTimeout. No new wave starts after ctx ends.
 func runInWaves(ctx context.Context, n int, f func(i int)) {
 	var all sync.WaitGroup
 	defer all.Wait()

@@ -29,7 +29,8 @@ type BatchState uint8
 const (
 	// BatchOpen means that the batch accepts more jobs and cannot finish yet.
 	BatchOpen BatchState = iota + 1
-	// BatchRunning means that the batch is closed and finishes when its last job does.
+	// BatchRunning means that the batch is closed and has unfinished jobs. It finishes when its
+	// last job finishes.
 	BatchRunning
 	// BatchCancelling means that cancellation was requested. The batch finishes when its last job
 	// does.

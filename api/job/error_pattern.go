@@ -11,7 +11,9 @@ import (
 const MaxErrorPatterns = 32
 
 var (
-	// startsLikeCode leaves out patterns such as "exit: status 3" and "http:*", which match a message.
+	// startsLikeCode matches patterns that look like an exit code or an HTTP status, such as
+	// "exit:75". It does not match "exit: status 3" or "http:*", which are patterns for an error
+	// message.
 	startsLikeCode      = regexp.MustCompile(`^(exit|http):([^ *]|$)`)
 	numericErrorPattern = regexp.MustCompile(`^(exit:[1-9]\d{0,9}|http:[1-5](\d\d|xx))$`)
 )

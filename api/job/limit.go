@@ -17,8 +17,8 @@ const (
 	QueueWhenFull WhenFull = iota
 	// DropWhenFull cancels the job.
 	DropWhenFull
-	// CancelOldest makes room for the waiting job by cancelling the oldest running job, by
-	// submission order. A running job that was submitted after the waiting job is not cancelled.
+	// CancelOldest makes room for the waiting job by cancelling the running job that was submitted
+	// first. It does not cancel a running job that was submitted after the waiting job.
 	CancelOldest
 	// KeepNewest makes the job wait and cancels older jobs that are waiting for the same limit.
 	KeepNewest

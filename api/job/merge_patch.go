@@ -128,9 +128,9 @@ func equalJSON(first, second *jsonNode) bool {
 	}
 	if x, ok := a.number(); ok {
 		y, isNumber := b.number()
-		// Comparing the float64 values is not enough, because two different large integers can
-		// round to the same value. Identical texts were handled above, so two integers that reach
-		// this point are treated as unequal.
+		// Two different large integers can round to the same float64, so x == y is not enough for
+		// integers. Numbers with identical text returned true above. If both numbers are integers
+		// here, their text differs, so treat them as unequal.
 		return isNumber && x == y && !(a.isInteger() && b.isInteger())
 	}
 	if a[0] != b[0] {

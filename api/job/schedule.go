@@ -123,9 +123,9 @@ const (
 	MaxLocalSchedules     = 32
 	MaxLocalScheduleBytes = 32 << 10
 
-	// TickGracePeriod is how late a schedule's latest tick can be and still fire under every
-	// catch-up policy. It prevents a short delay, such as a leader change, from causing a missed
-	// tick.
+	// TickGracePeriod keeps a short delay, such as a leader change, from causing a missed tick. If
+	// a schedule's latest tick is late by no more than this period, the tick fires regardless of
+	// the catch-up policy.
 	TickGracePeriod = Minute
 
 	DefaultCatchUpWindow = Day

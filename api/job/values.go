@@ -230,9 +230,9 @@ func (j *JSON) UnmarshalJSON(b []byte) error {
 // Valid reports whether j is a single JSON value in valid UTF-8, nested at most 10,000 levels deep.
 // It allows surrounding white space and duplicate keys.
 func (j JSON) Valid() bool {
-	// AllowInvalidUTF8 is set only to accept escapes for unpaired surrogates, such as "\ud800". The
-	// program that consumes the value must handle those escapes. Invalid bytes are still rejected,
-	// by utf8.Valid.
+	// The AllowInvalidUTF8 option accepts escaped unpaired surrogates, such as "\ud800". The
+	// program that consumes the value must handle them. The option would also accept invalid bytes,
+	// but utf8.Valid rejects those.
 	return utf8.Valid(j) && jsontext.Value(j).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
 

@@ -54,7 +54,7 @@ func TestBackupsArePrunedToFreeDiskSpace(t *testing.T) {
 		backUp(nil, 1, 2, 3)
 		capacity = 45 // a new backup fits only if the two oldest are deleted
 		backUp(nil, 3, 4)
-		capacity = 39 // deleting all but the latest backup frees too little, so nothing is deleted
+		capacity = 39 // a new backup would not fit even if only the latest one were kept, so none is deleted
 		backUp(errNoSpace, 3, 4)
 
 		s.PruneToFreeSpace(t.Context(), 25)

@@ -70,7 +70,7 @@ type Bootstrapper struct {
 	mu               sync.Mutex
 	durableState     durableState
 	runningUndecided bool
-	storeErr         error // set after a failed save, when the file's content is unknown
+	storeErr         error // set after a failed save, which leaves the file's content unknown
 	onChange         []func()
 
 	// These fields are used only by Run.
@@ -84,7 +84,7 @@ type Bootstrapper struct {
 type publicState struct {
 	undecided  bool
 	clusterID  string
-	proposerID string // node that bootstrapped the cluster; "" unless this node is an initial voter
+	proposerID string // ID of the node that bootstrapped the cluster; set only if this node is an initial voter
 	waitReason string
 }
 
@@ -176,7 +176,7 @@ func (b *Bootstrapper) saveState(s durableState, err error) error {
 		return err
 	}
 	if err := b.store.save(s); err != nil {
-		b.storeErr = err // the file may hold either the old or the new state
+		b.storeErr = err // after a failed save, the state on disk is unknown: it may be the old or the new one
 		b.wake()
 		return err
 	}
@@ -296,7 +296,7 @@ func (b *Bootstrapper) waitForChange(ctx context.Context) error {
 // advanceProtocol takes the next step of the protocol. It returns the reason to wait, or "" if the
 // caller should call it again immediately.
 func (b *Bootstrapper) advanceProtocol(ctx context.Context, rec durableState) (waitReason string, err error) {
-	hold := b.bootstrapDelayReason() // must come before newPeerView: once the delay is over, the view has to include all peers found during the delay
+	hold := b.bootstrapDelayReason() // call this before newPeerView, so that if the delay has just ended, the view includes every peer found during the delay
 	view := newPeerView(b.cfg, b.cfg.Peers())
 	for _, cluster := range view.existingClusterIDs {
 		if rec.PromisedProposal == nil || rec.PromisedProposal.ClusterID == cluster {
@@ -316,9 +316,9 @@ func (b *Bootstrapper) bootstrapDelayReason() string {
 	return b.cfg.BootstrapDelayReason(time.Since(b.createdAt))
 }
 
-// joinExisting records that this node joins an existing cluster. The node may have promised to
-// accept a proposal for a different cluster since the caller checked. In that case, joinExisting
-// does nothing.
+// joinExisting records that this node joins an existing cluster. It does nothing if the node has
+// promised to accept a bootstrap proposal for a different cluster. The caller checks for such a
+// promise first, but the node may have made one since that check.
 func (b *Bootstrapper) joinExisting(cluster string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -333,8 +333,8 @@ func (b *Bootstrapper) joinExisting(cluster string) error {
 	return b.saveState(s, nil)
 }
 
-// pollProposer asks the proposer for the status of p, the proposal that this node has promised to
-// accept.
+// pollProposer checks the status of p, a proposal that this node has promised to accept. It asks
+// the node that made the proposal.
 func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason string, err error) {
 	resp, err := callPeer[proposalStatusReply](ctx, b, minRPCTimeout, p.ProposerID, methodProposalStatus, proposalStatusRequest{ProposalNumber: p.SequenceNumber, ClusterID: p.ClusterID})
 	if err == nil {
@@ -343,7 +343,7 @@ func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason
 		defer b.mu.Unlock()
 		switch promised := b.durableState.PromisedProposal; {
 		case promised == nil || promised.ProposerID != p.ProposerID || promised.SequenceNumber != p.SequenceNumber:
-			return "", nil // the promise was replaced by a newer proposal during the call
+			return "", nil // while the call was in flight, this node's promise was dropped or moved to another proposal
 		case resp.Status == statusCommitted:
 			return "", b.saveState(b.durableState.join(p.ClusterID))
 		case resp.Status == statusAborted:
@@ -374,7 +374,7 @@ func (b *Bootstrapper) tryPropose(ctx context.Context, list []Server) (waitReaso
 	b.mu.Lock()
 	if b.durableState.committedOrJoined() || b.durableState.PromisedProposal != nil {
 		b.mu.Unlock()
-		return "", nil // another proposer obtained this node's promise first
+		return "", nil // this node accepted another node's proposal in the meantime
 	}
 	err = b.saveState(b.durableState.propose(b.cfg.NodeID, newClusterID(), list))
 	rec := b.durableState

@@ -134,8 +134,8 @@ func (s durableState) promise(p Proposal) (durableState, error) {
 	return s, nil
 }
 
-// releasePromise drops this node's promise to accept p. Call it only after the proposer has aborted
-// p. It does nothing if the current promise is for another proposal.
+// releasePromise drops this node's promise to accept proposal p. Call it only after the proposer
+// has aborted p. It does nothing if the node has promised a different proposal.
 func (s durableState) releasePromise(p Proposal) durableState {
 	if promised := s.PromisedProposal; promised != nil && !s.committedOrJoined() && promised.ProposerID == p.ProposerID && promised.SequenceNumber == p.SequenceNumber {
 		s.PromisedProposal = nil

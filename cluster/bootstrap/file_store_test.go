@@ -50,7 +50,8 @@ func TestFileStoreSaveIsAtomic(t *testing.T) {
 			if err := crashingStore.save(second); s.name != "" && !errors.Is(err, died) || s.name == "" && err != nil {
 				t.Errorf("save = %v", err)
 			}
-			// A temporary file left by the crash must not affect load.
+			// The crash may have left a temporary file behind. Loading the state must ignore that
+			// file.
 			if state, err := f.load(); err != nil || !reflect.DeepEqual(state, s.want) {
 				t.Errorf("load = %+v, %v; want %+v", state, err, s.want)
 			}

@@ -104,7 +104,7 @@ func (b *Bootstrapper) handleReady(from string, r readyRequest) (voteReply, erro
 		return rejectionReply(reason), nil
 	}
 	if promised := b.durableState.PromisedProposal; promised != nil && promised.ProposerID != from {
-		b.wake() // make Run check whether the promised proposal is still pending
+		b.wake() // this node promised to support another proposal; make Run check whether that proposal is still pending
 		return rejectionReply("it has promised to form a cluster with " + promised.String()), nil
 	}
 	switch {
@@ -120,8 +120,11 @@ func (b *Bootstrapper) handleReady(from string, r readyRequest) (voteReply, erro
 	return voteReply{OK: true}, nil
 }
 
-// handlePromise stores a promise to accept p. It rejects p if p is invalid, if this node cannot
-// take part in a proposal, or if this node holds a conflicting promise.
+// handlePromise records this node's promise to accept the proposal p. It rejects the proposal in
+// these cases:
+//   - The proposal is invalid.
+//   - This node cannot take part in a proposal.
+//   - This node has already made a conflicting promise.
 func (b *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error) {
 	if err := p.validate(from, b.cfg.NodeID, b.cfg.ExpectedNodes); err != nil {
 		return rejectionReply(err.Error()), nil //nolint:nilerr // the reply carries the error

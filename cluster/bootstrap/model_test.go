@@ -29,7 +29,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 		return s.rng.IntN(n)
 	}
 	expect := 2 + draw(3)
-	total := expect + draw(expect+2) // up to 2n+1 nodes, which is enough for two clusters
+	total := expect + draw(expect+2) // up to 2*expect+1 nodes, which is enough to form two clusters
 	s.forceReadyReplies = draw(2) == 0
 	s.lossRate, s.tornWriteRate = float64(draw(30))/100, float64(draw(30))/100
 	s.maxDelay, s.maxGossipStaleness = time.Duration(1+draw(200))*time.Millisecond, time.Duration(draw(3)*draw(2000))*time.Millisecond

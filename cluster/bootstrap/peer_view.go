@@ -12,7 +12,7 @@ import (
 type peerView struct {
 	existingClusterIDs     []string // clusters that live nodes belong to
 	newNodes               []Server // this node and the other new nodes with the same ExpectedNodes, sorted by ID
-	initialVoters          []Server // the first ExpectedNodes of newNodes; nil if there are too few
+	initialVoters          []Server // the first n entries of newNodes, where n is ExpectedNodes; nil if newNodes has fewer
 	expectMismatchMessages []string // one message for each new node with a different ExpectedNodes
 }
 

@@ -78,8 +78,8 @@ func TestForward(t *testing.T) {
 				}
 			}
 		}
-		// The elapsed time is virtual. If the calls had to wait for Raft's commit timer, each call
-		// would take as much as 100 ms longer.
+		// The calls must not wait for Raft's commit timer, which would add up to 100 ms to each
+		// call. The test runs in virtual time, so the speed of the machine does not matter.
 		if took := time.Since(start); took > 400*time.Millisecond {
 			t.Errorf("20 rounds of writes and reads took %s, want at most 400ms", took)
 		}

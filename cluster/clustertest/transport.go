@@ -83,9 +83,8 @@ type timedResponse struct {
 	respondedAt time.Time
 }
 
-// send delivers a request to another node after the link's delay. The delay is measured from the
-// given send time, so any time that has already passed counts toward it. If the request is lost,
-// send returns a nil channel.
+// send delivers a request to another node after the link's delay. The delay starts at the given
+// send time, which may be in the past. If the request is lost, send returns a nil channel.
 func (t *transport) send(ctx context.Context, sent time.Time, to string, command any, r io.Reader, idempotent bool) (response <-chan timedResponse, err error) {
 	plan := t.net.planRaftDelivery(t.id, to)
 	if plan.lost {
@@ -117,9 +116,9 @@ func (t *transport) send(ctx context.Context, sent time.Time, to string, command
 	return replies, nil
 }
 
-// awaitResponse waits for the response to a request. The response may be delayed or lost on its way
-// back, according to the link's faults. If the request or the response is lost, awaitResponse
-// returns errTimeout when ctx is done.
+// awaitResponse waits for the response to a request, and applies the link's simulated faults to
+// that response. If the request or the response is lost, it blocks until ctx is done and returns
+// errTimeout.
 func (t *transport) awaitResponse(ctx context.Context, from string, response <-chan timedResponse) (any, error) {
 	if response == nil {
 		<-ctx.Done()

@@ -20,7 +20,7 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 	const clients, digests = 64, 5
 	c := Start(t, Config{RealFSM: true})
 	c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}})
-	created := make([]map[job.ID]int, digests) // for each uniqueness key, maps a job ID to the number of clients that were told they had created it
+	created := make([]map[job.ID]int, digests) // created[key][id] counts the responses that reported job id as newly created
 	for i := range created {
 		created[i] = map[job.ID]int{}
 	}

@@ -78,7 +78,8 @@ func TestMixedVersions(t *testing.T) {
 		if old.FakeMachine.HasRequestID("after") {
 			t.Error("the old node kept applying entries")
 		}
-		// The node catches up after a restart with a state machine that supports the command.
+		// Restart the old node with a state machine that supports the command. The node must then
+		// catch up.
 		c.Start(2)
 		c.AwaitConvergence()
 	})

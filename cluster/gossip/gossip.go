@@ -228,7 +228,7 @@ func (g *Gossip) broadcastMeta(ctx context.Context, s *memberlistSession) {
 	if err := s.memberlist.UpdateNode(g.cfg.ProbeInterval); err != nil {
 		g.log.DebugContext(ctx, "node metadata has not been broadcast yet", obs.Err(err)) // memberlist keeps trying
 	}
-	g.signalChange() // Peers omits nodes of other clusters, so its result can change with this node's cluster ID
+	g.signalChange() // this node's cluster ID may have changed, which affects the nodes that Peers returns
 }
 
 // probesUntilDuplicateID is the number of probe intervals after which two live processes with the
@@ -236,7 +236,7 @@ func (g *Gossip) broadcastMeta(ctx context.Context, s *memberlistSession) {
 // the old process appears to be alive until memberlist detects its failure.
 const probesUntilDuplicateID = 30
 
-// onPeerEvent records that an incarnation is alive or dead.
+// onPeerEvent records that one process (incarnation) of a node is alive or dead.
 func (g *Gossip) onPeerEvent(n *memberlist.Node, alive bool) {
 	g.knownPeers.recordIncarnation(n, alive)
 	node, _ := parseIncarnationName(n.Name)
@@ -294,7 +294,8 @@ func (g *Gossip) UpdateMeta() {
 // omits nodes of other clusters. Dead nodes remain in the list for up to a day.
 func (g *Gossip) Peers() []Peer { return g.knownPeers.peers(g.cfg.NodeID, g.clusterID()) }
 
-// Peer returns the entry of Peers with the given node ID.
+// Peer returns the peer with the given node ID, and reports whether it was found in the list that
+// Peers returns.
 func (g *Gossip) Peer(node string) (Peer, bool) {
 	for _, p := range g.Peers() {
 		if p.NodeID == node {

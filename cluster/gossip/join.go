@@ -49,7 +49,8 @@ func (g *Gossip) joinLoop(ctx context.Context, s *memberlistSession) {
 		case g.alivePeerCount() == 0:
 			pause = min(2*pause, isolatedMaxRetryFactor*g.cfg.JoinRetryInterval)
 		case g.ownMeta.Load().BootstrapUndecided:
-			// Retry sooner, because new nodes cannot bootstrap until they find each other.
+			// Retry sooner than in the default case. This node has found a peer, but new nodes
+			// cannot bootstrap a cluster until they have found each other.
 			pause, wait = g.cfg.JoinRetryInterval, isolatedMaxRetryFactor/2*g.cfg.JoinRetryInterval
 		default:
 			pause, wait = g.cfg.JoinRetryInterval, partiallyJoinedRetryFactor*g.cfg.JoinRetryInterval
@@ -167,7 +168,7 @@ func (g *Gossip) join(s *memberlistSession, addr netip.AddrPort) error {
 	s.transport.trackDialErrors(addr.String())
 	_, err := s.memberlist.Join([]string{addr.String()})
 	if cause := s.transport.takeDialError(addr.String()); err != nil && cause != nil {
-		err = cause // prefer the original error, because memberlist keeps only its text
+		err = cause // use the original dial error, because memberlist's error contains only its text
 	}
 	if err != nil {
 		g.metrics.joinAttempts.WithLabelValues(joinFailed).Inc()
@@ -267,8 +268,9 @@ type logThrottleState struct {
 // shouldLog reports whether a recurring message should be logged now. The key identifies the
 // subject of the message, such as an address.
 //
-// A message is first logged once it has persisted for the duration given by after. It is then
-// repeated at most once per interval. If the text for a key changes, it counts as a new message.
+// The "after" argument is how long a message must keep recurring before it is first logged. From
+// then on, the message is logged at most once per interval. If the text for a key changes, it
+// counts as a new message.
 func (g *Gossip) shouldLog(key, text string, after, interval time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -68,8 +68,9 @@ func readFile(path string) ([]*clusterKey, error) {
 	return parseFile(path, data)
 }
 
-// keyFileAdvice is the fix for a key file with unusable content. A new key comes second, because it
-// would lock the node out of an existing cluster.
+// keyFileAdvice is the advice for a key file with unusable content. It suggests copying the file
+// before it suggests creating a key, because a new key would lock the node out of an existing
+// cluster.
 const keyFileAdvice = "copy the file from another node; if no node has a key, create one with `orrery cluster key` and copy it to every node"
 
 func parseFile(path string, data []byte) ([]*clusterKey, error) {

@@ -48,7 +48,7 @@ func (r *Ring) ClientConfig(node, alpn string) *tls.Config {
 	}
 }
 
-// nodeCert returns a certificate for node, issued with the key in use.
+// nodeCert returns a certificate for the given node. The ring's first key issues the certificate.
 func (r *Ring) nodeCert(node string) (*tls.Certificate, error) {
 	s := r.currentKeys.Load()
 	s.mu.Lock()

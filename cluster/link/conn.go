@@ -31,16 +31,16 @@ type conn struct {
 	keepOpenWhenIdle func() bool
 
 	writerWake chan struct{} // capacity 1; wakes writeLoop
-	// The close method closes the "closed" channel, after which no more messages can be queued. The
-	// readerDone channel is closed when the reader goroutine has returned, after which no new
-	// handler starts.
+	// Once the "closed" channel is closed, no more messages can be queued.
+	//
+	// readerDone is closed when the reader goroutine returns. No new handler starts after that.
 	closed, readerDone chan struct{}
 
 	mu                  sync.Mutex
 	closeErr            error // reason for closing; nil while open
 	sendQueue           []queuedMessage
 	queuedBytes         int
-	queuedUrgentBytes   int           // bytes in queuedBytes that were added by enqueueBypassingLimit
+	queuedUrgentBytes   int           // the part of queuedBytes that enqueueBypassingLimit added
 	spaceAvailable      chan struct{} // closed when the queue has space again; nil if no sender is waiting
 	lastRequestID       uint64
 	pendingCalls        map[uint64]*pendingCall   // outbound only
@@ -203,9 +203,9 @@ func (c *conn) enqueueBypassingLimit(m message) {
 	}
 }
 
-// minUrgentQueueLimitBytes is the lowest limit that enqueueBypassingLimit applies to the total size
-// of its queued messages. The limit is normally Config.MaxSendQueueBytes. Exceeding it closes the
-// connection, so a very small limit would cause needless disconnects.
+// minUrgentQueueLimitBytes is a floor for the queue size limit in enqueueBypassingLimit, which
+// otherwise uses Config.MaxSendQueueBytes. A connection that exceeds the limit is closed, so a very
+// small limit would cause needless disconnects.
 const minUrgentQueueLimitBytes = 1 << 20
 
 // queueFull reports whether the queue has too little space for m. An empty queue accepts a message

@@ -223,7 +223,8 @@ func TestCallCancellation(t *testing.T) {
 			t.Error("the handler's context was not cancelled")
 		}
 
-		// A request that is still queued is withdrawn.
+		// A request that times out while it is still queued must be removed from the queue, so that
+		// its handler never runs.
 		held.block()
 		a.Connect("b")
 		go func() { _, _ = a.Call(t.Context(), "b", "echo", nil) }() // the writer goroutine blocks on this request, so the next request stays queued

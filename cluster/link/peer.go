@@ -170,8 +170,8 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 		p.callsAwaitingConn--
 	}()
 	for {
-		// Check for an open connection before waiting. A dial may have succeeded between the first
-		// check and the moment when this call read p.dialAttemptDone.
+		// Check again for an open connection before waiting. A dial may have succeeded just before
+		// p.dialAttemptDone was read, and that channel would not report it.
 		if c := p.connIfOpen(); c != nil {
 			return c, nil
 		}

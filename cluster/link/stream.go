@@ -48,8 +48,9 @@ func (r *streamReader) signal() {
 	chanutil.Notify(r.wake)
 }
 
-// takeBufferedItems returns the buffered items, and reuses the "spare" slice as the new buffer. If
-// the stream has ended and no items remain, done is true and err is the stream's final error.
+// takeBufferedItems removes the buffered items and returns them. The slice that the caller passes
+// in becomes the new, empty buffer. If the stream has ended and no items remain, done is true and
+// err is the stream's final error.
 func (r *streamReader) takeBufferedItems(spare [][]byte) (items [][]byte, done bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -136,12 +137,10 @@ func (c *conn) readStream(ctx context.Context, method string, body []byte, yield
 	}
 	defer c.cancelStream(id)
 	var items [][]byte
-	// The "read" variable counts the bytes consumed since the reader last granted credit to the
-	// sender.
-	//
-	// The "waited" flag is set when the reader has emptied the buffer and must wait for more items.
-	// Waiting suggests that the flow-control window is too small, so the reader then tries to
-	// double the window with its next grant.
+	// These two variables drive flow control:
+	//   - "read" counts the bytes consumed since the reader last granted credit to the sender.
+	//   - "waited" is set when the reader has emptied the buffer and must wait for more items. This
+	//     suggests that the window is too small, so the next grant tries to double the window.
 	read, received, waited := 0, false, false
 	for {
 		var done bool

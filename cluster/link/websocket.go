@@ -57,9 +57,9 @@ func parseEpoch(s string) (connEpoch, error) {
 	return connEpoch{process, n}, nil
 }
 
-// before reports whether e is older than the given epoch. Epochs from different processes cannot be
-// compared, so the result is false for them. If two processes connect with the same node ID, the
-// connection that arrives last therefore replaces the other.
+// before reports whether e is older than the given epoch. It returns false if the epochs come from
+// different processes, because they cannot be compared. So if two processes connect with the same
+// node ID, the later connection replaces the earlier one.
 func (e connEpoch) before(epoch connEpoch) bool {
 	return e.processID == epoch.processID && e.seq < epoch.seq
 }

@@ -65,7 +65,7 @@ func checkBucketIntegrity(b *bbolt.Bucket) error {
 		}
 		before = k
 		if len(v) > 0 {
-			last ^= v[len(v)-1] // if the value's length is corrupt, reading its last byte may fault, which checkBoltFile catches
+			last ^= v[len(v)-1] // read the last byte: a corrupt length may cause a memory fault here, which checkBoltFile catches
 		}
 	}
 	runtime.KeepAlive(last)

@@ -106,8 +106,8 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 	return j, nil
 }
 
-// readUnflushedEntries returns the entries that the journal in dir holds and the given Backend
-// lacks. It changes no files.
+// readUnflushedEntries reads the journal in dir and returns the entries that are missing from the
+// Backend. It changes no files.
 func readUnflushedEntries(dir string, log Backend) ([]*raft.Log, error) {
 	if err := checkJournalExists(dir, log); err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func checkJournalExists(dir string, log Backend) error {
 	}
 	for _, name := range journalFileNames {
 		info, err := os.Stat(filepath.Join(dir, name))
-		if errors.Is(err, os.ErrNotExist) || err == nil && info.Size() < 2*journalPageBytes { // a valid file has at least the two pages that invalidateAllRecords writes
+		if errors.Is(err, os.ErrNotExist) || err == nil && info.Size() < 2*journalPageBytes { // a valid file has at least two pages, because invalidateAllRecords writes that many
 			return fmt.Errorf("%s is missing or truncated, and the node was not shut down cleanly", name)
 		}
 		if err != nil {
@@ -325,8 +325,8 @@ func (j *journal) LastIndex() (uint64, error) {
 func (j *journal) DeleteRange(low, high uint64) error {
 	j.mu.RLock()
 	// Fast path: delete old entries directly from bbolt, without flushing or locking the journal
-	// files. This is safe only if bbolt keeps its last entry, because crash recovery replays the
-	// journal entries that come after that entry.
+	// files. The range must not include bbolt's last entry. Crash recovery needs that entry,
+	// because it replays the journal from the next index.
 	old := len(j.unflushedEntries) > 0 && high+1 < j.unflushedEntries[0].Index
 	j.mu.RUnlock()
 	if old {
@@ -356,9 +356,9 @@ func (j *journal) invalidateAllRecords() error {
 	pages, prefix := make([]byte, 2*journalPageBytes), newSalt().magicAndSalt
 	copy(pages, prefix)
 	copy(pages[journalPageBytes:], prefix)
-	// Overwrite the first file last, because the files may still have the legacy format. In that
-	// format, the first file's header marks the stale records of both files, so the header must
-	// outlive the second file's records.
+	// Overwrite the first file last, in case the files still have the legacy format. In that
+	// format, the first file's header identifies the stale records of both files. The header must
+	// therefore stay intact until the second file's records are invalidated.
 	for _, f := range slices.Backward(j.files[:]) {
 		if err := writeSync(f, pages, 0); err != nil {
 			return err
@@ -374,7 +374,7 @@ func (j *journal) Close() error {
 	<-j.done
 	err := j.rotateAndFlush()
 	if err == nil {
-		_ = j.SetUint64(keyJournalInUse, 0) // ignore the error: a flag that stays set only makes the next start check that the journal files exist
+		_ = j.SetUint64(keyJournalInUse, 0) // ignore the error; if the flag stays set, the next start merely checks that the journal files exist
 	}
 	return errors.Join(err, j.closeFiles(), j.Backend.Close())
 }

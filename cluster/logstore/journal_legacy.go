@@ -22,8 +22,8 @@ const (
 var errLegacyJournal = errors.New("an older version of Orrery did not shut down cleanly, and its journal contains entries that are not in the log yet; " +
 	"start that version once, stop it with SIGTERM, then start this version again")
 
-// checkLegacyJournal returns errLegacyJournal if the files hold legacy records with entries after
-// the given log index.
+// checkLegacyJournal returns errLegacyJournal if the files hold a valid record in the legacy format
+// whose log index is greater than the given index.
 func checkLegacyJournal(files [2][]byte, last uint64) error {
 	floor, _, _ := readLegacyRecord(files[0], legacyMinSequenceMagic)
 	for _, file := range files {

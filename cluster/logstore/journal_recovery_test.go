@@ -276,7 +276,7 @@ func TestLostJournalIsDetectedAfterCrash(t *testing.T) {
 			if err := lose(filepath.Join(dir, file)); err != nil {
 				t.Fatal(err)
 			}
-			for range 2 { // open twice: the first failed attempt must not hide the loss from the second
+			for range 2 { // the second Open must report the loss too, even though the first Open has already failed
 				if _, err := Open(dir); !errors.As(err, new(*CorruptionError)) {
 					t.Fatalf("%s %s: got %v, want a CorruptionError", file, name, err)
 				}

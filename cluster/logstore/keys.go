@@ -32,8 +32,9 @@ var (
 	// ever had. If the database's marker is lower than this value, the database was lost or
 	// replaced with an older copy.
 	KeyHighestMarkerIndex = []byte("OrreryMarker")
-	// KeyMarkerTerm holds the term of the snapshot marker whose index is in KeyHighestMarkerIndex.
-	// The term is written before the index, so after a crash it may belong to a later marker.
+	// KeyMarkerTerm holds the term of a snapshot marker, and KeyHighestMarkerIndex holds the same
+	// marker's index. The term is written first. After a crash between the two writes, the term
+	// belongs to a newer marker than the index does.
 	KeyMarkerTerm = []byte("OrreryMarkerTerm")
 	// KeyInstalledSnapshotIndex holds the database's applied index as of the most recent snapshot
 	// installation. Entries up to that index came with the snapshot, so it is normal for the log to
@@ -131,7 +132,8 @@ func (s *Store) LatestRaftConfiguration() ([]byte, error) {
 	return b, nil
 }
 
-// SetPendingRestore stores the marker index and size of a restored backup under KeyPendingRestore.
+// SetPendingRestore records a restore under KeyPendingRestore. It stores the log index of the
+// backup's snapshot marker and the size of the backup.
 func (s *Store) SetPendingRestore(marker uint64, size int64) error {
 	b := binary.BigEndian.AppendUint64(nil, marker)
 	return s.Set(KeyPendingRestore, binary.BigEndian.AppendUint64(b, uint64(size))) //nolint:gosec // not negative

@@ -17,10 +17,10 @@ const QuarantineDir = "quarantine"
 // directory. A node calls it before it deletes its log and fetches the state from the leader. The
 // copy preserves the entries in case no other node has them.
 //
-// CopyToQuarantine does nothing if the log is empty, or if an existing copy has the same last entry
-// as the log. The second rule matters if the node crashes during DeleteAll, which deletes the
-// oldest entries first. When the node tries again, the partly deleted log must not overwrite the
-// complete copy.
+// CopyToQuarantine does nothing if the log is empty, or if an existing copy ends with the same
+// entry as the log. The second rule protects a complete copy after a crash during DeleteAll.
+// DeleteAll removes the oldest entries first, so the partly deleted log still has the same last
+// entry.
 func (s *Store) CopyToQuarantine(dir string) error {
 	end, target := s.LastPosition(), filepath.Join(dir, QuarantineDir)
 	if end.Index == 0 || FileSize(target) > 0 && lastPositionOf(target) == end {

@@ -39,7 +39,8 @@ func (l readOnlyLog) Close() error { return l.Backend.Close() }
 // emptyLog stands in for a log that does not exist.
 type emptyLog struct{ *raft.InmemStore }
 
-// Get implements raft.StableStore. It reports a missing key in the same way as a log file.
+// Get implements raft.StableStore. It returns the same error that a real log file returns for a
+// missing key.
 func (emptyLog) Get([]byte) ([]byte, error) { return nil, raftboltdb.ErrKeyNotFound }
 
 // Close implements Backend.

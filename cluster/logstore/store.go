@@ -52,8 +52,8 @@ type Config struct {
 	// OnStableWrite is called with the duration of each write to the stable store, which holds
 	// the term and the vote. It may be nil.
 	OnStableWrite func(time.Duration)
-	// Fail stops the node. OnDiskHang also stops the node, but does not wait for disk operations to
-	// finish.
+	// Fail is called to stop the node. OnDiskHang is called instead if the disk hangs. It stops the
+	// node without waiting for disk operations to finish.
 	Fail, OnDiskHang func(error)
 	// WriteSecondsObserver receives the duration of each write of entries. It may be nil.
 	WriteSecondsObserver prometheus.Observer

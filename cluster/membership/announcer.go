@@ -65,9 +65,10 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 	if err := an.recordMembership(); err != nil {
 		return err
 	}
-	// If an older process has this node's ID, one of the two processes is running on a copied data
-	// directory. In a single-member cluster, treat this newer process as the copy and stop it. In a
-	// larger cluster, the leader decides which process is the copy. See checkDuplicateID.
+	// Two processes have the same node ID only if a data directory was copied. If this process is
+	// the newer one and the cluster has a single member, assume that this process is the copy and
+	// stop it. In a larger cluster, the leader decides which process is the copy. See
+	// checkDuplicateID.
 	if an.manager.cfg.Conflicts.HasOlderClone() && len(Servers(an.raft)) == 1 {
 		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), ErrDuplicateID)
 	}
@@ -91,12 +92,13 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 	return an.announce(ctx, reason)
 }
 
-// reportSecondGroup checks whether the cluster has split into two groups, which happens when nodes
-// join an old copy of a data directory. Only the leader runs this check.
+// reportSecondGroup checks whether the cluster has split into two groups. This happens when a node
+// starts from an old copy of a data directory and other nodes join it. Only the leader runs this
+// check.
 //
-// The nodes of the other group have their own leader, so they send no join requests that would
-// reveal them. The leader therefore polls the seed nodes that it has never seen as members. It
-// records a conflict for each such node that has this cluster's ID but follows another leader.
+// The other group has its own leader, so its nodes do not reveal themselves by asking to join. This
+// leader therefore polls each seed node that has never been a member. It records a conflict if the
+// node has this cluster's ID but follows another leader.
 func (an *announcer) reportSecondGroup(ctx context.Context) {
 	m := an.manager
 	if !m.node.IsLeader() || m.cfg.SeedNodeIDs == nil || m.cfg.WasMember == nil {
@@ -109,7 +111,7 @@ func (an *announcer) reportSecondGroup(ctx context.Context) {
 		timeoutCtx, cancel := context.WithTimeout(ctx, PollTimeout)
 		rep, err := peers.CallJSON[StatusReport](timeoutCtx, m.cfg.Peers, id, MethodStatus, struct{}{})
 		if err == nil && rep.ClusterID == m.cfg.Machine.ClusterID() && rep.Leader != "" && rep.Leader != m.cfg.ID {
-			_ = m.rejectFormerMember(timeoutCtx, an.raft, id, rep.Address) // records the conflict once a quorum confirms that the node is not a member
+			_ = m.rejectFormerMember(timeoutCtx, an.raft, id, rep.Address) // this call records a conflict if a quorum confirms that the other node is not a member
 		}
 		cancel()
 	}
@@ -194,8 +196,8 @@ func (an *announcer) sendJoinRequest(ctx context.Context, id string, j JoinReque
 	return peers.CallJSON[JoinReply](ctx, m.cfg.Peers, id, MethodJoin, j)
 }
 
-// recordRejection updates JoinRejection if err is a response from the node with the given ID. It
-// ignores network errors.
+// recordRejection stores the reason why the node with the given ID rejected this node's join
+// request. JoinRejection returns that reason. Network errors are not stored.
 func (an *announcer) recordRejection(id string, err error) {
 	switch _, responded := errors.AsType[*job.Error](err); {
 	case errors.Is(err, job.ErrNotLeader):
@@ -238,7 +240,7 @@ func (an *announcer) joinRequest() (JoinRequest, error) {
 func (an *announcer) nodesToAsk() (ids []string) {
 	m := an.manager
 	if m.node.IsLeader() {
-		return []string{m.cfg.ID} // a node can be elected before it has finished joining, and may be the only member left
+		return []string{m.cfg.ID} // the leader asks itself: it can be elected before it has finished joining, and there may be no other member to ask
 	}
 	add := func(id string) {
 		if id != "" && id != m.cfg.ID && !slices.Contains(ids, id) {

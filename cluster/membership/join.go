@@ -54,9 +54,9 @@ const (
 // reasonNotVoter is the JoinPendingReason of a node that is still catching up.
 const reasonNotVoter = "it is not a voter yet"
 
-// displacedAddress returns the placeholder address for a server whose real address was taken by a
-// new server, such as "n3@10.0.0.3:7701". The placeholder keeps the old address. Any later leader
-// can therefore find the replacement, which is the server that now has that address.
+// displacedAddress returns a placeholder address, such as "n3@10.0.0.3:7701", for a server whose
+// address a new server has taken over. The placeholder includes the old address, so that a later
+// leader can tell which server is the replacement.
 func displacedAddress(id, address string) string { return id + "@" + address }
 
 // handleJoin serves a join request on the leader.
@@ -77,7 +77,7 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 	}
 	defer release()
 	if !m.node.IsLeader() {
-		return JoinReply{}, m.node.UnavailableError() // leadership was lost during the wait for the lock, and the configuration may hold an uncommitted change
+		return JoinReply{}, m.node.UnavailableError() // this node lost leadership while waiting for the lock, so its configuration may include an uncommitted change
 	}
 	s, member := FindServer(Servers(r), j.ID)
 	if !member && m.cfg.CheckSplitBrain != nil {
@@ -127,13 +127,12 @@ func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequ
 	return job.Errorf(job.Conflict, codeDuplicateNode, "node %s is already running at %s", j.ID, running.Address)
 }
 
-// joinPendingReason returns why server s has not finished joining, or "" if it has finished. The
-// server has finished when it is a voter and one of these conditions holds:
-//   - All voters are healthy.
-//   - The cluster can tolerate the loss of one more voter.
+// joinPendingReason returns why server s has not finished joining, or "" if it has finished. To
+// finish, s must be a voter. In addition, either all voters must be healthy, or the cluster must be
+// able to lose one more voter.
 //
-// These conditions protect the quorum during a rolling replacement, in which an operator may stop
-// the next node as soon as s has finished joining.
+// This rule protects the quorum during a rolling replacement, in which an operator may stop the
+// next node as soon as s has finished joining.
 func (m *Manager) joinPendingReason(r *raft.Raft, h *peerHealth, s api.Server) string {
 	if !s.Voter {
 		return reasonNotVoter
@@ -201,18 +200,20 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 		return job.ErrNotLeader
 	}
 	if m.cfg.WasMember != nil && !m.cfg.WasMember(id) {
-		// The leader has never seen this node as a member. The leader's own data may be outdated,
-		// and the node may have newer data. Do not return codeNodeRemoved, because that code would
-		// stop the node permanently.
+		// The leader has no record that this node was ever a member. However, the leader's data may
+		// be older than the node's. Do not return codeNodeRemoved, because that code would stop the
+		// node permanently.
 		return job.Errorf(job.Conflict, "unknown_member", "%s", m.cfg.Conflicts.RecordUnknownMember(id, address))
 	}
 	return job.Errorf(job.Conflict, codeNodeRemoved, "node %s is no longer a member of this cluster: it was removed, or its data directory is out of date", id).
 		WithHint("if the other nodes are healthy and have a leader, move its data directory aside and start it again with --join")
 }
 
-// addOrMoveServer adds server s or changes its address. If another member is still running at that
-// address, it returns an error. If another member is only configured with that address, it first
-// gives that member a placeholder address (see displacedAddress).
+// addOrMoveServer adds server s to the Raft configuration, or changes its address.
+//
+// Another member may already have the same address in the configuration. If that member is still
+// running there, addOrMoveServer returns an error. Otherwise, it first moves that member to a
+// placeholder address (see displacedAddress).
 func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, h *peerHealth, s api.Server) error {
 	for _, other := range Servers(r) {
 		if other.Address != s.Address || other.ID == s.ID {

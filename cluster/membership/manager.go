@@ -18,7 +18,7 @@ import (
 const (
 	// membersLeaderWait is how long a request for the member list waits for an election to finish.
 	membersLeaderWait = 500 * time.Millisecond
-	// electionTimeoutsPerElection is how long an election normally takes at most, as a multiple of
+	// electionTimeoutsPerElection is the longest that a normal election takes, as a multiple of
 	// Config.ElectionTimeout.
 	electionTimeoutsPerElection = 4
 )
@@ -114,7 +114,8 @@ func New(cfg Config) *Manager {
 	if cfg.Peers == nil {
 		return m
 	}
-	// If the record is unreadable, assume that the node is still joining and let the leader decide.
+	// If the stored join state cannot be read, assume that the node is still joining. The leader
+	// then decides whether the node is a member.
 	if reason, err := cfg.LogStore.StringOrEmpty(logstore.KeyJoinPending); err != nil {
 		m.storedJoinPendingReason.Store(new(err.Error()))
 	} else if reason != "" {
@@ -130,9 +131,11 @@ func (m *Manager) localStatusReport() StatusReport {
 }
 
 // JoinPendingReason returns why this node has not finished joining the cluster, or "" if it has
-// finished. The servers parameter is the current Raft configuration. A new node has finished
-// joining when it is a voter, and either all voters are healthy or the cluster can tolerate the
-// loss of one more voter.
+// finished. The servers parameter is the current Raft configuration.
+//
+// A new node has finished joining once it is a voter and one of these conditions holds:
+//   - All voters are healthy.
+//   - The cluster can tolerate the loss of one more voter.
 func (m *Manager) JoinPendingReason(servers []api.Server) string {
 	if reason := m.storedJoinPendingReason.Load(); reason != nil {
 		return *reason
@@ -143,8 +146,9 @@ func (m *Manager) JoinPendingReason(servers []api.Server) string {
 	return ""
 }
 
-// setJoinPendingReason changes the result of JoinPendingReason. The reason is stored on disk,
-// because a restart does not make it safe to replace the next node. Only the announcer calls it.
+// setJoinPendingReason sets the value that JoinPendingReason returns. While the join is pending, it
+// is unsafe for an operator to replace another node. A restart does not change that, so the reason
+// is stored on disk. Only the announcer calls this method.
 func (m *Manager) setJoinPendingReason(reason string) error {
 	if old := m.storedJoinPendingReason.Load(); old == nil && reason == "" || old != nil && *old == reason {
 		return nil
@@ -228,7 +232,7 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 			continue
 		}
 		added := Follower{Server: s, FirstPolledAt: time.Now()}
-		m := added.toMember() // fallback for a server that was added after the last poll and is missing from Followers
+		m := added.toMember() // fallback: Followers omits a server that was added after the last poll
 		for _, f := range others {
 			if f.ID == s.ID {
 				m = f.toMember()

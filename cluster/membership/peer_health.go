@@ -22,9 +22,9 @@ const (
 	LivenessTimeout = 2 * time.Second
 	// maxConcurrentPolls is the maximum number of status requests in flight.
 	maxConcurrentPolls = 32
-	// appliedHistoryLen is how many samples of its own applied index the leader keeps, one per
-	// poll. A new node has caught up when its applied index reaches the oldest sample, which is
-	// about one second old.
+	// appliedHistoryLen is the number of samples that the leader keeps of its own applied index.
+	// The leader takes one sample per poll, so the oldest is about one second old. A new node has
+	// caught up when its applied index reaches that oldest sample.
 	appliedHistoryLen = 4
 )
 
@@ -121,8 +121,9 @@ func (h *peerHealth) alive(id string) bool {
 // unresponsiveFor returns the time since the server's last response. If the server has not
 // responded in this term, it returns the time since the first poll.
 //
-// The result is zero until the server has missed minMissedPolls consecutive polls. Otherwise, a
-// leader that was suspended for a long time would consider healthy servers dead when it resumes.
+// It returns zero until the server has missed minMissedPolls consecutive polls. Elapsed time alone
+// is not enough: if the leader's own process is suspended for a long time, every server looks
+// unresponsive when the leader resumes.
 func (h *peerHealth) unresponsiveFor(id string) time.Duration {
 	const minMissedPolls = 20
 	h.mu.Lock()
@@ -174,9 +175,9 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
 	}
 }
 
-// PollAll polls all other servers once and returns fresh results. In contrast, Manager.Followers
-// returns cached results, which may predate a log truncation. Manager.Followers also returns nil
-// between two terms as leader.
+// PollAll polls all other servers once and returns the results. Use it instead of Manager.Followers
+// when you need current results. Manager.Followers returns cached results, which may predate a log
+// truncation, and it returns nil between two terms as leader.
 func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 	h := newPeerHealth()
 	for _, id := range h.beginPoll(Servers(r), m.cfg.ID, 0) {

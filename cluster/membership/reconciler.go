@@ -113,8 +113,9 @@ func (r *reconciler) warn(ctx context.Context, msg, id string, err error) {
 	}
 }
 
-// shouldLog reports whether to log msg about node id. It allows one message per
-// reconcilerLogInterval, and repeats the same message at most once a minute.
+// shouldLog reports whether to log msg about the node with the given ID. For each node, it allows
+// one message per reconcilerLogInterval. If msg repeats the previous message, the wait is at least
+// a minute.
 func (r *reconciler) shouldLog(id, msg string) bool {
 	last := r.lastLoggedByNode[id]
 	if since := time.Since(last.loggedAt); since < reconcilerLogInterval || last.message == msg && since < time.Minute {
@@ -183,9 +184,9 @@ func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
 	}
 }
 
-// removeDisplacedServers removes the unresponsive servers that a new node has replaced by taking
-// over their address (see displacedAddress). Call it after the new node has caught up, but before
-// promoting that node to voter. In this order, the quorum size does not grow.
+// removeDisplacedServers removes the unresponsive servers whose address a new node has taken over
+// (see displacedAddress). Call it after the new node has caught up, but before the node is promoted
+// to voter. Removing first keeps the promotion from increasing the quorum size.
 func (r *reconciler) removeDisplacedServers(ctx context.Context, address string) error {
 	for _, old := range Servers(r.raft) {
 		if old.Address != displacedAddress(old.ID, address) || r.health.alive(old.ID) {

@@ -154,8 +154,9 @@ func (m *Manager) handleRemovalNotice(clusterID string) error {
 	return m.markRemovedAndStop(clusterID)
 }
 
-// markRemovedAndStop stops this node permanently. The mark parameter is either the ID of the
-// cluster that removed the node, or removalReasonDuplicateID.
+// markRemovedAndStop records that this node was removed, and stops the node permanently. The
+// argument is the value to record: either the ID of the cluster that removed the node, or
+// removalReasonDuplicateID.
 func (m *Manager) markRemovedAndStop(mark string) error {
 	if err := m.cfg.LogStore.Set(logstore.KeyRemovedFromCluster, []byte(mark)); err != nil {
 		return fmt.Errorf("record that this node was removed: %w", err)

@@ -188,7 +188,7 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 	type candidate struct {
 		api.Server
 		last uint64 // last log index
-		rank int    // higher is better: 0 for a healthy voter, otherwise the draining or unfit constant
+		rank int    // higher is better: 0 if healthy, -1 if draining, -2 if unfit
 		err  error
 	}
 	results := make(chan candidate)

@@ -132,9 +132,9 @@ func (p *Port) localHello() hello {
 	return hello{NodeID: p.cfg.NodeID, ClusterID: p.cfg.ClusterID(), Version: p.cfg.Version, NodeProtocolVersion: NodeProtocol, Address: p.advertisedAddress, StartedUnixNano: p.startedUnixNano}
 }
 
-// allowsPeer reports whether to keep a connection to peer. Config.AllowPeer decides if the peer has
-// this node's cluster ID and a different node ID. In every other case, including when this node has
-// no cluster ID yet, the result is true.
+// allowsPeer reports whether to keep a connection to peer. If the peer is another node of this
+// node's cluster, allowsPeer returns the result of Config.AllowPeer. It returns true in every other
+// case, including when this node has no cluster ID yet.
 func (p *Port) allowsPeer(local, peer hello) bool {
 	return local.ClusterID == "" || peer.ClusterID != local.ClusterID || peer.NodeID == local.NodeID || p.cfg.AllowPeer(peer.NodeID, peer.Address)
 }
@@ -168,7 +168,7 @@ func handshakeFailureReason(err error) string {
 func helloFailureReason(err error) string { return classifyConnError(err, reasonBadHello) }
 
 // classifyConnError returns the rejection reason for a connection error. It recognizes timeouts and
-// closed connections. For any other error, it returns the fallback reason in the "other" parameter.
+// closed connections. For any other error, it returns its second argument.
 func classifyConnError(err error, other string) string {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return reasonTimeout

@@ -69,13 +69,14 @@ type Config struct {
 	Registerer prometheus.Registerer
 }
 
-// PeerMismatch describes a peer whose connection was rejected although it has the cluster key.
+// PeerMismatch describes a peer that has the correct cluster key, but whose connection was rejected
+// for another reason.
 type PeerMismatch struct {
 	// NodeID, Address and ClusterID identify the peer. ClusterID is empty if it belongs to no
 	// cluster.
 	NodeID, Address, ClusterID string
-	// ExpectedNodeID is the ID of the node that the peer expected to reach at this node's address.
-	// It is set only if that ID is not this node's ID.
+	// ExpectedNodeID is set if the peer dialed this node's address but expected to find a different
+	// node there. It holds the ID that the peer expected.
 	ExpectedNodeID string
 }
 

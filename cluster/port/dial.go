@@ -150,8 +150,9 @@ func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wan
 	case state.NegotiatedProtocol != proto:
 		return nil, dialError(addr, ErrNoCommonProtocol, nil, "node %s at %s does not support the protocol %s; it may be running an older version", identity.NodeID, addr, proto)
 	}
-	// Send the hello even if the peer's ID is not wantNode. The peer may be the same machine with a
-	// replaced disk, and therefore a new ID. The hello lets such a peer find its former cluster.
+	// Send the hello even if the peer's ID is not wantNode. The peer may be the expected machine,
+	// which got a new ID when its disk was replaced. The hello lets that machine find its former
+	// cluster.
 	local := p.localHello()
 	local.WantNodeID = wantNode
 	if err := writeHello(conn, local); err != nil {

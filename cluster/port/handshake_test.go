@@ -312,8 +312,8 @@ func TestFloodResourceUseIsBounded(t *testing.T) {
 			t.Fatalf("%d more goroutines than before the flood", runtime.NumGoroutine()-goroutines)
 		}
 	}
-	// The clients run in this process too, so the count includes one file descriptor for each flood
-	// connection.
+	// Allow for one extra file descriptor per flood connection, because the client end of each
+	// connection is also in this process.
 	if n := openFDCount() - files; files > 0 && n > flood+limit+8 {
 		t.Errorf("%d more file descriptors than before the flood, of which %d are client ends", n, flood)
 	}

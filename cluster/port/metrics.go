@@ -11,7 +11,7 @@ const (
 	reasonWrongKey        = "wrong_key" // certificate issued with another cluster key
 	reasonNoCertificate   = "no_certificate"
 	reasonUnknownProtocol = "protocol" // missing or unsupported ALPN protocol
-	reasonBadHello        = "hello"    // malformed, or does not match the certificate
+	reasonBadHello        = "hello"    // the hello is malformed or does not match the certificate
 	reasonForeignCluster  = rejectForeignCluster
 	reasonWrongNode       = rejectWrongNode // the dialer wants another node
 	reasonTimeout         = "timeout"

@@ -22,8 +22,8 @@ func incompatibilityReason(local, remote hello) string {
 const sameVersionAdvice = "stop all nodes, then start them all with the newer version"
 
 // incompatibleRejectReason returns the hello.RejectReason to send to a node with a different
-// protocol version. Unlike the other reasons, it is a readable message and not a code. Builds with
-// protocol version 1 do not compare versions, so they can only print the reason that they receive.
+// protocol version. Other reasons are codes, but this one is a full message. A node with protocol
+// version 1 cannot detect the mismatch itself, and only prints the reason that it receives.
 func incompatibleRejectReason(local hello) string {
 	return fmt.Sprintf("incompatible version: it requires node protocol %d; %s", local.NodeProtocolVersion, sameVersionAdvice)
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// budgetUnitsPerFullEntry is the cost of one full log entry in the budget that ProposeBackground
-// calls share. An entry is full when it has reached one of its size limits. A half-full entry costs
-// half as many units.
+// budgetUnitsPerFullEntry is how many budget units a full log entry costs. All ProposeBackground
+// calls share one budget. An entry is full when it reaches one of its size limits, and a half-full
+// entry costs half as much.
 const budgetUnitsPerFullEntry = 1 << 20
 
 // ProposeBackground is like Propose, but for low-priority work. All background calls share a
-// budget. Together, their queued and in-flight commands may amount to at most maxInflightEntries
-// full log entries. The budget limits how long background work can delay other calls.
+// budget, which limits how long they can delay other calls. The budget equals maxInflightEntries
+// full log entries, and covers both queued and in-flight commands.
 //
 // A call that does not fit into one entry is proposed in parts. Other calls can run between the
 // parts.
@@ -55,8 +55,8 @@ func (p *Proposer) nextBackgroundPartSize(items []command.Item) (n int, weight i
 	return n, max(budgetUnitsFor(n, p.cfg.MaxEntryItems), budgetUnitsFor(size, p.cfg.MaxEntryBytes), budgetUnitsFor(touchedBytes, p.cfg.MaxEntryTouchedRowBytes))
 }
 
-// budgetUnitsFor converts the fraction n/limit of a full entry into units of the background budget,
-// rounding up.
+// budgetUnitsFor returns the number of background budget units for work that fills n/limit of an
+// entry. It rounds up.
 func budgetUnitsFor(n, limit int) int64 {
 	return (int64(n)*budgetUnitsPerFullEntry + int64(limit) - 1) / int64(limit)
 }

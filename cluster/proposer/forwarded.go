@@ -12,9 +12,9 @@ import (
 // MethodPropose is the RPC method that forwards calls to the leader.
 const MethodPropose = "cluster.propose"
 
-// ClearAgentAssignments removes the agent assignments from items before they are proposed again. An
-// earlier attempt may have left assignments behind, because Config.PrepareEntry adds them before
-// the entry is committed.
+// ClearAgentAssignments removes the agent assignments from items, so that the items can be proposed
+// again. Config.PrepareEntry assigns agents before an entry is committed, so a failed proposal can
+// leave assignments behind.
 func ClearAgentAssignments(items []command.Item) {
 	for i := range items {
 		if c, ok := items[i].Command.(command.Assignable); ok {

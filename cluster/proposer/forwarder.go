@@ -19,8 +19,8 @@ const (
 	maxInflightForwards = 4 // concurrent requests to one leader
 	maxForwardItems     = 1000
 	maxForwardBytes     = 512 << 10
-	// formerLeaderGrace is how long in-flight requests may continue after the node that received
-	// them stops being the leader. The requests are then cancelled. Most finish in time, because a
+	// formerLeaderGrace is how long a follower keeps waiting for its in-flight requests to a node
+	// that is no longer the leader. It then cancels the requests. Most finish in time, because a
 	// leader responds to its committed calls before it transfers leadership.
 	formerLeaderGrace = 2 * time.Second
 	// supersededLeaderGrace is how long in-flight requests to a former leader may continue once a
@@ -60,7 +60,7 @@ type Forwarder struct {
 	queuedItems, queuedBytes int           // totals for queuedCalls
 	spaceAvailable           chan struct{} // closed when the queue has space; nil if no caller is blocked
 	currentLeaderRoute       *leaderRoute  // nil unless another node is the leader
-	formerLeaderRoute        *leaderRoute  // the previous leader's route, until it expires
+	formerLeaderRoute        *leaderRoute  // route to the previous leader; kept until its grace period ends
 	stopped                  bool
 }
 
@@ -175,9 +175,10 @@ func (f *Forwarder) sendLoop(l *leaderRoute) {
 	}
 }
 
-// dequeueBatch removes and returns as many queued calls as fit into one request. It returns nil if
-// the queue is empty or the leader has changed. A nil result ends the caller's sendLoop, so in that
-// case dequeueBatch also decrements l.inflightRequests.
+// dequeueBatch removes and returns as many queued calls as fit into one request.
+//
+// It returns nil if the queue is empty or the leader has changed. The calling sendLoop then exits,
+// so dequeueBatch decrements l.inflightRequests on its behalf.
 func (f *Forwarder) dequeueBatch(l *leaderRoute) []*proposeCall {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -254,8 +255,9 @@ func (f *Forwarder) SetLeader(id string) {
 	f.failQueuedCalls(job.ErrNotLeader)
 }
 
-// OnLocalLeadership must be called when this node becomes the leader. It shortens the grace period
-// for requests to the previous leader.
+// OnLocalLeadership must be called when this node becomes the leader. Requests that were forwarded
+// to the previous leader may still be in flight. OnLocalLeadership shortens the time that they have
+// left to finish.
 func (f *Forwarder) OnLocalLeadership() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

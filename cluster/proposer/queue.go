@@ -11,12 +11,11 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// The states of a call. A caller can cancel a call at the same moment as the proposer finishes it.
-// The first goroutine to change the state, to callAbandoned or callFinished, determines what the
-// caller returns.
+// The states of a call. The caller may cancel a call (callAbandoned) at the same moment as the
+// proposer finishes it (callFinished). Whichever state is set first determines the call's result.
 const (
 	callQueued    uint32 = iota // the caller can still cancel the call
-	callInFlight                // at least one item is in an entry
+	callInFlight                // at least one of the call's items has been placed in a log entry
 	callFinished                // the result is ready and is signaled on the done channel
 	callAbandoned               // the caller has returned and will not read the result
 )
@@ -33,7 +32,7 @@ type proposeCall struct {
 	// mutex.
 	nextItemIndex       int // number of items already moved into entries
 	unansweredPartCount int
-	maybeCommitted      bool // some part is or may be in the log
+	maybeCommitted      bool // at least one part of the call may have been committed
 	partialResults      []command.Result
 	partErr             error // the error of a failed part
 
@@ -41,18 +40,18 @@ type proposeCall struct {
 	// after receiving from done.
 	results              []command.Result
 	err                  error
-	requiredAppliedIndex uint64 // forwarded calls only: the changes are visible on this node once it has applied this log index
+	requiredAppliedIndex uint64 // for a forwarded call, the log index that this node must apply before it sees the call's changes
 }
 
-// itemSpan is a range of a call's items that fits into one entry according to
-// Config.FitItemsInEntry.
+// itemSpan is a range of a call's items that is small enough for one log entry.
+// Config.FitItemsInEntry decides how many items fit.
 //
-// Propose computes all of a call's spans before it queues the call. Applying the first span can
-// enlarge the database rows that later spans load. If the later spans were computed after that,
-// they would hold fewer items, and the call would need many small entries.
+// Propose splits the whole call into spans before it queues the call. Computing each span just
+// before its use would produce many small entries. The reason is that applying one span can enlarge
+// the database rows that the next span loads, so fewer items would fit.
 type itemSpan struct {
 	endIndex        int // index just past the span's last item
-	touchedRowBytes int // size of the rows loaded to apply the span
+	touchedRowBytes int // total size of the database rows that must be loaded to apply these items
 }
 
 // currentSpan returns the span that contains the item at c.nextItemIndex.
@@ -68,8 +67,9 @@ func (c *proposeCall) reset() {
 	c.state.Store(callQueued)
 }
 
-// finish delivers the result to the caller if the call's state still equals the first argument. It
-// does nothing if the state has changed, for example because the caller abandoned the call.
+// finish delivers the result to the caller, provided that the call is still in the expected state
+// (the first argument). It does nothing if the state has changed, for example because the caller
+// abandoned the call.
 func (c *proposeCall) finish(from uint32, results []command.Result, err error) {
 	if c.state.CompareAndSwap(from, callFinished) {
 		c.results, c.err = results, err
@@ -80,7 +80,7 @@ func (c *proposeCall) finish(from uint32, results []command.Result, err error) {
 // callPart is the range of a call's items that is in one entry.
 type callPart struct {
 	call                   *proposeCall
-	entryOffset, itemCount int // position of the items in the entry
+	entryOffset, itemCount int // index in the entry of this part's first item, and the number of items in the part
 	callOffset             int // index of this part's first item within the call's items
 	isWholeCall            bool
 }
@@ -235,9 +235,9 @@ func (q *callQueue) fillEntry(e *inflightEntry) {
 	}
 }
 
-// fitsInEntry reports whether e has space for c. A small call is one that is not split across
-// entries, so all of its items must fit. For any other call, only the next item must fit. The
-// result is true if e is empty, whatever the size of the call.
+// fitsInEntry reports whether the log entry e has space for the call c. If the last argument is
+// true, c is small and will not be split across entries, so all of its items must fit. Otherwise
+// only its next item must fit. An empty entry always has space.
 func (q *callQueue) fitsInEntry(e *inflightEntry, c *proposeCall, small bool) bool {
 	n, size, touchedBytes := len(c.items), c.encodedBytesBound, c.currentSpan().touchedRowBytes
 	if !small {
@@ -299,8 +299,9 @@ func (q *callQueue) entryDone() {
 	}
 }
 
-// deliverResults passes an entry's results or error to one part of a call, and finishes the call
-// after its last part.
+// deliverResults passes the results or error of a log entry to the caller that proposed the items
+// in p. A caller's items can be split into parts that go into different entries. The call finishes
+// when its last part has been delivered.
 func (q *callQueue) deliverResults(p callPart, results []command.Result, err error) {
 	c := p.call
 	if p.isWholeCall {
@@ -326,8 +327,9 @@ func (q *callQueue) deliverResults(p callPart, results []command.Result, err err
 	}
 }
 
-// finishMultipart finishes a call that spans several entries. If one part failed and any part may
-// have been committed, the call's outcome is reported as unknown.
+// finishMultipart finishes a call whose items were split across several log entries. If one of the
+// entries failed, others may still have been committed. In that case, the call returns
+// job.ErrOutcomeUnknown.
 func (q *callQueue) finishMultipart(c *proposeCall) {
 	switch {
 	case c.partErr == nil:

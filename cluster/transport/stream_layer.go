@@ -249,7 +249,7 @@ func (i *inboundConn) Read(b []byte) (int, error) {
 	if err == nil {
 		return n, nil
 	}
-	_ = i.Close() // otherwise Raft would keep reading after the error
+	_ = i.Close() // close the connection, or Raft would keep reading after the error
 	if errors.Is(err, os.ErrDeadlineExceeded) && !i.snapshot.isComplete() {
 		err = fmt.Errorf("the snapshot transfer stalled for %s after %s of %s: %w",
 			i.t.cfg.SnapshotReceiveStallTimeout, obs.FormatBytes(i.snapshot.progressBytes()), obs.FormatBytes(i.snapshot.totalBytes), err)

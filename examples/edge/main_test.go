@@ -68,7 +68,7 @@ func TestResumesFromCheckpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	s <- 1
-	s <- 2 // this send returns only after the checkpoint for the first sample is stored
+	s <- 2 // the handler reads this second sample only after it has checkpointed the first
 	_ = first.Close()
 
 	file := filepath.Join(t.TempDir(), "sensor")

@@ -27,7 +27,8 @@ agent.handle("readings.round", async (job) => {
 	const machines = (await client.agents({ selector: "group=collect" })).filter((a) => a.status === "ready");
 	const batch = await client.createBatch({
 		description: `readings of ${(job.tick ?? job.createdAt).toISOString()}`,
-		// Let the job expire, so that a machine that goes offline does not block the round.
+		// Give each job an expiry time, so that the batch can finish even if a machine goes
+		// offline.
 		jobs: machines.map(({ id }) => ({ type: "readings.read", queue: `machine:${id}`, expires_in: every })),
 		on_complete: { type: "readings.sum" },
 	});

@@ -33,7 +33,7 @@ class Agent:
 
     def stop(self, key, outcome=None):
         if task := self.held.get(key):
-            task.outcome = task.outcome and outcome  # None means "report no result", and is kept once set
+            task.outcome = task.outcome and outcome  # an outcome of None means "report no result"; a later call must not override it
             task.cancel()
 
     def dispatch(self, key, d):
@@ -80,7 +80,7 @@ class Agent:
         if kind in ("welcome", "nodes"):
             self.nodes = list({*self.given, *(m.get("nodes") or ())})
         if kind == "welcome":
-            self.hello["cluster"] = m["cluster"]  # if another cluster rejects it, exit to discard all attempts
+            self.hello["cluster"] = m["cluster"]  # a different cluster will reject this ID; the agent then exits, discarding all attempts
             self.lease, self.margin, self.every = m["lease_ms"] - m["margin_ms"], m["margin_ms"], m["heartbeat_ms"]
             for one, result in self.outbox.items():
                 self.send("result", one, **result)

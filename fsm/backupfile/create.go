@@ -61,11 +61,12 @@ func FreeBytesNeeded(size, reserve int64) int64 {
 }
 
 // Create writes a verified backup to path. It calls copyTo to copy the database to a temporary
-// file, converts the copy to a backup, checks it, and renames it to path. If a step before the
-// rename fails, the temporary file is removed and any existing file at path is kept.
+// file. It then converts the file to a backup, checks it, and renames it to path. If a step before
+// the rename fails, Create removes the temporary file and leaves any existing file at path
+// unchanged.
 //
-// The diverged argument sets Info.Diverged. If the check of the copied rows fails, Create passes
-// the error to onCorrupt and returns the result.
+// The diverged argument sets Info.Diverged. If the copied rows fail the check, Create calls
+// onCorrupt with the error and returns the error from that call.
 func Create(ctx context.Context, path string, createdAt time.Time, version string, diverged bool, copyTo func(path string) error, onCorrupt func(error) error) (info Info, err error) {
 	part := path + ".part"
 	defer func() {

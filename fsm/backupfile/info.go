@@ -85,10 +85,10 @@ func errNewerBackup(version int) error {
 			"restore it with the version that created it, or a newer one", version, schema.NewestSupportedVersion)
 }
 
-// errDamagedBackup converts an error from reading a backup into a "backup_damaged" API error. There
-// are two exceptions, because they do not indicate damage. If ctx is cancelled, it returns the
-// cause of the cancellation. If the file could not be opened, it returns a "backup_unreadable"
-// error.
+// errDamagedBackup converts an error from reading a backup into the error to report:
+//   - If ctx is cancelled, it returns the cause of the cancellation.
+//   - If the file could not be opened, it returns a "backup_unreadable" error.
+//   - Otherwise, it returns a "backup_damaged" error.
 func errDamagedBackup(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

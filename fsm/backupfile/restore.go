@@ -42,7 +42,8 @@ type RestoreTarget struct {
 
 	ClusterID     string
 	SchemaVersion int
-	// LastID, LastLogChunkID and LastEntryTime are the cluster's counters, which must not decrease.
+	// LastID, LastLogChunkID and LastEntryTime are the current values of the cluster's counters.
+	// The restore must not set the counters below these values.
 	LastID         job.ID
 	LastLogChunkID int64
 	LastEntryTime  job.Time
@@ -126,12 +127,12 @@ func clearDigest(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// editSettings calls the "change" callback on the settings row of a backup and stores the result.
+// editSettings passes a backup's settings row to the change callback and stores the modified row.
 //
-// If the backup predates the settings table, editSettings first migrates it to
-// schema.VersionSettings. Later migrations also change rows, so they are left for the leader to
-// propose after the restore. If the cluster's schema also predates the settings table, editSettings
-// does nothing.
+// If the backup predates the settings table, editSettings first migrates the backup as far as
+// schema.VersionSettings. It goes no further, because later migrations also change rows. The leader
+// proposes them after the restore. If neither the backup nor the cluster has a settings table,
+// editSettings does nothing.
 func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change func(*model.SettingsRow)) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {

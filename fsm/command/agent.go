@@ -26,16 +26,17 @@ type LabelAgents struct {
 // Kind implements Command.
 func (*LabelAgents) Kind() Kind { return KindLabelAgents }
 
-// CordonAgents cordons or uncordons agents. A cordoned agent receives no new jobs. If Until is
-// zero, uncordoning an agent also cancels its pending stop request.
+// CordonAgents cordons or uncordons agents. A cordoned agent receives no new jobs. Uncordoning an
+// agent normally also cancels its pending stop request. The exception is a command that ends a
+// timed cordon (see Until).
 type CordonAgents struct {
 	IDs      []string `msg:"i"`
 	Cordoned bool     `msg:"c,omitempty"`
 	Reason   string   `msg:"r,omitempty"`
 	// Until is when the cordon expires, or zero if it does not expire.
 	//
-	// When uncordoning, a nonzero Until identifies the timed cordon to end. An agent is skipped if
-	// its current cordon has a different end time.
+	// If Cordoned is false, a nonzero Until makes the command conditional. The command then
+	// uncordons only the agents whose cordon expires at that time.
 	Until job.Time `msg:"u,omitempty"`
 }
 
@@ -46,8 +47,10 @@ func (*CordonAgents) Kind() Kind { return KindCordonAgents }
 // that has already exited.
 type OrderAgents struct {
 	IDs []string `msg:"i"`
-	// Action is the requested kind of stop. If Action is zero, the command instead clears a stop
-	// request that the agent has completed. CompletedOrderIndex is the log index of that request.
+	// Action is the kind of stop to request.
+	//
+	// If Action is zero, the command clears an earlier stop request, which the agent has completed.
+	// CompletedOrderIndex then identifies that request by its log index.
 	Action              job.StopAction `msg:"t,omitempty"`
 	Immediate           bool           `msg:"n,omitempty"`
 	Deadline            job.Time       `msg:"u,omitempty"` // when to stop waiting for running jobs

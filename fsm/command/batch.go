@@ -58,8 +58,7 @@ func (*CancelBatch) Kind() Kind { return KindCancelBatch }
 type DeleteBatches struct {
 	Batches []job.ID `msg:"b"`
 	// AllNamespaces allows deleting batches from any namespace, not just the command's namespace.
-	// If a batch's namespace no longer exists, AllNamespaces also allows deleting the batch before
-	// it has finished.
+	// It also allows deleting an unfinished batch whose namespace no longer exists.
 	AllNamespaces bool `msg:"a,omitempty"`
 }
 

@@ -173,7 +173,7 @@ func TestEverythingEncodableDecodes(t *testing.T) {
 			for _, f := range sliceFieldsOf(reflect.ValueOf(c), seen) {
 				name := fmt.Sprintf("%T: %s of length %d", c, f.Type(), n)
 				if f.Type().Elem().Size() > 64 && n > 100_001 {
-					continue // this many large elements would need too much memory; shorter lengths already test the field
+					continue // a slice this long would use too much memory, and the shorter lengths already test this field
 				}
 				old := reflect.ValueOf(f.Interface())
 				f.Set(reflect.MakeSlice(f.Type(), n, n))

@@ -15,7 +15,7 @@ var ErrDiskFull = job.Errorf(job.Overloaded, "disk_low",
 const (
 	maxResultBytesOnFullDisk   = 1 << 10  // size of a result or failure
 	maxRunStopBytesOnFullDisk  = 16 << 10 // estimated size of a transition that stops a run
-	maxCancelledJobsOnFullDisk = 100      // number of jobs that a stopping transition may cancel
+	maxCancelledJobsOnFullDisk = 100      // number of jobs that a transition may cancel when it stops a run
 )
 
 // Origin describes where a command came from. AllowedOnFullDisk uses it to decide whether to accept
@@ -23,7 +23,8 @@ const (
 type Origin struct {
 	// FromLeaderService is true if a leader service generated the command, and false if a client sent it.
 	FromLeaderService bool
-	// BulkAction is the action of the operation that a StepOperation belongs to.
+	// BulkAction applies to a StepOperation command. It is the action that the command's bulk
+	// operation performs.
 	BulkAction job.BulkAction
 }
 

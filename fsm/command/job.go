@@ -96,8 +96,8 @@ type Assign struct {
 // leader's clock may differ.
 type RateCharge struct {
 	Key model.Key `msg:"k"`
-	// DelayMicros is how long after the entry's time the next job may start, in microseconds. It is
-	// ignored if the key already has a later start time.
+	// DelayMicros is the time from the log entry's timestamp until the next job may start, in
+	// microseconds. It is ignored if the key's next start is already set to a later time.
 	DelayMicros int64 `msg:"n"`
 }
 
@@ -171,8 +171,9 @@ type AppendLog struct {
 	Job   job.ID        `msg:"j"`
 	Fence job.Fence     `msg:"f"`
 	Lines []job.LogLine `msg:"l"`
-	// Agent is the agent that sent the lines. If it is set, lines are also accepted for a short
-	// time after the attempt has finished. Otherwise the attempt must still be active.
+	// Agent is the agent that sent the lines. If Agent is empty, the lines are accepted only while
+	// the attempt is active. If it is set, they are also accepted for a short time after the
+	// attempt has finished.
 	Agent string `msg:"a,omitempty"`
 }
 

@@ -12,7 +12,7 @@ import "github.com/orrery-io/orrery/api/job"
 // SetJob edits a waiting job.
 type SetJob struct {
 	Job job.ID `msg:"j"`
-	// ExpectedRev, if nonzero, rejects the command unless the job has this revision.
+	// If ExpectedRev is nonzero, the job must have this revision, or the command is rejected.
 	ExpectedRev uint64        `msg:"v,omitempty"`
 	Change      job.JobChange `msg:"s"`
 }

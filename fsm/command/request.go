@@ -15,8 +15,9 @@ const RequestTTL = 10 * job.Minute
 // MaxRequestIDBytes is the maximum length of a request ID.
 const MaxRequestIDBytes = 192
 
-// Request makes a proposal idempotent. Until its TTL expires, repeating the request returns the
-// first result, and a different request with the same ID is rejected.
+// Request makes a proposal idempotent by giving it an ID. Repeating the request returns the
+// original result. A different request with the same ID is rejected. Both rules apply until the
+// request's TTL expires.
 type Request struct {
 	// ID is chosen by the caller. It is never empty.
 	ID string

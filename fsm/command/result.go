@@ -25,14 +25,15 @@ type Result struct {
 	// submission matched by idempotency key rather than by deduplication key.
 	Existing     bool             `msg:"x,omitempty"`
 	DedupOutcome job.DedupOutcome `msg:"jn,omitempty"`
-	// Dispatched reports that this entry dispatched the job to the agent in Submit.Assign. It is
-	// never set in a replayed result.
+	// Dispatched is true if this log entry also dispatched the job to the agent named in
+	// Submit.Assign. It is false when the result is replayed for a retried request.
 	Dispatched bool `msg:"d,omitempty"`
-	// Run is the ID of the workflow run that the command started, or of the run whose step the
-	// command finished.
+	// Run is the ID of the workflow run that the command started. If the command finished a step,
+	// Run is that step's run.
 	//
-	// Transitioned is true if the same log entry also advanced that run by one transition. Neither
-	// field is set in a replayed result.
+	// Transitioned is true if the same log entry also advanced that run by one transition.
+	//
+	// Neither field is set when a stored result is returned for a retried request.
 	Run          job.ID `msg:"ru,omitempty"`
 	Transitioned bool   `msg:"tu,omitempty"`
 	// Replayed reports that the request was already applied by the entry at Index. Nothing was
@@ -42,7 +43,8 @@ type Result struct {
 	AffectedCount int `msg:"c,omitempty"`
 	// LastLogLineSeq is the sequence number of the last stored log line after an AppendLog.
 	LastLogLineSeq int64 `msg:"ls,omitempty"`
-	// EventPosition is the position of an EmitEvent's event among the events of the entry.
+	// EventPosition is set for an EmitEvent command. One log entry can produce several events, and
+	// this is the position of the emitted event among them.
 	EventPosition uint32 `msg:"en,omitempty"`
 	// Err is the reason the command was rejected. A rejected command stores nothing.
 	Err *job.Error `msg:"e,omitempty"`

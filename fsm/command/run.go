@@ -101,16 +101,16 @@ type AdvanceRun struct {
 	// Events are the custom events that the transition's "emit" steps add to the feed. The leader must
 	// have validated them.
 	Events []model.CustomEvent `msg:"ev,omitempty"`
-	// OutputRefs points to step outputs that are already stored in the run's inbox. To keep the log
-	// entry small, Transition omits these outputs, and the state machine copies them from the
-	// inbox.
+	// OutputRefs refers to step outputs that are already stored in the run's inbox. The Transition
+	// field leaves these outputs out to keep the log entry small. The state machine copies them
+	// from the inbox.
 	OutputRefs []InboxOutput `msg:"o,omitempty"`
 }
 
 // InboxOutput tells the state machine to copy the payload of an inbox message into the output of a
 // step or loop item.
 type InboxOutput struct {
-	// InboxIndex is an index into the inbox.
+	// InboxIndex is the position of the message in the run's inbox.
 	InboxIndex int `msg:"m,omitempty"`
 	// TargetIndex is an index into Transition.ChangedItems if TargetIsItem is set, and into
 	// Transition.ChangedSteps otherwise.
@@ -123,8 +123,8 @@ type InboxOutput struct {
 type MessageToRun struct {
 	Run     job.ID           `msg:"r"`
 	Message model.RunMessage `msg:"m"`
-	// NewParentStep, if set, attaches a finished child run to this step of the parent, so that the
-	// child can be compensated or retried.
+	// NewParentStep may be set if the recipient is a finished child run. The child is then attached
+	// to this step of its parent, so that it can be compensated or retried.
 	NewParentStep *job.StepRef `msg:"of,omitempty"`
 }
 
@@ -161,8 +161,9 @@ type SeenEvents struct {
 type TriggerError struct {
 	Workflow model.Key `msg:"w"`
 	Text     string    `msg:"t"`
-	// SuppressEvent records the error without emitting a workflow.trigger_failed event. It is set
-	// when that event could repeat forever; see model.RunChain.AfterTriggerError for an example.
+	// SuppressEvent makes the command record the error without emitting a workflow.trigger_failed
+	// event. It is set when that event could cause an endless loop of such events. See
+	// model.RunChain.AfterTriggerError for an example.
 	SuppressEvent bool `msg:"q,omitempty"`
 }
 

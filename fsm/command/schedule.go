@@ -30,11 +30,11 @@ type SetSchedule struct {
 	// schedule is new or its timing has changed, set TickCursor to the current time. Zero leaves
 	// the cursor unchanged. The command is rejected if it would move the cursor backward.
 	TickCursor job.Time `msg:"c,omitempty"`
-	// NextTickAt is the first planned time after the cursor, or zero if there is none.
+	// NextTickAt is the planned time of the first tick after TickCursor, or zero if there is none.
 	NextTickAt job.Time `msg:"x,omitempty"`
-	// QueuedRunSpec is used if the schedule has a queued tick. It describes the workflow run that
-	// the tick will start under the new definition. It is nil if the new definition creates jobs
-	// instead.
+	// QueuedRunSpec replaces the run spec of the schedule's queued tick, if there is one. The tick
+	// then starts its workflow run with the new definition. QueuedRunSpec is nil if the new
+	// definition creates jobs instead of runs.
 	QueuedRunSpec *model.RunSpec `msg:"rn,omitempty"`
 }
 
@@ -120,8 +120,8 @@ type TemplateKeys struct {
 	FairnessKeyFrom   string            `msg:"ff,omitempty"`
 }
 
-// TemplateKeysIfChanged compares the keys of two templates. It returns the keys of the "admitted"
-// template if they differ from those of the "stored" template, and nil otherwise.
+// TemplateKeysIfChanged compares the concurrency, rate and fairness keys of two templates. If they
+// differ, it returns the keys of the second template. Otherwise, it returns nil.
 func TemplateKeysIfChanged(stored, admitted *model.Template) *TemplateKeys {
 	if slices.Equal(stored.Concurrency, admitted.Concurrency) && slices.Equal(stored.Rate, admitted.Rate) &&
 		stored.FairnessKey == admitted.FairnessKey && stored.FairnessKeyFrom == admitted.FairnessKeyFrom {
@@ -158,7 +158,8 @@ func (*RunSchedule) Kind() Kind { return KindRunSchedule }
 // ReportTicks records ticks that an agent has processed for a local schedule. Like Tick, it
 // advances the cursor. Ticks at or before the cursor are skipped, so each tick is recorded once.
 type ReportTicks struct {
-	// The command is rejected unless the schedule's name, ID and agent match these fields.
+	// Schedule, ScheduleID and Agent must match the stored schedule's name, ID and agent. Otherwise
+	// the command is rejected.
 	Schedule   string `msg:"s"`
 	ScheduleID job.ID `msg:"i"`
 	Agent      string `msg:"a"`

@@ -22,8 +22,9 @@ func (it *Item) encodedNamespace() string {
 func (it *Item) namespaceAndActorSize() int { return 1 + 2*(2+2) + len(it.Namespace) + len(it.Actor) }
 
 // appendNamespaceAndActor appends the item's namespace and actor to b, encoded as a map. To save
-// space, it appends nothing if both are the same as in the previous item, "before". For the first
-// item, "before" is nil, and the map is omitted if the item has the default namespace and no actor.
+// space, it appends nothing if both values are unchanged from the previous item. The "before"
+// argument is that previous item. For the first item it is nil, which stands for the default
+// namespace and no actor.
 func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) {
 	if before == nil {
 		before = &Item{}

@@ -18,9 +18,9 @@ type SetSettings struct {
 // Kind implements Command.
 func (*SetSettings) Kind() Kind { return KindSetSettings }
 
-// NarrowLease records that no agent holds a lease longer than the current lease setting. The leader
-// proposes it after the setting has been shortened and every agent has switched to the new
-// duration. The command is ignored if the settings have changed since revision SettingsRev.
+// NarrowLease records that every agent has switched to a shorter lease. The leader proposes it
+// after the lease setting has been reduced, once no agent holds a longer lease than the new
+// setting. The command is ignored if the settings have changed since revision SettingsRev.
 type NarrowLease struct {
 	SettingsRev uint64 `msg:"rv"`
 }

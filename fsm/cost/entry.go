@@ -14,8 +14,9 @@ import (
 // sizes of job rows unless at least one row is large.
 const largeRowBytes = 64 << 10
 
-// minCallbackBytesToCount is the threshold for including batch callbacks in a job's cost. The
-// estimator ignores callbacks until the total size of all pending callbacks exceeds this value.
+// minCallbackBytesToCount determines when a job's cost includes the callbacks of its batch. The
+// estimator ignores callbacks as long as all pending callbacks together are no larger than this
+// size.
 const minCallbackBytesToCount = 8 << 20
 
 // EntryCost estimates the bytes that the commands of one log entry load into memory. The zero value is
@@ -44,8 +45,8 @@ func (c *EntryCost) markCountedIfNew(id job.ID) bool {
 	return true
 }
 
-// JobCost estimates the bytes that a change to a job loads into memory. It returns 0 if the job
-// does not exist, or if no stored rows are large enough to matter.
+// JobCost estimates how many bytes must be loaded into memory to change a job. It returns 0 if the
+// job does not exist, or if no stored rows are large enough to matter.
 func (e *Estimator) JobCost(id job.ID) int {
 	var c EntryCost
 	e.AddJobCost(&c, id)
@@ -85,10 +86,11 @@ func (e *Estimator) addOneJobCost(c *EntryCost, id job.ID) {
 	}
 }
 
-// batchCostShare returns one job's share of the cost of ending its batch. When the job finishes,
-// the batch and its ancestors may end too, which rewrites their rows and creates their callback
-// jobs. Each batch's cost is divided evenly among its unfinished members. For example, if a batch
-// has 10 unfinished jobs, each job is charged a tenth of that batch's cost.
+// batchCostShare returns the part of a batch's completion cost that is charged to the given job.
+//
+// When the job finishes, its batch and the enclosing batches may finish too. Finishing a batch
+// rewrites its row and creates its callback jobs. This cost is divided evenly among the batch's
+// unfinished members. For example, each of 10 unfinished jobs is charged a tenth.
 func (e *Estimator) batchCostShare(id job.ID) (n int) {
 	if e.liveStore.Tables.Batches.PendingCallbackBytes.Load() <= minCallbackBytesToCount {
 		return 0
@@ -109,14 +111,15 @@ func (e *Estimator) batchCostShare(id job.ID) (n int) {
 	return n
 }
 
-// ItemsFittingInEntry returns the number of leading items that fit into one log entry of at most
-// "limit" bytes of cost. The first item always fits. The second result is the approximate size of
-// the rows that those items load or copy (see WriteAmplificationBytes). Those rows stay in memory
-// until the entry is flushed.
+// ItemsFittingInEntry returns how many items from the start of the slice fit into one log entry.
+// The limit is the entry's maximum cost, in bytes. The first item always fits.
 //
-// Related jobs, such as dependencies, have a separate budget of MaxRelatedBytes and do not count
-// toward the limit. This helps to keep items that share related jobs in one entry. If the items
-// were split up, every entry would rewrite the same related jobs.
+// The second result is the approximate size of the rows that those items load or copy (see
+// WriteAmplificationBytes). Those rows stay in memory until the entry is flushed.
+//
+// Related jobs, such as dependencies, do not count toward the limit. They have a separate budget,
+// MaxRelatedBytes. This helps items that share related jobs to stay in one entry. If the items were
+// split up, every entry would rewrite the same related jobs.
 func (e *Estimator) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes int) {
 	if e == nil {
 		return len(items), 0
@@ -135,12 +138,12 @@ func (e *Estimator) ItemsFittingInEntry(items []command.Item, limit int) (n, byt
 	return n, bytes
 }
 
-// entrySplitCostFactor discourages splitting a request whose dependencies have large rows. When
-// ItemsFittingInEntry decides whether an entry is full, it subtracts
-// entrySplitCostFactor*RelatedBytes from the cost of the entry's dependencies.
+// entrySplitCostFactor helps to keep a request in one log entry if its dependencies have large
+// rows. Splitting such a request is expensive, because each entry rewrites the shared rows again.
 //
-// Splitting is expensive, because each entry rewrites the shared rows again. The factor is chosen
-// so that these repeated rewrites total at most MaxRelatedBytes.
+// ItemsFittingInEntry therefore reduces the cost of an entry's dependencies by
+// entrySplitCostFactor*RelatedBytes. The factor is chosen so that the repeated rewrites total at
+// most MaxRelatedBytes.
 const entrySplitCostFactor = job.MaxBatchJobs*costBytesPerDependency/MaxRelatedBytes + 1
 
 func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.Command) {
@@ -209,9 +212,9 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 	}
 }
 
-// MaxRelatedBytes is the largest RelatedBytes that the API accepts in one request. Within this
-// limit, all jobs of a request can share one log entry. Using a single entry keeps both the memory
-// use and the number of rewritten bytes bounded.
+// MaxRelatedBytes limits the total size of the existing jobs that one API request may rewrite (see
+// Estimator.RelatedBytes). Within this limit, all jobs of the request can share one log entry.
+// Sharing an entry bounds both the memory use and the number of rewritten bytes.
 const MaxRelatedBytes = 32 << 20
 
 // RelatedBytes returns the total size of the existing jobs that the submissions in items would
@@ -228,8 +231,8 @@ func (e *Estimator) RelatedBytes(items ...command.Item) int {
 	return cost.RelatedBytes
 }
 
-// addRelatedCost increases cost by the size of the existing jobs that the submission c would
-// rewrite.
+// addRelatedCost adds the size of the existing jobs that the submission c would rewrite. These are
+// the jobs that c depends on, and any job that c would be merged into or replace.
 func (e *Estimator) addRelatedCost(cost *EntryCost, namespace string, c *command.Submit) {
 	s := &c.Spec
 	merges := s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict == job.ConflictReplace)
@@ -251,9 +254,9 @@ func (e *Estimator) addRelatedCost(cost *EntryCost, namespace string, c *command
 	}
 }
 
-// costBytesPerDependency is the cost of one dependency, for the purpose of filling a log entry. It
-// reflects time rather than memory. A dependency uses much less memory than this, but takes as long
-// to apply as a whole submission. The high value limits the number of dependencies in an entry.
+// costBytesPerDependency is how many bytes one dependency counts toward the size limit of a log
+// entry. A dependency uses much less memory than this, but it takes as long to apply as a whole
+// submission. The high value therefore limits the number of dependencies in an entry.
 const costBytesPerDependency = 32 << 10
 
 func dependencyCount(s *model.Spec) int {

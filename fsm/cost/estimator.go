@@ -2,10 +2,11 @@ package cost
 
 import "github.com/orrery-io/orrery/fsm/internal/tables"
 
-// Estimator estimates what commands cost, given the current state. It is safe for concurrent use.
+// Estimator estimates the cost of commands, given the current state. It is safe for concurrent use.
 //
-// The methods that admit proposals (CheckTriggerMemory, WriteAmplificationBytes, ItemsFittingInEntry, GrowsResidentMemory and
-// ResidentMemoryFull) accept a nil Estimator, and then report no cost.
+// The following methods, which admission control uses, report no cost when called on a nil
+// Estimator: CheckTriggerMemory, WriteAmplificationBytes, ItemsFittingInEntry, GrowsResidentMemory
+// and ResidentMemoryFull.
 type Estimator struct {
 	liveStore        *tables.LiveState
 	maxResidentBytes int

@@ -53,9 +53,8 @@ func (r *ReadSnapshot) Close() error {
 
 // CopyTo writes the snapshot to a new file, fsyncs the file and returns its size.
 //
-// The parameter "reserve" is the number of bytes that are normally kept free on the disk. The copy
-// may use part of this reserve. If it would leave too little free space, CopyTo fails without
-// writing.
+// The node normally keeps "reserve" bytes of the disk free, but the copy may use some of that
+// space. If the copy would leave too little free space, CopyTo fails without writing anything.
 func (r *ReadSnapshot) CopyTo(ctx context.Context, path string, reserve int64) (size int64, err error) {
 	before, err := os.Stat(r.databasePath)
 	if err != nil {

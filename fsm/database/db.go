@@ -85,9 +85,9 @@ func writerDSN(path string) (string, error) {
 		"synchronous(NORMAL)",
 		"temp_store(MEMORY)",
 	}
-	// Set auto_vacuum only for a new file. On an existing file, the pragma commits a transaction
-	// that does not advance the file's stamp. The stamp must count every transaction (see
-	// stamp.go).
+	// Set auto_vacuum only for a new file. On an existing file, the pragma would commit a
+	// transaction without counting it in the file's stamp. The stamp is a counter that must include
+	// every transaction (see stamp.go).
 	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
 		pragmas = slices.Insert(pragmas, 1, "auto_vacuum(INCREMENTAL)")
 	}

@@ -81,10 +81,11 @@ func FindCurrentGeneration(dir string) (Generation, error) {
 	return g, nil
 }
 
-// adviceForBadCurrentFile returns the advice to give an operator when the CURRENT file does not
-// point to a database. The parameter "found" lists the existing generation numbers in ascending
-// order. The advice is to point CURRENT at the newest generation that contains a database file. If
-// no generation contains one, the result is remedy.LostDatabaseAdvice.
+// adviceForBadCurrentFile returns advice for an operator whose CURRENT file does not point to a
+// database. The slice lists the existing generation numbers in ascending order.
+//
+// The advice is to point CURRENT at the newest generation that contains a database file. If there
+// is no such generation, the result is remedy.LostDatabaseAdvice.
 func (g Generation) adviceForBadCurrentFile(found []int) string {
 	for _, g.Number = range slices.Backward(found) {
 		if _, err := os.Stat(g.DatabasePath()); err == nil {

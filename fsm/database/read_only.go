@@ -57,9 +57,10 @@ func readOnlyDSN(path string) (string, error) {
 		dsn, err := fileDSN(path, "ro")
 		return dsn + "&immutable=1", err // ignores the WAL
 	}
-	// In exclusive locking mode, SQLite keeps the WAL's index in memory instead of the -shm file.
-	// The unix-none VFS skips the lock itself, which a read-only descriptor cannot take. Do not add
-	// other pragmas, because the locking mode must be set before anything reads the database.
+	// Use exclusive locking mode, in which SQLite keeps the WAL's index in memory instead of in the
+	// -shm file. A read-only descriptor cannot take the exclusive lock, so also use the unix-none
+	// VFS, which skips locking. Do not add other pragmas, because the locking mode must be set
+	// before anything reads the database.
 	dsn, err := fileDSN(path, "ro", "locking_mode(EXCLUSIVE)")
 	return dsn + "&vfs=unix-none", err
 }

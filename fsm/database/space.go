@@ -10,9 +10,9 @@ import (
 
 // SQLite checkpoints its write-ahead log (WAL) when the WAL reaches one of these sizes, in pages.
 //
-// A large checkpoint can stall the whole cluster, because it competes with the Raft log for the
-// disk, and all nodes checkpoint at about the same time. This can happen even under a light load,
-// because every flush appends new copies of the same pages and the WAL fills within seconds.
+// A large checkpoint can stall the whole cluster. It competes with the Raft log for the disk, and
+// all nodes checkpoint at about the same time. Even a light load fills the WAL within seconds,
+// because every flush appends new copies of the same pages.
 //
 // A lightly loaded node therefore uses a low threshold, which keeps each checkpoint too small to
 // notice. A busy node uses a higher threshold, because it gains more from checkpointing less often.

@@ -153,9 +153,11 @@ func ignoreEOF(err error) error {
 	return err
 }
 
-// readWALStamps returns the database's stamp after the first and after the last committed
-// transaction in a write-ahead log (WAL). A result is zero if the WAL contains no stamp up to that
-// point. If the WAL has no committed transaction, ok is false. SQLite ignores such a WAL.
+// readWALStamps reads two versions of the database's stamp from a write-ahead log (WAL). One is the
+// stamp after the first committed transaction, and the other is the stamp after the last. A version
+// is zero if the WAL contains no stamp up to that point.
+//
+// If the WAL has no committed transaction, ok is false. SQLite ignores such a WAL.
 //
 // See https://www.sqlite.org/fileformat2.html#walformat for the format.
 func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
@@ -222,9 +224,9 @@ func (c *walChecksum) matches(b []byte) bool {
 	return c.s0 == binary.BigEndian.Uint32(b) && c.s1 == binary.BigEndian.Uint32(b[4:])
 }
 
-// stampFromMetaPage extracts the stamp from the meta table's page. That page is a leaf page with
-// exactly one row, and the stamp is the first value stored in the row. For any other page,
-// stampFromMetaPage returns a zero stamp.
+// stampFromMetaPage extracts the stamp from the SQLite page that holds the meta table. It expects a
+// leaf page with exactly one row, whose first value is the stamp. If the page has any other layout,
+// it returns a zero stamp.
 func stampFromMetaPage(page []byte) (s fileStamp) {
 	const leaf, blob = 0x0d, 12 + 2*stampSize
 	if page[0] != leaf || binary.BigEndian.Uint16(page[3:]) != 1 {

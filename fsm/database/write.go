@@ -59,7 +59,8 @@ func (d *DB) withWriter(f func() error) error {
 	return ExplainError(d.Path, d.writerConn.Raw(func(any) error { return f() }))
 }
 
-// runStampedTransaction runs f in a transaction that also advances the stamp. Call it inside withWriter.
+// runStampedTransaction runs f in a transaction. The transaction also increments the transaction
+// count in the database's stamp (see stamp.go). Call it inside withWriter.
 func (d *DB) runStampedTransaction(o WriteOptions, f func(*Tx) error) (err error) {
 	if o.Sync {
 		if err := d.setSynchronous("FULL"); err != nil {
@@ -219,7 +220,7 @@ func (d *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) 
 	if err != nil {
 		return err
 	}
-	defer rows.Close() // close only once, because a second Close would be a double free in the driver
+	defer rows.Close() // do not add a second Close call: it would cause a double free in the driver
 	values := make([]driver.Value, len(rows.Columns()))
 	for {
 		if err = rows.Next(values); err == nil {

@@ -35,8 +35,9 @@ func New(live *tables.LiveState, ringBytes int) *Feed {
 }
 
 // Reset empties the ring after a database has been opened. The arguments describe that database:
-// its applied index, the log index up to which its events are trimmed, and the size of its stored
-// events in bytes.
+//   - The index of the last applied log entry.
+//   - The log index up to which events have been trimmed.
+//   - The size of the stored events in bytes.
 func (f *Feed) Reset(applied, trimmed uint64, size int64) {
 	f.trimmedThroughIndex.Store(trimmed)
 	f.deletedThroughIndex = trimmed
@@ -47,8 +48,8 @@ func (f *Feed) Reset(applied, trimmed uint64, size int64) {
 // Publish delivers the events of a log entry to subscribers. Pass a nil Entry if the log entry
 // emitted no events.
 //
-// The other two arguments are log indexes. Events up to the first index have been trimmed, and
-// events up to the second have been flushed to SQLite.
+// The "trimmed" argument is the log index up to which events have been trimmed. The "stored"
+// argument is the log index up to which events have been flushed to SQLite.
 func (f *Feed) Publish(e *Entry, trimmed, stored uint64) {
 	if trimmed != f.trimmedThroughIndex.Load() {
 		f.trimmedThroughIndex.Store(trimmed)
@@ -72,9 +73,9 @@ func lastEventIDOfEntry(index uint64) job.EventID {
 	return job.EventID{Index: index, N: math.MaxUint32}
 }
 
-// FormatCursor formats a position in the feed for a client. The position after the last event of a
-// log entry is formatted as the entry's index alone, which job.ParseEventID converts back to the
-// same position.
+// FormatCursor formats a position in the feed for a client. If the position is at the end of a log
+// entry, the result is just the entry's index, such as "42". job.ParseEventID converts that form
+// back to the same position.
 func FormatCursor(id job.EventID) string {
 	if id == lastEventIDOfEntry(id.Index) {
 		return strconv.FormatUint(id.Index, 10)
@@ -132,7 +133,7 @@ type Entry struct {
 	time                job.Time
 	events              []model.Event
 	retainedBytes       int // estimated memory that the entry keeps alive
-	UnsharedMemoryBytes int // estimated memory for this entry alone, without the specs shared with current jobs
+	UnsharedMemoryBytes int // estimated memory use, excluding job specs that current jobs also refer to
 }
 
 // eventOverheadBytes is the approximate size of a model.Event, without the values that it points to.
@@ -148,8 +149,8 @@ func dataBytes(events []model.Event) (n int) {
 
 // NewEntry returns an Entry that holds a copy of the events.
 //
-// If the log entry replaced any job specs, replacedBytes is the size of the old specs. The events
-// are all that keeps those specs in memory, so their size is added to UnsharedMemoryBytes.
+// If the log entry replaced any job specs, pass the size of the old specs as replacedBytes. Only
+// events still refer to those specs, so their size counts toward UnsharedMemoryBytes.
 func NewEntry(index uint64, now job.Time, events []model.Event, replacedBytes int) *Entry {
 	e := &Entry{logIndex: index, time: now, events: make([]model.Event, len(events))}
 	e.retainedBytes = eventOverheadBytes*len(events) + dataBytes(events)

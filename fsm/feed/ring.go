@@ -18,7 +18,7 @@ const (
 	// maxEventsPerRead is a soft limit on the number of events that one call to Subscription.Next
 	// returns. Next never splits a log entry, so it may exceed the limit.
 	maxEventsPerRead = 4096
-	// maxRowlessEventsPerRead is used instead of maxEventsPerRead for subscriptions created by
+	// maxRowlessEventsPerRead replaces maxEventsPerRead for subscriptions that were created by
 	// SubscribeWithoutRows.
 	maxRowlessEventsPerRead = 512
 )
@@ -26,11 +26,11 @@ const (
 // These are soft limits on the bytes of custom event data that one call to Subscription.Next
 // returns.
 const (
-	// maxDataBytesPerRead applies to reads from SQLite. A read from the ring needs no limit,
-	// because it does not copy the data.
+	// maxDataBytesPerRead limits the event data that one read from SQLite returns. Reads from the
+	// in-memory ring need no limit, because they do not copy the data.
 	maxDataBytesPerRead = 1 << 20
-	// maxRowlessDataBytesPerRead applies to every read of a subscription that was created by
-	// SubscribeWithoutRows.
+	// maxRowlessDataBytesPerRead applies to subscriptions created by SubscribeWithoutRows. It
+	// limits reads from both SQLite and the ring.
 	maxRowlessDataBytesPerRead = 64 << 10
 )
 
@@ -126,8 +126,8 @@ func (r *eventRing) entryAt(index uint64) *Entry {
 	return live[i]
 }
 
-// eventsOfTypes is like eventsAfter, but returns only events of the given types and advances the
-// cursor past the events that it has examined.
+// eventsOfTypes is like eventsAfter, but returns only events of the given types. It also advances
+// the cursor past every event that it examines, including events of other types.
 func (r *eventRing) eventsOfTypes(cursor *job.EventID, types eventTypeSet, limit int) (events []model.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -161,7 +161,7 @@ func newEventTypeSet(types []job.EventType) eventTypeSet {
 	return s
 }
 
-// appendMatching selects the events in "from" whose type is in s, and appends them to "events". It
+// appendMatching appends the events in "from" whose type is in the set to the first slice, and
 // returns the extended slice.
 func (s eventTypeSet) appendMatching(events, from []model.Event) []model.Event {
 	for i := range from {

@@ -21,9 +21,9 @@ const (
 	sqlFeedBytesThrough  = "SELECT coalesce(sum(length(doc)), 0) FROM feed WHERE idx <= ?"
 )
 
-// storedEvents reads events from SQLite, starting after the cursor and ending no later than the log
-// index "last". It never splits a log entry, so it may return more events than the limit, and more
-// data than maxData bytes.
+// storedEvents reads the events after the cursor from SQLite, up to and including the log index
+// "last". It always returns all remaining events of a log entry together. The result may therefore
+// exceed both the limit on the number of events and maxData bytes.
 func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64, limit, maxData int) ([]model.Event, error) {
 	var events []model.Event
 	err := f.eachStoredFeedEntry(ctx, cursor.Index, last, func(e *Entry) bool {
@@ -80,15 +80,17 @@ func (f *Feed) TrimIndexForSize(limit int64) (through uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	// Return an index above the current trim index, even if a lower index would be enough. This
-	// matters after a restore, when the backup's events are marked as trimmed but are still stored.
-	// Write does not delete them until the trim index advances.
+	// Advance the trim index by at least one, because Write deletes events only when that index
+	// advances. After a restore, the backup's events are marked as trimmed but are still stored.
+	// Without an advance, they would stay on disk.
 	return max(through, f.trimmedThroughIndex.Load()+1), nil
 }
 
 // Write stores entries in SQLite and deletes trimmed events. It returns the new size of the stored
-// feed in bytes. The parameter "trimmed" is the last log index whose events have been trimmed.
-// restoreIndex is the log index of the last restore or recovery.
+// feed in bytes.
+//
+// The feed has been trimmed through the log index in the "trimmed" argument. restoreIndex is the
+// log index of the last restore or recovery.
 func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex uint64) (size int64, err error) {
 	f.storedBytesAfterFlush = f.storedBytes.Load()
 	var doc []byte
@@ -99,10 +101,12 @@ func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex ui
 			return 0, err
 		}
 	}
-	// A restore or recovery sets the trim index to restoreIndex, which hides all earlier events
-	// from clients. Workflow triggers may still need to read those events (see
-	// SubscribeIncludingTrimmed), so keep them until a later trim moves the index past
+	// Delete stored events only if the trim index has moved past both deletedThroughIndex and
 	// restoreIndex.
+	//
+	// A restore or recovery sets the trim index to restoreIndex, which hides the earlier events
+	// from clients. Those events must stay in the database for now, because workflow triggers may
+	// still need them (see SubscribeIncludingTrimmed).
 	if trimmed <= max(f.deletedThroughIndex, restoreIndex) {
 		return f.storedBytesAfterFlush, nil
 	}

@@ -54,8 +54,9 @@ func (f *Feed) SubscribeIncludingTrimmed(after job.EventID, types ...job.EventTy
 // Cursor returns the position after which Next continues.
 func (s *Subscription) Cursor() job.EventID { return s.cursor }
 
-// ReachedDataLimit reports whether the last read stopped at the limit on event data. If so, more
-// events are probably available. It applies only to subscriptions created by SubscribeWithoutRows.
+// ReachedDataLimit reports whether the last read stopped because the events' data reached the size
+// limit. If so, more events are probably available. The limit applies only to subscriptions created
+// by SubscribeWithoutRows.
 func (s *Subscription) ReachedDataLimit() bool { return s.reachedDataLimit }
 
 // Next blocks until events are available and returns at least one, in order and without gaps or
@@ -146,9 +147,11 @@ func (s *Subscription) isBehindTrim(trimmed uint64) bool {
 func (s *Subscription) readFromDatabase(ctx context.Context, last uint64, limit, maxData int) ([]model.Event, error) {
 	events, err := s.feed.storedEvents(ctx, s.cursor, last, limit, maxData)
 	// If the cursor is in the trimmed part of the feed, a concurrent flush may have deleted events
-	// that the read should have returned. A flush deletes all trimmed events in one transaction. So
-	// if SQLite still has any trimmed event now, nothing was deleted and the read is complete. If
-	// the read or this check fails, assume that the events were deleted.
+	// before the query could read them.
+	//
+	// To detect this, check whether SQLite still has any trimmed event. A flush deletes all trimmed
+	// events in one transaction, so if one remains, the query missed nothing. If the query or this
+	// check fails, assume that the events were deleted.
 	if trimmed := s.feed.trimmedThroughIndex.Load(); s.isBehindTrim(trimmed) {
 		kept := false
 		if err == nil {

@@ -38,11 +38,11 @@ func (f *Findings) reportByKey(kind string, key model.Key, problem, repair strin
 	}
 }
 
-// reportByID reports an anomaly in a job, a batch or a workflow run. It does nothing if problem is
-// empty.
+// reportByID reports an anomaly in a job, a batch or a workflow run. It does nothing if the problem
+// string is empty.
 //
-// The report advises deleting the resource with a command such as "orrery run rm 7". In that
-// example, the kind argument is "run" and the remove argument is "rm".
+// The report suggests a command that deletes the resource. For example, kind="run", remove="rm" and
+// id=7 produce "orrery run rm 7".
 func (f *Findings) reportByID(kind, remove, namespace string, id job.ID, problem string) {
 	if problem == "" {
 		return

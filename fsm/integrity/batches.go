@@ -87,8 +87,8 @@ func batchAnomaly(b *model.Batch) string {
 	)
 }
 
-// subtractFromBatch accounts for job j in its batch by decrementing the batch's entry in
-// unmatchedBatchCounts. After every job has been subtracted, reconcileBatches checks what remains.
+// subtractFromBatch subtracts job j from its batch's job counts in unmatchedBatchCounts. After all
+// jobs have been subtracted, reconcileBatches checks the remaining counts.
 func (c *checker) subtractFromBatch(j *model.Job) {
 	if counts := c.unmatchedBatchCounts[j.Batch]; counts != nil {
 		counts[j.State]--
@@ -97,9 +97,8 @@ func (c *checker) subtractFromBatch(j *model.Job) {
 
 // reconcileBatches reports batches with incorrect job counts.
 //
-// A batch's counts still include finished jobs that have since been deleted. The count for a
-// terminal state may therefore exceed the number of stored jobs, and is reported only if it is too
-// low.
+// For a terminal state, only a count that is too low is an error. The count may exceed the number
+// of stored jobs, because a batch keeps counting finished jobs after they are deleted.
 func (c *checker) reconcileBatches() {
 	for _, id := range slices.Sorted(maps.Keys(c.unmatchedBatchCounts)) {
 		excess := *c.unmatchedBatchCounts[id]

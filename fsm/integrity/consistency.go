@@ -26,10 +26,10 @@ type checker struct {
 
 	jobCountsByQueue     map[model.Key]*[10]int64 // each queue's number of jobs in each state
 	openJobsBySchedule   map[model.Key]*scheduleOpenJobs
-	unmatchedBatchCounts map[job.ID]*job.StateCounts   // each batch's job counts, minus the jobs found so far
-	workflowsToReconcile map[model.Key]*model.Workflow // each workflow's stored run counts, minus the runs found so far
+	unmatchedBatchCounts map[job.ID]*job.StateCounts   // each batch's stored job counts; the check subtracts each job that it finds
+	workflowsToReconcile map[model.Key]*model.Workflow // each workflow's stored run counts; the check subtracts each run that it finds
 	jobKeyBalance        multisetHash                  // compares the idempotency and deduplication keys in use with the keys table
-	dependencyBalance    multisetHash                  // compares the jobs' lists of dependents with their lists of dependencies
+	dependencyBalance    multisetHash                  // checks that whenever job A lists B as a dependent, B lists A as a dependency, and vice versa
 	logHeadBalance       multisetHash                  // compares the attempts that have logs with the log_heads table
 	logChunkBalance      multisetHash                  // compares the chunks listed in log heads with the log_chunks table
 	counterCheck
@@ -121,10 +121,10 @@ func (v *dbView) checkKeyColumnsAreText(ctx context.Context) error {
 	return nil
 }
 
-// reconcileAll reports the mismatches that remain after all tables have been read:
-//   - References from one table that have no match in another. The checker's multisetHash fields
-//     detect these.
-//   - Stored counters that disagree with the rows.
+// reconcileAll runs after all tables have been read. It reports two kinds of mismatch:
+//   - A row refers to a row of another table that has no match. The checker's multisetHash
+//     fields detect this.
+//   - A stored counter disagrees with the rows.
 func (c *checker) reconcileAll() error {
 	for _, x := range []struct {
 		tally multisetHash

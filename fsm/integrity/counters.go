@@ -30,7 +30,7 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 	if v.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
-	c.counterCheck.countedAfterID = 0 // if no row below sets this, count all jobs, as TypeCountTable.load does
+	c.counterCheck.countedAfterID = 0 // count all jobs unless a row below sets another start ID; TypeCountTable.load does the same
 	err := v.forEachRow(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.Row) error {
 		var key record.QueueTypeKey
 		counts, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
@@ -71,8 +71,9 @@ func (c *counterCheck) subtractJob(j *model.Job) {
 	}
 }
 
-// reconcileCounters reports incorrect job type and dead-letter counters. A counter is incorrect if
-// it is not zero after all of its jobs have been subtracted from it.
+// reconcileCounters reports incorrect job type counters and dead-letter counters. The checker has
+// already subtracted each job from the counters that include it, so every counter should now be
+// zero.
 func (c *checker) reconcileCounters() {
 	byName := func(a, b record.QueueTypeKey) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Type, b.Type))

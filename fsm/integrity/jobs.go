@@ -19,8 +19,11 @@ import (
 )
 
 // jobCorruption describes the first corrupt value in a job, or returns "" if there is none. A value
-// is corrupt if it would break a node and the state machine could not have stored it. The index
-// argument is the index of the last applied log entry.
+// counts as corrupt only if both of these are true:
+//   - The value would break a node.
+//   - The state machine could not have stored the value.
+//
+// The index argument is the index of the last applied log entry.
 func jobCorruption(j *model.Job, index uint64) string {
 	n := len(j.Attempts)
 	switch {
@@ -43,12 +46,12 @@ func jobCorruption(j *model.Job, index uint64) string {
 // jobAnomaly describes the first rule that a stored job breaks, or returns "".
 func jobAnomaly(j *model.Job) string {
 	spec := *j.Spec
-	spec.RunAt, spec.ExpiresAt = 0, 0 // skip these two: RunAt may have been postponed past ExpiresAt since submission
+	spec.RunAt, spec.ExpiresAt = 0, 0 // do not validate these times, because RunAt may since have been postponed past ExpiresAt
 	if j.Collected == nil {
 		spec.Collect = nil // the job has finished collecting payloads, so validate its payload like any other
 	}
 	if u := spec.Unique; u != nil && u.OnConflict == job.ConflictReplace {
-		spec.Unique = new(*u) // validate a copy with ConflictReturn, because ConflictReplace would reject dependencies that the job has inherited
+		spec.Unique = new(*u) // validation forbids dependencies with ConflictReplace, but a stored job may have inherited some; validate a copy with ConflictReturn instead
 		spec.Unique.OnConflict = job.ConflictReturn
 	}
 	switch problem := validationProblem(model.ValidateSpec(&spec)); {
@@ -125,12 +128,13 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 	})
 }
 
-// addRelationsToBalances records a job's dependencies and deduplication key in the checker's
-// multiset hashes, for reconcileAll to verify.
+// addRelationsToBalances adds a job's dependencies and deduplication key to the checker's multiset
+// hashes. Each relation is stored in two places. The checker adds one copy to a hash and subtracts
+// the other, and reconcileAll verifies that they cancel out.
 //
-// A dependency is stored on both jobs. It is added to the hash for the job that is awaited and
-// subtracted for the job that waits, so the two cancel out. Likewise, a deduplication key is added
-// here and subtracted when its row in the keys table is read. Keys that expire are skipped.
+//   - A dependency is added for the awaited job and subtracted for the waiting job.
+//   - A deduplication key is added here and subtracted when the checker reads the keys table.
+//     Keys that expire are skipped.
 func (c *checker) addRelationsToBalances(j *model.Job) {
 	type tie struct{ on, job job.ID }
 	if j.State == job.Scheduled {
@@ -205,7 +209,7 @@ func (c *checker) checkIdempotencyKeys(ctx context.Context, v *dbView) error {
 		}
 		text, _ := key.(string)
 		if _, name := model.Key(text).Split(); name != "" && name[0] == record.DedupKeyPrefix && row.ExpiresAt() != 0 {
-			return nil // skip expiring keys, because more than one job may refer to such a key
+			return nil // skip deduplication keys that have an expiry time, because several jobs may refer to the same one
 		}
 		subtractFromHash(&c.jobKeyBalance, jobKeyPair{model.Key(text), row.JobOrRunID})
 		return nil

@@ -10,9 +10,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// chunkSummary describes a log chunk for checker.logChunkBalance. The checker builds one summary
-// from the chunk's own row and another from the record.LogHead that lists the chunk. The two must
-// be equal.
+// chunkSummary describes a log chunk for the consistency check in checker.logChunkBalance. The
+// checker builds two summaries of each chunk, and they must be equal. One comes from the chunk's
+// own row, and the other from the record.LogHead that lists the chunk.
 type chunkSummary struct {
 	id                 int64
 	fence              job.Fence

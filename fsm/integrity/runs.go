@@ -55,9 +55,9 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 	})
 }
 
-// checkRuns validates the workflow runs and their items. Workflows and schedules store counts of
-// their runs. To verify those counts, checkRuns subtracts each run that it reads from the checker's
-// copies of them.
+// checkRuns validates the workflow runs and their items. It also helps to verify the run counts
+// that workflows and schedules store. The checker has a copy of each count, and checkRuns
+// decrements the copy for each matching run.
 func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 	if s.schemaVersion < schema.VersionRuns {
 		return nil

@@ -21,7 +21,7 @@ type scheduleOpenJobs struct {
 	scheduleID       job.ID
 	unmatchedCount   int64
 	listedJobIDs     []job.ID
-	confirmedOpenIDs []job.ID // the listedJobIDs that were found to be unfinished
+	confirmedOpenIDs []job.ID // the IDs from listedJobIDs whose job rows are in fact unfinished
 }
 
 func (c *checker) checkSchedules(ctx context.Context, v *dbView) error {

@@ -42,8 +42,8 @@ const (
 	sqlBatchesAfterID    = "SELECT id, doc FROM batches NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
 )
 
-// candidateIDs returns the IDs of batches that may match the filter, newest first. It returns no
-// more than "limit" IDs, all lower than "before".
+// candidateIDs returns the IDs of batches that may match the filter, newest first. The "before"
+// argument is an exclusive upper bound on the IDs, and "limit" is the maximum number to return.
 func (f *BatchFilter) candidateIDs(ctx context.Context, d *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
 	read := func(query string, args ...any) {
 		if err != nil {

@@ -15,8 +15,9 @@ import (
 
 // DeadLetterGroup describes the dead letters of one type that failed in the same way.
 type DeadLetterGroup struct {
-	// ID identifies the group in model.Filter.ErrorGroup. Some dead letters were never assigned a
-	// group. Those are grouped by type and error kind only, and their groups have an empty ID.
+	// ID is the value to use in model.Filter.ErrorGroup to select this group. It is empty for dead
+	// letters that have no stored error group ID. The query combines such dead letters by job type
+	// and error kind.
 	ID        string
 	Type      string
 	ErrorKind string
@@ -96,8 +97,9 @@ func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 	}
 }
 
-// tryGroupFromCounters fills g from the counters, without reading any jobs. It returns false if the
-// filter uses fields that the counters do not track, or if any dead letters have no group.
+// tryGroupFromCounters fills g from the stored counters, without reading any jobs. It returns false
+// if the filter uses a field that the counters do not track. It also returns false if some dead
+// letters do not belong to an error group.
 func (rd *Reader) tryGroupFromCounters(f *model.Filter, g *deadLetterGrouper) bool {
 	remaining := *f
 	remaining.States, remaining.Queues, remaining.Types, remaining.ErrorKinds, remaining.ErrorGroup = nil, nil, nil, nil, ""

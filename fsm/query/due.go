@@ -24,9 +24,9 @@ const (
 	sqlActiveOrder  = ` AND id > ? ORDER BY id LIMIT ?`
 )
 
-// DueJobIDs returns the IDs of the scheduled jobs that are due at or before the time "until". It
-// returns no more than "limit" IDs. It also returns the due time of the next scheduled job, or 0 if
-// there is none.
+// DueJobIDs returns the IDs of scheduled jobs whose due time is <= until. The limit argument caps
+// the number of IDs. The second result is the due time of the next scheduled job, or 0 if there is
+// none.
 func (rd *Reader) DueJobIDs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error) {
 	due, next, err = rd.scanTimeIndex(ctx, sqlDueJobs, until, limit, func(j *model.Job) job.Time {
 		if j.State != job.Scheduled {
@@ -40,9 +40,11 @@ func (rd *Reader) DueJobIDs(ctx context.Context, until job.Time, limit int) (due
 	return due, next, err
 }
 
-// JobIDsDueForCheck returns the IDs of two kinds of jobs: waiting jobs whose start deadline is at
-// or before the time "until", and finished jobs that still have dependents to notify. It returns no
-// more than "limit" IDs. It also returns the next deadline, or 0 if there is none.
+// JobIDsDueForCheck returns up to "limit" IDs of these jobs:
+//   - Waiting jobs whose start deadline is at or before the time "until".
+//   - Finished jobs that still have dependents to notify.
+//
+// It also returns the next deadline, or 0 if there is none.
 func (rd *Reader) JobIDsDueForCheck(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error) {
 	return rd.scanTimeIndex(ctx, sqlExpiringJobs, until, limit, record.ExpiryOrNotifyTime)
 }
@@ -100,9 +102,9 @@ func (rd *Reader) EachActiveJob(ctx context.Context, f func(*model.Job) error) e
 	}
 }
 
-// maxActivePageBytes is a soft limit on the total size of a page of active jobs. Dispatched jobs
-// and running jobs are read by separate queries, and each query stops after the job that brings it
-// to half of this limit.
+// maxActivePageBytes is a soft limit on the total size of a page of active jobs. One query reads
+// the dispatched jobs, and another reads the running jobs. Each query stops once it has read at
+// least half of this limit.
 const maxActivePageBytes = 4 << 20
 
 // ActiveJobs returns a page of dispatched or running jobs whose IDs are greater than the given ID.
@@ -116,7 +118,7 @@ func (rd *Reader) ActiveJobs(ctx context.Context, after job.ID, limit int) ([]*m
 	defer unpin()
 	for {
 		parts := [2][]*model.Job{}
-		end := job.ID(math.MaxInt64) // the lowest ID at which either query stopped for size; the page must end there
+		end := job.ID(math.MaxInt64) // if a query reaches its byte limit, the page must end at the last ID that it read
 		for i, s := range []string{"3", "4"} {
 			size := 0
 			err := rd.live.DB.QueryRows(ctx, sqlActiveJobs+s+sqlActiveOrder, []any{int64(after), limit}, func(r database.Row) (bool, error) {

@@ -25,8 +25,8 @@ type FinishedJob struct {
 	Retention job.Duration
 	CreatedAt job.Time
 	// HasIdempotencyKey reports whether the job was submitted with an idempotency key. Before
-	// schema version 3, the jobs table has no column for this flag, so the field is false for every
-	// job read from that table.
+	// schema version 3, the jobs table has no column for this flag. On those versions, the field is
+	// false for every job read from that table.
 	HasIdempotencyKey bool
 	// UniqueUntil is the time when a unique job stops blocking duplicate submissions. It is 0 if
 	// the job has no uniqueness period.
@@ -57,9 +57,9 @@ type FinishedJobsQuery struct {
 	MinRetention job.Duration
 	// WithQueueAndType requests the Queue and Type fields of each job.
 	WithQueueAndType bool
-	// SkipRange, if not nil, is called for each segment of completed jobs and reports whether to
-	// skip it. It receives the start of the ID range that contains the segment, and the latest
-	// finish time of the segment's jobs.
+	// SkipRange, if not nil, is called for each segment of completed jobs, and returns true to skip
+	// the segment. The first argument is the start of the segment's ID range. The second is the
+	// latest finish time among the segment's jobs.
 	SkipRange func(block job.ID, newest job.Time) bool
 }
 

@@ -42,7 +42,7 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, li
 	err := rd.withSearch(ctx, s, func() error {
 		for size := 0; ; {
 			if n := len(page.Jobs); n > 0 && timeout > 0 && s.scannedCount > 0 && (n == limit || size >= maxJobPageBytes) {
-				page.NextAfterID = page.Jobs[n-1].ID // the page is full; assume that another follows, because finding the next match could take a long scan
+				page.NextAfterID = page.Jobs[n-1].ID // the page is full; assume that there is a next page, because checking could take a long scan
 				return nil
 			}
 			j, at, more, err := s.nextMatch(ctx)
@@ -82,12 +82,12 @@ type JobRevision struct {
 	Rev uint64
 }
 
-// SelectJobRevisions returns the current revisions of the matching jobs, oldest first. It considers
-// only jobs with after < ID <= through, and the limit argument caps the number of results. A job
-// that started to match after the last flush may be missed.
+// SelectJobRevisions returns the current revisions of the jobs that match f, oldest first, up to
+// the given limit. It considers only jobs with after < ID <= through. It may miss a job that has
+// started to match since the last flush.
 //
-// The search stops early if the timeout expires. The second result is the ID up to which all jobs
-// have been examined.
+// The search stops early if the timeout expires. The "reached" result tells how far the search got:
+// all jobs up to that ID have been examined.
 func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.Filter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
 	s := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxJobPageBytes, deadline: time.Now().Add(timeout), shouldPinJobCache: true}
 	err = rd.withSearch(ctx, s, func() error {
@@ -161,7 +161,8 @@ func (rd *Reader) CountJobsWithin(ctx context.Context, f model.Filter, timeout t
 	return n, all, err
 }
 
-// countNextChunk advances s by one chunk of jobs and returns how many of them match the filter.
+// countNextChunk moves the cursor s past the next chunk of jobs. It returns the number of jobs in
+// that chunk that match the filter.
 func (js *jobSearch) countNextChunk(ctx context.Context, s *sourceCursor) (n int64, err error) {
 	if s.segmentScan != nil || js.needsDocument() {
 		if err = js.readNextChunk(ctx, s); err == nil {

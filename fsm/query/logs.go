@@ -63,8 +63,9 @@ func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 	return rows, nil
 }
 
-// seqBeforeTail returns the AfterSeq value that restricts the query to its last q.TailLines lines.
-// It holds only one chunk in memory at a time.
+// seqBeforeTail finds where the last q.TailLines lines of a log begin. It returns the sequence
+// number to use as AfterSeq in order to read only those lines. It holds one chunk of the log in
+// memory at a time.
 func (rd *Reader) seqBeforeTail(ctx context.Context, head *record.LogHead, q LogQuery) (int64, error) {
 	left := q.TailLines
 	for _, c := range slices.Backward(head.Chunks) {
@@ -73,7 +74,7 @@ func (rd *Reader) seqBeforeTail(ctx context.Context, head *record.LogHead, q Log
 			return 0, err
 		}
 		if chunk == nil {
-			continue // the log has grown and dropped this chunk since its LogHead was read
+			continue // the chunk was dropped after the LogHead was read, because the log grew too long
 		}
 		for _, line := range slices.Backward(chunk.Lines) {
 			if q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {
@@ -105,7 +106,7 @@ func (rd *Reader) appendAttemptLog(ctx context.Context, rows []LogRow, id job.ID
 			return nil, err
 		}
 		if chunk == nil {
-			continue // the log has grown and dropped this chunk since its LogHead was read
+			continue // this chunk was dropped to make room for newer lines after the LogHead was read
 		}
 		for n, line := range chunk.Lines {
 			if line.Seq <= q.AfterSeq || q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {

@@ -31,7 +31,8 @@ const (
 	sqlOldestReady       = `SELECT priority, ready_at FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ? ORDER BY priority DESC, ready_at LIMIT 1`
 )
 
-// maxQueueTypeColumn sorts after every value of the "place" column, which holds the queue and type.
+// maxQueueTypeColumn is a string that sorts after every value in the "place" column. That column
+// holds a job's queue and type.
 const maxQueueTypeColumn = "\x7f"
 
 // ReadyPos is a cursor in the order in which pending jobs are dispatched. It points just past the
@@ -64,8 +65,8 @@ func (g *ReadyGroup) queryArgs(more ...any) []any {
 }
 
 // advanceReadyGroup advances g to the next group of pending jobs, and reports whether there is one.
-// The end argument is an exclusive upper bound on the "place" column, which holds the group's queue
-// and type.
+// Groups are ordered by the "place" column, which holds the queue and type. Only groups whose place
+// is less than the "end" argument are considered.
 func (rd *Reader) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end string) (found bool, err error) {
 	if g.Type != "" {
 		found, err = rd.seekReadyGroup(ctx, g, sqlNextConstraintKey, record.QueueTypeColumn(g.Queue, g.Type), append([]byte{}, g.ConstraintKey...))
@@ -212,10 +213,12 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 	if after == (ReadyPos{}) {
 		last.Priority = job.MaxPriority + 1
 	}
-	// Jobs that were dispatched since the last flush are still in the index and must be skipped, so
-	// a query may yield few jobs or none. Keep reading until there are enough jobs or the index
-	// ends. Try the same ready time first, then later times at the same priority, then lower
-	// priorities.
+	// Keep reading until there are enough jobs or the index ends. One query may not be enough,
+	// because the index still lists jobs that were dispatched since the last flush, and those are
+	// skipped.
+	//
+	// Continue from the last position in dispatch order: first the jobs with the same ready time,
+	// then later ready times at the same priority, then lower priorities.
 	for more := true; more && len(jobs) < limit; {
 		scanned = 0
 		for _, step := range []struct {

@@ -16,11 +16,11 @@ const (
 	sqlWorkflowRunsByState = sqlRunsInState + " AND namespace = ? AND workflow = ? ORDER BY id LIMIT ?"
 )
 
-// DeletedParentRunIDs finds orphaned child runs and returns the IDs of their deleted parents. Only
-// flushed rows are considered.
+// DeletedParentRunIDs returns the IDs of deleted runs that still have child runs. It reads only
+// rows that have been flushed.
 //
-// Each call examines a limited number of parent IDs in ascending order, starting after the given
-// ID. The second result is the ID to pass to the next call, or 0 if no parents remain.
+// Each call examines up to "limit" parent IDs in ascending order, starting after the given ID. The
+// second result is the ID to pass to the next call, or 0 if no parents remain.
 func (rd *Reader) DeletedParentRunIDs(ctx context.Context, after job.ID, limit int) (deleted []job.ID, next job.ID, err error) {
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, 0, nil

@@ -215,8 +215,9 @@ func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, er
 	return ids, err
 }
 
-// queryRunSummaries runs a query that selects workflow run IDs, and returns the runSummary of each
-// run's latest version. The full rows may not all fit in memory.
+// queryRunSummaries executes a query that selects workflow run IDs. For each ID, it loads the run's
+// current row and keeps only a summary (see runSummary), because the full rows together might not
+// fit in memory.
 func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...any) (list []*model.Run, err error) {
 	var ids []job.ID
 	err = rd.live.QueryRows(ctx, query, args, func(r database.Row) (bool, error) {

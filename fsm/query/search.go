@@ -33,9 +33,9 @@ type jobSearch struct {
 	maxJobs, maxBytes int
 	// deadline is when to stop searching, or zero for no deadline.
 	deadline time.Time
-	// shouldPinJobCache must be set if you pass the search's results to CacheIfAbsent. It makes the
-	// search call PinFlushedRows on the job cache. Without that call, CacheIfAbsent could cache an
-	// outdated version of a job.
+	// shouldPinJobCache makes the search call PinFlushedRows on the job cache. Set it if you pass
+	// the search's results to CacheIfAbsent, which could otherwise cache an outdated version of a
+	// job.
 	shouldPinJobCache bool
 
 	readTx          database.Queryer
@@ -56,7 +56,8 @@ type sourceCursor struct {
 	indexSource
 	residualWhereSQL  string // filter conditions that the index does not cover
 	residualWhereArgs []any
-	// The cursor has read its source up to readThroughID, and stops at endID.
+	// readThroughID is how far this cursor has read its source. endID is where the cursor stops
+	// reading.
 	readThroughID, endID job.ID
 	exhausted            bool
 	bufferedMatches      []*model.Job
@@ -154,7 +155,8 @@ func (js *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
 	return nil
 }
 
-// startID returns the exclusive ID bound at which the search starts.
+// startID returns the job ID at which the search starts. That ID itself is excluded from the
+// search.
 func (js *jobSearch) startID() job.ID {
 	if js.ascending {
 		return js.lowID
@@ -165,10 +167,10 @@ func (js *jobSearch) startID() job.ID {
 // precedes reports whether a comes before b in scan order.
 func (js *jobSearch) precedes(a, b job.ID) bool { return a != b && (a < b) == js.ascending }
 
-// nextMatch returns the next matching job. If it returns a nil job, the boolean result gives the
-// reason:
-//   - False means that the search is finished.
-//   - True means that the deadline has passed. All jobs up to the returned ID have been examined.
+// nextMatch returns the next matching job. It returns a nil job in two cases:
+//   - The search is finished. The boolean result is then false.
+//   - The deadline has passed. The boolean result is then true, and the returned ID marks how far
+//     the search got.
 func (js *jobSearch) nextMatch(ctx context.Context) (j *model.Job, at job.ID, more bool, err error) {
 	for {
 		var first, lagging *sourceCursor
@@ -214,7 +216,7 @@ func (js *jobSearch) readNextChunk(ctx context.Context, s *sourceCursor) error {
 		return js.readRows(ctx, s)
 	}
 	if len(s.unscannedSegmentJobs) > 0 {
-		return nil // the current ID range still has jobs for scanPacked to examine
+		return nil // don't load the next ID range until scanPacked has examined all jobs in the current range
 	}
 	if err := s.segmentScan.LoadNextRange(ctx); err != nil {
 		return err
@@ -224,9 +226,9 @@ func (js *jobSearch) readNextChunk(ctx context.Context, s *sourceCursor) error {
 	return js.skipByCreationTime(s)
 }
 
-// skipByCreationTime drops jobs from the front of s.unscannedSegmentJobs until it reaches the
-// filter's range of creation times. The jobs are in ID order, and therefore in order of creation,
-// so a binary search avoids decoding most of them.
+// skipByCreationTime drops the leading jobs of s.unscannedSegmentJobs whose creation times are
+// outside the filter's range. The jobs are sorted by ID, and therefore by creation time. A binary
+// search can thus skip most of them without decoding them.
 func (js *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 	outside := func(i int) bool {
 		j, bad := s.unscannedSegmentJobs[i].Decode()
@@ -245,9 +247,9 @@ func (js *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 	return err
 }
 
-// scanPacked examines the jobs that were loaded from segments until it finds a match. It pauses
-// after scanning deadlineCheckBytes, so that the caller can check the deadline. Call readNextChunk
-// to let it continue.
+// scanPacked examines the jobs that were loaded from segments, until it finds a match. It also
+// returns after it has scanned deadlineCheckBytes bytes, so that the caller can check the deadline.
+// Call readNextChunk to continue the scan.
 func (js *jobSearch) scanPacked(s *sourceCursor) error {
 	for len(s.bufferedMatches) == 0 && len(s.unscannedSegmentJobs) > 0 && s.bytesSinceDeadlineCheck < deadlineCheckBytes {
 		p := s.unscannedSegmentJobs[0]
@@ -316,8 +318,8 @@ func (js *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from,
 	return n, last, err
 }
 
-// nextChunkEnd returns the last ID of a source's next chunk, and reports whether that chunk reaches
-// the end of the source.
+// nextChunkEnd returns the job ID at which the next chunk of the source s ends. The boolean result
+// is true if this is the source's last chunk.
 func (js *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job.ID, all bool, err error) {
 	if !js.needsResidualFilter(s) {
 		return s.endID, true, nil

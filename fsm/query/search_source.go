@@ -65,7 +65,8 @@ const (
 type indexSource struct {
 	fromWhereSQL string
 	args         []any
-	// coveredFilterFields are the filter fields that every job in this source is known to match.
+	// coveredFilterFields are the filter fields that the source already guarantees. Every job that
+	// the source returns matches these fields.
 	coveredFilterFields filterFieldMask
 	// isSegments is true if the source is the segments table. Segments hold only completed jobs,
 	// and never the jobs of a schedule or batch.
@@ -173,8 +174,8 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, 
 	return list, nil
 }
 
-// stateSources returns a source for each state in the filter. If the jobs_open index does not cover
-// all of those states, it returns a single source that scans the whole table.
+// stateSources returns one source for each state in the filter. If the state indexes do not cover
+// all of those states, it instead returns a single source that scans the whole table.
 func (js *jobSearch) stateSources() (list []indexSource) {
 	states := job.StatesOf(js.filter.States...)
 	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && js.schemaVersion >= schema.VersionTypesBatchesLimits {
@@ -237,7 +238,9 @@ func (js *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeS
 	return nil, false, scanner.err
 }
 
-// queueTypeScanner enumerates ranges of the jobs_place index with a bounded number of seeks.
+// queueTypeScanner finds the ranges of the jobs_place index that match a search. Each range holds
+// the jobs with one queue, type and state. The scanner gives up after a limited number of index
+// seeks.
 type queueTypeScanner struct {
 	search         *jobSearch
 	ctx            context.Context //nolint:containedctx // lives for one call of listQueueTypeStates
@@ -284,8 +287,8 @@ func (s *queueTypeScanner) walkQueue(queue model.Key) {
 	}
 }
 
-// walkStates collects the matching index ranges for one queue and type. The argument names the
-// queue and type, and the job state after which the walk starts.
+// walkStates collects the matching index ranges for the queue and type in its argument. It examines
+// only the job states that sort after the argument's state.
 func (s *queueTypeScanner) walkStates(state queueTypeState) {
 	state, found := s.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(state.queue, state.typ), int64(state.state))
 	for found {
@@ -300,8 +303,9 @@ func (s *queueTypeScanner) addIfStateMatches(state queueTypeState) {
 	}
 }
 
-// idBoundsByCreation converts the filter's range of creation times to exclusive bounds on job IDs.
-// query is either sqlSearchByCreationTime or sqlSearchSegmentsByCreationTime.
+// idBoundsByCreation converts the filter's CreatedAfter and CreatedBefore times to a range of job
+// IDs. The range excludes both low and high. The query argument must be sqlSearchByCreationTime or
+// sqlSearchSegmentsByCreationTime.
 func (js *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low, high job.ID, err error) {
 	low, high = js.lowID, js.highID
 	around := func(t job.Time) (before, next job.ID) {
@@ -317,8 +321,8 @@ func (js *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low,
 }
 
 // remainingConditionsSQL returns SQL conditions for the filter fields that the source's index does
-// not already enforce. It omits the creation time, because the search's ID range already restricts
-// that.
+// not already enforce. It needs no condition on the creation time, because the search enforces that
+// part of the filter through a range of job IDs.
 func (js *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args []any) {
 	f := js.filter
 	var b strings.Builder
@@ -344,7 +348,7 @@ func (js *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args [
 		in("type", f.Types)
 	}
 	cond(s.coveredFilterFields&coversState == 0 && len(f.States) > 0, stateInSQL(f.States))
-	if len(f.Batches) > 0 && len(f.Schedules) > 0 { // the search uses the schedule index in this case, so no index enforces the batch filter
+	if len(f.Batches) > 0 && len(f.Schedules) > 0 { // with both filters, the search uses the schedule index, so it must check the batch separately
 		ids := make([]string, len(f.Batches))
 		for i, id := range f.Batches {
 			ids[i] = id.String()

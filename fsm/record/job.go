@@ -45,9 +45,10 @@ func CollectedPayload(c *model.Collected) job.JSON {
 	return append(b, ']')
 }
 
-// JobsToWaitFor returns the jobs that a new job may have to wait for: its predecessor, if nonzero,
-// and the dependencies listed in s. The predecessor is an existing job with the same deduplication
-// key. The last argument lists dependencies that have already completed, which are left out.
+// JobsToWaitFor returns the jobs that a new job may have to wait for:
+//   - Its predecessor, if that ID is nonzero. The predecessor is an existing job with the same
+//     deduplication key.
+//   - The dependencies in its spec, except those that the last argument lists as completed.
 func JobsToWaitFor(s *model.Spec, predecessor job.ID, done []job.ID) (on []job.ID) {
 	if predecessor != 0 {
 		on = append(on, predecessor)

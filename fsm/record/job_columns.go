@@ -87,9 +87,9 @@ func SplitQueueTypeColumn(column string) (queue model.Key, typ string) {
 	return model.Key(q), typ
 }
 
-// QueueUpperBound returns an exclusive upper bound for scanning one queue in the "place" column.
-// For example, "mail!" sorts after "mail send" and every other value of the queue "mail", but
-// before the values of the next queue.
+// QueueUpperBound returns the exclusive upper bound for a range scan of one queue in the "place"
+// column. For the queue "mail", the bound is "mail!". It sorts after all of that queue's values,
+// such as "mail send", and before the next queue's values.
 func QueueUpperBound(queue model.Key) string { return string(queue) + "!" }
 
 // ConstraintKeyColumn returns the value of the "claims" column, which is NULL for a job without
@@ -139,9 +139,8 @@ func IndexedReadyAt(j *model.Job) job.Time {
 }
 
 // ExpiryOrNotifyTime returns the value of the expires_at column, which is the time when the leader
-// must next check a job:
-//   - 1, meaning immediately, if the job has dependents left to notify.
-//   - Otherwise the job's start deadline, or 0 if it has none.
+// must next check the job. If the job still has dependents to notify, the value is 1, which means
+// immediately. Otherwise, the value is the job's start deadline, or 0 if there is none.
 func ExpiryOrNotifyTime(j *model.Job) job.Time {
 	if j.NotifyingDependents() {
 		return 1

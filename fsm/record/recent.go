@@ -12,8 +12,8 @@ const (
 	RecentSlotWidth = 10 * job.Second
 )
 
-// LastMinute returns the sum of the counts in the six most recent complete slots. Together, these
-// slots span one minute, which ended at most ten seconds before now.
+// LastMinute returns the total count for the last minute. It adds up the six most recent complete
+// ten-second slots, so the result omits up to ten seconds before now.
 func (c RecentCounts) LastMinute(now job.Time) (n int64) {
 	slot := uint64(now / job.Time(RecentSlotWidth)) //nolint:gosec // timestamps are not negative
 	for _, v := range c {

@@ -44,8 +44,8 @@ type LogHead struct {
 	HeadBytes  int64 `msg:"hb,omitempty"`
 	TailBytes  int64 `msg:"tb,omitempty"`
 	HeadIsFull bool  `msg:"hf,omitempty"`
-	// LastSeq is the sequence number of the newest line. If a line up to this number is sent again,
-	// it is ignored, because it has already been either stored or counted as dropped.
+	// LastSeq is the sequence number of the newest line. Every line up to LastSeq has been either
+	// stored or counted as dropped, so such a line is ignored if it is sent again.
 	//
 	// A dropped line is counted in one of two places: LogHead.DroppedLines, or the DroppedLines
 	// field of the next stored line.
@@ -60,7 +60,8 @@ type ChunkRef struct {
 	ID        int64 `msg:"i"`
 	LineCount int   `msg:"l"`
 	Bytes     int   `msg:"b"`
-	// DroppedLines and DroppedBytes count the lines missing before and between the chunk's lines.
+	// DroppedLines and DroppedBytes count the lines, and their bytes, that were dropped just before
+	// this chunk or within it.
 	DroppedLines int64 `msg:"c,omitempty"`
 	DroppedBytes int64 `msg:"cb,omitempty"`
 }
@@ -88,9 +89,10 @@ type TypeCounts struct {
 	// out. Both have the layout of RecentCounts.
 	RecentCompleted [7]uint64 `msg:"d"`
 	RecentFailed    [7]uint64 `msg:"f"`
-	// CountedAfterID is the last job ID that was issued before the per-type counters were enabled.
-	// Only jobs with greater IDs are counted. The field is set only in a special row, which has an
-	// empty queue and type.
+	// CountedAfterID is the highest job ID at the time when the per-type counters were enabled. The
+	// counters include only jobs with greater IDs.
+	//
+	// This field is set only in one special row, whose queue and type are both empty.
 	CountedAfterID job.ID `msg:"a,omitempty"`
 }
 
@@ -118,8 +120,8 @@ func (q QueueInfo) PendingCount() int64 { return q.CountsByState[job.Pending] }
 // RateRow holds the state of one rate limit key: the earliest time at which the next job with that
 // key may start.
 type RateRow struct {
-	// NextStartMicros is a time in Unix microseconds, on the same clock as the timestamps of log
-	// entries.
+	// NextStartMicros is the earliest start time of the next job, in Unix microseconds. It uses the
+	// same clock as the timestamps of log entries.
 	NextStartMicros int64 `msg:"n"`
 }
 

@@ -14,7 +14,8 @@ func (s *Site) ThemeCSS() []byte {
 	return bytes.Join(rootRulePattern.FindAll(s.assetsByPath["style.css"].uncompressed, -1), nil)
 }
 
-// AssetDir returns the URL of the dashboard's files, relative to the node's root.
+// AssetDir returns the URL path under which the dashboard's static files are served. The path is
+// relative to the node's base URL.
 func (s *Site) AssetDir() string {
 	return strings.TrimPrefix(AssetPrefix, "/") + s.contentHash
 }

@@ -195,7 +195,7 @@ func (r *%[1]s) publicValue() job.%[1]s {
 
 `
 
-// conversions returns the Public methods of all rows.
+// conversions returns the Go source of the Public method for each row type.
 func (g *generator) conversions() string {
 	var b strings.Builder
 	for _, r := range g.rows {
@@ -213,9 +213,9 @@ func (g *generator) conversions() string {
 	return b.String()
 }
 
-// convert returns Go code that converts the expression in value to its public type, for example
-// "r.Loop.Public()". If the expression's type needs no conversion, convert returns the expression
-// unchanged.
+// convert wraps a Go expression in code that converts it to its public type. For example, "r.Loop"
+// becomes "r.Loop.Public()". If the expression's type needs no conversion, convert returns the
+// expression unchanged.
 func (g *generator) convert(value, valueType string) string {
 	for _, r := range g.rows {
 		switch valueType {

@@ -49,9 +49,9 @@ func (b *Budget) Spend(steps int) bool {
 	case b.err != nil:
 		return false
 	case steps > b.stepLimit-b.stepsUsed:
-		// The cost exceeds the remaining budget. Reject the work, and also use up the remaining
-		// steps. The caller may already have spent that many steps on measuring its input to
-		// compute the cost.
+		// The cost exceeds the remaining budget, so reject the work. Also charge all remaining
+		// steps, because the caller had to measure its input to compute the cost. That measurement
+		// may itself have taken this many steps.
 		b.parent.Spend(b.stepLimit - b.stepsUsed)
 		b.stepsUsed, b.err = b.stepLimit, ErrExceeded
 		return false
@@ -70,8 +70,8 @@ func (b *Budget) Spend(steps int) bool {
 // SpendWithoutParent deducts steps from b but not from the parent budget, and reports whether b had
 // enough steps.
 //
-// Use it to charge for a cached result. No real work is done, so the parent is not charged. But b
-// must run out at the same point as it would without the cache.
+// Use it when a result comes from a cache. The parent is not charged, because no real work is done.
+// b is still charged, so that it runs out at the same point with or without the cache.
 func (b *Budget) SpendWithoutParent(steps int) bool {
 	b.stepLimit = max(b.stepLimit-steps, b.stepsUsed-1)
 	if b.stepLimit < b.stepsUsed && b.err == nil {

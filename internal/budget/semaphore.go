@@ -24,29 +24,30 @@ var (
 	// StoredParsing is for parsing stored definitions and schemas that are not cached.
 	StoredParsing = newSemaphore()
 	// LargeExpressions is for workflow transitions that evaluate expressions over large outputs.
-	// Check HeapFitsLargeExpressions first.
+	// Check HeapFitsLargeExpressions before you acquire this semaphore.
 	LargeExpressions = newSemaphore()
 	// valueDecodingSemaphore is for decoding large JSON values; see AcquireForValue.
 	valueDecodingSemaphore = newSemaphore()
 )
 
 const (
-	// heapBytesPerSlot scales the semaphores: each one gets a slot for every heapBytesPerSlot bytes
-	// of heap.
+	// heapBytesPerSlot determines the size of the semaphores. Each semaphore gets one slot per 512
+	// MiB of heap.
 	heapBytesPerSlot = 512 << 20
 	// maxSlots is the number of concurrent operations per semaphore on a node with a large heap.
 	maxSlots = 16
 	// largeValueBytes is the size above which a JSON value can need more than a megabyte of memory
 	// to decode.
 	largeValueBytes = 8 << 10
-	// minLargeExpressionHeapBytes is the heap that a node has with a memory budget of 512 MB.
+	// minLargeExpressionHeapBytes is the smallest heap that has room for large expressions. It is
+	// the heap size of a node whose memory budget is 512 MB.
 	minLargeExpressionHeapBytes = 300 << 20
 )
 
 var heapIsSmall atomic.Bool
 
-// HeapFitsLargeExpressions reports whether the heap has room for a holder of LargeExpressions, which
-// can use about 150 MB.
+// HeapFitsLargeExpressions reports whether the heap is big enough for the work that the
+// LargeExpressions semaphore guards. That work can use about 150 MB.
 func HeapFitsLargeExpressions() bool { return !heapIsSmall.Load() }
 
 func newSemaphore() *Semaphore {

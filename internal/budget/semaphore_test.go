@@ -19,7 +19,8 @@ func TestSemaphoreAdmitsOneOperationOnASmallHeap(t *testing.T) {
 		if entered {
 			t.Error("two large values were decoded at the same time")
 		}
-		// Small values and other kinds of work do not wait.
+		// While the large value holds the semaphore, small values and other kinds of work must
+		// proceed without waiting.
 		AcquireForValue(largeValueBytes)()
 		ClientParsing.Acquire()()
 		StoredParsing.Acquire()()

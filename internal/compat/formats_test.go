@@ -25,8 +25,8 @@ const (
 	goldenFile = "testdata/formats.txt"
 )
 
-// formatSource is a directory whose Go files declare types that get serialized. A source includes
-// its subdirectories, unless they are listed as separate sources.
+// formatSource is a directory of Go files that declare serialized types. It covers its
+// subdirectories too, except for any that have their own formatSource.
 type formatSource struct {
 	dir          string
 	structTags   []string // struct tags that mark an encoded field

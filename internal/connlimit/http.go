@@ -78,9 +78,9 @@ func onConnState(nc net.Conn, state http.ConnState) {
 			c.streamOpenedAt = time.Now()
 		}
 	case state == http.StateIdle && c.activeWrites.Load() == 0:
-		// The connection is idle, so release the charge for its buffers. The condition above
-		// excludes a connection with a write in progress, because HTTP/2 frames may be queued
-		// behind a blocked write and still use memory.
+		// The connection is idle, so stop charging its buffers to the memory budget. This waits
+		// until no write is in progress, because HTTP/2 frames that are queued behind a blocked
+		// write still use memory.
 		c.servingHTTP1 = false
 		c.releaseBuffers()
 	}
@@ -135,10 +135,9 @@ func ReserveRequest(r *http.Request) (_ *RequestReservation, ok bool) {
 	c, _ := r.Context().Value(connContextKey{}).(*conn)
 	req := &RequestReservation{conn: c}
 	if c != nil && r.ProtoMajor == 1 {
-		// Treat the connection as anonymous again until its next authenticated request. A proxy
-		// reuses connections for different clients, so the earlier credentials may have come from
-		// another client. This cannot disturb an authenticated request, because HTTP/1 serves one
-		// request at a time.
+		// Treat the connection as anonymous again until a request on it authenticates. A proxy
+		// reuses connections, so the earlier credentials may have come from another client. HTTP/1
+		// serves one request at a time, so no authenticated request is in progress at this point.
 		c.listener.mu.Lock()
 		if !c.closed {
 			c.listener.markAnonymous(c)
@@ -210,9 +209,9 @@ func (r *RequestReservation) Release() {
 	}
 	c.reservedRequestBytes -= r.chargedBytes
 	if c.servingHTTP1 {
-		// Move the charge to the connection instead of releasing it. An HTTP/1 server keeps the
-		// request in memory after the handler returns, until the server has discarded the body and
-		// sent the response.
+		// An HTTP/1 server keeps the request in memory after the handler returns, until it has
+		// discarded the body and sent the response. The memory is therefore not free yet, so charge
+		// it to the connection.
 		c.bufferChargeBytes += r.chargedBytes
 		return
 	}

@@ -11,12 +11,12 @@ import (
 )
 
 // A new connection needs time to authenticate, so Accept and Read do not evict it during a grace
-// period. The period lasts at least minEvictionGrace. Each time another connection authenticates,
-// the period restarts, but it ends at most maxEvictionGrace after the connection was accepted.
+// period. The period lasts at least minEvictionGrace, and restarts each time another connection
+// authenticates. It ends at the latest maxEvictionGrace after the connection was accepted.
 //
-// An HTTP/2 connection also needs time for its first request to reach the handler. After it opens a
-// stream, chargeBuffers waits firstStreamGrace before evicting it. This applies only to connections
-// that are younger than 2*maxEvictionGrace.
+// An HTTP/2 connection also needs time for its first request to reach the handler. After the
+// connection opens a stream, chargeBuffers does not evict it for firstStreamGrace. Only connections
+// younger than 2*maxEvictionGrace get this extra time.
 const (
 	minEvictionGrace = 250 * time.Millisecond
 	maxEvictionGrace = 2 * time.Second
@@ -140,12 +140,12 @@ func clientAddrOf(addr net.Addr) netip.Addr {
 	return ip
 }
 
-// evictionCandidate chooses an anonymous connection to evict. It picks the one for which the usage
-// function returns the highest value, and the oldest one in a tie. It returns nil if the usage of
-// every connection is zero.
+// evictionCandidate chooses an anonymous connection to evict. The callback measures each
+// connection's usage, and the connection with the highest usage is chosen. The oldest connection
+// wins a tie. The result is nil if all connections have zero usage.
 //
-// If one client address accounts for more than half of the total usage, the choice is limited to
-// that client's connections. The caller holds mu.
+// If one client address accounts for more than half of the total usage, only that client's
+// connections are considered. The caller holds mu.
 func (l *Listener) evictionCandidate(usage func(*conn) int64) *conn {
 	var total, highest int64
 	var heaviest netip.Addr
@@ -168,12 +168,11 @@ func (l *Listener) evictionCandidate(usage func(*conn) int64) *conn {
 	return victim
 }
 
-// evictOrWait evicts the given connection, or waits if the connection is still protected. The
-// protection lasts until its grace period is over and the time notBefore has passed.
+// evictOrWait evicts the victim connection if its grace period is over and the time notBefore has
+// passed.
 //
-// The wait ends when the protection does, or earlier if capacity is released. After a wait,
-// evictOrWait returns without evicting, so the caller must check its limits again. The caller holds
-// mu.
+// Otherwise, evictOrWait waits until both are true or until capacity is released. It then returns
+// without evicting, so the caller must check its limits again. The caller holds mu.
 func (l *Listener) evictOrWait(victim *conn, notBefore time.Time) {
 	if remaining := max(l.graceLeft(victim), time.Until(notBefore)); remaining > 0 {
 		l.waitForCapacity(time.After(remaining))
@@ -230,11 +229,11 @@ type conn struct {
 	acceptedAt           time.Time // the start of the grace period
 	closed               bool
 	bytesReadSinceIdle   int64     // bytes read since the connection was last idle
-	servingHTTP1         bool      // an HTTP/1 request is in progress; its handler charges for the input, so Read does not
+	servingHTTP1         bool      // set during an HTTP/1 request, whose input is charged to the budget by the handler instead of by Read
 	http2StreamsCharged  bool      // bufferChargeBytes includes http2StreamsChargeBytes
 	bufferChargeBytes    int64     // bytes charged for input and HTTP/2 streams
 	reservedRequestBytes int64     // bytes charged for unauthenticated requests
-	socketChargeBytes    int64     // bytes charged for kernel buffers at the last measurement
+	socketChargeBytes    int64     // size of the socket's kernel buffers when last measured, charged to this connection
 	drainDeadline        time.Time // set while a closed connection's socket is kept open for the client to read the remaining output
 	closingChargeBytes   int64     // this connection's part of closingConnBytes
 	streamOpenedAt       time.Time // when the HTTP/2 stream opened; firstStreamGrace is measured from this time
@@ -248,8 +247,8 @@ func inputCharge(input int64) int64 {
 	return min(inputChargeFactor*max(input-unchargedInputBytes, 0), maxInputCharge)
 }
 
-// Read implements net.Conn. On an anonymous connection, Read waits until the input fits in the
-// budget before returning the input.
+// Read implements net.Conn. Until the connection is authenticated, its input is charged to a memory
+// budget. Read does not return the input until the budget has room for it.
 func (c *conn) Read(b []byte) (int, error) {
 	if !c.authenticated.Load() && !c.inHandshakeOrRequest.Load() {
 		c.backdateGracePeriod()
@@ -271,9 +270,9 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// backdateGracePeriod counts the time that c sat idle in the kernel's accept queue against its
-// grace period. It does so by moving the start of the period back to the client's last input. Read
-// calls it before waiting for input.
+// backdateGracePeriod moves the start of c's grace period back to the time of the client's last
+// input. Any time that c sat idle in the kernel's accept queue therefore shortens the period. Read
+// calls this method before it waits for input.
 //
 // Without this adjustment, each idle client in the queue would get a full grace period in turn. A
 // health check at the back of the queue would have to wait for them.
@@ -290,11 +289,11 @@ func (c *conn) backdateGracePeriod() {
 	}
 }
 
-// chargeBuffers waits until n bytes fit in the budget, and then charges them to c. If c is
-// authenticated or closed during the wait, nothing is charged.
+// chargeBuffers waits until the listener's memory budget has n free bytes, and then charges those
+// bytes to c. It charges nothing if c is authenticated or closed while waiting.
 //
-// It uses only three quarters of the budget. The rest is kept for ReserveRequest and Grow, which
-// cannot wait. The caller holds mu.
+// chargeBuffers fills the budget to at most three quarters. The last quarter is kept for
+// ReserveRequest and Grow, because they cannot wait. The caller must hold mu.
 func (c *conn) chargeBuffers(n int64) {
 	l := c.listener
 	for n > 0 && !c.closed && !c.authenticated.Load() {
@@ -352,8 +351,8 @@ func (c *conn) markClosed() {
 	}
 	l := c.listener
 	c.closed = true
-	// The server can continue to parse buffered input after the socket is closed, so keep counting
-	// those bytes until releaseClosingCharge is called.
+	// The server can continue to parse buffered input after the socket is closed. Keep charging the
+	// buffer to the memory budget until releaseClosingCharge is called.
 	c.closingChargeBytes = c.bufferChargeBytes
 	l.closingConnBytes += c.closingChargeBytes
 	c.releaseBuffers()
@@ -364,8 +363,9 @@ func (c *conn) markClosed() {
 	l.wakeWaiters()
 }
 
-// releaseClosingCharge stops counting the memory that c still held when it was closed. It is called
-// when the server has stopped serving c.
+// releaseClosingCharge removes a closed connection's memory from the listener's total. That memory
+// is still counted after the connection closes, until the server stops serving the connection and
+// this method is called.
 func (c *conn) releaseClosingCharge() {
 	l := c.listener
 	l.mu.Lock()

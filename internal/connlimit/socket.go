@@ -9,16 +9,17 @@ import (
 // They are not capped with SO_SNDBUF or SO_RCVBUF, because those options permanently turn off the
 // kernel's automatic buffer sizing, which a connection needs after it authenticates.
 const (
-	// maxUnsentBytes limits how much a send buffer can grow between two measurements. Writes to an
-	// anonymous socket block once this much output is unsent.
+	// maxUnsentBytes is the amount of unsent output at which writes to an unauthenticated socket
+	// block. This limits how much the socket's send buffer can grow between two measurements.
 	maxUnsentBytes = 16 << 10
 	// socketMeasureInterval is the interval between measurements while there are anonymous sockets.
 	socketMeasureInterval = 250 * time.Millisecond
 	// maxOrphanedSendBytes is the most memory that may remain in the kernel's send buffer after an
 	// anonymous socket is closed.
 	maxOrphanedSendBytes = 8 << 10
-	// drainTimeout is how long a client has to read the remaining output of a closed connection. It
-	// applies only if the send buffer exceeds maxOrphanedSendBytes.
+	// drainTimeout is how long a client has to read the unsent output after the server closes its
+	// connection. The timeout applies only if the socket's send buffer exceeds
+	// maxOrphanedSendBytes.
 	drainTimeout = time.Minute
 )
 
@@ -74,9 +75,9 @@ func (c *conn) setSocketCharge(n int64) {
 // startDraining delays closing the socket of c if its send buffer holds more than
 // maxOrphanedSendBytes. It reports whether it delayed the close. The caller holds mu.
 //
-// If the socket were closed immediately, the kernel would keep the buffer, and the budget could no
-// longer measure it. Instead, the socket counts as an anonymous connection until the client has
-// read the output or drainTimeout expires.
+// The kernel keeps the send buffer of a closed socket, and the budget cannot measure that memory.
+// So the socket stays open and is charged as an anonymous connection. It is closed when the client
+// has read the output or drainTimeout expires.
 func (l *Listener) startDraining(c *conn) bool {
 	tcp, ok := c.Conn.(*net.TCPConn)
 	if !ok {

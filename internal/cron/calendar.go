@@ -30,7 +30,8 @@ type dayOfMonthField struct {
 	offsetsFromLastDay uint32
 	// nearestWorkdays has bit n set for each "nW" item.
 	nearestWorkdays uint32
-	// nearestWorkdaysFromLast has bit n set for each "L-nW" item. Bit 0 represents "LW".
+	// nearestWorkdaysFromLast has bit n set if the expression contains "L-nW", the workday nearest
+	// to n days before the month's last day. Bit 0 represents "LW".
 	nearestWorkdaysFromLast uint32
 }
 
@@ -99,7 +100,8 @@ func (f *dayOfMonthField) matchingDayBits(n, first int) uint32 {
 }
 
 // nearestWorkday returns the workday (Monday to Friday) that is nearest to day d within the same
-// month. The month has n days, and the weekday of day 1 is passed as "first".
+// month. The month has n days. The last argument is the weekday on which the month starts, where 0
+// is Sunday.
 func nearestWorkday(d, n, first int) int {
 	switch (first + d - 1) % 7 {
 	case 6: // Saturday
@@ -129,14 +131,17 @@ func (f *dayOfWeekField) matchingDayBits(n, first int) uint32 {
 	return set & (1<<(n+1) - 2)
 }
 
-// dayBitsForWeekdays returns a bit set of the days of a month that fall on the given weekdays. The
-// weekday of day 1 is passed as "first". Bits beyond the end of the month may be set.
+// dayBitsForWeekdays converts a set of weekdays to days of a month. Bit n of the result is set if
+// day n falls on one of the weekdays. The "first" argument is the weekday on which the month
+// starts. Bits beyond the end of the month may be set.
 func dayBitsForWeekdays(days weekdaySet, first int) uint32 {
 	if days == 0 {
 		return 0
 	}
-	// Rotate the weekday bits so that bit 0 is the first day of the month. Then repeat them for
-	// five weeks and shift them so that bit 1 is day 1.
+	// Convert the set of weekdays to a set of days of the month:
+	//  1. Rotate the bits so that bit 0 is the weekday on which the month starts.
+	//  2. Repeat that week five times.
+	//  3. Shift left by one, so that bit n stands for day n.
 	week := uint64(days)<<7 | uint64(days)
 	week = week >> first & allWeekdays
 	return uint32((week | week<<7 | week<<14 | week<<21 | week<<28) << 1)

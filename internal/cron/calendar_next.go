@@ -34,12 +34,12 @@ func (c *calendar) nextByWallClock(after int64) (tick, planned int64, ok bool) {
 }
 
 // nextByElapsedTime returns the next tick of an expression that has no fixed hours (see
-// hasFixedHours). It steps through the zone's periods of constant UTC offset, and stops at the
-// first period that contains a matching civil time.
+// hasFixedHours). It divides the zone's timeline into periods in which the UTC offset is constant.
+// It stops at the first period that contains a matching civil time.
 //
-// In the loop, "low" is the civil time at which the last search started, and "planned" is the first
-// match at or after that time. The search is repeated only if a clock change moves the clock
-// outside of that range.
+// The loop reuses the result of its last search for a match. That search started at the civil time
+// "low" and found the match "planned". The loop searches again only if a clock change sets the
+// clock to before "low" or after "planned".
 func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool) {
 	t := after + 1
 	p := c.zone.periodAt(t)
@@ -52,9 +52,9 @@ func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool)
 		if p.endUnix > maxUnixTime {
 			return 0, 0, false
 		}
-		// Move to the next offset period, which starts at t. If t is far enough ahead, no clock
-		// change can set the clock back to before the start of the last search (low). In that case,
-		// the search cannot have missed a match.
+		// Move to the next period of constant UTC offset, which starts at t. The last search
+		// started at the civil time "low". Once t is far enough past that time, no clock change can
+		// set the clock back to before it. The last search has then covered every possible match.
 		if t = p.endUnix; t >= low+maxOffsetSpreadSeconds/2 {
 			if !ok {
 				return 0, 0, false

@@ -72,8 +72,8 @@ func wallClockAt(t int64, loc *time.Location) int64 {
 	return t + int64(offset)
 }
 
-// firstInstantAtWallTime scans the offset periods of z and returns the first instant at which the
-// clock shows c or a later time. exists is false if the clock skips c.
+// firstInstantAtWallTime returns the first instant at which the wall clock of zone z shows the
+// civil time c or a later time. The second result is false if the clock jumps over c.
 func firstInstantAtWallTime(z testZone, c int64) (first int64, exists bool) {
 	offset, start := wallClockAt(year1970, z.loc)-year1970, int64(-1<<40)
 	for i := 0; i <= len(z.transitions); i++ {

@@ -163,8 +163,8 @@ func (c *calendar) describeStepPattern() string {
 	return every + " from " + formatTimeOfDay(c.nextTimeOfDay(0)) + " to " + formatTimeOfDay(c.lastTimeOfDay())
 }
 
-// describeHourlyPattern is the part of describeStepPattern that handles expressions whose minute
-// field matches a single value.
+// describeHourlyPattern describes an expression that fires at one fixed minute of the hour, as in
+// "every hour at minute 15". It is a helper for describeStepPattern.
 func (c *calendar) describeHourlyPattern() string {
 	minute := bits.TrailingZeros64(c.minuteBits)
 	if c.coversAllHours() {

@@ -26,10 +26,12 @@ type searchCache struct {
 	populated, found                          bool
 }
 
-// next returns the first tick later than the given time. It returns the cached tick if the time
-// lies between the start of the previous search and that tick. If the previous search found
-// nothing, that result also applies to any later time. In all other cases, next calls the search
-// function and caches the result.
+// next returns the first tick after the given time. It calls the search function and caches the
+// result, unless the cached result still applies.
+//
+// For example, if a search from 10:00 found a tick at 10:05, that result applies to any time from
+// 10:00 until just before 10:05. If the search found no tick, the result applies to any time from
+// 10:00 on.
 func (c *searchCache) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,9 +74,9 @@ func (i *interval) searchNextTick(after int64) (tick, planned int64, ok bool) {
 		if end == wall {
 			return t, wall, true
 		}
-		// The tick is excluded. Continue the search at the end of the exclusion, or at the next
-		// change of UTC offset if that comes first. A change of offset makes the clock jump,
-		// possibly out of the excluded period.
+		// The tick falls in an excluded period, so continue the search at the end of that period.
+		// If the zone's UTC offset changes before then, continue at the change instead. The clock
+		// jumps at that point, and may land outside the excluded period.
 		t = i.firstTickFrom(min(end-p.utcOffsetSeconds, p.endUnix))
 	}
 	return 0, 0, false

@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// The oracle is a brute-force reference implementation of Next. It shares nothing with Next except
-// the time package's zone data. The oracle steps through instants, looks up the wall-clock time at
-// each, and tracks the latest civil time reached so far.
+// The oracle is a brute-force reference implementation of Next. The two share only the time
+// package's zone data. The oracle moves forward through time and looks up the wall-clock time at
+// each instant. It also tracks the latest wall-clock time that it has seen.
 
 // oracleRule is a rule written as predicates for the oracle.
 type oracleRule struct {
@@ -62,8 +62,8 @@ type wallClockTrace struct {
 	utcOffsetAt            func(t int64) int64
 }
 
-// oracleLeadInSeconds is the time from the start of a trace to the start of the tested range. It
-// exceeds the largest backward clock change in any zone.
+// oracleLeadInSeconds is how long before the tested range a wall clock trace starts. It exceeds the
+// largest backward clock change in any zone.
 const oracleLeadInSeconds = 50 * 3600
 
 // traceWallClock records the wall clock over the range [from-oracleLeadInSeconds, to]. It samples
@@ -98,9 +98,9 @@ func (tr wallClockTrace) ticks(r *oracleRule) (list []int64) {
 		if r.usesElapsedTime {
 			fires = r.matches(wall)
 		} else {
-			// Check each civil time that the clock has reached for the first time in this step.
-			// After a forward jump, this includes the skipped times. While the clock repeats an
-			// hour, there is nothing to check.
+			// Check the civil times that the clock has just passed for the first time. If the clock
+			// jumped forward, these include the times that it skipped. If the clock was set back
+			// and is repeating an hour, there are no such times.
 			for c := highest + tr.stepSeconds; c <= wall && !fires; c += tr.stepSeconds {
 				fires = r.matches(c)
 			}
@@ -140,7 +140,7 @@ func zoneTransitions(loc *time.Location, from, to int64) (list []zoneTransition)
 		}
 		list = append(list, zoneTransition{hi, before, offset(hi)})
 		if before = offset(hi); before != after {
-			t = hi // there is another transition in the same interval
+			t = hi // the offset changes again within these 12 hours, so continue the search from hi
 		}
 	}
 	return list

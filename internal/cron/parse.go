@@ -249,8 +249,8 @@ func (p *parser) parseAt(rest []token) tickSource {
 	return o
 }
 
-// expectEnd records an error if any tokens follow the time in an expression. The rest slice holds
-// those tokens.
+// expectEnd takes the tokens that remain after the time in an expression, and records an error if
+// there are any.
 func (p *parser) expectEnd(rest []token) {
 	if len(rest) > 0 {
 		p.addError(rest[0].offset, "unexpected %s after the time; remove it", quoteTruncated(rest[0].text))

@@ -13,7 +13,8 @@ type fieldSpec struct {
 	// maxLiteral is the highest number accepted in the input. It exceeds maxValue only for the day
 	// of the week, where 7 also means Sunday.
 	maxLiteral int
-	// maxHashedValue is the highest value that H can choose when it has no explicit range.
+	// maxHashedValue is the highest value that a bare "H" in this field can resolve to. "H" stands
+	// for a value that is derived from a hash.
 	maxHashedValue int
 	valueNames     []string
 	// hashSalt is mixed into the hash for "H" (a value derived from Config.HashKey), so that each
@@ -138,7 +139,7 @@ func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
 	if hashed {
 		h := saltedHash(p.hashKey, f.hashSalt)
 		if !stepped {
-			by = size // without a step, H selects a single value from the range
+			by = size // a plain H, with no "/step", selects a single value from the range
 		}
 		lo += int(h % uint64(by))
 		size = hi - lo + 1
@@ -199,7 +200,8 @@ func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int
 	return lo, hi, false, true
 }
 
-// parseHashRange parses "H" or "H(lo-hi)" and returns the range from which the hash chooses.
+// parseHashRange parses "H" or "H(lo-hi)". An H stands for a value that is derived from a hash.
+// parseHashRange returns the range that the value must be in.
 func (p *parser) parseHashRange(f *fieldSpec, t token) (lo, hi int, ok bool) {
 	inner := token{t.text[1:], t.offset + 1}
 	if inner.text == "" {
@@ -221,9 +223,11 @@ func (p *parser) parseHashRange(f *fieldSpec, t token) (lo, hi int, ok bool) {
 	return p.parseBounds(f, from, to, 0, 0)
 }
 
-// parseBounds parses the two bounds of a hashed range such as "H(10-20)" or "10~20". The bounds
-// must be in ascending order. The arguments lo and hi are the defaults for omitted bounds. There is
-// one exception: if the start is given and the end is omitted, the end is the field's maximum.
+// parseBounds parses the start and end of a hashed range such as "H(10-20)" or "10~20". The start
+// must not be greater than the end.
+//
+// An omitted start defaults to lo. An omitted end defaults to hi if the start is omitted too, and
+// to the field's maximum otherwise.
 func (p *parser) parseBounds(f *fieldSpec, from, to token, lo, hi int) (int, int, bool) {
 	ok := true
 	if from.text != "" {

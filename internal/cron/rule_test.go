@@ -123,9 +123,9 @@ func adjacentDateRanges(n int) (list []string) {
 	return list
 }
 
-// Every tick of this rule's "@every" expression is excluded, which takes a long search to discover.
-// Next must cache that result instead of repeating the search for each tick of the other
-// expression.
+// This rule has two expressions, and its exclusion covers every tick of the "@every 24h"
+// expression. Next needs a long search to discover that this expression never fires. It must cache
+// that result instead of searching again for each tick of "* * * * *".
 func TestExcludedIntervalIsSearchedOnce(t *testing.T) {
 	r, err := New(Config{Expressions: []string{"* * * * *", "@every 24h"}, Exclude: []string{"* 00:00-01:00"}})
 	if err != nil {

@@ -208,8 +208,8 @@ func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 const maxCountedTicks = 60
 
 // countPlannedBetween counts the ticks of t whose planned civil time is in the range [low, high).
-// It counts only future ticks that lie between the rule's start and end. It returns the first such
-// planned time and the count, which is capped at maxCountedTicks.
+// It skips past ticks, and ticks outside the rule's start and end. It returns the planned time of
+// the first counted tick, and the count. The count is capped at maxCountedTicks.
 func (r *Rule) countPlannedBetween(t tickSource, low, high, now int64) (first int64, n int) {
 	each := func(c, tick int64) {
 		if tick <= now || tick < r.startUnix || tick >= r.endUnix {

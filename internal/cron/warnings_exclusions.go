@@ -24,9 +24,11 @@ func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
 // most tens of milliseconds. Exclusions that are still unchecked at the limit get no warning.
 const maxExclusionProbes = 200_000
 
-// excludesAnyTick reports whether the exclusions e remove any future tick of the expression t. To
-// limit the work, each tick lookup decrements the counter *remaining. If the counter runs out, the
-// function returns true, so that no warning is issued.
+// excludesAnyTick reports whether the given exclusions remove any future tick of the cron
+// expression t.
+//
+// The search is limited to *remaining tick lookups, and each lookup decrements that counter. If the
+// counter runs out, the function returns true, so that the caller issues no warning.
 func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining *int) bool {
 	removed := func(tick, planned int64, ok bool) bool {
 		*remaining--
@@ -62,8 +64,8 @@ func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining
 				}
 				continue
 			}
-			// An excluded period starts at the civil time c. Check only the first tick at or after
-			// c. If the period does not contain that tick, it cannot contain a later tick either.
+			// An excluded period starts at the civil time c. To find out whether the period
+			// excludes any tick, it is enough to check the first tick at or after c.
 			if removed(t.next(max(now, r.zone.toInstant(c)-1))) {
 				return true
 			}

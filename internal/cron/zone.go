@@ -130,8 +130,8 @@ func (z zone) maxWallTime(t int64) (int64, offsetPeriod) {
 // firstInstantReachingWall returns the first instant at which the wall clock shows the civil time c
 // or a later time.
 //
-// The search starts at the instant t, so the caller must know that the clock did not reach c
-// earlier. Pass the offset period that contains t, or that ends at t, as p.
+// The search starts at the instant t. The caller must ensure that the clock did not reach c before
+// t. p is the offset period that contains t or ends at t.
 func (z zone) firstInstantReachingWall(c, t int64, p offsetPeriod) int64 {
 	for {
 		if u := max(t, c-p.utcOffsetSeconds); u < p.endUnix {

@@ -53,18 +53,17 @@ type DatabaseUsage struct {
 	UsedBytes, FreePageBytes int64
 	// UnflushedBytes estimates the size of the rows that are waiting to be written.
 	UnflushedBytes int64
-	// ProjectedBytes estimates the size of the rows that will be created later by work that the
-	// cluster has already accepted. Disk space is not checked again before those rows are created.
+	// ProjectedBytes estimates the size of the rows that already accepted work will create later.
+	// The cluster does not check disk space again before it creates those rows.
 	ProjectedBytes int64
 }
 
-// headroom returns the space that must stay available in addition to the reserve. It must be enough
-// for either of two operations:
-//   - A backup.
-//   - A transaction that rewrites every existing row and creates the rows in ProjectedBytes.
+// headroom returns the disk space that must stay free on top of the reserve. The space must be
+// enough for a backup, or for a worst-case transaction. Such a transaction rewrites every existing
+// row and also creates the rows that ProjectedBytes estimates.
 //
-// ProjectedBytes is doubled because new rows are written to the write-ahead log and then to the
-// database.
+// ProjectedBytes counts twice, because new rows are written first to the write-ahead log and then
+// to the database.
 func (d DatabaseUsage) headroom() int64 { return d.UsedBytes + d.UnflushedBytes + 2*d.ProjectedBytes }
 
 // Allowance limits how many bytes of commands may be written before the disk space is measured
@@ -73,17 +72,17 @@ type Allowance struct {
 	// NewWorkBytes limits the total size of commands that add new work. These are the commands that
 	// the Low level rejects.
 	NewWorkBytes int64 `json:"new_work"`
-	// AnyWriteBytes limits the total size of all commands, except those that are still allowed at
-	// the Full level.
+	// AnyWriteBytes limits the total size of all commands. Commands that are allowed even on a full
+	// disk are exempt.
 	AnyWriteBytes int64 `json:"writes"`
 }
 
 // UnlimitedAllowance allows any number of bytes. It applies when the disk budget is disabled.
 var UnlimitedAllowance = Allowance{NewWorkBytes: math.MaxInt64, AnyWriteBytes: math.MaxInt64}
 
-// allowanceFor computes the Allowance from the current disk space. Each limit deliberately lets
-// writes go slightly past the threshold of the Low or Full level. Otherwise a stream of small
-// writes would be stopped just before the threshold, and the budget would never report that level.
+// allowanceFor computes the Allowance from the current disk space. The allowance deliberately lets
+// writes go slightly past the thresholds of the Low and Full levels. Otherwise, small writes would
+// be rejected just short of a threshold, and the budget would never report that level.
 func allowanceFor(free, available, needed, reserve int64) Allowance {
 	if reserve == 0 {
 		return UnlimitedAllowance
@@ -101,8 +100,8 @@ type Config struct {
 	// Dir is the data directory.
 	Dir string
 	// ScratchDir is the directory for temporary copies of the database, or "" if there is none. The
-	// copies are deleted when space runs out (see CancelWhenLow), so the space that they use is
-	// treated as available. That way, a backup does not cause other work to be rejected.
+	// budget counts the space of these copies as free, because they are deleted when the disk runs
+	// low (see CancelWhenLow). A backup therefore does not cause other work to be rejected.
 	ScratchDir string
 	// ReserveBytes is the reserved space in bytes. Zero means a quarter of the file system, but at
 	// most 512 MiB. A negative value disables the budget.
@@ -215,9 +214,9 @@ func (b *Budget) measureFreeSpace() (int64, error) {
 }
 
 func (b *Budget) updateLevel(ctx context.Context) {
-	// If the scratch directory has shrunk since the last check, use its previous size. A deleted
-	// copy of the database disappears from the directory before the file system frees its space.
-	// For a moment, that space would otherwise count as neither free nor temporary.
+	// For temporary files, use the larger of the scratch directory's current and previous sizes.
+	// When a database copy is deleted, the file disappears before the file system frees its space.
+	// That space would otherwise briefly count as neither free nor temporary.
 	previous := b.scratchBytes
 	b.scratchBytes = dirSize(b.cfg.ScratchDir)
 	temporary := max(previous, b.scratchBytes)
@@ -241,7 +240,7 @@ func (b *Budget) updateLevel(ctx context.Context) {
 		free, err = b.measureFreeSpace()
 	}
 	if err != nil {
-		return // keep the last level; if the disk is broken, writes will fail and report it
+		return // keep the previous level; if the disk is broken, failed writes will reveal the problem
 	}
 	b.requiredBytes.Store(needed)
 	available := free + db.FreePageBytes + temporary - 2*db.UnflushedBytes
@@ -266,8 +265,10 @@ func (b *Budget) updateLevel(ctx context.Context) {
 }
 
 // shrinkIfWorthwhile calls ShrinkDatabase if that is likely to free space, and reports whether it
-// made the call. If free space is below the reserve, it makes the call even when the database has
-// no free pages. Shrinking still helps then, because it also truncates the write-ahead log.
+// did so.
+//
+// When free space is below the reserve, it shrinks even a database that has no free pages, because
+// shrinking also truncates the write-ahead log.
 func (b *Budget) shrinkIfWorthwhile(ctx context.Context, db DatabaseUsage, free int64) bool {
 	if b.cfg.ShrinkDatabase == nil || db == b.usageAtLastShrink || db.FreePageBytes < b.ReserveBytes()/16 && free >= b.ReserveBytes() {
 		return false
@@ -279,12 +280,12 @@ func (b *Budget) shrinkIfWorthwhile(ctx context.Context, db DatabaseUsage, free 
 	return true
 }
 
-// classifyLevel returns the Level for the measured disk space. It takes two measurements:
-//   - free: the free space on the file system.
-//   - available: that space plus the free pages inside the database.
+// classifyLevel returns the Level for two measurements of disk space:
+//   - free is the free space on the file system.
+//   - available is the same space plus the free pages inside the database.
 //
-// Each level has a threshold for both, because the Raft log and the write-ahead log cannot use the
-// database's free pages.
+// Each level has a separate threshold for each measurement, because the Raft log and the
+// write-ahead log cannot use the database's free pages.
 func classifyLevel(free, available, needed, reserve int64, old Level) Level {
 	if reserve == 0 {
 		return OK

@@ -61,8 +61,8 @@ func lineExpr(line string) string {
 	return b.String() + regexp.QuoteMeta(line[end:])
 }
 
-// firstMismatch returns the first line of the expected output (want) that is not matched by the
-// actual output (got). If the actual output only has extra lines at the end, it returns "".
+// firstMismatch returns the first line of the expected output that the actual output does not
+// match. If the only difference is extra lines at the end of the actual output, it returns "".
 func firstMismatch(want, got string) string {
 	end := 0
 	for line := range strings.Lines(want) {

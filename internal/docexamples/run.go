@@ -155,7 +155,7 @@ func (r *pageRun) compare(want, got string) error {
 func (r *pageRun) startProcess(ctx context.Context, s step) error {
 	script := s.command + " &"
 	if s.line == 0 {
-		script += " disown" // the implicit default node must not take the shell's job number %1, which pages use for their first background job
+		script += " disown" // keep job number %1 free for the page's first background job; this process is the implicit default node
 	}
 	pid, err := r.source(ctx, s, script, "$!")
 	if err != nil {

@@ -31,9 +31,11 @@ func DecideTicks(row *model.Schedule, rule *cron.Rule, now job.Time) []model.Tic
 	if next == 0 || JitteredFireTime(row, next) > now {
 		return nil
 	}
-	// Choose the latest planned time to consider. The schedule's next tick is due, as checked
-	// above. A later tick is included only once the maximum jitter has passed since its planned
-	// time. By then, all earlier ticks are due too, so jitter cannot make ticks fire out of order.
+	// Choose the latest planned time to consider. The range includes at least the next tick, which
+	// the check above found to be due.
+	//
+	// A later tick is included only after its planned time plus the maximum jitter. At that point,
+	// all earlier ticks are due too, so jitter cannot make ticks fire out of order.
 	through := max(next, now-job.Time(row.Jitter))
 	chosen := selectCatchUpTicks(row, rule, from, through, now)
 	if len(chosen) == 0 {

@@ -25,8 +25,9 @@ const (
 // operator is an arithmetic operation with up to three implementations. They are tried from the
 // fastest to the most general: onInts, onFloats and then exact. onFloats may be nil.
 type operator struct {
-	// onInts computes the result for two integers. If the exact result is not a 64-bit integer, it
-	// returns nil or an error value, and the next implementation is tried.
+	// onInts computes the result for two integers. It succeeds only if the exact result is a 64-bit
+	// integer. Otherwise, it returns nil or an error value, and the caller tries the next
+	// implementation.
 	onInts   func(a, b types.Int) ref.Val
 	onFloats func(a, b float64) float64
 	exact    func(result, a, b *big.Rat) *big.Rat
@@ -108,8 +109,10 @@ func (o *operator) apply(s *evalState, a, b ref.Val) ref.Val {
 	return fromRat(o.exact(new(big.Rat), x, y))
 }
 
-// smallFloat converts v to a float64 for fast arithmetic. It returns NaN if v needs exact
-// arithmetic, because v is a decimal or an integer whose magnitude is at least maxFraction.
+// smallFloat converts v to a float64 for fast arithmetic. It returns NaN for the values that need
+// exact arithmetic:
+//   - Decimals.
+//   - Integers with a magnitude of maxFraction or more.
 func smallFloat(v ref.Val) float64 {
 	switch x := v.(type) {
 	case types.Double:
@@ -173,11 +176,11 @@ func negate(s *evalState, v ref.Val) ref.Val {
 	if !ok {
 		return subtraction.apply(s, types.IntZero, v)
 	}
-	// Flip the sign instead of subtracting from zero, which could round the number. A long negative
-	// literal is evaluated as a negation, and must keep all of its digits.
+	// Flip the sign, because subtracting from zero could round the number. A long negative literal
+	// is evaluated as the negation of a positive literal, and it must not lose digits.
 	s.spendOrAbort(1 + byteLength(d)/bytesPerStep)
 	d.negative = !d.negative
-	if d.magnitude() == 19 { // -2^63 fits in a types.Int, although 2^63 does not
+	if d.magnitude() == 19 { // 2^63 (19 digits) does not fit in a types.Int but -2^63 does, so parse the negated number again
 		v, _ = parseNumber(d.String())
 		return v
 	}
@@ -206,9 +209,9 @@ func rounding(f func(float64) float64) func(call) ref.Val {
 			if x.exponent >= 0 {
 				return x
 			}
-			// A decimal may not fit in a float64, so round its fractional part separately. The
-			// direction depends only on the sign and on whether the fraction is below 0.5, so ±0.25
-			// or ±0.75 can stand in for the fraction.
+			// A decimal may not fit in a float64, so round only its fractional part, and add the
+			// result to the whole part. The exact fraction is not needed. Use 0.25 for any fraction
+			// below 0.5, and 0.75 for any other, with the sign of x.
 			fraction := 0.25
 			if point := x.magnitude(); point >= 0 && x.digits[point] >= '5' {
 				fraction = 0.75

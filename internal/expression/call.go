@@ -78,8 +78,9 @@ func (n *callNode) evalWithStack(s *evalState, frame *interpreter.ExecutionFrame
 	return v
 }
 
-// explainFraction replaces the type error that cel-go returns when a function receives a fraction.
-// The type checker cannot report that mistake, because it sees every number as numberType.
+// explainFraction turns cel-go's "no such overload" error into a clearer message when a function
+// was called with a fraction. The type checker cannot catch this mistake earlier, because integers
+// and fractions share one type, numberType.
 func (c call) explainFraction(err *types.Err) ref.Val {
 	i := slices.IndexFunc(c.args, func(v ref.Val) bool { return v.Type() == types.DoubleType })
 	isOperator := strings.ContainsAny(c.node.name, "_@")
@@ -93,8 +94,8 @@ func (c call) explainFraction(err *types.Err) ref.Val {
 func (c call) builtin() ref.Val {
 	for _, arg := range c.args {
 		if d, ok := arg.(decimal); ok && !c.node.acceptsAnyNumber {
-			// Reject a decimal argument here. It reports its type as int or double, so cel-go would
-			// accept it and then fail to convert it to a Go number.
+			// Do not pass a decimal value to cel-go. A decimal reports its type as int or double,
+			// so cel-go would accept the argument and then fail to convert it to a Go number.
 			return types.NewErr("no such overload: %s does not accept the number %s", c.node.name, shortText(d))
 		}
 	}
@@ -161,9 +162,10 @@ func redeclare(f *decls.FunctionDecl) (*decls.FunctionDecl, error) {
 	return decls.NewFunction(f.Name(), all...)
 }
 
-// staticType returns the type that the type checker uses in place of t. Every number has
-// numberType. Type parameters, and types nested more deeply than depth, become dyn; see
-// eraseNestedTypes.
+// staticType returns the type that the type checker uses in place of t:
+//   - Every numeric type becomes numberType.
+//   - A type parameter becomes dyn.
+//   - A type that is nested more than depth levels deep also becomes dyn (see eraseNestedTypes).
 func staticType(t *types.Type, depth int) *types.Type {
 	switch kind := t.Kind(); {
 	case depth == 0 || kind == types.TypeParamKind:

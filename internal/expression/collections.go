@@ -77,9 +77,9 @@ func celUnique(c call) ref.Val {
 	return toList(all)
 }
 
-// celSort sorts the list in its first argument. The last argument is a list with one sort key for
-// each element. The CEL function sort() passes only one list, so its elements are their own keys.
-// The sort is stable.
+// celSort performs a stable sort. The call's first argument is the list to sort, and its last
+// argument is a list with one sort key for each element. The CEL function sort() has only one
+// argument, so each element is its own key.
 func celSort(c call) ref.Val {
 	values, keys := elementsOrKeys(c.args[0]), elementsOrKeys(c.args[len(c.args)-1])
 	positions := make([]int, len(keys))

@@ -106,7 +106,7 @@ func membershipCost(args []ref.Val, limit int) int {
 	if _, ok := collection.(traits.Mapper); ok {
 		return byteLength(value) / hashedBytesPerStep
 	}
-	if isContainer(value) { // the value may be traversed once per list element
+	if isContainer(value) { // a list or map may have to be traversed once for each element of the collection
 		return expandedSize(collection, limit) + expandedSize(value, limit)*(1+elementCount(collection))
 	}
 	return expandedSize(collection, limit) + expandedSize(value, limit)

@@ -128,7 +128,8 @@ func celFormat(c call) ref.Val {
 	return types.String(b.String())
 }
 
-// convert returns v as a string without padding, or an error. It overwrites the arguments of c.
+// convert formats v as a string, without padding. If that fails, it returns a CEL error value. It
+// overwrites the arguments stored in c.
 func (f formatClause) convert(c call, v ref.Val) ref.Val {
 	_, isDecimal := v.(decimal)
 	switch {

@@ -114,8 +114,9 @@ func isNormalized(number []byte) bool {
 
 // parseFloat converts a JSON number. The result is infinite if the number is too large.
 func parseFloat(text string) float64 {
-	// If the exponent's magnitude is from 100 to 500, use big.ParseFloat, which is faster for the
-	// worst cases. strconv.ParseFloat takes up to 70 µs for some of these numbers, such as 5e-324.
+	// strconv.ParseFloat is slow for some numbers with extreme exponents. For example, it can take
+	// 70 µs to parse 5e-324. big.ParseFloat has a better worst case, so use it for exponents from
+	// 100 to 500 and from -100 to -500.
 	if i := strings.IndexAny(text, "eE"); i >= 0 && len(text) <= 100 {
 		if n, err := strconv.Atoi(text[i+1:]); err == nil && max(n, -n) >= 100 && max(n, -n) <= 500 {
 			if exact, _, err := big.ParseFloat(text, 10, 128, big.ToNearestEven); err == nil {

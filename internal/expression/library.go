@@ -22,13 +22,12 @@ type function struct {
 	// example is an operator that may skip some of its arguments. An inline operation must take
 	// constant time.
 	inline bool
-	// acceptsAnyNumber is set if it is safe to pass a value of this package's decimal type to
-	// cel-go's implementation. That is the case if the implementation only stores or compares its
+	// acceptsAnyNumber is set if cel-go's implementation of the operation can safely receive this
+	// package's decimal values. An implementation can do so if it only stores or compares its
 	// arguments.
 	acceptsAnyNumber bool
-	// signatures, if set, lists the ways to call the function and overrides cel-go's declaration.
-	// The arguments of each call are checked against the signatures before the cost and run
-	// functions see them.
+	// signatures, if set, lists the ways to call the function and overrides cel-go's declaration. A
+	// call's arguments are checked against these signatures before they reach cost() or run().
 	signatures []signature
 	// run, if set, implements the function. If it is nil, cel-go's implementation is used.
 	run func(call) ref.Val

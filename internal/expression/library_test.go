@@ -270,7 +270,8 @@ func TestWorstCasesExceedTheLimit(t *testing.T) {
 	}
 }
 
-// Without eraseNestedTypes, the size of the static type would double with each variable.
+// Each of the nested bindings uses the previous variable twice, so the static type would double in
+// size with each binding. eraseNestedTypes must prevent this.
 func TestBoundVariablesKeepTypesSmall(t *testing.T) {
 	text := "cel.bind(a, 1, " + strings.Repeat("cel.bind(a, {a: a}, ", 12) + "a" + strings.Repeat(")", 13)
 	tree, err := testEnv().Parse(text, nil)

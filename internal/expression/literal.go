@@ -85,8 +85,8 @@ func stringEnd(text string, i int) int {
 }
 
 // normalizeLiteral converts a number literal to its canonical representation (see numberType). If e
-// is a placeholder from maskLongNumbers, it is replaced by the number that the masked map holds for
-// it.
+// is a placeholder that maskLongNumbers inserted, normalizeLiteral looks up the original number in
+// the map and restores it.
 func normalizeLiteral(e ast.Expr, masked map[string]ref.Val) {
 	switch {
 	case e.Kind() == ast.LiteralKind:

@@ -14,11 +14,10 @@ import (
 
 // numberType is the type that the type checker uses for every number.
 //
-// At run time, the value of a number determines its Go type, so 1, 1.0 and 1e0 behave identically.
-// This canonical representation is:
+// At run time, each number has one canonical representation that depends only on its value. The
+// literals 1, 1.0 and 1e0 therefore behave identically. The representation is:
 //   - types.Int for an integer that fits in 64 bits.
-//   - types.Double for a non-integer that survives conversion to a float64 and back to decimal
-//     text.
+//   - types.Double for a non-integer whose digits are unchanged by a round trip through float64.
 //   - decimal for any other number.
 var numberType = types.IntType
 
@@ -30,8 +29,8 @@ const (
 	maxExponent     = 1_000_000_000
 )
 
-// decimal is the exact number digits × 10^exponent. The digits have no leading or trailing zeros,
-// so equal numbers are equal structs.
+// decimal represents a number exactly, as digits × 10^exponent. The digits have no leading or
+// trailing zeros, so two decimals can be compared for equality with ==.
 type decimal struct {
 	negative bool
 	digits   string
@@ -80,8 +79,9 @@ func parseNumber(text string) (ref.Val, bool) {
 			return types.Int(n), true
 		}
 	case d.exponent < 0 && len(d.digits) <= 17 && d.magnitude() > -330:
-		// Use the float64 only if the conversion loses no digits. That is guaranteed for up to 15
-		// digits, except for extremely small numbers. In other cases, convert back and compare.
+		// Use the float64 only if it preserves every digit. A float64 preserves up to 15 digits,
+		// unless the number is extremely small. For other numbers, convert the float64 back to a
+		// decimal and compare.
 		if f := types.Double(parseFloat(text)); len(d.digits) <= 15 && d.magnitude() > -300 || toDecimal(f) == d {
 			return f, true
 		}

@@ -24,7 +24,7 @@ const (
 type Program struct {
 	program    cel.Program
 	sourceInfo *ast.SourceInfo
-	// baseCost is the total cost of the expression's AST nodes that are not inside a loop.
+	// baseCost is the total cost of the expression's AST nodes, excluding the nodes inside loops.
 	baseCost int
 }
 
@@ -259,8 +259,8 @@ func (p *meterInserter) instrumentCall(e ast.Expr) (steps int) {
 }
 
 // isAccumulator reports whether e is the hidden variable that accumulates the result of a macro
-// such as map(). CEL appends to that variable in place, so the append takes constant time and needs
-// no meter.
+// such as map(). CEL appends to that variable in place, in constant time, so the append does not
+// need to be charged to the budget.
 func isAccumulator(e ast.Expr) bool {
 	return e.Kind() == ast.IdentKind && e.AsIdent() == exprFactory.AccuIdentName()
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/pattern"
 )
 
-// compiledRegexp is the pattern of one call.
+// compiledRegexp is the compiled regular expression that one function call uses.
 type compiledRegexp struct {
 	*pattern.Pattern
 	// afterOneRune is "(?s:.)(PATTERN)": any character, followed by the pattern as group 1. It is
@@ -148,9 +148,9 @@ func celReplacePattern(c call) ref.Val {
 	return types.String(b.String() + text[copied:])
 }
 
-// expandReplacement appends the replacement text for one match to b. In that text, \0 stands for
-// the whole match, and \1 to \9 stand for its groups. The result is a CEL error value, or nil on
-// success.
+// expandReplacement appends the replacement text for one match to b. It expands \0 to the whole
+// match, and \1 to \9 to the match's groups. It returns nil on success and a CEL error value on
+// failure.
 func (c call) expandReplacement(b *strings.Builder, replacement string, match []int) ref.Val {
 	for replacement != "" {
 		piece, rest, escaped := strings.Cut(replacement, `\`)

@@ -116,9 +116,11 @@ func celParseTime(c call) ref.Val {
 		return err
 	}
 	// Reject a format whose literal text looks like part of a Go time layout, such as "Jan" or "1".
-	// Package time has no way to escape such text. To detect it, format a test time in two ways,
-	// with the whole layout and one directive at a time, and compare the results. The test time
-	// differs from Go's reference time in every field.
+	// Package time cannot escape such text.
+	//
+	// To detect it, format a test time twice: once with the whole layout, and once directive by
+	// directive. The results differ if Go interpreted any literal text. The test time differs from
+	// Go's reference time in every field.
 	probe := time.Date(1987, 11, 28, 9, 48, 37, 123456789, time.UTC)
 	if want, _ := c.expandTimeFormat(c.text(1), func(d byte) string { return probe.Format(goLayouts[d]) }); probe.Format(layout) != want {
 		return types.NewErr("parseTime() cannot use the literal text in the format %q; remove the literal text, such as digits or month names, from both the format and the time string", shortText(c.args[1]))
@@ -172,7 +174,7 @@ func celStartOf(c call) ref.Val {
 		return types.NewErr("startOf(%q): the unit must be hour, day, week, month or year", shortText(c.args[1]))
 	}
 	start := time.Date(year, month, day, 0, 0, 0, 0, zone)
-	if start.Hour() == 23 { // a clock change skipped midnight, so time.Date returned a time on the previous day; use the instant of the change
+	if start.Hour() == 23 { // a clock change skipped midnight and time.Date fell back to the previous day; the day really starts at the clock change
 		_, start = start.ZoneBounds()
 	}
 	return toTimestamp(start)

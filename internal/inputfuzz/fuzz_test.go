@@ -201,8 +201,8 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		"deeply nested comments": "workflow: w\nsteps:\n" + strings.Repeat("- ", 9000) + "a\n" + strings.Repeat("#\n #\n", 90_000) + "b: 1",
 		"long suggestions":       "workflow: w\ndescription: &x " + strings.Repeat("É-", 15_000) + "\nsteps: [{set: 1, needs: [" + repeatItem("x§", ",", 9000) + "]}" + strings.Repeat(", {set: 1, id: *x}", 20) + "]",
 	}
-	// repeated(subschema, keywords) returns a schema that applies the subschema to the same value
-	// 30^6 times, which is enough to exhaust the budget.
+	// The repeated helper builds a schema that is expensive enough to exhaust the budget. The
+	// schema applies the given subschema to the same value 30^6 times.
 	repeated := func(subschema, keywords string) string {
 		defs := `"d0": ` + subschema
 		for i := range 6 {

@@ -19,9 +19,9 @@ const (
 // resourceUsage is the CPU time and memory that one operation used.
 type resourceUsage struct {
 	cpuTime time.Duration
-	// memoryBytes is normally the total number of bytes allocated. That total includes garbage, so
-	// if it exceeds maxMemory, measureUsage also measures the peak growth of the live heap and
-	// stores the smaller value.
+	// memoryBytes is normally the total number of bytes allocated, including garbage. If that total
+	// exceeds maxMemory, measureUsage also measures the peak growth of the live heap. memoryBytes
+	// is then the smaller of the two values.
 	memoryBytes uint64
 }
 

@@ -45,8 +45,8 @@ func TestCheckKeys(t *testing.T) {
 }
 
 // FuzzCheckKeys checks that RejectAmbiguousKeys catches keys such as "USER", which encoding/json
-// would treat as "user". If a JSON text is accepted, the decoded User field must equal the value of
-// the exact key "user".
+// would treat as "user". For any accepted input, encoding/json must fill the User field only from
+// the key that is spelled exactly "user".
 func FuzzCheckKeys(f *testing.F) {
 	for text := range keyCheckCases {
 		f.Add([]byte(text))

@@ -48,9 +48,9 @@ type Queue struct {
 	// drained is closed when the writing goroutine exits. It is nil while that goroutine is not
 	// running.
 	drained chan struct{}
-	// longestTimedOutWait is the longest timeout that has expired in waitUntilDrained. If a later
-	// call has the same or a shorter timeout, it returns immediately. The field is reset to zero
-	// when the queue becomes empty.
+	// longestTimedOutWait is the longest timeout with which waitUntilDrained has timed out. A later
+	// call returns immediately unless its timeout is longer. The field is reset to zero when the
+	// queue becomes empty.
 	longestTimedOutWait time.Duration
 }
 
@@ -133,9 +133,10 @@ func (q *Queue) reportDropped() {
 	}
 }
 
-// waitUntilDrained waits up to timeout for the queue to become empty. After a wait times out, later
-// waits with the same or a shorter timeout return immediately, until the queue has drained. A
-// blocked destination therefore does not delay every caller.
+// waitUntilDrained waits up to timeout for the queue to become empty.
+//
+// It returns immediately if an earlier wait of at least this length has timed out and the queue has
+// not been empty since. This keeps a blocked destination from delaying every caller.
 func (q *Queue) waitUntilDrained(timeout time.Duration) {
 	q.mu.Lock()
 	idle, alreadyTimedOut := q.drained, q.longestTimedOutWait >= timeout

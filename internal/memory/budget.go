@@ -13,15 +13,17 @@ import (
 const (
 	// MinBudgetBytes is the smallest budget that a node can work with, in bytes.
 	MinBudgetBytes = 128 << 20
-	// HeapLimit sets aside part of the budget for memory outside the Go heap. That part covers the
-	// kernel's memory and SQLite's pages and rows (60 MiB with the worst measured input). It also
-	// leaves a margin, because the heap can briefly exceed its limit.
+	// These constants control how much of the budget HeapLimit sets aside for memory outside the Go
+	// heap. That memory includes the kernel's memory, and SQLite's pages and rows (60 MiB with the
+	// worst measured input). It also includes a margin, because the heap can briefly exceed its
+	// limit.
 	//
-	// The amount set aside is the smaller of typicalNonHeapBytes and three eighths of the budget.
-	// However, it is never less than minNonHeapBytes, and never less than one eighth of the budget.
+	// HeapLimit sets aside typicalNonHeapBytes or three eighths of the budget, whichever is
+	// smaller. It then raises the amount to at least minNonHeapBytes and at least one eighth of the
+	// budget.
 	minNonHeapBytes, typicalNonHeapBytes = 48 << 20, 96 << 20
 	// heapCheckInterval is how often WatchHeap samples the heap. While the budget is full,
-	// WatchHeap also forces a garbage collection whenever forceGCAfter passes without a collection.
+	// WatchHeap also forces a garbage collection if none has run within forceGCAfter.
 	heapCheckInterval = 100 * time.Millisecond
 	forceGCAfter      = time.Second
 )

@@ -27,7 +27,7 @@ type Cache[K comparable, V any] interface {
 	Delete(key K)
 	// Prune removes the entries that are no longer useful:
 	//   - Entries whose values the garbage collector has freed.
-	//   - Retained entries for whose key the callback returns true.
+	//   - Retained entries for which obsolete(key) returns true.
 	//
 	// No lock is held while the callback runs.
 	Prune(obsolete func(K) bool)

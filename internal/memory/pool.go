@@ -69,7 +69,7 @@ func (p *Pool) AcquireWait(ctx context.Context, n int64) error {
 		}
 		released := p.bytesReleased
 		p.mu.Unlock()
-		if p.TryAcquire(n) { // retry before waiting, because a Release before the lock above did not close this channel
+		if p.TryAcquire(n) { // retry before waiting, in case a Release freed memory before this goroutine obtained the channel
 			return nil
 		}
 		select {

@@ -48,8 +48,8 @@ type Collected struct {
 
 const unfinishedStates job.StateSet = 1<<job.Scheduled | 1<<job.Pending | 1<<job.Dispatched | 1<<job.Running
 
-// BlocksDuplicatesIn reports whether a job in state s blocks duplicates. The result is meaningful
-// only if Period is zero.
+// BlocksDuplicatesIn reports whether an existing job in state s prevents the creation of a
+// duplicate. Use it only if u.Period is zero.
 func (u *Unique) BlocksDuplicatesIn(s job.State) bool {
 	if u.States == 0 {
 		return unfinishedStates.Has(s)

@@ -13,12 +13,11 @@ type Relations struct {
 	// by this key.
 	DedupKey string `msg:"c,omitempty"`
 	// Dependents lists the jobs that are waiting for this job to finish, oldest first.
-	// DependentsAwaitingRetry lists the dependents that already know that this job failed, and are
-	// waiting for it to be retried.
+	// DependentsAwaitingRetry lists the dependents that were notified of this job's failure, and
+	// are now waiting for it to be retried.
 	//
-	// When the state machine creates a new version of the job's row, it does not copy these slices.
-	// The old and new versions share the backing arrays. This is safe because only the newest
-	// version appends to the arrays.
+	// A new version of the job's row shares the backing arrays of these slices with the old
+	// version. This is safe because only the newest version appends to them.
 	Dependents              []job.ID `msg:"d,omitempty"`
 	DependentsAwaitingRetry []job.ID `msg:"p,omitempty"`
 }

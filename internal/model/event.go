@@ -24,9 +24,9 @@ type Event struct {
 	Type    job.EventType `json:"type"`
 	Subject Subject       `json:"subject"`
 
-	// Job is the ID of the job that the event refers to. If the subject is not a job, Job is the
-	// job that the subject created, if any. The fields from JobType through Agent describe that
-	// job.
+	// Job is the ID of the job that the event is about. If the event's subject is something else,
+	// such as a schedule, Job is the job that the subject created, if any. The fields from JobType
+	// through Agent describe the same job.
 	Job     job.ID `json:"job,omitempty"`
 	JobType string `json:"job_type,omitempty"`
 	Queue   string `json:"queue,omitempty"`

@@ -29,9 +29,10 @@ type Spec struct {
 	// Timeout is the time limit for each attempt. Zero means no limit.
 	Timeout job.Duration `json:"timeout,omitempty" msg:"to,omitempty"`
 	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost.
-	// Zero means the cluster's lease setting, which is 15 seconds by default. The agent's session
-	// also has a lease, and one heartbeat renews all of the agent's jobs. A job's Lease therefore
-	// has no effect if it is shorter than the session's lease.
+	// Zero means the cluster's lease setting, which is 15 seconds by default.
+	//
+	// A Lease that is shorter than the lease of the agent's session has no effect. The agent does
+	// not renew each job separately: one heartbeat renews its session and all of its jobs.
 	Lease job.Duration `json:"lease,omitempty" msg:"le,omitempty"`
 	// ExpiresAt is the deadline for starting the first attempt. Zero means no deadline.
 	ExpiresAt job.Time `json:"expires_at,omitempty,omitzero" msg:"ex,omitempty"`
@@ -57,10 +58,8 @@ type Spec struct {
 	KeyExpressions []string `json:"-" msg:"kx,omitempty"`
 	// Requires is a selector for the agents that may run the job. "" selects all agents.
 	Requires string `json:"requires,omitempty" msg:"rq,omitempty"`
-	// Placement is the strategy for choosing among the eligible agents. "" chooses the least
-	// loaded.
-	//
-	// See ParsePlacement.
+	// Placement is the strategy for choosing among the eligible agents. If it is empty, the least
+	// loaded agent is chosen. See ParsePlacement for the syntax.
 	Placement string `json:"placement,omitempty" msg:"pc,omitempty"`
 	// Unique, Debounce and Collect control whether a submission is merged into an existing job.
 	// DependsOn lists the jobs that must finish first. Each is nil if unused.
@@ -91,9 +90,9 @@ type Job struct {
 	Rev uint64 `json:"revision" msg:"rv"`
 	// CreatedAt is when the submission was recorded, by the leader's clock.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
-	// ReadyAt is the earliest time at which a waiting job may run. Pending jobs with the same
-	// priority are ordered by ReadyAt. While the job waits for other jobs, that time is not known
-	// yet, so ReadyAt is zero.
+	// ReadyAt is the earliest time at which a waiting job may run. It is zero while the job waits
+	// for other jobs, because the time is not known yet. Pending jobs with the same priority are
+	// ordered by ReadyAt.
 	ReadyAt job.Time `json:"ready_at,omitempty,omitzero" msg:"rd,omitempty"`
 	// StartedAt is when the latest attempt was dispatched.
 	StartedAt job.Time `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
@@ -163,8 +162,9 @@ type Job struct {
 	Relations *Relations `json:"-" msg:"ti,omitempty"`
 
 	// QueueChanged is set when a waiting job is moved to another queue, and cleared when the job is
-	// dispatched. It helps the state machine to detect an outdated dispatch. The leader may have
-	// chosen an agent before the move, and that agent might not serve the new queue.
+	// dispatched. The leader may have picked an agent just before the move, and that agent might
+	// not serve the new queue. The state machine uses this flag to detect such an outdated
+	// dispatch.
 	QueueChanged bool `json:"-" msg:"mv,omitempty"`
 
 	// ExcludedFromTypeCounts is set if the per-type counters do not include this job. That happens

@@ -63,7 +63,7 @@ func (j *Job) QueueKey() Key { return KeyOf(j.Namespace, j.Queue) }
 func (j *Job) AgentKey() Key { return KeyOf(j.Namespace, j.Agent) }
 
 // OwningSchedule returns the name of the schedule that submitted the job, or "" if there is none.
-// The job of a workflow step has none, even if a schedule started its run.
+// It returns "" for the job of a workflow step, even if a schedule started the workflow run.
 func (j *Job) OwningSchedule() string {
 	if j.RunStep != nil {
 		return ""

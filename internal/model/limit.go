@@ -25,8 +25,8 @@ type Limit struct {
 	Key         string `json:"key" msg:"k"`
 	Description string `json:"description,omitempty" msg:"d,omitempty"`
 	// Concurrency is the number of units that jobs may use at the same time. A job uses one unit
-	// unless it specifies more. Rate limits the units that starting jobs may use per period. If one
-	// of these fields is unset, the jobs' own setting for that field applies.
+	// unless it specifies more. Rate limits how fast jobs may start, in units per period. If either
+	// field is unset, the value that the jobs specify applies.
 	Concurrency int            `json:"concurrency,omitempty" msg:"c,omitempty"`
 	Rate        *job.RateLimit `json:"rate,omitempty" msg:"r,omitempty"`
 	// Weight is the fair-queue weight of the tenant with this fairness key. Zero means 1.

@@ -43,9 +43,9 @@ type Operation struct {
 	MaxJobID job.ID `json:"max_job_id" msg:"t"`
 	// Position is the job ID up to which the operation has scanned.
 	Position job.ID `json:"position" msg:"p,omitempty"`
-	// JobsToRevisit lists jobs that the operation must check again, even though its scan (Position)
-	// has already passed them. A job is added if the operation selects it, but the job changes
-	// before the action is applied.
+	// JobsToRevisit lists jobs that changed after the operation selected them but before it applied
+	// its action. The scan has already moved past these jobs (see Position), so the operation must
+	// check them again separately.
 	JobsToRevisit []job.ID `json:"-" msg:"ag,omitempty"`
 
 	// Total is the number of jobs that matched when the operation started. TotalIsLowerBound is set

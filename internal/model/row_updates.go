@@ -75,8 +75,8 @@ func SummarizeSteps(s *job.Steps) *job.Steps {
 	return StepsWithoutResults(&job.Steps{Done: s.Done[from:], Wait: s.Wait})
 }
 
-// CopyAgentOperatorSettings copies the server labels, cordon and pending stop from the second
-// argument to the first. Both are versions of the same agent's row.
+// CopyAgentOperatorSettings copies an agent's server labels, cordon and pending stop between two
+// versions of the agent's row. The first argument is the destination, and the second is the source.
 func CopyAgentOperatorSettings(a *Agent, by *Agent) {
 	a.ServerLabels, a.Cordoned, a.PendingStop = by.ServerLabels, by.Cordoned, by.PendingStop
 }
@@ -88,9 +88,8 @@ func AppendAgentHistory(history []job.AgentChange, c job.AgentChange) []job.Agen
 	return append(append(make([]job.AgentChange, 0, len(kept)+1), kept...), c)
 }
 
-// AdvanceWorkflowVersion increments w.Version. If the new version would be lower than the base
-// argument, w.Version jumps to that value instead, and the skipped numbers are recorded in
-// w.VersionGaps.
+// AdvanceWorkflowVersion sets w.Version to max(w.Version+1, base). If this skips any version
+// numbers, it records them in w.VersionGaps.
 func AdvanceWorkflowVersion(w *Workflow, base int) {
 	next := max(w.Version+1, base)
 	if next > w.Version+1 {

@@ -14,8 +14,8 @@ import "github.com/orrery-io/orrery/api/job"
 //msgp:replace ResultFlags with:uint8
 //msgp:replace StopLevel with:uint8
 
-// RunChain is the position of a workflow run in its chain. A chain consists of a root run and every
-// run that the root caused, directly or indirectly. The position never changes.
+// RunChain is the position of a workflow run in its chain. A chain consists of a root run and all
+// the runs that it caused to start, directly or indirectly. The position never changes.
 type RunChain struct {
 	// Root is the ID of the chain's first run. Depth is the distance from this run to the root. For
 	// the root itself, both fields are zero.
@@ -23,17 +23,18 @@ type RunChain struct {
 	Depth int    `msg:"d,omitempty"`
 	// AncestorWorkflows are the distinct workflows of the runs that caused this one.
 	AncestorWorkflows []string `msg:"w,omitempty"`
-	// AfterTriggerError is set if a workflow.trigger_failed event started the chain. When a trigger
-	// fails in such a chain, no new workflow.trigger_failed event is emitted. This prevents an
-	// endless loop in which each failure starts another chain that fails in the same way.
+	// AfterTriggerError is set if a workflow.trigger_failed event started this chain of runs. If
+	// another trigger fails in such a chain, no new event is emitted. Otherwise, each failure could
+	// start a new chain that fails in the same way, in an endless loop.
 	AfterTriggerError bool `msg:"f,omitempty"`
 }
 
 // ChainTotals counts the runs of a chain, excluding its root.
 type ChainTotals struct {
-	// Runs counts the runs that have not been deleted, which MaxChainRuns limits. RecursiveRuns
-	// counts all runs that were ever caused by another run of the same workflow, which
-	// MaxChainRecursion limits.
+	// Runs counts the chain's runs that have not been deleted. Its limit is MaxChainRuns.
+	//
+	// RecursiveRuns counts the runs that were caused by another run of the same workflow, including
+	// deleted runs. Its limit is MaxChainRecursion.
 	Runs          int64 `msg:"n,omitempty"`
 	RecursiveRuns int64 `msg:"r,omitempty"`
 	// OpenRuns counts the chain's unfinished runs. MaxChainOpenRuns limits this count. The root run
@@ -71,12 +72,13 @@ type Run struct {
 	// HasItemRows is set once a transition has stored a RunItem for the run.
 	HasItemRows bool `json:"-" msg:"ir,omitempty"`
 
-	// RetainedWorkflows lists the workflows of finished descendant runs that a rollback of this run
-	// may still have to compensate. See UndeletableWorkflows. The field is set only on a top-level
-	// run, and has no duplicates.
+	// RetainedWorkflows lists, without duplicates, the workflows that a rollback of this run may
+	// still need. They are the workflows of finished descendant runs that the rollback may have to
+	// compensate. The field is set only on a top-level run. See UndeletableWorkflows.
 	RetainedWorkflows []RetainedWorkflow `json:"-" msg:"rw,omitempty"`
 
-	// Chain is set if another run caused this one. ChainTotals is set on the root of a chain.
+	// Chain is set if another run caused this run. ChainTotals is set only on the root of a chain,
+	// which is the run that directly or indirectly caused the others.
 	Chain       *RunChain    `json:"-" msg:"ch,omitempty"`
 	ChainTotals *ChainTotals `json:"-" msg:"cd,omitempty"`
 
@@ -88,22 +90,23 @@ type Run struct {
 	IdempotencyKey string `json:"idempotency_key,omitempty" msg:"ik,omitempty"`
 }
 
-// RetainedWorkflow identifies a workflow that must not be deleted yet, because a rollback may need
-// its definition. A child run of that workflow has finished, and the rollback would have to
-// compensate that child run's steps.
+// RetainedWorkflow identifies a workflow that ran as a child and must not be deleted yet. The child
+// run has finished, but the parent run may still roll back. The rollback would need the child
+// workflow's definition to compensate the child's steps.
 type RetainedWorkflow struct {
 	Name string `msg:"n"`
-	// Run is the ID of the child run. The ID distinguishes the child run's workflow from a workflow
-	// that is created later with the same name.
+	// Run is the ID of the child run. It is used to tell the original workflow from a later
+	// workflow with the same name.
 	Run job.ID `msg:"r"`
 }
 
 // CompensationFailedErrorKind is the error kind of a run in which a compensation failed.
 const CompensationFailedErrorKind = "compensation_failed"
 
-// UndeletableWorkflows returns the workflows that must not be deleted because r may need them for a
-// rollback. That is the case while r is unfinished, or has a failed compensation that a retry would
-// repeat. It returns nil if r is nil.
+// UndeletableWorkflows returns the workflows that must not be deleted, because r may need them for
+// a rollback. A run may need them while it is unfinished. It may also need them after a
+// compensation has failed, because a retry would repeat that compensation. In all other cases, or
+// if r is nil, the result is nil.
 func (r *Run) UndeletableWorkflows() []RetainedWorkflow {
 	if r == nil || r.State.Ended() && (r.Error == nil || r.Error.Kind != CompensationFailedErrorKind) {
 		return nil
@@ -133,16 +136,20 @@ type RunSpec struct {
 	LoopStep string `json:"loop_step,omitempty" msg:"b,omitempty"`
 	// LoopIndex is the position of the iteration in its loop, starting at 0.
 	LoopIndex int64 `json:"-" msg:"x,omitempty"`
-	// EventCursor is used if the run is a loop iteration. It is a position in the event feed. If
-	// the iteration's first step waits for an event, the step considers only events after this
-	// position.
+	// EventCursor is the event feed position at which a loop iteration starts. If the iteration's
+	// first step waits for an event, only events after this position can match. Runs that are not
+	// loop iterations do not use the field.
 	EventCursor *EventCursor `json:"-" msg:"ec,omitempty"`
-	// Input is the validated input with defaults applied. For an iteration of foreach, it is the
-	// item. For an iteration of repeat, it is the previous iteration's output, if the body reads it.
+	// Input is the validated input, with defaults applied. Loop iterations use the field
+	// differently:
+	//   - In a foreach iteration, it holds the item.
+	//   - In a repeat iteration, it holds the previous iteration's output, but only if the loop
+	//     body
+	//     reads that output.
 	Input job.JSON `json:"input,omitempty" msg:"i,omitempty"`
 	// Parent is the step of another run that started this run, or nil.
 	Parent *job.StepRef `json:"parent,omitempty" msg:"p,omitempty"`
-	// Depth is the nesting depth, starting at 1.
+	// Depth is how deeply the run is nested in other runs. A top-level run has depth 1.
 	Depth int `json:"-" msg:"d"`
 	// StepCount is the number of steps in the run's definition. It does not include the steps of
 	// child runs.
@@ -175,8 +182,8 @@ type RunCause struct {
 	Kind string `json:"kind,omitempty" msg:"k,omitempty"`
 	// Name is the name of the schedule or trigger, or the ID of the step that started the run.
 	Name string `json:"name,omitempty" msg:"n,omitempty"`
-	// ID identifies the occurrence: the tick's planned time, or the ID of the event, webhook
-	// delivery or originating run.
+	// ID identifies what started the run. For a schedule, it is the tick's planned time. Otherwise,
+	// it is the ID of the event, webhook delivery or originating run.
 	ID string `json:"id,omitempty" msg:"i,omitempty"`
 }
 
@@ -195,9 +202,11 @@ type RunStatus struct {
 	Output  job.JSON     `json:"output,omitempty" msg:"ou,omitempty"`
 	// OutputOmitted is true if the output was discarded because it is too large.
 	OutputOmitted bool `json:"output_omitted,omitempty" msg:"oo,omitempty"`
-	// Flags and EventCursor are reported to the parent run when the run finishes. For a loop
-	// iteration, EventCursor is the position in the event feed that its steps have reached. For any
-	// other run that waits for events, it is the position at which the run started.
+	// Flags and EventCursor are reported to the parent run when this run finishes.
+	//
+	// EventCursor is a position in the event feed. In a loop iteration, it is the position that the
+	// iteration's steps have reached. In any other run that waits for events, it is the position at
+	// which the run started.
 	Flags       ResultFlags  `json:"-" msg:"f,omitempty"`
 	EventCursor *EventCursor `json:"-" msg:"ec,omitempty"`
 	// Error describes why the run cannot complete. If several steps failed, Error comes from the
@@ -289,15 +298,16 @@ type RunStep struct {
 	Repetitions int `json:"repetitions,omitempty" msg:"rp,omitempty"`
 	// ConsecutiveFailures is the number of times that the step has failed since it last succeeded.
 	ConsecutiveFailures int `json:"consecutive_failures,omitempty" msg:"ts,omitempty"`
-	// Branch is the number of the branch that the step chose or that won a race, starting at 1. Zero
-	// means all branches.
+	// Branch is the 1-based number of the selected branch. This is the branch that the step chose,
+	// or the winner of a race. Zero means all branches.
 	Branch int `json:"branch,omitempty" msg:"br,omitempty"`
-	// Catch is the number of the catch entry that handles the step's failure, starting at 1, and
-	// CaughtError is that failure. Catch is zero if no entry was selected.
+	// Catch identifies the catch entry that handles the step's failure. Entries are numbered from
+	// 1, and zero means that none was selected. CaughtError is the failure that the entry handles.
 	Catch       int           `json:"catch,omitempty" msg:"ca,omitempty"`
 	CaughtError *job.RunError `json:"caught_error,omitempty" msg:"ce,omitempty"`
-	// Outcome is set once a step that has a finally field has finished everything else. It is the
-	// state in which the step ends, unless its finally steps turn a completion into a failure.
+	// Outcome is used only for a step that has "finally" steps. While those run, it holds the state
+	// in which the step's main work ended. The step then ends in this state, except that a failed
+	// "finally" step turns a completion into a failure.
 	Outcome job.RunStepState `json:"outcome,omitempty,omitzero" msg:"oc,omitempty"`
 	// StopSent is the strongest stop request that was sent to the step's jobs or child runs.
 	StopSent StopLevel `json:"-" msg:"ss,omitempty"`
@@ -306,9 +316,8 @@ type RunStep struct {
 	Stopping   job.RunStepState `json:"stopping,omitempty,omitzero" msg:"sp,omitempty"`
 	StartedAt  job.Time         `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
 	FinishedAt job.Time         `json:"finished_at,omitempty,omitzero" msg:"ea,omitempty"`
-	// EndOrder is a sequence number that increases in the order in which the run's steps finish. A
-	// step that contains nested steps or loop items has the same EndOrder as the nested step or
-	// item that finished last.
+	// EndOrder numbers the run's steps in the order in which they finished. A step with nested
+	// steps or loop items takes its number from whichever of them finished last.
 	EndOrder int `json:"-" msg:"o,omitempty"`
 	// Flags describes the result of the step's latest attempt.
 	Flags ResultFlags `json:"-" msg:"f,omitempty"`
@@ -319,20 +328,24 @@ type RunStep struct {
 	// finished. A rollback compensates the step with the highest CompensationOrder first.
 	CompensationCount int64 `json:"-" msg:"cc,omitempty"`
 	CompensationOrder int   `json:"-" msg:"co,omitempty"`
-	// LastExecution is the item number of the RunItem row that stores the step's latest execution.
-	// Such rows exist only for a step that has a compensation and is repeated or retried, because a
-	// rollback may have to compensate several of its executions.
+	// LastExecution identifies the RunItem row that stores the step's latest execution. The value
+	// is the row's item number.
+	//
+	// A step has such rows only if it has a compensation and is repeated or retried. A rollback may
+	// have to compensate several executions of such a step.
 	LastExecution int64 `json:"-" msg:"le,omitempty"`
-	// PacedUntil limits the rate of an unlimited repeat. It is the time at which the repetitions so
-	// far would have finished at the highest sustained rate.
+	// PacedUntil is used to rate limit a repeating step that has no maximum number of repetitions.
+	// Each repetition moves PacedUntil forward by a fixed interval. When PacedUntil gets too far
+	// ahead of the current time, the next repetition is delayed.
 	PacedUntil job.Time `json:"-" msg:"pu,omitempty"`
 	// Until is when the step's timer expires. At that time, the step stops waiting, times out or is
 	// started again. Zero means that no timer is set.
 	Until  job.Time      `json:"until,omitempty,omitzero" msg:"u,omitempty"`
 	Output job.JSON      `json:"output,omitempty" msg:"ou,omitempty"`
 	Error  *job.RunError `json:"error,omitempty" msg:"e,omitempty"`
-	// OutputOmitted is true if the output is too large to include in the run. Expressions can still
-	// read an output of up to 4 MiB. The step's job or child run has the full value.
+	// OutputOmitted is true if the output is too large to store in the run. The full value is in
+	// the step's job or child run. Expressions can still read an omitted output if it is at most 4
+	// MiB.
 	OutputOmitted bool `json:"output_omitted,omitempty" msg:"oo,omitempty"`
 	// Signal is the name of the signal that a wait step waits for.
 	Signal string `json:"signal,omitempty" msg:"sg,omitempty"`
@@ -348,12 +361,12 @@ type RunStep struct {
 	Votes []job.Vote `json:"votes,omitempty" msg:"v,omitempty"`
 	// WaitStartLogIndex is the log index at which the step started waiting for an event.
 	WaitStartLogIndex uint64 `json:"-" msg:"si,omitempty"`
-	// EventCursor is a position in the event feed. A step that waits for an event considers only
-	// events after the cursor that applies to it.
+	// EventCursor is the step's position in the event feed. If the step waits for an event, it
+	// considers only the events after this position.
 	//
-	// It starts as the cursor that this step received. A wait for an event moves it when the wait
-	// ends, and a loop moves it when an iteration ends. It is nil if no step of the run waits for
-	// an event.
+	// The step inherits its initial cursor from the steps before it, or from the run. A wait step
+	// advances the cursor when its wait ends. A loop step advances it when an iteration ends.
+	// EventCursor is nil if no step of the run waits for an event.
 	EventCursor *EventCursor `json:"-" msg:"ec,omitempty"`
 }
 
@@ -409,13 +422,16 @@ type RunItem struct {
 	OutputOmitted bool `json:"output_omitted,omitempty" msg:"oo,omitempty"`
 	// Flags describes the item's result.
 	Flags ResultFlags `json:"-" msg:"f,omitempty"`
-	// Repetition is used if the row stores one execution of a repeated step instead of a loop item.
-	// It is the number of that repetition, counted from 0.
+	// Repetition is the number of the repetition that this row stores, counted from 0. It applies
+	// only to the rows of a repeated step, not to loop items.
 	Repetition int `json:"-" msg:"rp,omitempty"`
-	// The iterations that wait for a signal form a linked list of rows, which starts at row 0.
-	// QueueNext is the number of the next row, or zero. AttemptID identifies the waiting step in the
-	// run Child. Only row 0 has QueueTail, which is the last row, and QueueCursor, which is the row
-	// after which the search for outdated rows continues.
+	// These fields link the rows of the iterations that wait for a signal. The list starts at row
+	// 0.
+	//   - QueueNext is the number of the next row, or zero.
+	//   - AttemptID identifies the waiting step within the iteration's run (see Child).
+	//   - QueueTail is the number of the last row. It is set only in row 0.
+	//   - QueueCursor is set only in row 0. The search for outdated rows resumes after the row with
+	//     this number.
 	QueueNext   int64 `json:"-" msg:"qn,omitempty"`
 	AttemptID   int   `json:"-" msg:"at,omitempty"`
 	QueueTail   int64 `json:"-" msg:"qt,omitempty"`
@@ -429,7 +445,8 @@ type ResultFlags uint8
 
 // Result flags. The numeric values are stored and must not change.
 const (
-	// NeedsCompensation means that a rollback must execute the step's compensate field.
+	// NeedsCompensation means that a rollback must run the compensation that is defined in the
+	// step's "compensate" field.
 	NeedsCompensation ResultFlags = 1 << iota
 	// HasUncompensatedWork means that a rollback must ask the child run to compensate its own steps.
 	HasUncompensatedWork
@@ -487,7 +504,8 @@ const (
 	RunEvent
 	// RunAdmit allows a pending run to start.
 	RunAdmit
-	// RunDrain asks a loop iteration to stop at the level StopDrain. Text is the reason.
+	// RunDrain asks a loop iteration to start no new steps and let its running work finish (see
+	// StopDrain). Text is the reason.
 	RunDrain
 	// RunAwaitSignal notifies a run that one of its loop iterations is waiting for a signal. The
 	// message's Run field identifies the iteration, and its Name field identifies the signal.
@@ -517,16 +535,19 @@ type RunMessage struct {
 	// particular step.
 	Step string `msg:"s,omitempty"`
 	Item int64  `msg:"i,omitempty"`
-	// For RunStepEnded, either Job or Run holds the ID of the job or child run that finished, and
-	// State is its outcome. In other messages, Run is the run that sent the message, if any.
+	// In a RunStepEnded message, Job or Run identifies the job or child run that finished, and
+	// State is its outcome. In other messages, Run identifies the sender if a workflow run sent the
+	// message.
 	Job   job.ID           `msg:"j,omitempty"`
 	Run   job.ID           `msg:"r,omitempty"`
 	State job.RunStepState `msg:"st,omitempty"`
-	// AttemptID identifies the attempt that the message applies to, and is compared with
-	// RunStep.AttemptID. It is set if the step has no job or child run, whose ID would otherwise
-	// identify the attempt.
+	// AttemptID identifies the attempt that the message applies to. It is compared with
+	// RunStep.AttemptID.
+	//
+	// Only steps without a job or child run need this field. For other steps, the ID of the job or
+	// child run identifies the attempt.
 	AttemptID int `msg:"ts,omitempty"`
-	// OutputOmitted, Flags and EventCursor are the values in a finished child run's RunStatus.
+	// OutputOmitted, Flags and EventCursor are copied from the RunStatus of the finished child run.
 	OutputOmitted bool         `msg:"oo,omitempty"`
 	Flags         ResultFlags  `msg:"f,omitempty"`
 	EventCursor   *EventCursor `msg:"ec,omitempty"`

@@ -63,8 +63,9 @@ func (r *Run) Step(id string) *RunStep {
 	return nil
 }
 
-// IsSuperseded reports whether r, a child of the given run, can be deleted before its parent. That
-// is the case for an earlier repetition or attempt of a step, unless a rollback may need it.
+// IsSuperseded reports whether the child run r can be deleted before its parent. This is true if r
+// has finished and the parent's step has moved on to a later repetition or attempt. It is false if
+// a rollback may still need r.
 func (r *Run) IsSuperseded(parent *Run) bool {
 	st := parent.Step(r.Parent.Step)
 	if st == nil || st.Run == r.ID || r.Parent.Item > 0 || !r.State.Ended() || len(r.Inbox) > 0 {
@@ -77,9 +78,9 @@ func (r *Run) IsSuperseded(parent *Run) bool {
 // lookups or fewer, scanning the steps is cheaper.
 const maxLookupsWithoutIndex = 16
 
-// StepFinder returns a lookup function that behaves like Step. n is the approximate number of
-// lookups that the caller will make. The returned function is valid only until steps are added or
-// removed.
+// StepFinder returns a function that looks up a step by ID, as Run.Step does. Pass the approximate
+// number of lookups that you will make. If the number is large, StepFinder builds an index. The
+// returned function is valid only until steps are added or removed.
 func (r *Run) StepFinder(n int) func(id string) *RunStep {
 	if n <= maxLookupsWithoutIndex {
 		return r.Step

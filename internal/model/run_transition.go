@@ -19,8 +19,8 @@ type RunTransition struct {
 	ChangedSteps []RunStep `msg:"s,omitempty"`
 	// ChangedItems are the RunItem rows to store or remove, such as the loop items that have finished.
 	ChangedItems []RunItem `msg:"i,omitempty"`
-	// RunEnded is set if the transition ended the run. Anything that is waiting for the run is then
-	// notified. A run can end more than once, for example if it is retried.
+	// RunEnded is set if the transition ended the run. It causes the run's waiters to be notified.
+	// A run can end more than once, for example if it is retried.
 	RunEnded bool `msg:"e,omitempty"`
 }
 
@@ -35,7 +35,7 @@ func ApplyTransition(r *Run, t *RunTransition) *Run {
 		return next
 	}
 	next.Steps = slices.Grow(slices.Clone(r.Steps), len(t.ChangedSteps))
-	find := next.StepFinder(len(t.ChangedSteps)) // find stays valid below: the appends never reallocate the slice, and no appended ID is looked up again
+	find := next.StepFinder(len(t.ChangedSteps)) // find stays valid in the loop below, because the appends do not reallocate next.Steps and the loop never looks up an appended step
 	for i := range t.ChangedSteps {
 		if old := find(t.ChangedSteps[i].ID); old != nil {
 			*old = t.ChangedSteps[i]
@@ -50,8 +50,8 @@ func ApplyTransition(r *Run, t *RunTransition) *Run {
 // WakeImmediately is the WakeAt value of a run that can advance now. It is a fixed time that is in
 // the past on every clock.
 //
-// The time of the run's last transition would not work for this purpose. After a clock adjustment
-// or a leader change, that time can be in the future, which would delay the run.
+// Using the time of the run's last transition instead could delay the run. After a clock adjustment
+// or a leader change, that time can be in the future.
 const WakeImmediately job.Time = 1
 
 // ItemListRunItemNumber is the item number of a special RunItem, whose Output holds the list that a

@@ -38,8 +38,8 @@ type Template struct {
 }
 
 // IsZero reports whether all of the template's public fields are zero. encoding/json calls it for
-// the omitzero option. Because IsZero ignores internal fields, JSON omits a Template exactly when
-// it would omit the corresponding public type.
+// the omitzero option. It ignores internal fields, so that a Template produces the same JSON as its
+// public counterpart.
 func (t Template) IsZero() bool { return reflect.ValueOf(t.publicValue()).IsZero() }
 
 // ScheduleSpec is the validated definition of a schedule with its defaults filled in.
@@ -81,8 +81,9 @@ type ScheduleSpec struct {
 //
 //apigen:public
 type Schedule struct {
-	// ID comes from the same sequence as job IDs. A deleted schedule may have had the same name as
-	// this schedule. Any jobs from the deleted schedule have IDs lower than this ID.
+	// ID identifies the schedule and comes from the same sequence as job IDs. A job with a lower ID
+	// is therefore older than this schedule. If such a job names this schedule, it belongs to a
+	// deleted schedule that had the same name.
 	ID job.ID `json:"id" msg:"id"`
 	// Namespace is the namespace of the schedule and its jobs. It is "" for the default namespace.
 	Namespace    string `json:"namespace,omitempty" msg:"ns,omitempty"`
@@ -118,8 +119,8 @@ type Schedule struct {
 	TickCursor job.Time `json:"-" msg:"cu"`
 	// Next is the planned time of the next tick, or zero if there is none.
 	Next job.Time `json:"next_at,omitempty,omitzero" msg:"nx,omitempty"`
-	// Queued is the planned time of the tick that is waiting for unfinished jobs, or zero if no
-	// tick is waiting.
+	// Queued is the planned time of a tick that is waiting for the schedule's earlier jobs or runs
+	// to finish. It is zero if no tick is waiting.
 	Queued job.Time `json:"queued,omitempty,omitzero" msg:"qu,omitempty"`
 	// QueuedRun is the run that the queued tick will start. It is nil if the tick submits a job.
 	QueuedRun *RunSpec `json:"-" msg:"qr,omitempty"`
@@ -147,8 +148,7 @@ type Tick struct {
 	Seq int64 `json:"seq" msg:"q"`
 	// Planned is the planned time of the tick, or of the first tick if the entry covers several.
 	Planned job.Time `json:"planned_at" msg:"p"`
-	// Through is the planned time of the last tick if the entry covers several. Otherwise it is
-	// zero.
+	// Through is set if the entry covers several ticks. It is the planned time of the last one.
 	Through job.Time `json:"through,omitempty,omitzero" msg:"t,omitempty"`
 	// Count is the number of ticks. CountIsLowerBound is set if not all of them were counted.
 	Count             int  `json:"count" msg:"c"`

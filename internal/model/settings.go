@@ -176,9 +176,9 @@ func (r *SettingsRow) EffectiveSettings() *Settings {
 		for _, v := range r.Overrides {
 			if setting, ok := FindSetting(v.Name); ok { // ignore settings from newer versions
 				*setting.fieldPointer(s) = v.Value
-				// The allowed range may have changed since the value was stored. Clamp the value to
-				// the range if it is above the maximum, or if it is a disallowed zero or negative
-				// value. A positive value below the minimum still works, so keep it.
+				// The allowed range may have changed since the value was stored. Clamp an invalid
+				// value if it is above the maximum, zero or negative. Keep a positive value that is
+				// below the minimum, because such a value still works.
 				if !setting.allows(v.Value) && (v.Value <= 0 || v.Value > setting.Max) {
 					*setting.fieldPointer(s) = min(max(v.Value, setting.Min), setting.Max)
 				}

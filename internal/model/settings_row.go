@@ -27,9 +27,9 @@ type SettingsRow struct {
 	// is higher than every log index and fencing token that the cluster issued before the restore
 	// or recovery.
 	RestoreIndex uint64 `msg:"b,omitempty"`
-	// RestoredAt is the time of the last restore or recovery. A restore discards the records of
-	// recent attempts, but agents may still be executing those attempts. They may continue until
-	// RestoreHoldDuration has passed since RestoredAt.
+	// RestoredAt is the time of the last restore or recovery. RestoreHoldDuration is how long after
+	// that time agents may still be executing earlier attempts. The cluster has no record of those
+	// attempts, because the restore discarded it.
 	RestoredAt          job.Time     `msg:"ra,omitempty"`
 	RestoreHoldDuration job.Duration `msg:"sf,omitempty"`
 	// FormerClusterIDs identifies the clusters whose data this cluster inherited through a restore
@@ -49,7 +49,7 @@ func (r *SettingsRow) RestoreHoldRemaining(now job.Time) job.Duration {
 const maxFormerClusterIDs = 16
 
 // AddFormerClusterID appends id to FormerClusterIDs and evicts the oldest ID if the list is full.
-// It ignores an empty ID, and does not modify the list that r may share with other rows.
+// It ignores an empty ID. It copies the list first, because other rows may share it.
 func (r *SettingsRow) AddFormerClusterID(id string) {
 	if id != "" {
 		ids := slices.Concat(r.FormerClusterIDs, []string{id})

@@ -95,7 +95,8 @@ func RunStepSize(s *RunStep) int {
 	return n
 }
 
-// BufferedSignalBytes returns the size of the payloads of the signals that no step has waited for yet.
+// BufferedSignalBytes returns the total payload size of a run's buffered signals. A signal is
+// buffered until a step waits for it.
 func BufferedSignalBytes(s *RunStatus) (n int) {
 	for i := range s.Signals {
 		n += len(s.Signals[i].Payload)

@@ -6,8 +6,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// InstantiateTemplate returns the spec of the job that a template creates at the given time. The
-// defaults argument holds the defaults of the job's type and may be nil.
+// InstantiateTemplate returns the spec of the job that template t creates at the given time. Pass
+// the default settings of the job's type, or nil if there are none.
 func InstantiateTemplate(t *Template, now job.Time, defaults *job.Defaults) Spec {
 	s := TemplateSpecWithDefaults(t, defaults)
 	ResolveRelativeTimes(&s, now, t.Delay, t.ExpiresIn)
@@ -51,10 +51,9 @@ func ResolveRelativeTimes(s *Spec, now job.Time, delay, expiresIn job.Duration) 
 // TemplateSpecWithDefaults returns the template's spec with the job type's defaults applied. The
 // defaults argument may be nil.
 //
-// Some of the type's default limits compute their key with an expression. This function does not
-// evaluate expressions. It uses the keys that were computed when the template was saved. If the
-// type gained an expression after that, the template has no key for it, and the result omits that
-// limit.
+// A default limit can compute its key with an expression. This function does not evaluate such
+// expressions, but uses the keys that were computed when the template was saved. If the expression
+// was added to the type later, the template has no saved key, and the result omits that limit.
 func TemplateSpecWithDefaults(t *Template, defaults *job.Defaults) Spec {
 	s := t.Spec
 	if t.OmittedFields&FieldConcurrency != 0 {
@@ -82,9 +81,9 @@ func TemplateSpecWithDefaults(t *Template, defaults *job.Defaults) Spec {
 	return s
 }
 
-// limitsWithSavedKeys returns the given concurrency or rate limits with their keys filled in. If a
-// limit has a key expression, it gets the key that the expression produced when the template t was
-// saved. If t has no key for the expression, the limit is dropped.
+// limitsWithSavedKeys fills in the keys of a list of concurrency or rate limits. The template t
+// holds the keys that were computed when it was saved. Each limit with a key expression gets the
+// saved key for that expression. If there is no saved key, the limit is dropped.
 //
 // The callback returns a limit's key expression and a pointer to its Key field.
 func limitsWithSavedKeys[T any](list []T, key func(*T) (from string, to *string), t *Template) []T {
@@ -104,8 +103,9 @@ func limitsWithSavedKeys[T any](list []T, key func(*T) (from string, to *string)
 	return done
 }
 
-// savedKeyForExpression returns the key that an expression produced when the template was saved. It
-// returns "" if the template does not have that expression.
+// savedKeyForExpression looks up a key expression in the template. It returns the key that was
+// computed from the expression when the template was saved. It returns "" if the template does not
+// contain the expression.
 func savedKeyForExpression(t *Template, text string) string {
 	for i := range t.Concurrency {
 		if t.Concurrency[i].KeyFrom == text {

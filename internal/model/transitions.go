@@ -174,8 +174,8 @@ func WrongStateError(id job.ID, s job.State, a Action) *job.Error {
 		WithHint("check the job's current state with GET /v1/jobs/%d", id)
 }
 
-// bulkActionRules maps each bulk action to the action that it applies to each job. It also lists
-// the job states that the bulk action selects if the filter specifies no states.
+// bulkActionRules has two values for each bulk action. The first is the action to apply to each
+// job. The second lists the job states to select if the filter specifies none.
 var bulkActionRules = [...]struct {
 	action Action
 	states []job.State

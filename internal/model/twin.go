@@ -19,8 +19,8 @@ type Twin struct {
 	// reported.
 	Desired  job.TwinState `json:"desired" msg:"d"`
 	Reported job.TwinState `json:"reported" msg:"r"`
-	// ObservedVersion is the latest version of Desired that the agent had received at the time of
-	// its last report. It is zero if there is no such version.
+	// ObservedVersion is the latest version of Desired that the agent had received when it last
+	// reported. It is zero if the agent had received none.
 	ObservedVersion uint64 `json:"observed_version,omitempty" msg:"s,omitempty"`
 	// Error describes why the agent could not apply the version in ObservedVersion. It is "" if the
 	// agent reported no error.

@@ -111,8 +111,8 @@ func TypeSpecsEqual(s *job.TypeSpec, o *job.TypeSpec) bool {
 	return err1 == nil && err2 == nil && bytes.Equal(x, y)
 }
 
-// ValidateRetention returns the validation errors of the retention policy at a JSON pointer. r may
-// be nil.
+// ValidateRetention returns the validation errors of the retention policy r, which may be nil. The
+// last argument is the policy's JSON pointer, which is the prefix for each error's location.
 func ValidateRetention(r *job.Retention, pointer string) (errs []job.FieldError) {
 	for _, s := range job.States {
 		if d := r.ForState(s); d < 0 || d > job.MaxDuration {

@@ -48,16 +48,16 @@ type Workflow struct {
 	// TriggerErrorAt is when it occurred.
 	TriggerError   string   `json:"trigger_error,omitempty" msg:"f,omitempty"`
 	TriggerErrorAt job.Time `json:"trigger_error_at,omitempty,omitzero" msg:"fa,omitempty"`
-	// CreatedAfterID is the last ID that the cluster issued before the workflow was created. It is
-	// needed because a workflow can be deleted and created again with the same name. The runs of
-	// this workflow have higher IDs, and the runs of an earlier workflow do not.
+	// CreatedAfterID is the last ID that the cluster issued before the workflow was created. A
+	// workflow can be deleted and created again with the same name. Runs with a higher ID belong to
+	// the current workflow. The other runs belong to an earlier workflow with that name.
 	CreatedAfterID job.ID `json:"-" msg:"si,omitempty"`
 	// Runs counts the workflow's runs by state, excluding child runs.
 	Runs job.RunCounts `json:"runs" msg:"r"`
 	// OpenChildRunCount counts the unfinished child runs, which Runs excludes.
 	OpenChildRunCount int64 `json:"-" msg:"oc,omitempty"`
-	// RetainingRunCount counts the runs that may need this workflow for a rollback.
-	// Those runs prevent the workflow from being deleted. See Run.RetainedWorkflows.
+	// RetainingRunCount counts the runs that may need this workflow for a rollback. Those runs
+	// prevent the workflow from being deleted. See Run.UndeletableWorkflows.
 	RetainingRunCount int64 `json:"-" msg:"rr,omitempty"`
 }
 
@@ -87,11 +87,12 @@ func (w *Workflow) VersionBefore(version int) int {
 // Key returns the workflow's storage key.
 func (w *Workflow) Key() Key { return KeyOf(w.Namespace, w.Name) }
 
-// OwnsRun reports whether the run r belongs to this workflow. It returns false if r belongs to an
-// earlier workflow with the same name. It returns true if r has no ID yet.
+// OwnsRun reports whether the run r belongs to this workflow, and not to a deleted workflow that
+// had the same name. A new run that has no ID yet counts as belonging to this workflow.
 func (w *Workflow) OwnsRun(r *Run) bool { return r.ID == 0 || r.ID > w.CreatedAfterID }
 
-// Matches reports whether x refers to this workflow, and not to an earlier one with the same name.
+// Matches reports whether x refers to this workflow. It returns false if x refers to an earlier
+// workflow that had the same name.
 func (w *Workflow) Matches(x RetainedWorkflow) bool {
 	return x.Name == w.Name && x.Run > w.CreatedAfterID
 }

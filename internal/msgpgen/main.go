@@ -56,7 +56,8 @@ func run(ctx context.Context, args []string) error {
 }
 
 var (
-	// omitCheckPattern matches the condition under which an encoder omits a pointer, slice or map.
+	// omitCheckPattern matches the nil check with which a generated encoder decides to omit a
+	// pointer, slice or map field.
 	omitCheckPattern = regexp.MustCompile(`if (\S+) == nil( \{\s+zb\d+Len--)`)
 	// pointerCheckPattern matches a nil check that msgp generates only for pointers. It is used to
 	// distinguish pointer fields from slice and map fields.

@@ -84,7 +84,7 @@ func parseCost(text string) int {
 		switch last, _ := utf8.DecodeRuneInString(rest); {
 		case rest == "":
 		case strings.HasPrefix(rest, `\x{`):
-			cost += 130_000 // assume the widest range; 130,000 is roughly the highest code point that has a case mapping
+			cost += 130_000 // assume that the character range is as wide as possible; code points above about 130,000 have no case mapping
 		default:
 			cost += min(max(int(last), 512), 130_000)
 		}

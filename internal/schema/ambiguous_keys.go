@@ -60,9 +60,9 @@ func (n propertyNames) findCaseVariant(v any) (detail string) {
 		return ""
 	}
 	for key := range object {
-		// Skip keys that match a property name exactly. To save the cost of case folding, also skip
-		// keys that are too long to match any name. Folding can shrink a key to a third of its
-		// bytes at most, which explains the factor of 3.
+		// Skip keys that match a property name exactly. Also skip keys that are too long to match
+		// any name, to save the cost of case folding. Folding never shrinks a key to less than a
+		// third of its bytes, hence the factor of 3.
 		if n.exactNames[key] || len(key) > 3*n.longestNameBytes {
 			continue
 		}

@@ -74,9 +74,10 @@ func compileCost(doc any) (int, *FieldError) {
 	return steps, nil
 }
 
-// measure adds the cost of the JSON value v and its descendants to the totals. The key argument is
-// the name of the field that holds v. The pointer argument is the length of v's location in bytes.
-// A location consists of a base URL and a JSON pointer.
+// measure adds the cost of the JSON value v and its descendants to the totals.
+//
+// The "key" argument is the name of the field that contains v. The "pointer" argument is the length
+// in bytes of v's location, which consists of a base URL and a JSON pointer.
 func (c *complexity) measure(v any, key string, depth, pointer int) {
 	if c.deepestNesting = max(c.deepestNesting, depth); depth > maxDepth {
 		return
@@ -109,8 +110,8 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		c.subschemaCount++
 		c.compileCost += subschemaCost
 		c.metaschemaCost += 100
-		// An "$id" or "id" keyword sets the base URL, so add the ID's length to the length of the
-		// location. A long base URL is expensive, because the compiler copies it to resolve each
+		// Count the length of an "$id" or "id" value toward the length of this location. These
+		// keywords set the base URL, and the compiler copies that URL each time it resolves a
 		// nested ID or reference.
 		for _, keyword := range []string{"$id", "id"} {
 			if id, ok := v[keyword].(string); ok {
@@ -120,7 +121,7 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		for name, x := range v {
 			c.measure(x, name, depth+1, pointer+1+len(name))
 			if !isSchema(x) && slices.Contains(subschemaObjectKeywords, key) {
-				c.compileCost += subschemaCost // x should be a subschema but is not; the library reports that once per metaschema vocabulary, which costs extra
+				c.compileCost += subschemaCost // x is an invalid subschema; charge extra, because the library reports this error once per metaschema vocabulary
 			}
 		}
 	case []any:

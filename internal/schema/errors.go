@@ -110,7 +110,7 @@ func describeBound(e jsonschema.ErrorKind) string {
 		return fmt.Sprintf("has %d fields; it must have at least %d", k.Got, k.Want)
 	case *kind.MaxProperties:
 		return fmt.Sprintf("has %d fields; it must have at most %d", k.Got, k.Want)
-	case *kind.Enum: // this kind comes only from checking a schema against the metaschema; user schemas report enumError instead
+	case *kind.Enum: // occurs only when a schema is validated against the metaschema; validating data against a user's schema produces enumError instead
 		return describeEnum(k.Want)
 	case *kind.Const:
 		return describeEnum([]any{k.Want})

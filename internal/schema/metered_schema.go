@@ -48,8 +48,8 @@ type meteredSchema struct {
 	union             *taggedUnion
 	allowedTypes      []string
 	format            *jsonschema.Format
-	// requiredNamesCost is the cost of checking that an object has its required properties. It
-	// covers the names in the "required" and dependency keywords of remainingKeywords.
+	// requiredNamesCost is the cost of checking that an object has its required properties. These
+	// are the properties named by "required" or by a dependency keyword in remainingKeywords.
 	requiredNamesCost int
 	bounds            []numberBound
 	uniqueItems       bool
@@ -73,7 +73,7 @@ func (s *Schema) meterSubschemas() *FieldError {
 		if x.DynamicRef != nil || x.RecursiveRef != nil {
 			return &FieldError{"", "uses $dynamicRef or $recursiveRef, which is not supported; use $ref"}
 		}
-		if !strings.HasPrefix(x.Location, defaultSchemaURL+"#") { // reject a reference to a metaschema: metaschemas are shared, and this function would overwrite their subschemas
+		if !strings.HasPrefix(x.Location, defaultSchemaURL+"#") { // reject a reference to a metaschema, because metaschemas are shared and this function would modify them
 			return &FieldError{"", "refers to " + textutil.Truncate(x.Location, maxQuotedBytes) + "; only references within the schema, such as #/$defs/name, are allowed"}
 		}
 		s.usesUnevaluatedKeywords = s.usesUnevaluatedKeywords || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
@@ -157,8 +157,8 @@ func propertyLookupCost(names []string) (steps int) {
 	return steps
 }
 
-// childSchemas returns the subschemas that the fields of a schema point to, without descending into
-// them.
+// childSchemas returns the direct subschemas of a schema. It finds them by examining the schema's
+// fields with reflection.
 func childSchemas(v reflect.Value) (list []*jsonschema.Schema) {
 	if v.Type() == reflect.TypeFor[*jsonschema.Schema]() {
 		if x, _ := reflect.TypeAssert[*jsonschema.Schema](v); x != nil {
@@ -200,13 +200,13 @@ func (s *Schema) spendOrAbort(steps int) {
 func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	s := m.rootSchema
 	s.spendOrAbort(1 + s.activeSubschemas/16)
-	switch v := v.(type) { // the library copies every string and walks every object, so charge for that
+	switch v := v.(type) { // charge for the library's work: it copies every string and walks every object
 	case string:
 		s.spendOrAbort(len(v) / 32)
 	case map[string]any:
 		s.spendOrAbort(len(v) / 4)
 	}
-	if s.usesUnevaluatedKeywords { // charge for the two sets of properties or items that the library builds
+	if s.usesUnevaluatedKeywords { // for the "unevaluated" keywords, the library builds two sets of the value's properties or items; charge for them
 		s.spendOrAbort(8 * elementCount(v))
 		object, _ := v.(map[string]any)
 		for key := range object {
@@ -233,9 +233,9 @@ func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	}
 	cost, before := m.remainingKeywordsCost(v), s.heldErrorWeight
 	s.spendOrAbort(cost)
-	// If a key differs from a property name only in case, save the problem in s, and let
-	// Schema.check report it after validation. Do not report it as a validation error here, because
-	// an enclosing "not" or "if" keyword could turn that error into a success.
+	// Look for a key that matches a property name except for letter case. Save any such problem in
+	// s, so that Schema.check reports it after validation. Do not report it as a validation error
+	// here, because an enclosing "not" or "if" keyword could turn that error into a success.
 	s.caseVariantDetail = max(s.caseVariantDetail, m.propertyNames.findCaseVariant(v))
 	err := ctx.Validate(cmp.Or(m.union.schemaFor(v), m.remainingKeywords), v, nil)
 	s.activeSubschemas--
@@ -388,7 +388,7 @@ func (m *meteredSchema) remainingKeywordsCost(v any) int {
 		size := 0
 		for key := range v {
 			size += len(key) + 1
-			if len(m.propertyNames.exactNames) > 0 && !m.propertyNames.exactNames[key] { // findCaseVariant has to fold the case of this key, so charge for that
+			if len(m.propertyNames.exactNames) > 0 && !m.propertyNames.exactNames[key] { // an undeclared key costs extra, because findCaseVariant must case-fold it
 				steps += 4 + min(len(key), 3*m.propertyNames.longestNameBytes)/3
 			}
 		}

@@ -189,9 +189,11 @@ func budgetExceededErrors() []FieldError {
 	return []FieldError{{"", "takes too long to validate against the schema; use a smaller value or a simpler schema"}}
 }
 
-// maxNumberLength limits the length of a number in bytes, and maxExponentDigits limits the digits
-// of its exponent. The limits are needed because the validator uses exact arithmetic. A short
-// number such as 1e999999 would cost as much as if all of its digits were written out.
+// maxNumberLength is the maximum length of a number, in bytes. maxExponentDigits is the maximum
+// number of digits in its exponent.
+//
+// The limits are needed because the validator uses exact arithmetic. A short number such as
+// 1e999999 would cost as much as if all of its digits were written out.
 const (
 	maxNumberLength   = 400
 	maxExponentDigits = 3
@@ -213,8 +215,8 @@ func decodeJSONWithNumberLimits(text []byte) (any, []FieldError) {
 }
 
 // findHugeNumber reports whether v contains a number that exceeds maxNumberLength or
-// maxExponentDigits. If so, it also returns a JSON pointer that names the innermost object field
-// around that number. The pointer omits the outer fields and array indexes.
+// maxExponentDigits. If so, it also returns a partial JSON pointer that names only the innermost
+// field. For example, a huge number at /a/b/0 is reported as /b.
 func findHugeNumber(v any, at string) (string, bool) {
 	switch v := v.(type) {
 	case json.Number:

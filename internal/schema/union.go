@@ -9,8 +9,9 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// maxUnionTagBytes is the maximum length of a tag's property name and of its value. With this
-// limit, looking up a tag takes constant time.
+// maxUnionTagBytes limits the length of the property that selects the alternative in a taggedUnion.
+// The limit applies to the property's name and to its value, so that the lookup takes constant
+// time.
 const maxUnionTagBytes = 256
 
 // taggedUnion is a oneOf or anyOf in which one property, called the tag, determines which
@@ -22,13 +23,13 @@ const maxUnionTagBytes = 256
 // Its cost therefore does not grow with the number of alternatives.
 type taggedUnion struct {
 	tagProperty string
-	// schemaByTag maps each tag value to a copy of the schema that contains the oneOf or anyOf. In
-	// each copy, the list of alternatives is reduced to the one with that tag value.
+	// schemaByTag maps each tag value to a copy of the union's schema. The copy's oneOf or anyOf
+	// list contains only the alternative for that tag value.
 	schemaByTag map[any]*jsonschema.Schema
 }
 
-// taggedUnionOf returns the tagged union in x, or nil if there is none. Call it before
-// meterSubschemas overwrites the subschemas of x.
+// taggedUnionOf returns the tagged union that x defines with oneOf or anyOf, or nil if x defines
+// none. It must be called before meterSubschemas, which overwrites the subschemas of x.
 func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 	alternatives := x.OneOf
 	if len(alternatives) == 0 {

@@ -61,7 +61,7 @@ func TestMatches(t *testing.T) {
 		{"k8s.io/zone=eu-*", true},
 		{"id=web-1", true},
 		{"name=Web One", true},
-		{"group=web", true}, // "group" refers to Agent.Group, although the agent also has a label with that name
+		{"group=web", true}, // the agent also has a label named "group", but Agent.Group takes precedence
 		{"labels.group=own", true},
 		{"node=n1,version=v1.10.2", true},
 		{"version>=1.9", true},

@@ -21,8 +21,9 @@ type term struct {
 	// in env=dev|prod.
 	operands []globValue
 	// numericOperand is the operand parsed as a number, for comparisons with a gauge.
-	// hasNumericOperand is false if the operand is not a number, as in load=high. No gauge equals
-	// such an operand, so != matches and the other comparisons do not.
+	//
+	// hasNumericOperand is false if the operand is not a number, as in load=high. In that case, !=
+	// is the only comparison that can match a gauge.
 	numericOperand    float64
 	hasNumericOperand bool
 }

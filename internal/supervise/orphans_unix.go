@@ -79,18 +79,19 @@ func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
 // It skips orphans that started before the given time. It returns the names of the signaled
 // processes, which may not have exited yet.
 //
-// allExited is true if no orphans were found. In that case no descendants remain either, even if an
-// orphan exits during the scan. Only this process can reap an orphan, so the scan would still find
-// that orphan as a zombie.
+// allExited is true if the scan found no orphans, which proves that none of their descendants
+// remain. The scan cannot miss an orphan that exits in the meantime, because that orphan stays a
+// zombie until this process reaps it.
 func killOrphans(since Time) (survivors []string, allExited bool) {
 	supervisorPIDs.Lock()
 	defer supervisorPIDs.Unlock()
 	all, session := listProcesses(), ownSession()
 	var first []processInfo
 	for _, i := range all[unix.Getpid()] {
-		// Use the session ID to distinguish adopted orphans from children that this process started
-		// itself. Those children are in this process's session, unless they call setsid. A
-		// supervisor's descendants are always in a different session.
+		// A child of this process is either an adopted orphan or a process that this process
+		// started itself. The session ID tells them apart. An orphan descends from a supervisor, so
+		// it is in a different session. A child that this process started shares its session,
+		// unless the child calls setsid.
 		if i.sessionID != session && i.startedAt >= since && !supervisorPIDs.pids[i.pid] {
 			first = append(first, i)
 		}

@@ -45,8 +45,8 @@ type supervisorConn struct {
 	// receivedFrames delivers the supervisor's frames, and is closed when the connection ends. A
 	// small buffer is enough, because a supervisor never sends more than two unsolicited frames.
 	receivedFrames chan frame
-	// startedAt is a lower bound on the supervisor's start time. exited is closed when the
-	// supervisor has been reaped.
+	// startedAt is a time at or before the start of the supervisor process. The "exited" channel is
+	// closed when that process has been reaped.
 	startedAt Time
 	exited    chan struct{}
 	// idleTimer stops the supervisor after idleTimeout.
@@ -152,7 +152,7 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	c.supervisorCmd.Stderr = os.Stderr
 	c.supervisorCmd.ExtraFiles = []*os.File{childEnd} // the supervisor receives this socket as descriptor socketFD
 	if claim != nil {
-		c.supervisorCmd.ExtraFiles = append(c.supervisorCmd.ExtraFiles, claim) // the supervisor inherits the socket from Claim, which keeps the lock held while the supervisor runs
+		c.supervisorCmd.ExtraFiles = append(c.supervisorCmd.ExtraFiles, claim) // pass on the lock socket (see Claim), so that the lock stays held while the supervisor runs
 	}
 	c.supervisorCmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := c.launch(); err != nil {

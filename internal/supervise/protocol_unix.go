@@ -25,7 +25,7 @@ const (
 	// Sent by the supervisor.
 	eventStarted           = 'p'
 	eventStartFailed       = 'e' // body: an errno
-	eventMainProcessExited = 'x' // body: an Exit; sent if other processes are still running
+	eventMainProcessExited = 'x' // body: an Exit; sent if the main process exits while other processes are still running
 	eventAllExited         = 'g' // body: an Exit
 )
 

@@ -107,8 +107,9 @@ func rlimitHelperMain() {
 	os.Exit(126)
 }
 
-// setRlimitsAndExec applies the limits and execs the command. After the program name, args holds
-// the supervisor's PID, the encoded limits, the command's path and its argv.
+// setRlimitsAndExec applies the resource limits and execs the command. The args slice holds, in
+// order: the program name, the supervisor's PID, the encoded limits, the command's path and the
+// command's argv.
 func setRlimitsAndExec(args []string) error {
 	if len(args) < 5 {
 		return errMalformedFrame

@@ -21,8 +21,8 @@ const noDeadline = Time(1<<63 - 1)
 
 // Command describes a command to run.
 type Command struct {
-	// Path is the executable, relative to Dir unless it is absolute. Argv starts with the program
-	// name.
+	// Path is the path of the executable. A relative path is resolved against Dir. Argv is the
+	// argument list, starting with the program name.
 	Path string
 	Argv []string
 	// Env is the complete environment. Nothing is inherited.

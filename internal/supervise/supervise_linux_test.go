@@ -89,9 +89,9 @@ func TestRun(t *testing.T) {
 	}{
 		{name: "an exit code", script: "exit 7", want: Exit{Code: 7}},
 		{name: "a signal", script: "kill -15 $$", want: Exit{Code: 128 + 15, Signal: 15}},
-		// The test must not send SIGTERM until the inner shell is running, so the inner shell
-		// prints a line first. Between fork and exec, the child still has the outer shell's trap,
-		// and the signal would be lost.
+		// The inner shell prints a line, and the test waits for that line before it sends SIGTERM.
+		// An earlier signal could be lost, because the child process keeps the outer shell's trap
+		// between fork and exec.
 		//
 		// The trap calls wait so that the inner shell exits before the script does. Otherwise Run
 		// would treat the inner shell as a leftover process and wait for OutputDrained.

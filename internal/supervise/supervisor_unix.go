@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// killTimeout is how long the supervisor tries to kill processes before it reports them as
-	// unkillable. If the agent has exited, the supervisor uses orphanKillTimeout instead.
+	// killTimeout is how long the supervisor keeps trying to kill processes before it gives up and
+	// reports them as unkillable. The longer orphanKillTimeout applies if the agent has exited.
 	killTimeout       = 5 * time.Second
 	orphanKillTimeout = time.Minute
 	// pollInterval is the polling interval on systems without pidfd or timerfd.
@@ -53,9 +53,9 @@ type supervisedCommand struct {
 	// mainProcessExited is set once the command's own process has been reaped. exitReported is set
 	// once that exit has been reported to the agent.
 	mainProcessExited, exitReported bool
-	// exitedBeforeKill is set if the command's own process had already exited when the supervisor
-	// started killing. killedLeftoverChildren is set if the supervisor then found remaining
-	// processes and killed them.
+	// exitedBeforeKill is set if the command's main process had already exited when the supervisor
+	// began to kill the command's processes. killedLeftoverChildren is set if, in that case, the
+	// supervisor found child processes that were still running and killed them.
 	exitedBeforeKill, killedLeftoverChildren bool
 	exitStatus                               Exit
 }

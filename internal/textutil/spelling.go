@@ -12,7 +12,7 @@ func ClosestMatch(word string, known []string) string {
 	word = normalizeSpelling(word)
 	best, bestDistance := "", 1+max(1, len(word)/3)
 	for _, k := range known {
-		p := normalizeSpelling(k[:min(len(k), 2*longest)]) // truncate k, because the known words may also be user input
+		p := normalizeSpelling(k[:min(len(k), 2*longest)]) // limit the work, because the known words may be user input too
 		d := max(len(word)-len(p), len(p)-len(word))       // the edit distance is at least the difference in length
 		if d < bestDistance {
 			d = editDistance(word, p)

@@ -16,8 +16,8 @@ type Client struct {
 // Connect connects this process to its updater. It returns nil if the process was not started by an
 // updater.
 //
-// The two callbacks run on a background goroutine. The first is called when the updater asks this
-// process to exit. The second is called when the updater itself has exited.
+// The stop callback is called when the updater asks this process to exit. onUpdaterExit is called
+// when the updater itself has exited. Both run on a background goroutine.
 //
 // Children of this process do not inherit the updater's environment variable or pipes.
 func Connect(stop, onUpdaterExit func()) *Client {

@@ -129,8 +129,8 @@ func (c *child) requestStop() { _, _ = io.WriteString(c.stopPipe, "stop\n") }
 //   - If the previous child was a new version that never became ready, it rolls back the update.
 //   - Otherwise, if the previous child requested an update, it installs the new version.
 //
-// If the stopping argument is true, it only performs the rollback, if one is needed, and sets
-// u.child to nil.
+// If the updater is stopping, it still performs a rollback if needed. But it installs no update and
+// starts no child, and it sets u.child to nil.
 func (u *updater) restartUpdateOrRollBack(stopping bool) (err error) {
 	if u.readyTimeoutCh != nil {
 		u.readyTimeoutCh = nil

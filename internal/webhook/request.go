@@ -30,9 +30,9 @@ func FormPayload(body []byte) ([]byte, error) {
 // IsGitHubPing reports whether a request is the test event that GitHub sends when a webhook is
 // created. See https://docs.github.com/webhooks/webhook-events-and-payloads#ping.
 //
-// It checks both the X-GitHub-Event header and the JSON body. Checking only the header would be
-// unsafe, because the header is not signed. An attacker could replay a captured ping with a
-// different event name.
+// A request is a ping if either the X-GitHub-Event header or the JSON body identifies it as one.
+// The body check is needed because the header is not signed. Without that check, an attacker could
+// replay a captured ping with a different event name.
 func IsGitHubPing(h http.Header, body []byte) bool {
 	if h.Get("X-GitHub-Event") == "ping" {
 		return true

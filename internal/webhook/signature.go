@@ -94,7 +94,7 @@ func verifyGitHub(secret []byte, h http.Header, body []byte) (Delivery, error) {
 	if signature, err := hex.DecodeString(text); err != nil || !hmac.Equal(signature, sign(secret, "", body)) {
 		return Delivery{}, errMismatch("X-Hub-Signature-256")
 	}
-	return newDelivery(h.Get("X-GitHub-Delivery"), body), nil // derive the dedup key from the body, because the delivery ID is not signed
+	return newDelivery(h.Get("X-GitHub-Delivery"), body), nil // derive the dedup key from the body, because GitHub's signature does not cover the delivery ID
 }
 
 // verifyStripe checks a header of the form t=TIME,v1=HEX,v1=HEX. There are several v1 values while
@@ -172,8 +172,8 @@ func checkTimestamp(description, text string, now time.Time) error {
 	return nil
 }
 
-// anyEqual reports whether one of the encoded signatures equals want. Each comparison takes
-// constant time.
+// anyEqual decodes each signature and reports whether any of them equals the expected signature.
+// Each comparison takes constant time.
 func anyEqual(signatures []string, decode func(string) ([]byte, error), want []byte) bool {
 	for _, text := range signatures {
 		if signature, err := decode(text); err == nil && hmac.Equal(signature, want) {

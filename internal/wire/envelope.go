@@ -19,12 +19,12 @@ type Envelope struct {
 	//   - With CloseSessionError, true means that the node no longer has a record of the session's
 	//     dispatches.
 	Reannounced bool `msg:"g,omitempty"`
-	// UnackedDispatches lists the dispatches that the node has sent to the agent and that the agent
-	// has not acknowledged. It is set only together with OpenSessionHello or CloseSessionError.
-	// With OpenSessionHello, it also lists the dispatches that are still queued on the node.
+	// UnackedDispatches lists the dispatches that the node has sent and the agent has not yet
+	// acknowledged. It is set only together with OpenSessionHello or CloseSessionError. With
+	// OpenSessionHello, it also lists the dispatches that are still queued on the node.
 	//
-	// If the leader is waiting for the acknowledgment of a dispatch that is missing from this list,
-	// the leader can assume that the dispatch will never reach the agent.
+	// The leader compares this list with its own unacknowledged dispatches. It can assume that a
+	// dispatch missing from the list will never reach the agent.
 	UnackedDispatches []HeldAttempt `msg:"t,omitempty"`
 	// CloseSessionError ends the session. From a node, it means that the connection has closed.
 	// From the leader, it instructs the node to send this error to the agent and close the

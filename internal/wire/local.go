@@ -59,9 +59,9 @@ type Ticks struct {
 // Tick reports the outcome of one tick of a schedule, or of several consecutive ticks. See
 // job.Tick.
 type Tick struct {
-	// PreviousPlannedMillis is the planned time of the tick that precedes this entry. If the
-	// previous entry covers several ticks, this is the time of the last of them. The receiver uses
-	// this field to detect gaps in the reported ticks.
+	// PreviousPlannedMillis is the planned time of the tick immediately before the ones that this
+	// Tick reports. The receiver uses it to detect gaps in the reported ticks. If the preceding
+	// Tick reported several ticks, this is the time of the last of them.
 	PreviousPlannedMillis int64  `json:"after_ms" msg:"after_ms"`
 	PlannedMillis         int64  `json:"planned_ms" msg:"planned_ms"`
 	LastPlannedMillis     int64  `json:"through_ms,omitempty" msg:"through_ms,omitempty"`

@@ -400,11 +400,11 @@ type AgentMessage struct {
 }
 
 // Credit is a flow control message that allows the sender of a stream to send more chunks. The
-// receiver of the stream normally sends Credit after it has read some chunks, and sets Bytes to the
-// amount that it has read.
+// receiver normally sends a Credit message after it has read some chunks. Bytes is the number of
+// bytes that it has read.
 //
-// The sender may send a chunk as long as it has any credit left, even if the chunk is larger than
-// the remaining credit.
+// The sender may send a chunk whenever its credit is above zero, even if the chunk is larger than
+// the credit.
 type Credit struct {
 	// CallID is set if the credit is for a call. Job and Fence are set if the credit is for the
 	// output of an attempt.
@@ -537,9 +537,9 @@ type Bye struct {
 // Twin carries the desired state from a node, or the reported state from the agent. The agent has
 // one report in flight at a time, and resends it until it receives a TwinAck.
 type Twin struct {
-	// DesiredVersion is a version of the desired state, or zero if there is no desired state. In a
-	// message from a node, it is the version of the Desired field. In a report from the agent, it
-	// is the version that the agent had when it created the report.
+	// DesiredVersion is a version number of the desired state, or zero if there is no desired
+	// state. A node sends the version of the Desired field. An agent sends the version that it had
+	// when it created the report.
 	DesiredVersion uint64 `json:"version,omitempty" msg:"version,omitempty"`
 	// Desired is the complete desired state. Difference is the part of it that differs from the
 	// reported state.

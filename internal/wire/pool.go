@@ -16,8 +16,8 @@ const listSizeClassCount = 7
 
 var listPools [listSizeClassCount]sync.Pool // each pool holds *[]Message values whose elements are all zero
 
-// listSizeClass returns the smallest size class that holds n messages, and its capacity. n must be
-// positive.
+// listSizeClass returns the index and capacity of the smallest size class that has room for n
+// messages. n must be positive.
 func listSizeClass(n int) (size, capacity int) {
 	size = (bits.Len(uint(n-1)) + 1) / 2 //nolint:gosec // positive
 	return size, 1 << (2 * size)

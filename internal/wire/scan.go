@@ -155,14 +155,18 @@ func (s *jsonFrameSplitter) nextMessage() ([]byte, error) {
 	return raw, nil
 }
 
-// objectLength returns the length of the object at the start of s.remaining, and enforces the value
-// and depth limits. Messages that carry user JSON, such as results and dispatches, are exempt from
-// those limits. The exemption is safe because encoding/json copies user JSON without decoding it.
+// objectLength returns the length of the JSON object at the start of s.remaining. It enforces the
+// limits on nesting depth and on the number of values.
+//
+// Messages that carry user JSON, such as results and dispatches, are exempt from the limits. This
+// is safe because encoding/json copies user JSON without decoding it.
 func (s *jsonFrameSplitter) objectLength() (int, error) {
 	free := carriesUserJSON(s.remaining)
-	// In messages for local schedules, only the fields that hold user JSON ("result" and "payload")
-	// are exempt from the limits. The other values in those messages still count. While the scan is
-	// inside an exempt field, the variable "own" is the depth of that field. Elsewhere it is 0.
+	// Messages for local schedules mix user JSON with protocol fields. Only the user JSON, in the
+	// "result" and "payload" fields, is exempt from the limits.
+	//
+	// While the scan is inside one of those two fields, the variable "own" holds the field's
+	// nesting depth. Elsewhere it is 0.
 	mixed, own := hasAnyPrefix(s.remaining, `{"ticks":`, `{"schedules":`), 0
 	depth := 1 // the frame's array is level 1
 	for i := 0; i < len(s.remaining); i++ {
@@ -181,7 +185,7 @@ func (s *jsonFrameSplitter) objectLength() (int, error) {
 			depth++
 			count = 1
 		case ',':
-			free = free && depth > 2 // a second top-level field ends the message's exemption from the limits
+			free = free && depth > 2 // a message with more than one top-level field is not exempt from the limits
 			count = 1
 		case ':':
 			count = 1

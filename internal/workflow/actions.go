@@ -30,8 +30,8 @@ func (v *runView) engineActions() (actions []Action) {
 		// the rows that they refer to.
 		v.transitionBudget = budget.WithLimit(2 * maxActionCost)
 	}
-	// Drop the view's caches and budget on return. An Event action keeps a pointer to the view for
-	// as long as its step waits, and would otherwise keep them in memory.
+	// On return, release the view's caches and budget. An Event action points to the view for as
+	// long as its step waits, so the caches and budget would otherwise stay in memory.
 	defer func() {
 		*v = runView{def: v.def, run: v.run, env: v.env, status: v.status, stepStates: v.stepStates, pending: v.pending}
 	}()
@@ -112,9 +112,9 @@ func (d *Definition) Graph() []api.WorkflowStep {
 	return nodes
 }
 
-// title returns the display name of a step. If the step has no display name, title returns the name
-// of what the step runs or waits for: a job type, workflow, event types, signal or call type. It
-// returns "" if there is no such name.
+// title returns the display name of a step. If the step has none, title falls back to the step's
+// job type, workflow, event types, signal or call type. It returns "" if the step has none of these
+// either.
 func (s *step) title() string {
 	if s.displayName != "" {
 		return s.displayName

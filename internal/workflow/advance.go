@@ -28,9 +28,9 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	ev := newEvaluator(d, r, w, w.Now(), starts)
 	defer ev.largeWork.close()
 	ev.status.StateVersion = StateVersion
-	// A paused run is stored with the state RunPaused, and its phase is saved in ResumeState.
-	// Restore the phase while computing the transition. The evaluator detects a pause by checking
-	// PausedAt.
+	// A paused run is stored with the state RunPaused, and ResumeState holds the state that it had
+	// before the pause. Compute the transition with that earlier state. The evaluator still knows
+	// that the run is paused, because PausedAt is set.
 	if ev.status.State == job.RunPaused {
 		ev.status.State, ev.status.ResumeState = cmp.Or(ev.status.ResumeState, job.RunRunning), 0
 	}
@@ -53,10 +53,11 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	return ev.finishTransition()
 }
 
-// consumeInbox records the messages in the run's inbox. Handling a message never starts a step.
+// consumeInbox handles the messages in the run's inbox. Handling a message never starts a step.
 func (ev *evaluator) consumeInbox() {
-	// Always consume the whole inbox of a pending or finished run. Its last message may be the one
-	// that starts or reopens the run.
+	// An expensive transition may stop early and leave messages for the next transition. That is
+	// not allowed for a pending or finished run, because the last message in the inbox may be the
+	// one that starts or reopens the run.
 	mayYield := ev.run.State != job.RunPending && !ev.run.State.Ended()
 	settled := false
 	for i := range ev.run.Inbox {
@@ -64,10 +65,10 @@ func (ev *evaluator) consumeInbox() {
 			ev.transition.ConsumedMessageCount, ev.needsNextTransition = i, true
 			return
 		}
-		// Before handling the first cancelled result, fire the timers and work out which steps must
-		// stop. A previous leader may have cancelled a step's jobs, for example after a timeout,
-		// but failed to commit the transition that records the reason. Without that reason, the
-		// jobs would appear to have been cancelled by a user.
+		// Before handling the first "cancelled" result, fire the timers and work out which steps
+		// must stop. This matters after a failover. Suppose that a step timed out and the previous
+		// leader cancelled its jobs, but never committed the transition that records the timeout.
+		// Unless the timer fires first, the jobs appear to have been cancelled by a user.
 		m := &ev.run.Inbox[i]
 		if !settled && m.State == job.StepCancelled {
 			ev.fireTimers()
@@ -142,9 +143,9 @@ func (ev *evaluator) advanceMainSteps() {
 	}
 	switch {
 	case status.Outcome != 0:
-	case list.stopped && list.exit == nil: // a loop iteration was stopped; other runs already have an outcome here
+	case list.stopped && list.exit == nil: // only a loop iteration gets here; any other stopped run already has an outcome
 		status.Outcome = job.RunCancelled
-	case ev.mustYield(): // computing the output can take most of a transition's budget
+	case ev.mustYield(): // compute the output in the next transition, because doing so can take most of a transition's budget
 		ev.needsNextTransition = true
 		return
 	default:
@@ -178,8 +179,8 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 		output, evalErr = ev.listOutput(&ev.def.mainSteps[0])
 	}
 	status.Outcome, status.OutputOmitted = job.RunCompleted, evalErr != nil || !isStorable(output)
-	// A null output is normally not stored. A loop iteration does store it, because the enclosing
-	// list treats a null output differently from no output.
+	// A null output is normally not stored. A loop iteration must store it, because the enclosing
+	// step list distinguishes a null output from a missing output.
 	if !status.OutputOmitted && (ev.def.isLoopBody() || string(output) != "null") {
 		status.Output = output
 	}

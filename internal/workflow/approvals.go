@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// maxFormBytes limits the size of the form of one vote.
+// maxFormBytes is the maximum size of the form data that an approver submits with one vote.
 const maxFormBytes = maxInlineOutputBytes
 
 // handleVote records a vote on an approval step. It ends the step on a rejection, or once the step
@@ -29,7 +29,7 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 	if a.formSchema != nil && m.Approve {
 		form = a.formSchema.applyDefaults(a.formOrEmptyObject(m))
 	}
-	if !ev.hasSpaceForForm(form) { // concurrent votes can each pass RouteVote's size check but be too large together
+	if !ev.hasSpaceForForm(form) { // RouteVote checked each vote alone, so concurrent votes can still exceed the size limit together
 		ev.failWait(s, job.StepFailed, "output_too_large", formTooLargeMessage)
 		return
 	}
@@ -48,8 +48,8 @@ func (v *runView) hasSpaceForForm(form job.JSON) bool {
 	return len(form) <= alwaysInlineOutputBytes || len(form) <= maxFormBytes && v.runSizeBytes()+len(form) <= job.MaxRunSize
 }
 
-// approvalOutputJSON returns the output of an approval step: the approvers' names, and the most
-// recent reason and form.
+// approvalOutputJSON returns the output of an approval step. The output has the names of all
+// approvers, the most recent reason, and the most recently submitted form data.
 func approvalOutputJSON(votes []job.Vote) job.JSON {
 	var out struct {
 		By     []string `json:"by"`
@@ -143,9 +143,9 @@ func ambiguousVoteError(s *step, waiting []*runView) *job.Error {
 		WithHint("send the vote to one of them, as in `orrery run approve %d --step %s`", waiting[0].run.ID, s.id)
 }
 
-// eachRunOf calls f for each run that executes the definition d. That is either v itself or, if d
-// is a loop body, the running iterations of that loop under v. If f returns false, eachRunOf stops
-// and returns false.
+// eachRunOf calls f for each run that executes the definition d. If d is v's own definition, it
+// calls f for v. If d is a loop body, it calls f for each running iteration of that loop under v.
+// If f returns false, eachRunOf stops and returns false.
 func (v *runView) eachRunOf(d *Definition, f func(*runView) bool) bool {
 	if v.def == d {
 		return f(v)

@@ -11,8 +11,8 @@ import (
 // Kinds of errors that the engine reports.
 const (
 	expressionErrorKind = "expression"
-	// stoppedErrorKind marks a step that ended because of a stopRequest. Such a step does not count
-	// as failed.
+	// stoppedErrorKind is the error kind of a step that was ended by a stopRequest. The step does
+	// not count as failed.
 	stoppedErrorKind = "stopped"
 	timeoutErrorKind = "timeout"
 )
@@ -61,9 +61,11 @@ func (ev *evaluator) startAttempt(s *step) {
 		return
 	}
 	st := ev.beginAttempt(s)
-	// LastExecution is the number of the row that will record this execution. Use a new row only if
-	// the previous execution needs compensation; otherwise reuse its number. Retries of a call or
-	// request belong to the same execution, but each child run is a separate one.
+	// LastExecution is the number of the row that will record this execution. The previous
+	// execution's row is reused, unless it must be kept for compensation.
+	//
+	// A retry of a call or request continues the same execution. A retry that starts a child run is
+	// a new execution.
 	isNewExecution := st.ConsecutiveFailures == 0 || s.startsRuns()
 	if s.recordsExecutions() && (st.LastExecution == 0 || isNewExecution && st.Flags.Has(compensationFlags)) {
 		st.LastExecution++
@@ -91,7 +93,8 @@ func (ev *evaluator) setInitialOutput(s *step, st *model.RunStep) *evalError {
 	return evalErr
 }
 
-// attemptScope returns the scope for the fields that describe the work of s, such as "with".
+// attemptScope returns the scope for evaluating the expressions that describe an attempt of step s,
+// such as those in its "with" field.
 func (v *runView) attemptScope(s *step, now job.Time) *scope {
 	return &scope{runView: v, step: s, now: now, inOwnLoop: s.repeat != nil, loopIndex: int64(v.state(s).Repetitions)}
 }
@@ -116,7 +119,7 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	}
 	st = ev.mutableStep(s)
 	if st.JobSteps = m.JobSteps; st.JobSteps != nil && ev.runSizeBytes() > job.MaxRunSize/2 {
-		st.JobSteps = nil // drop this display-only data to leave space in the run for outputs
+		st.JobSteps = nil // JobSteps is only for display, so drop it to leave space in the run for outputs
 	}
 	result := ev.resultOf(s, m)
 	if s.compensatedStep != nil {
@@ -131,14 +134,15 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	case result.State == job.StepCompleted:
 		ev.completeRepetition(s, &result)
 	case m.State == job.StepCompleted: // the output does not match "returns"
-		ev.setOutput(s, result.Output, result.OutputOmitted) // the step's compensation can still read the output
+		ev.setOutput(s, result.Output, result.OutputOmitted) // keep the invalid output, so that the step's compensation can read it
 		ev.failStep(s, result.State, result.Error)
 	default:
 		ev.retryOrFail(s, result.State, result.Error)
 	}
 }
 
-// resultOf converts m, the message that ends an attempt or item of s, to a result.
+// resultOf builds the result of one attempt or loop item of the step s. The message m reports how
+// that attempt or item ended.
 func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 	if s.compensatedStep != nil {
 		return ev.compensationResult(s, m)
@@ -160,7 +164,8 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 	return result
 }
 
-// errorOf returns the error of the unsuccessful attempt or item that m reports.
+// errorOf returns the error for a message that reports an unsuccessful attempt or loop item. If the
+// message carries no error, errorOf builds one from the reported state.
 func errorOf(s *step, m *model.RunMessage) *job.RunError {
 	e := job.RunError{Kind: m.State.String(), Message: "the step " + describeState(m.State)}
 	if m.Run != 0 {
@@ -173,8 +178,8 @@ func errorOf(s *step, m *model.RunMessage) *job.RunError {
 	return &e
 }
 
-// completeRepetition stores the output of a successful attempt. If the step has a "repeat"
-// condition that is still false, it schedules the next repetition. Otherwise it completes the step.
+// completeRepetition stores the output of a successful attempt. If the step repeats and its "until"
+// condition is not met yet, it schedules the next repetition. Otherwise it completes the step.
 func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 	st := ev.mutableStep(s)
 	done, evalErr := true, (*evalError)(nil)
@@ -222,7 +227,8 @@ const (
 	unlimitedRepeatBurst    = 1000
 )
 
-// paceUnlimitedRepeat counts a repetition, and returns how long the next one must wait.
+// paceUnlimitedRepeat applies the rate limit for a step that repeats without a limit. It records
+// one repetition and returns how long the next repetition must wait.
 func (ev *evaluator) paceUnlimitedRepeat(st *model.RunStep) job.Duration {
 	const burst = unlimitedRepeatBurst * unlimitedRepeatInterval
 	backlog := min(max(st.PacedUntil.Sub(ev.now), 0), burst) + unlimitedRepeatInterval // capped at burst in case the clock jumps back
@@ -230,8 +236,9 @@ func (ev *evaluator) paceUnlimitedRepeat(st *model.RunStep) job.Duration {
 	return max(backlog-burst, 0)
 }
 
-// applyOwnTimeout returns a timed-out state and error if the step's own timeout has expired.
-// Otherwise, it returns the unsuccessful attempt's state and error unchanged.
+// applyOwnTimeout takes the state and error of an unsuccessful attempt. If the step's own timeout
+// has expired, it replaces them with StepTimedOut and a timeout error. Otherwise, it returns them
+// unchanged.
 func applyOwnTimeout(s *step, st *model.RunStep, state job.RunStepState, e *job.RunError) (job.RunStepState, *job.RunError) {
 	if st.Stopping != job.StepTimedOut {
 		return state, e
@@ -283,8 +290,8 @@ func (ev *evaluator) failStep(s *step, state job.RunStepState, e *job.RunError) 
 	ev.endStep(s, state, e)
 }
 
-// findCatch returns the number of the first catch handler of s that matches e, starting at 1, or
-// zero if there is none.
+// findCatch returns the 1-based position of the step's first catch handler that matches the error
+// e. It returns zero if no handler matches.
 func (ev *evaluator) findCatch(s *step, e *job.RunError) (int, *evalError) {
 	for i := range s.catches {
 		handler := &s.catches[i]
@@ -322,7 +329,7 @@ func (ev *evaluator) skipStep(s *step, reason string, e *job.RunError) {
 // running instead, and the state is saved in Outcome until those steps have finished.
 func (ev *evaluator) endStep(s *step, state job.RunStepState, e *job.RunError) {
 	st := ev.mutableStep(s)
-	if s.kind != "approval" { // an approval keeps the message that the approvers saw
+	if s.kind != "approval" { // for an approval, keep Reason, which holds the message shown to the approvers
 		st.Reason = ""
 	}
 	st.Error, st.Stopping, st.StopSent, st.Until = truncateErrorTo(e, maxStepMessageBytes), 0, 0, 0

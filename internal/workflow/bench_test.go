@@ -109,7 +109,7 @@ func BenchmarkLoop(b *testing.B) {
 	if len(t.JobsToSubmit) != 100 {
 		b.Fatalf("got %d jobs, want 100", len(t.JobsToSubmit))
 	}
-	w.item.Output = t.ChangedItems[0].Output // this Env returns the same row for every lookup, so that row must also hold the item list
+	w.item.Output = t.ChangedItems[0].Output // store the loop's item list in the fake Env's only row, because the Env returns that row for every lookup
 	r = model.ApplyTransition(r, &t.RunTransition)
 	r.Inbox = []model.RunMessage{{Kind: model.RunStepEnded, Step: "each", Item: 5, Job: 7, State: job.StepCompleted}}
 	b.ReportAllocs()

@@ -54,9 +54,9 @@ func TestGoBuilderHasEveryField(t *testing.T) {
 	}
 }
 
-// validFields returns the valid fields of the object that ? marks in the definition text. It
-// replaces the ? with an object that has an unknown field, and reads the list from the parser's
-// error.
+// validFields returns the field names that the parser accepts at one place in a workflow
+// definition. A "?" in the text marks the place. The function replaces the "?" with an object that
+// has an unknown field. The parser's error then lists the valid fields.
 func validFields(text string) []string {
 	_, problems := workflow.Parse([]byte(strings.Replace(text, "?", "{qqqqqqqq: 1}", 1)), workflow.Options{})
 	for _, p := range problems {
@@ -83,9 +83,11 @@ func collectFieldNames(doc any, parent string, names map[string][]string) {
 	}
 }
 
-// singleFieldValues returns one value of type t for each field of t, at any depth. Each value has
-// only that field set. The enclosing argument lists the struct types that are already being
-// expanded, which stops the recursion on recursive types.
+// singleFieldValues returns a list of values of type t, each with exactly one field set. There is
+// one value for every field, including nested fields.
+//
+// The second argument lists the struct types that are already being expanded. It prevents endless
+// recursion on recursive types.
 func singleFieldValues(t reflect.Type, enclosing []reflect.Type) (values []reflect.Value) {
 	add := func() reflect.Value {
 		values = append(values, reflect.New(t).Elem())

@@ -86,9 +86,12 @@ func (w *celWalker) walkCall(e ast.Expr) {
 	}
 }
 
-// checkRecordedValue rejects a call of now() or uuid() in an expression that is evaluated outside a
-// transition, where the result cannot be recorded. In the filter of a wait step, now() is allowed,
-// because it returns the step's start time.
+// checkRecordedValue checks that an expression may call now() or uuid(). The result of such a call
+// must be recorded, which is possible only during a transition. An expression that is evaluated
+// outside a transition therefore may not call them.
+//
+// There is one exception. The filter of a wait step may call now(), which returns the step's start
+// time there.
 func (w *celWalker) checkRecordedValue(e ast.Expr, name string) {
 	switch at := w.expr.context; {
 	case w.parser.options.AlreadyStored:
@@ -109,9 +112,9 @@ func (w *celWalker) isFunctionPrefix(name string) bool {
 // celTypeNames are the type names that an expression can use, as in type(x) == string.
 var celTypeNames = []string{"bool", "bytes", "double", "int", "list", "map", "null_type", "string"}
 
-// walkSelectChain resolves a chain of field selections, such as steps.fetch.output.files. If an
-// optional selection such as .?name follows the chain, the "test" argument is the name of the
-// optional field. Otherwise, that argument is "".
+// walkSelectChain resolves a chain of field selections, such as steps.fetch.output.files. The chain
+// may be followed by an optional selection, such as .?size. In that case, pass the optional field's
+// name ("size") as the last argument. Otherwise pass "".
 func (w *celWalker) walkSelectChain(e ast.Expr, test string) {
 	var names []string
 	x := e
@@ -133,7 +136,7 @@ func (w *celWalker) walkSelectChain(e ast.Expr, test string) {
 	slices.Reverse(names)
 	path := append(slices.Clip(names), test)
 	if test != "" && len(names) > 2 {
-		test = "" // in has(steps.a.output.x), x is a field of the variable's value, not part of its name
+		test = "" // in has(steps.a.output.x), the variable is steps.a.output, and x is only a field of its value
 	}
 	if test != "" && len(names) == 2 && names[0] != "steps" {
 		test = ""

@@ -8,15 +8,16 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// An execution is one item, repetition or attempt of a step. When an execution ends, the engine
-// decides whether it needs compensation and records that decision. Later changes to the step do not
-// affect the decision, and a rollback only reads the records.
+// A step can execute several times: once for each loop item, repetition or attempt. When an
+// execution ends, the engine decides whether that execution needs compensation, and records the
+// decision. A rollback relies only on these records, so later changes to the step do not affect
+// what is compensated.
 
 // compensationFlags are the flags that mark an execution as needing work during a rollback.
 const compensationFlags = model.NeedsCompensation | model.HasUncompensatedWork
 
-// executionFlags returns the flags to record for an execution of s. m is the message that reports
-// the execution's result.
+// executionFlags returns the result flags to store for one execution of the step s. It derives them
+// from m, the message that reports the execution's result.
 func (s *step) executionFlags(m *model.RunMessage) model.ResultFlags {
 	flags := m.Flags & model.SucceededEarly
 	if m.Run != 0 && m.State != job.StepCompleted && !m.Flags.Has(model.RolledBack) {
@@ -34,8 +35,8 @@ func (s *step) executionFlags(m *model.RunMessage) model.ResultFlags {
 }
 
 // recordsExecutions reports whether s stores a separate row for each execution that needs
-// compensation. This applies to a step with a compensation that can execute several times, because
-// it repeats or because it retries a child run. It is false for a loop, which already has a row for
+// compensation. This is true if s has a compensation and can execute more than once, either by
+// repeating or by retrying a child run. Loops are excluded, because a loop already has a row for
 // each item.
 func (s *step) recordsExecutions() bool {
 	return s.compensation != nil && s.loop == nil && (s.repeat != nil || s.maxAttempts > 1 && s.startsRuns())
@@ -45,10 +46,11 @@ func (s *step) recordsExecutions() bool {
 func (ev *evaluator) recordExecution(s *step, result *model.RunItem) {
 	st := ev.mutableStep(s)
 	if s.recordsExecutions() && result.Flags.Has(compensationFlags) && !ev.mayRollBack() {
-		result.Flags &^= compensationFlags // lets retention delete the execution's child run
+		result.Flags &^= compensationFlags // no rollback is possible, so clear the flags that keep retention from deleting the child run
 	}
-	// Write a row if this attempt needs compensation. Also write one if the previous attempt did,
-	// because both attempts may share a row, which would then be out of date.
+	// Write a row if this attempt or the previous attempt needs compensation. The two attempts may
+	// share a row, so the previous attempt's row must be overwritten even if this attempt needs no
+	// compensation.
 	needsRow := (st.Flags | result.Flags).Has(compensationFlags)
 	if st.Flags = result.Flags; !s.recordsExecutions() {
 		st.CompensationCount = 0
@@ -75,7 +77,8 @@ func (ev *evaluator) countForCompensation(s *step, flags model.ResultFlags) {
 	}
 }
 
-// recordedExecution returns execution n of s. n is zero if s has only one execution.
+// recordedExecution returns the stored result of the nth execution of the step s, such as one loop
+// item. Pass zero for a step that executes only once.
 func (ev *evaluator) recordedExecution(s *step, n int64) *model.RunItem {
 	if n > 0 {
 		return cmp.Or(ev.scanItem(s.id, n), new(model.RunItem))
@@ -85,9 +88,10 @@ func (ev *evaluator) recordedExecution(s *step, n int64) *model.RunItem {
 	return &model.RunItem{Child: st.Run, Flags: st.Flags, Output: output, OutputOmitted: evalErr != nil}
 }
 
-// rollbackFlags summarizes the progress of the run's rollback. It returns HasUncompensatedWork if
-// any step still needs compensation, RolledBack if all compensations have completed, and zero if
-// there is nothing to compensate.
+// rollbackFlags summarizes the progress of the run's rollback. It returns one of these values:
+//   - HasUncompensatedWork, if any step still needs compensation.
+//   - RolledBack, if all compensations have completed.
+//   - Zero, if there is nothing to compensate.
 func (v *runView) rollbackFlags() (flags model.ResultFlags) {
 	for _, s := range v.def.steps {
 		if st := v.state(s); st == nil || st.CompensationCount == 0 {
@@ -147,8 +151,8 @@ func (ev *evaluator) nextStepToCompensate() (next *step) {
 	return next
 }
 
-// lastExecution returns the number of the last item that a loop step has started. For any other
-// step, it returns the number of the last execution.
+// lastExecution returns the number of a step's latest execution. For a loop step, this is the
+// number of the last item that was started.
 func lastExecution(st *model.RunStep) int64 {
 	if st.Loop != nil {
 		return st.Loop.NextItem - 1
@@ -188,8 +192,9 @@ func (ev *evaluator) advanceCompensationLoop(s *step) {
 		return
 	}
 	st := ev.mutableStep(u)
-	// Correct the total. It was initialized from CompensationCount, which is too high if an
-	// execution was recorded more than once.
+	// Set Total to the number of items that were actually compensated. Total started as
+	// CompensationCount, which is too high if the same execution of the step was recorded more than
+	// once.
 	if st.Loop.Total = l.Completed + l.Failed; l.Failed > 0 {
 		ev.endStep(u, job.StepFailed, st.Error)
 	} else {
@@ -197,7 +202,8 @@ func (ev *evaluator) advanceCompensationLoop(s *step) {
 	}
 }
 
-// compensateItem starts the compensation of the scope's item, if the item needs one.
+// compensateItem starts compensating one item of step s, if that item needs compensation. The item
+// is sc.itemNumber.
 func (ev *evaluator) compensateItem(s *step, sc *scope) {
 	u, n := s.compensation, sc.itemNumber
 	l, execution := ev.mutableStep(u).Loop, ev.recordedExecution(s, n)
@@ -220,12 +226,12 @@ func (ev *evaluator) compensateItem(s *step, sc *scope) {
 	ev.startItem(u, sc)
 }
 
-// compensationResult converts m to a result. m is the message that ends the compensation step u or
-// one of its items.
+// compensationResult builds the result of the compensation step u, or of one of its items. The
+// message m reports how that step or item ended.
 func (ev *evaluator) compensationResult(u *step, m *model.RunMessage) model.RunItem {
 	succeeded := m.State == job.StepCompleted
 	if m.Run != 0 && m.Run == ev.recordedExecution(u.compensatedStep, m.Item).Child {
-		succeeded = !m.Flags.Has(model.HasUncompensatedWork) // the child's state describes its own outcome, not its rollback
+		succeeded = !m.Flags.Has(model.HasUncompensatedWork) // the child run rolled itself back; m.State is its original outcome, so only this flag shows whether the rollback succeeded
 	}
 	if succeeded {
 		return model.RunItem{State: job.StepCompleted, Job: m.Job, Child: m.Run}

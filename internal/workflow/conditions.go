@@ -34,9 +34,9 @@ func (d *Definition) HeapBytesIfEventTriggered() int {
 	return 0
 }
 
-// EventConditionCache caches data from workflow runs for steps that wait for events. A step needs
-// this data to evaluate its condition against each event. The cache also tracks the size of the
-// data. The iterations of a loop share one copy of their parent run's row and decoded values.
+// EventConditionCache caches the run data that waiting steps need in order to evaluate their
+// conditions against events. It also tracks the size of that data. The iterations of a loop share
+// one copy of their parent run's row and decoded values.
 //
 // Nothing is evicted. To free the memory, drop the cache and every EventCondition that it returned.
 // The zero value is ready for use. The cache is not safe for concurrent use.
@@ -94,7 +94,8 @@ func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, loa
 	return x, nil
 }
 
-// sharedView returns the cached view of a run, and creates it on first use.
+// sharedView returns the cached runView for the current state of r. It creates the view on first
+// use.
 func (c *EventConditionCache) sharedView(d *Definition, r *model.Run, w Env) *runView {
 	key := viewKey{d, r.ID, r.TransitionCount}
 	v := c.views[key]
@@ -111,8 +112,8 @@ func (c *EventCondition) Matches(event job.JSON, b *budget.Budget) (bool, *job.R
 	return c.event.Matches(event, b)
 }
 
-// addCachedBytes records that a runView has cached more data. It does nothing if c is nil. A
-// runView that is used for only one transition has a nil cache.
+// addCachedBytes records that a runView has cached more data. It does nothing if c is nil, which is
+// the case for a runView that lasts only one transition.
 func (c *EventConditionCache) addCachedBytes(bytes, decodeSteps int) {
 	if c != nil {
 		c.retainedBytes += bytes + decodeSteps*decodedBytesPerCostUnit

@@ -115,10 +115,10 @@ func (ev *evaluator) cancel(m *model.RunMessage) {
 		status.Reason = m.Text
 		ev.endRun(job.RunCancelled)
 	case ev.def.isLoopBody():
-		// Only stop the iteration's steps, and leave its outcome undecided. Like a group, an
-		// iteration gets its outcome from how its steps end.
+		// Stop the iteration's steps, but don't mark the iteration as cancelled. As with a group,
+		// its outcome depends on how its steps end.
 		reason := m.Text
-		if m.Run == 0 { // stopRequest.reason must not contain a user's text
+		if m.Run == 0 { // a user sent this request, and stopRequest.reason must not contain user-supplied text
 			reason = fmt.Sprintf("run %d was cancelled", ev.run.ID)
 		}
 		if ev.requestStop(model.StopCancel, reason) {

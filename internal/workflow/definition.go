@@ -35,8 +35,10 @@ type Definition struct {
 	enclosingLoopStep *step
 	// root is the whole workflow.
 	root *Definition
-	// waitsForEvents is set if a step waits for an event, at any depth. hasSignalWaitsInLoops is set
-	// on a whole workflow if a step in a loop body waits for a signal.
+	// waitsForEvents is set if any step, including a nested step, waits for an event.
+	//
+	// hasSignalWaitsInLoops is set if a step in a loop body waits for a signal. It is set on the
+	// top-level definition, not on the loop body.
 	waitsForEvents, hasSignalWaitsInLoops bool
 	// readsPrevious is set on the body of a "repeat" step if an expression reads "previous".
 	readsPrevious bool
@@ -45,8 +47,8 @@ type Definition struct {
 	hasCompensation bool
 	// hasEngineActions is set if any step can produce an Action.
 	hasEngineActions bool
-	// actionTemplateCount is the number of templates that contain expressions and belong to "call"
-	// or "notify" steps.
+	// actionTemplateCount counts the templates in "call" and "notify" steps. Templates without
+	// expressions are not counted.
 	actionTemplateCount int
 	// estimatedHeapBytes estimates the heap bytes of the whole workflow. It is zero for a loop
 	// body.

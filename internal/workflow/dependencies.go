@@ -43,8 +43,8 @@ func (p *parser) resolveNeeds(b *branch, s *step, byID map[string]*step, n *yaml
 	}
 }
 
-// explainBadNeed returns the error message for an unknown dependency. The "needs" field of step s
-// lists id, but no step in b has that ID. b is the list of steps that contains s.
+// explainBadNeed returns the error message for an unknown step ID in the "needs" field of step s.
+// The ID is unknown because it matches no step in b, the list that contains s.
 func (p *parser) explainBadNeed(b *branch, s *step, id string) string {
 	other := p.stepsByID[id]
 	if other == nil {
@@ -174,10 +174,12 @@ func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
 	case at.step == s && !at.inCatch && !at.hasOutput:
 		return "a step cannot refer to itself here"
 	}
-	// Walk outward from the step that contains the expression. In each round, "own" is that step or
-	// one of its enclosing steps, and "reached" is the stage that it is in when the expression is
-	// evaluated. The expression can read the steps nested in earlier stages. After the work stage,
-	// it can also read the step "own" itself.
+	// Walk outward from the step that contains the expression, through its enclosing steps. The
+	// variable "own" is the current step of the walk. The variable "reached" is the stage (work,
+	// catch or finally) that this step is in when the expression is evaluated.
+	//
+	// The expression can read the nested steps of earlier stages. In the catch and finally stages,
+	// it can also read the current step itself.
 	reached := workStage
 	if at.inCatch || at.hasOutput {
 		reached = catchStage
@@ -210,10 +212,11 @@ func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
 	return "step \"" + s.id + "\" is a finally step that runs later, so its result is not available yet"
 }
 
-// foreachHidingFrom returns the foreach step that hides s from expressions in the given reader
-// step, or nil if there is none. A foreach step hides the steps in its body from all steps outside
-// that body. If several loops hide s, the result is the outermost one. The reader is nil for the
-// workflow's "output" field.
+// foreachHidingFrom checks whether expressions in the reader step can refer to step s. They cannot
+// if s is inside a foreach loop and the reader is outside that loop. In that case,
+// foreachHidingFrom returns the outermost such loop. Otherwise it returns nil.
+//
+// For the workflow's "output" field, pass a nil reader.
 func (s *step) foreachHidingFrom(reader *step) (loop *step) {
 	for d := s.definition; d.isLoopBody() && (reader == nil || !reader.definition.isWithin(d)); d = d.enclosingLoopStep.definition {
 		if d.enclosingLoopStep.loop != nil {
@@ -223,8 +226,8 @@ func (s *step) foreachHidingFrom(reader *step) (loop *step) {
 	return loop
 }
 
-// stage returns the stage of the enclosing step in which s runs: its work, a catch handler or its
-// finally steps.
+// stage reports which part of its enclosing step s belongs to: the main work, a catch handler or
+// the finally steps.
 func (s *step) stage() stage {
 	if s.containingList == nil {
 		return workStage

@@ -70,7 +70,7 @@ func (ev *evaluator) finishTransition() *Transition {
 			t.ChangedSteps = append(t.ChangedSteps, model.RunStep{ID: s.id}) // a row with only an ID clears the step
 		}
 	}
-	// The actions have their own work limit; see maxActionCost.
+	// Start a new work budget, because the actions have their own limit; see maxActionCost.
 	ev.transitionBudget, ev.largeWork = inlineBudget(ev.env), nil
 	ev.parent, ev.latestIterations = nil, nil
 	t.Actions = ev.engineActions()
@@ -144,7 +144,8 @@ func (ev *evaluator) mustYield() bool {
 	return ev.transitionBudget.Used() >= yieldAfterCost || ev.transitionBudget.Err() != nil
 }
 
-// chargeStart records that the transition starts work for s, with a payload of n bytes.
+// chargeStart marks step s as having started a job or child run. It counts that work, whose payload
+// is n bytes, toward the transition's limits.
 func (ev *evaluator) chargeStart(s *step, n int) {
 	ev.chargeEffect(n)
 	ev.stepChanges[s.indexInDefinition].startedWork = true
@@ -175,8 +176,8 @@ func (ev *evaluator) startChild(s *step, sc *scope, c ChildRun) {
 	ev.transition.RunsToStart = append(ev.transition.RunsToStart, c)
 }
 
-// reopenChild asks a finished child run to resume or to compensate its steps. The child then
-// reports its result to the given step and item.
+// reopenChild asks a finished child run either to resume or to roll back its steps. The child later
+// reports its new result to the given step and item.
 func (ev *evaluator) reopenChild(s *step, item int64, child job.ID, kind model.RunMessageKind) {
 	ev.chargeStart(s, 0)
 	ev.transition.RunsToReopen = append(ev.transition.RunsToReopen, ReopenedRun{Step: s.id, Item: item, Run: child, MessageKind: kind})

@@ -7,11 +7,16 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// A run reads the event feed in order, from the position at which the run started. Each step passes
-// a cursor, a position in the feed, to the steps that follow it, and a step that waits for an event
-// searches from the cursor that it receives. Only such a step moves the cursor: to the event that
-// it received, or, if it timed out or failed, to the position at which it started. Where branches
-// or loop items join, the latest cursor continues, so that no later step receives their events.
+// A run reads the event feed in order, using a cursor (a position in the feed). The cursor starts
+// at the position where the run started. Each step passes the cursor on to the steps that follow
+// it.
+//
+// Only a step that waits for an event moves the cursor. The step searches the feed from the cursor
+// onward, and moves the cursor to the event that it receives. If the step times out or fails, it
+// moves the cursor to the position where the step started.
+//
+// Where branches or loop items join, the run continues with the latest of their cursors. Later
+// steps therefore do not receive the same events again.
 
 // EventEnv is an Env in which events reach waiting steps asynchronously.
 type EventEnv interface {
@@ -30,8 +35,8 @@ func (s *step) waitsForEvent() bool {
 	return ok && a.event != nil
 }
 
-// recordStartCursor stores the end of the feed as the position at which the run started. A loop
-// iteration receives its cursor from the parent run instead.
+// recordStartCursor sets the event cursor of a newly started run to the current end of the event
+// feed. It skips loop iterations, which get their cursor from the parent run.
 func (ev *evaluator) recordStartCursor() {
 	status := ev.status
 	isActive := status.State != job.RunPending && !status.State.Ended()
@@ -48,8 +53,8 @@ func laterCursor(a, b *model.EventCursor) *model.EventCursor {
 	return a
 }
 
-// eventCursorBefore returns the cursor that s receives when it starts. It returns nil if no step of
-// the run waits for an event.
+// eventCursorBefore returns the position in the event feed at which step s starts. It returns nil
+// if no step of the run waits for an event.
 func (ev *evaluator) eventCursorBefore(s *step) (cursor *model.EventCursor) {
 	if !ev.def.waitsForEvents {
 		return nil
@@ -74,8 +79,11 @@ func (ev *evaluator) eventCursorBefore(s *step) (cursor *model.EventCursor) {
 	return ev.status.EventCursor
 }
 
-// eventCursorAfter returns the cursor that s passes on, or nil if s has not started. The result for
-// a group is not stored, because a retry needs the cursor that the group received.
+// eventCursorAfter returns the position in the event feed that s passes on to later steps. It
+// returns nil if s has not started.
+//
+// For a group, the position is computed from the nested steps and is not stored. The group's stored
+// cursor must keep its initial value, which is needed to retry the group.
 func (ev *evaluator) eventCursorAfter(s *step) *model.EventCursor {
 	st := ev.state(s)
 	if st == nil {
@@ -85,7 +93,8 @@ func (ev *evaluator) eventCursorAfter(s *step) *model.EventCursor {
 	return laterCursor(st.EventCursor, nested)
 }
 
-// latestEventCursor returns the latest cursor that a step in the lists passes on, or nil.
+// latestEventCursor calls eventCursorAfter for each step in the lists, and returns the cursor that
+// is furthest ahead in the event feed. It returns nil if there is no cursor.
 func (ev *evaluator) latestEventCursor(lists []branch) (cursor *model.EventCursor) {
 	if !ev.def.waitsForEvents {
 		return nil
@@ -98,9 +107,12 @@ func (ev *evaluator) latestEventCursor(lists []branch) (cursor *model.EventCurso
 	return cursor
 }
 
-// skipEventsBeforeWait moves the cursor of a wait that ends without an event to the position at
-// which the wait started. Without this, a loop around the wait would search an ever longer part of
-// the feed. The current end of the feed would be too late, because events can follow the deadline.
+// skipEventsBeforeWait is called when a wait step ends without receiving an event. It advances the
+// step's event cursor to the feed position at which the wait started. Otherwise, a loop around the
+// wait would search an ever longer part of the feed.
+//
+// The cursor must not advance to the current end of the feed. That would skip events that arrived
+// after the wait's deadline.
 func (ev *evaluator) skipEventsBeforeWait(s *step) {
 	if st := ev.mutableStep(s); s.waitsForEvent() && st.WaitStartLogIndex > 0 {
 		st.EventCursor = laterCursor(st.EventCursor, &model.EventCursor{Index: st.WaitStartLogIndex - 1, N: math.MaxUint32})

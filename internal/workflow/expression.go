@@ -66,8 +66,8 @@ type pathSegment struct {
 type namedVariable struct {
 	name     string
 	variable *variable
-	// fields lists the only fields of the variable that the expression uses. It is nil if the
-	// expression may use the whole value.
+	// fields lists the fields of the variable that the expression reads. It is nil if the
+	// expression may read the whole value.
 	fields []string
 }
 
@@ -221,7 +221,7 @@ func (p *parser) errorAt(e *pendingExpression, line, column int, format string, 
 }
 
 func (p *parser) reportCompileError(e *pendingExpression, err *expr.Error) {
-	p.spendOrAbort(0) // if the budget ran out, abort instead of reporting the expression as invalid
+	p.spendOrAbort(0) // if an exhausted budget caused the error, abort the parse; the expression itself may be valid
 	p.errorAt(e, err.Line, err.Column-1, "%s", p.rewriteCELError(err.Message))
 	e.program.errorReported = true
 }
@@ -287,7 +287,8 @@ var (
 	noOverloadPattern     = regexp.MustCompile(`found no matching overload for '([^']*)' applied to '([^']*)'`)
 )
 
-// unknownFunctionMessage reports a name that is neither a function nor a variable.
+// unknownFunctionMessage returns the error message for a name that is neither a function nor a
+// variable.
 func (p *parser) unknownFunctionMessage(name string) string {
 	return "unknown function or variable \"" + name + "\"" + textutil.DidYouMean(name, p.baseEnv.FunctionNames())
 }
@@ -308,7 +309,7 @@ func (p *parser) rewriteCELError(message string) string {
 	if message == expr.SingleEqualsMessage {
 		return "a single = is not an operator; use == to compare values"
 	}
-	if strings.HasPrefix(message, "the ") { // Orrery's own messages start with "the" and need no prefix
+	if strings.HasPrefix(message, "the ") { // Orrery's own messages start with "the"; only CEL's messages get the prefix below
 		return message
 	}
 	return "invalid expression: " + message
@@ -352,8 +353,9 @@ func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 	return out, nil
 }
 
-// pathRootJSON returns the value of the variable at which the path starts. For a large step output,
-// it may return an object with only the field that the path selects first.
+// pathRootJSON returns the value of the variable at the start of the expression's path. For
+// steps.a.output.x.y, that is the output of step a. If the output is large, the returned object may
+// contain only the field x.
 func (e *expression) pathRootJSON(sc *scope) (job.JSON, *evalError) {
 	if len(e.pathSegments) > 0 && e.pathSegments[0].index < 0 && e.pathRoot.fieldName == "" {
 		if raw := sc.selectSmallFields(e.pathRoot, e.pathSegments[0].name); raw != nil {

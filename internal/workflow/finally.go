@@ -17,7 +17,7 @@ func (p *parser) readStepFinally(s *step, n *yaml.Node, path string) {
 	s.finallySteps = []branch{p.readStepList(n, path, s.id+"_finally")}
 	p.inFinally = s.inFinally
 	list := &s.finallySteps[0]
-	list.name, list.stage = "finally steps", finallyStage // the space avoids a clash with a parallel branch's name
+	list.name, list.stage = "finally steps", finallyStage // this name contains a space, so it cannot clash with the name of a parallel branch
 	p.linkStepsAndNeeds(list, s, 0, n)
 }
 
@@ -41,13 +41,15 @@ func (ev *evaluator) advanceStepFinally(s *step) {
 	st.State, st.FinishedAt, st.EndOrder = st.Outcome, ev.now, list.lastEndOrder
 	if list.failure != nil && st.State == job.StepCompleted {
 		st.State, st.Error = job.StepFailed, list.failure.Error
-		ev.decodedValues = nil // drop the cached output, which is unreadable now that the step has failed
+		ev.decodedValues = nil // clear the cache, because expressions may not read the output of a step that has now failed
 	}
 }
 
-// reopenStepFinally prepares the finally steps of the unsuccessful step s to run again when its run
-// is retried. It returns true if s itself had completed and only its finally steps failed. In that
-// case, only the finally steps must run again.
+// reopenStepFinally is called for an unsuccessful step s when its run is retried. It resets the
+// step's "finally" steps so that they run again.
+//
+// It returns true if s itself had completed and the failure was in those "finally" steps. In that
+// case, s does not have to run again.
 func (ev *evaluator) reopenStepFinally(s *step) (onlyFinally bool) {
 	ev.clearLists(s.finallySteps)
 	if ev.state(s).Outcome == job.StepCompleted {

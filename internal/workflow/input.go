@@ -24,7 +24,8 @@ type inputSchema struct {
 	fieldNames    []string
 	fieldTypes    []*cel.Type
 	fieldDefaults []job.JSON
-	// fieldIndexByName maps each field name to its index in those slices.
+	// fieldIndexByName maps each field name to its index in fieldNames, fieldTypes and
+	// fieldDefaults.
 	fieldIndexByName map[string]int
 	// rejectsUnknownFields is set if expressions may refer only to the declared fields.
 	rejectsUnknownFields bool
@@ -117,7 +118,7 @@ func (p *parser) compileSchema(text job.JSON) (*schema.Schema, []schema.FieldErr
 // checkInputFieldDefault reports a default value that does not match its field's schema.
 func (p *parser) checkInputFieldDefault(n *yaml.Node, path, name string, own, def job.JSON) {
 	if bytes.Contains(own, []byte(`"$ref"`)) {
-		return // resolving $ref needs the whole schema, so check the default at run time
+		return // a $ref cannot be resolved without the whole schema, so this default is checked at run time instead
 	}
 	s, fieldErrs := p.compileSchema(own)
 	if len(fieldErrs) > 0 {
@@ -182,7 +183,7 @@ func celTypeOfSchema(s job.JSON) *cel.Type {
 	case "boolean":
 		return cel.BoolType
 	case "array":
-		if _, ok := fieldOf(s, "prefixItems"); ok { // "items" then describes only the remaining elements
+		if _, ok := fieldOf(s, "prefixItems"); ok { // with "prefixItems", the "items" keyword does not describe every element, so the element type is unknown
 			return cel.ListType(cel.DynType)
 		}
 		items, _ := fieldOf(s, "items")

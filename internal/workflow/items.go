@@ -47,7 +47,7 @@ func (ev *evaluator) putItem(step string, number int64, it model.RunItem) {
 	it.StepRef = job.StepRef{Run: ev.run.ID, Step: step, Item: number}
 	it.Error = truncateErrorTo(it.Error, maxStepMessageBytes)
 	ev.startBytesLeft -= model.RunErrorSize(it.Error)
-	if number == 0 { // outputs in other rows are already bounded by the size of the inbox
+	if number == 0 { // charge the output only for item 0; the inbox size already bounds the outputs of other items
 		ev.startBytesLeft -= len(it.Output)
 	}
 	p := ev.pending
@@ -62,7 +62,8 @@ func (ev *evaluator) putItem(step string, number int64, it model.RunItem) {
 	p.transition.ChangedItems = append(p.transition.ChangedItems, it)
 }
 
-// item returns a row of the run, or nil if there is none.
+// item returns the run's item row for a step and item number, including any pending change. It
+// returns nil if there is no such row.
 func (v *runView) item(step string, number int64) *model.RunItem {
 	switch it := v.pending.get(step, number); {
 	case it == nil:
@@ -77,8 +78,8 @@ func (v *runView) item(step string, number int64) *model.RunItem {
 // scanItemCost is the work of reading one row during a search.
 const scanItemCost = 400
 
-// scanItem is like item, but charges the read to the transition's budget. This splits a long scan
-// across several transitions.
+// scanItem reads a loop item's row and charges the read to the transition's budget. Because of the
+// charge, a long scan is split across several transitions.
 func (v *runView) scanItem(step string, number int64) *model.RunItem {
 	it := v.item(step, number)
 	if v.transitionBudget.Spend(scanItemCost); it != nil {
@@ -92,8 +93,8 @@ func (v *runView) scanItem(step string, number int64) *model.RunItem {
 // recent changes to the database.
 const maxSingleItemReads = 64
 
-// eachItem calls f for each item of a step, from number 1 through the given last number, until f
-// returns false. For an item that has no row, f receives nil.
+// eachItem calls f for a step's items, numbered 1 through last. It stops early if f returns false.
+// For an item that has no row, f receives nil.
 func (v *runView) eachItem(step string, last int64, f func(*model.RunItem) bool) {
 	next, more := int64(1), true
 	visit := func(stored *model.RunItem) {

@@ -23,19 +23,21 @@ const (
 	// maxTriggerCost limits the work of evaluating a trigger's condition. The limit is low because
 	// the condition is evaluated for every event whose type the trigger listens for.
 	maxTriggerCost = 20_000
-	// yieldAfterCost is the amount of work after which a transition defers the remaining messages,
-	// steps and items to the next transition.
+	// yieldAfterCost is how much work a transition does before it stops early. It leaves the
+	// remaining messages, steps and items to the next transition.
 	yieldAfterCost = 1_000_000
-	// maxTransitionCost limits the work of computing one transition. Once the limit has been
-	// reached, every further expression fails. The limit leaves room for a step that starts just
-	// before yieldAfterCost is reached. That step can still assemble a loop's outputs and evaluate
-	// two large expressions: its condition and one value.
+	// maxTransitionCost limits the work of computing one transition. Once the limit is reached,
+	// every further expression fails.
+	//
+	// The limit is higher than yieldAfterCost, so that a step that starts just below yieldAfterCost
+	// can finish its work. The extra amount covers combining a loop's outputs and evaluating two
+	// large expressions: the step's condition and one value.
 	maxTransitionCost = yieldAfterCost + combineItemCost*maxCombinedItems + 2*maxLargeExpressionCost
 	// maxPlanCost limits the work of computing one plan.
 	maxPlanCost = 3_000_000
-	// maxActionCost limits the total work of the templates in a definition's "call" and "notify"
-	// steps. EngineActions may evaluate all of these templates after every transition. To keep the
-	// total within the limit, each template gets an equal share.
+	// maxActionCost limits the total work of evaluating the templates in a definition's "call" and
+	// "notify" steps. Each template gets an equal share of the limit, because EngineActions may
+	// evaluate all of them after every transition.
 	maxActionCost = 3_000_000
 )
 
@@ -63,9 +65,9 @@ const (
 // expensive expressions, such as the proposer.
 type InlineEnv interface {
 	Env
-	// InlineBudget returns one budget for all the expressions and schemas that Advance and
-	// EngineActions evaluate. A nil budget selects the usual limits. If the budget is exceeded, the
-	// caller must discard the results of Advance and EngineActions.
+	// InlineBudget returns the work budget that Advance and EngineActions share for all expressions
+	// and schemas. If it returns nil, the usual limits apply. If the budget runs out, the caller
+	// must discard the results of both functions.
 	InlineBudget() *budget.Budget
 }
 
@@ -88,9 +90,9 @@ func (sc *scope) withBudget(steps int) *scope {
 	return &s
 }
 
-// largeWorkPermit is a transition's slot in the budget.LargeExpressions semaphore. An expression
-// that uses all of maxLargeExpressionCost can allocate about 150 MB, so only a few transitions may
-// evaluate such expressions at the same time.
+// largeWorkPermit is a transition's permission to evaluate large expressions. It holds a slot in
+// the budget.LargeExpressions semaphore. Only a few transitions may hold a slot at a time, because
+// an expression at the maxLargeExpressionCost limit can allocate about 150 MB.
 type largeWorkPermit struct{ release func() }
 
 func (p *largeWorkPermit) close() {
@@ -100,7 +102,8 @@ func (p *largeWorkPermit) close() {
 }
 
 // raiseLimitIfLarge raises the scope's work limit to maxLargeExpressionCost if size exceeds
-// largeValueBytes. It may block until another transition releases its largeWorkPermit.
+// largeValueBytes. Only a limited number of transitions may use the higher limit at once, so the
+// call may block until another transition releases its largeWorkPermit.
 func (sc *scope) raiseLimitIfLarge(size int) {
 	if size <= largeValueBytes || !sc.mayRaiseLimit || !budget.HeapFitsLargeExpressions() {
 		return

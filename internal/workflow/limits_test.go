@@ -169,7 +169,7 @@ func TestApprovalFormsCountTowardTheRunSize(t *testing.T) {
 			rejected++
 		}
 		s.Send(id, vote)
-		if i%8 == 7 { // apply the votes in batches of eight, so that each batch is checked against the same state
+		if i%8 == 7 { // apply the votes in batches of eight, so that RouteVote sees the same run state for all votes of a batch
 			s.RunUntil(s.Now())
 		}
 	}

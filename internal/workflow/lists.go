@@ -19,8 +19,8 @@ type stopRequest struct {
 	reason string
 }
 
-// atLeast returns a request with the given level and reason if that level is higher than r's.
-// Otherwise, it returns r.
+// atLeast returns r raised to the given stop level, with the given reason. If r's level is already
+// that high, it returns r unchanged.
 func (r stopRequest) atLeast(level model.StopLevel, reason string) stopRequest {
 	if level > r.level {
 		return stopRequest{level, reason}
@@ -28,9 +28,10 @@ func (r stopRequest) atLeast(level model.StopLevel, reason string) stopRequest {
 	return r
 }
 
-// after returns r, escalated if the result of step s stops the list that contains s. If s ended the
-// run through a succeed step, the list is cancelled. If s failed, the list may have to drain. st is
-// the state of s.
+// after returns the stop request for the list that contains step s, taking into account the step's
+// state st. The result is normally r. It is raised to a stronger request in two cases:
+//   - If a succeed step in s ended the run, the list is cancelled.
+//   - If s failed and s.failureDrains is true, the list is drained.
 func (r stopRequest) after(s *step, st *model.RunStep) stopRequest {
 	switch {
 	case st == nil:
@@ -42,13 +43,15 @@ func (r stopRequest) after(s *step, st *model.RunStep) stopRequest {
 	return r
 }
 
-// hasFailed reports whether s has ended in a way that fails its list.
+// hasFailed reports whether s has failed in a way that also fails the list of steps that contains
+// s. A step that was stopped, or that has continueOnError set, does not count.
 func (s *step) hasFailed(st *model.RunStep) bool {
 	return st.State.Unsuccessful() && !wasStopped(st.State, st.Error) && !s.continueOnError
 }
 
-// failureDrains reports whether a failure of s drains the list that contains s. The same result
-// determines whether a failed loop drains its running iterations.
+// failureDrains reports whether a failure of s drains the list of steps that contains s. Draining
+// starts no new steps and cancels waiting steps, but lets running work finish. If s is a loop, the
+// result also decides whether its running iterations are drained when it fails.
 func (s *step) failureDrains() bool {
 	return !s.inFinally && s.definition.root.onFailure != continueOnFailure
 }
@@ -63,24 +66,24 @@ type listStatus struct {
 	open bool
 	// stopped is set if a step was stopped or has not started.
 	stopped bool
-	// failure is the step that failed first. exit is the first step that ended the run early,
-	// because it is or contains a succeed step.
+	// The failure field is the step that failed first. The exit field is the first step that ended
+	// the run early. Such a step is a succeed step, or contains one.
 	failure *model.RunStep
 	exit    *step
 	// lastEndOrder is the EndOrder of the step that finished last.
 	lastEndOrder int
 }
 
-// advanceLists advances lists that stop together: a single list, or the branches of a parallel
-// step.
+// advanceLists advances one list of steps, or all the branches of a parallel step. If a step stops
+// one of the lists, the other lists stop too.
 func (ev *evaluator) advanceLists(lists []branch, stop stopRequest) listStatus {
 	for i := range lists {
 		for _, s := range lists[i].steps {
 			stop = stop.after(s, ev.state(s))
 		}
 	}
-	// If a step's result stops the lists, make another pass, so that the steps visited before it
-	// stop too.
+	// A step's result, such as a failure, can require the other steps to stop. Some of those steps
+	// were already visited in this pass, so make another pass to stop them too.
 	for again := true; again; {
 		level := stop.level
 		for i := range lists {
@@ -133,9 +136,11 @@ func (ev *evaluator) advanceStep(s *step, stop stopRequest) {
 	}
 }
 
-// noteStop returns the stop request that applies to the work of s. If the step's own timeout has
-// expired, the result is a cancellation. Otherwise, it is the given request. If that request
-// cancels a running step, noteStop also records this in the step's state and clears its timeout.
+// noteStop returns the stop request that applies to step s. This is normally the request that was
+// passed in. If the step's own timeout has expired, noteStop returns a cancellation instead.
+//
+// If the request that was passed in cancels a running step, noteStop also marks the step as being
+// cancelled and clears its timeout.
 func (ev *evaluator) noteStop(s *step, stop stopRequest) stopRequest {
 	switch st := ev.state(s); {
 	case st.Stopping == job.StepTimedOut:
@@ -195,8 +200,8 @@ func describeState(state job.RunStepState) string {
 	}
 }
 
-// advanceAttempt advances a step that has started and is not in a catch handler or its finally
-// steps.
+// advanceAttempt advances the main work of a step that has started. It is not used while the step
+// runs a catch handler or its finally steps.
 func (ev *evaluator) advanceAttempt(s *step, stop stopRequest) {
 	switch st := ev.state(s); {
 	case st.State == job.StepWaiting && stop.level > 0:
@@ -226,7 +231,8 @@ func (s *step) selectedBranches(st *model.RunStep) []branch {
 	return s.branches
 }
 
-// advanceGroup advances nested lists of s, and ends s when they have finished.
+// advanceGroup advances the given lists of steps, which are nested in s. When they have all
+// finished, it ends s.
 func (ev *evaluator) advanceGroup(s *step, lists []branch, stop stopRequest) {
 	if status := ev.advanceLists(lists, stop); !status.open {
 		ev.endGroup(s, status, stop)
@@ -258,9 +264,9 @@ func (ev *evaluator) advanceRace(s *step, stop stopRequest) {
 	}
 }
 
-// findWinner advances each branch of a race separately. It returns the number of the branch that
-// finished first, starting at 1, or zero if there is none yet. open reports whether any branch is
-// still in progress.
+// findWinner advances each branch of a race separately. The first result is the 1-based number of
+// the branch that finished first, or zero if no branch has finished. The second result is true if
+// any branch is still in progress.
 func (ev *evaluator) findWinner(s *step, stop stopRequest) (winner int, open bool) {
 	winnerOrder := 0
 	for i := range s.branches {
@@ -271,13 +277,14 @@ func (ev *evaluator) findWinner(s *step, stop stopRequest) (winner int, open boo
 			winner, winnerOrder = i+1, status.lastEndOrder
 		}
 		if finished && ev.startsEnabled {
-			break // do not start the remaining branches only to cancel them
+			break // the race is over, so any branch that started now would be cancelled immediately
 		}
 	}
 	return winner, open
 }
 
-// endGroup ends s with the result of its nested lists.
+// endGroup ends s, a step that contains lists of nested steps. The outcome of those lists
+// determines the outcome of s.
 func (ev *evaluator) endGroup(s *step, status listStatus, stop stopRequest) {
 	st := ev.mutableStep(s)
 	switch {
@@ -291,9 +298,10 @@ func (ev *evaluator) endGroup(s *step, status listStatus, stop stopRequest) {
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
-	// A group normally takes the EndOrder of its last step. The exception is a group that was cut
-	// short only by a cancellation from outside, and not by its own failure or succeed step. Such a
-	// group keeps the EndOrder that it has just been assigned.
+	// A group of steps normally copies the EndOrder of the step in it that ended last. If an
+	// outside cancellation interrupted the group, the group instead keeps the EndOrder that it has
+	// just been assigned. The group does not count as interrupted if its own failure or "succeed"
+	// step also stopped it.
 	stoppedItself := status.exit != nil || status.failure != nil && s.failureDrains()
 	interrupted := stop.level == model.StopCancel && status.stopped && !stoppedItself
 	if st.State.Ended() && status.lastEndOrder > 0 && !interrupted {
@@ -307,13 +315,14 @@ func (ev *evaluator) stopWork(s *step, stop stopRequest) {
 	switch {
 	case stop.level <= st.StopSent, stop.level == model.StopDrain && s.body() == nil:
 	case s.runsOnLeader():
-		// A call or HTTP request cannot be cancelled. If the step has a compensation, wait for the
-		// result, which determines whether the compensation runs. Otherwise, end the step now.
+		// A call or HTTP request cannot be cancelled. If the step has no compensation, end the step
+		// now. Otherwise, wait for the result, because the result determines whether the
+		// compensation must run.
 		if s.compensation == nil {
 			ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 		}
 	case ev.stepChanges[s.indexInDefinition].startedWork:
-		ev.needsNextTransition = true // wait for the next transition, when the new jobs and runs have IDs
+		ev.needsNextTransition = true // the jobs and runs that this transition starts have no IDs yet, so stop them in the next transition
 	case s.loop == nil && st.Job == 0 && st.Run == 0: // nothing was started, and the step's result is in the inbox
 	default:
 		kind := model.RunCancel

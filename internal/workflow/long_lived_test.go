@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-// longRun is a simulated run whose rows are counted.
+// longRun simulates a long-lived workflow run and tracks how many rows the run stores.
 type longRun struct {
 	workflowtest.Simulator
 	id      job.ID

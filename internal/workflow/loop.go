@@ -58,13 +58,16 @@ func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 	return nil
 }
 
-// sourceLoop detects a step that iterates directly over another loop's outputs, as in foreach: ${{
-// steps.a.outputs }}. It returns that other loop step and the view of its run. It returns nil if
-// the "foreach" field has any other form, or if the other loop has not started.
+// sourceLoop returns the loop step whose outputs s iterates over, and the view of that step's run.
+// For example, it returns step "a" if s has this field:
 //
-// In this case, s reads its items from the source loop's rows instead of copying the list, so the
-// list has no size limit. The rows cannot change while s uses them, because a retry that runs the
-// source loop again also discards the steps that follow it.
+//	foreach: ${{ steps.a.outputs }}
+//
+// It returns nil if the field is any other expression, or if the source loop has not started.
+//
+// If s has a source loop, s reads its items from that loop's rows instead of copying the list. The
+// list therefore has no size limit. The rows cannot change while s uses them, because a retry that
+// runs the source loop again also discards the steps that follow it.
 func (ev *evaluator) sourceLoop(s *step) (*step, *runView) {
 	if s.loop == nil || s.loop.items == nil || len(s.loop.items.parts) != 1 {
 		return nil, nil
@@ -91,7 +94,7 @@ func (ev *evaluator) selectAgents(s *step) (job.JSON, *evalError) {
 		return nil, evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
 	}
 	agents := ev.env.ConnectedAgentIDs(text)
-	if len(agents) == 0 && inlineBudget(ev.env) == nil { // skip parsing the selector for an InlineEnv, whose caller discards this transition anyway
+	if len(agents) == 0 && inlineBudget(ev.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway
 		if _, err := selector.Parse(text); err != nil {
 			return nil, evalErrorf("the selector %q %v", text, err)
 		}
@@ -108,10 +111,10 @@ func (ev *evaluator) selectAgents(s *step) (job.JSON, *evalError) {
 	return raw, nil
 }
 
-// loopItems returns the items of a step as they were when the step started. The result is empty in
-// two cases:
+// loopItems returns the list that a loop step iterates over, as it was when the step started. The
+// result is empty in two cases:
 //   - The step reads its items from another loop; see sourceLoop.
-//   - The list cannot be read. The Env then makes its caller discard the transition.
+//   - The stored list cannot be read. In that case, the transition is later discarded.
 func (ev *evaluator) loopItems(s *step) *jsonArray {
 	if source, _ := ev.sourceLoop(s); source != nil {
 		return new(jsonArray)
@@ -131,8 +134,9 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 		}
 	}
 	a, ok := parseArray(raw)
-	// Cache the list only if its attempt has been committed. An uncommitted transition may be
-	// discarded, and the next transition could then use the same attempt ID for a different list.
+	// Cache the list only if the stored run already has this attempt of the step. Otherwise, the
+	// attempt belongs to an uncommitted transition, which may be discarded. The next transition
+	// could then use the same attempt ID for a different list.
 	if stored := ev.run.Step(s.id); ok && stored != nil && stored.AttemptID == st.AttemptID {
 		if c.itemListsByStep == nil {
 			c.itemListsByStep = make(map[string]cachedList)
@@ -169,9 +173,10 @@ func (s *step) tooManyFailures(l *model.LoopProgress) bool {
 	return l.Failed > s.loop.toleratedFailures.floorOf(l.Total)
 }
 
-// wantsMoreItems reports whether a loop should start more items. It is false if no items are left,
-// if an item ran a succeed step, or if too many items have failed. Inside "finally", failed items
-// do not stop the loop.
+// wantsMoreItems reports whether a loop should start more items. It returns false in these cases:
+//   - No items are left.
+//   - An item ran a "succeed" step.
+//   - Too many items have failed, and the loop is not in a "finally" list.
 func (s *step) wantsMoreItems(st *model.RunStep) bool {
 	return st.Loop.Unstarted() > 0 && !st.Flags.Has(model.SucceededEarly) && (s.inFinally || !s.tooManyFailures(st.Loop))
 }
@@ -227,8 +232,8 @@ func (ev *evaluator) startItems(s *step) {
 	}
 }
 
-// retryNextItem examines the item at the loop's retry cursor, and restarts or resumes it if it did
-// not complete.
+// retryNextItem handles one item of a loop that is being retried: the item at RetryFromItem. If
+// that item was unsuccessful, retryNextItem restarts or resumes it.
 func (ev *evaluator) retryNextItem(s *step, items *jsonArray) {
 	l := ev.mutableStep(s).Loop
 	n := l.RetryFromItem

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// maxInlineOutputBytes is the largest output that is stored in the run itself. A larger output
-	// gets its own row, because every transition rewrites the run. An output of up to
-	// alwaysInlineOutputBytes is stored in the run even if the run has reached job.MaxRunSize.
+	// maxInlineOutputBytes is the size limit for an output that is stored in the run's own row.
+	// Every transition rewrites that row, so a larger output gets a separate row. An output of up
+	// to alwaysInlineOutputBytes stays in the run's row even if the run has reached job.MaxRunSize.
 	maxInlineOutputBytes    = 256 << 10
 	alwaysInlineOutputBytes = 1 << 10
 	// The output of a loop or parallel step is combined from its items or branches when it is read.
@@ -70,15 +70,16 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	}
 }
 
-// hasSmallFieldsRow reports whether setOutput has stored an extra row with a copy of the output's
-// small fields. It does so for a large output, so that an expression can read a small field without
-// reading the whole output. This matters if every item of a loop reads the field.
+// hasSmallFieldsRow reports whether the step has an extra row that holds a copy of its output's
+// small fields. setOutput stores such a row if the output is large. An expression can then read a
+// small field without loading the whole output, which matters if every item of a loop reads the
+// field.
 func hasSmallFieldsRow(st *model.RunStep) bool {
 	return st.OutputOmitted || len(st.Output) > largeValueBytes
 }
 
-// smallFieldsOf returns a copy of a large JSON object that has only its small fields. It returns
-// nil if the output is not a large object, or if the budget is exhausted.
+// smallFieldsOf copies the small fields of a large JSON object into a new object. It returns nil if
+// the output is not a large object, or if the budget is exhausted.
 func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
 	if len(output) <= largeValueBytes || jsonKind(output) != '{' || !b.Spend(len(output)/copiedBytesPerCostUnit) {
 		return nil
@@ -86,7 +87,7 @@ func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
 	fields, size := make(map[string]job.JSON), 0
 	eachField(output, func(escaped []byte, value job.JSON) {
 		name, n := unescapeJSONString(escaped), len(escaped)+len(value)+len(`"":,`)
-		delete(fields, name) // for a duplicate name, the last value wins, even if it is too large to copy
+		delete(fields, name) // if a name appears twice, drop the earlier value, even if the later value is too large to copy
 		if n <= maxSmallFieldBytes && size+n <= maxSmallFieldsBytes {
 			fields[name], size = value, size+n
 		}
@@ -109,9 +110,10 @@ func appendField(object []byte, name string, value job.JSON) []byte {
 	return append(append(append(appendQuoted(object, name), ':'), value...), '}')
 }
 
-// selectSmallFields reads the named fields of a large step output from the copy of its small
-// fields, and returns them as an object. It returns nil if v is not a large step output, or if any
-// of the fields is not in the copy.
+// selectSmallFields returns an object with the named fields of a step's output, without loading the
+// whole output. This is possible for a large output, whose small fields are also stored separately.
+// It returns nil if v is not a large step output, or if any of the fields was not stored
+// separately.
 func (sc *scope) selectSmallFields(v *variable, names ...string) (object job.JSON) {
 	if v.root != stepRoot || v.stepField != "output" || len(names) == 0 {
 		return nil
@@ -178,9 +180,12 @@ func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
 	return orNull(output), evalErr
 }
 
-// succeedingStep returns the step that stores the run's output, given a step s that ended the run
-// early. If s is a group or ran a catch handler, the result is found among its nested steps.
-// Otherwise, s stores the value itself. This includes a loop whose iteration ran the succeed step.
+// succeedingStep returns the step that stores the output of a run that ended early. The argument s
+// is the step that ended the run.
+//
+// If s is a group or ran a catch handler, succeedingStep searches the steps nested in s. Otherwise
+// it returns s. In particular, a loop stores the output itself when one of its iterations runs a
+// "succeed" step.
 func (v *runView) succeedingStep(s *step) *step {
 	st := v.state(s)
 	lists := s.selectedBranches(st)
@@ -193,8 +198,8 @@ func (v *runView) succeedingStep(s *step) *step {
 	return s
 }
 
-// listOutput returns the output of a list, which comes from the last step that has an output. It
-// returns nil if no step has one.
+// listOutput returns the output of a list of steps. It uses the last step that has an output, and
+// returns nil if there is no such step.
 func (v *runView) listOutput(list *branch) (job.JSON, *evalError) {
 	for _, s := range slices.Backward(list.steps) {
 		if output, evalErr := v.outputOf(s); output != nil || evalErr != nil {

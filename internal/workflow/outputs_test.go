@@ -14,8 +14,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-// runWithResults runs a workflow in which a job returns the result for its type, or else its
-// payload. It returns the finished run and the encoded size of each transition.
+// runWithResults runs a workflow in the simulator. The results map gives the result of each job
+// type. A job whose type is not in the map returns its own payload. The function returns the
+// finished run and the encoded size of each transition.
 func runWithResults(t *testing.T, source string, results map[string]string) (r *model.Run, sizes []int) {
 	t.Helper()
 	s := &workflowtest.Simulator{
@@ -97,9 +98,9 @@ steps:
 	}
 }
 
-// The test detects reads of the whole output by counting transitions. A transition has the budget
-// for at most 70 such reads. If each of the 500 items read the whole output, the run would need
-// more than 5 transitions.
+// Each of 500 loop items reads one small field of a large step output. The items must not read the
+// whole output. The test detects that by counting transitions. One transition has enough budget to
+// read the whole output at most 70 times, so 500 such reads would take more than 5 transitions.
 func TestItemsReadSmallFieldsWithoutTheWholeOutput(t *testing.T) {
 	t.Parallel()
 	results := map[string]string{"big": `{"dir":"d","data":` + largeString + `}`}

@@ -37,8 +37,9 @@ type parser struct {
 	// mapping that the job does not set itself.
 	jobDefaults      *yaml.Node
 	stepNestingDepth int
-	// loopBodies are the bodies of loop and repeat steps, outermost first. inFinally and
-	// inRunFinally are copied to the step fields of the same names as each step is parsed.
+	// loopBodies are the bodies of loop and repeat steps, outermost first.
+	//
+	// The parser copies inFinally and inRunFinally into each step that it parses.
 	loopBodies              []*Definition
 	inFinally, inRunFinally bool
 	deferredChecks          []func() // checks that run after all steps have been parsed
@@ -90,7 +91,7 @@ func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, p
 	for _, f := range p.deferredChecks {
 		f()
 	}
-	if len(p.allSteps) <= MaxSteps { // if there are too many steps, some were not parsed, and references to them would be reported wrongly
+	if len(p.allSteps) <= MaxSteps { // past this limit, steps are not parsed, so a reference to one would cause a false error
 		p.compileExpressions()
 		p.checkShellExpressions()
 	}

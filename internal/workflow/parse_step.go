@@ -64,8 +64,9 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 	var kind stepKind
 	var found []string
 	for _, k := range stepKinds() {
-		// Two type keywords also serve as options: "wait" in a workflow step, and "delay" in a job
-		// step. When a keyword is used as an option, do not count it as a second step type.
+		// The keywords "wait" and "delay" normally name a step type. But "wait" is also an option
+		// of a workflow step, and "delay" is an option of a job step. Do not count such an option
+		// as a second step type.
 		optionOf := map[string]string{"wait": "workflow", "delay": "job"}[k.keyword]
 		if mappingValue(n, k.keyword) != nil && (optionOf == "" || mappingValue(n, optionOf) == nil) {
 			kind, found = k, append(found, k.keyword)
@@ -93,9 +94,9 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 	return nil
 }
 
-// readStepList parses a list of steps. If a step has no ID, readStepList generates one of the form
-// TYPE_AT_N. TYPE is the step's type, AT is the "at" argument and N is the step's 1-based position.
-// An empty AT is left out.
+// readStepList parses a list of steps. It generates an ID for each step that has none, from the
+// step's type, the "at" argument and the step's 1-based position. For example, if "at" is "2", a
+// wait step in third position gets the ID wait_2_3. If "at" is empty, the ID is wait_3.
 func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 	b := branch{sequential: true}
 	if n.Kind != yaml.SequenceNode || len(n.Content) == 0 {
@@ -328,9 +329,9 @@ func (p *parser) readMaxRepetitions(n *yaml.Node, path string) int {
 	return 1
 }
 
-// checkUnlimitedRepeat validates a repeat with "max: unlimited". It rejects the step if it is
-// inside "finally", where it could not be cancelled. It also requires either a delay of at least
-// one second or a nested step that waits.
+// checkUnlimitedRepeat validates a step that repeats with "max: unlimited". The step must not be
+// inside "finally", because it could not be cancelled there. It must also pause between
+// repetitions, either with a delay of at least one second or with a nested step that waits.
 func (p *parser) checkUnlimitedRepeat(s *step, n *yaml.Node, path string) {
 	if s.inFinally {
 		p.errorf(n, path, "a step in finally cannot have max: unlimited, because it cannot be cancelled; set max to a number")

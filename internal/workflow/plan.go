@@ -34,9 +34,9 @@ type planner struct {
 	plannedSteps []api.PlannedStep
 }
 
-// planBranch plans a list of steps. The verdict argument is the prediction of whether the enclosing
-// step would be executed, and inheritedReason explains that prediction. Each step in the list
-// inherits both.
+// planBranch predicts which steps in a list would be executed. The verdict and inheritedReason
+// arguments are the prediction for the enclosing step and its explanation. Each step starts with
+// that prediction, which the step's own condition may then override.
 func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 	for _, s := range b.steps {
 		step := api.PlannedStep{ID: s.id, Action: verdict, Reason: inheritedReason}
@@ -45,7 +45,7 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 				step.Action, step.Reason = ownVerdict, reason
 			}
 		}
-		cleanup := step // finally steps run even if the list of items cannot be computed
+		cleanup := step // copy the verdict for the finally steps now, because they run even if computing the loop's items fails below
 		if step.Action == verdictFail && verdict != verdictFail {
 			cleanup.Action, cleanup.Reason = verdictSkip, "the condition of "+s.id+" cannot be evaluated"
 		}
@@ -78,7 +78,7 @@ func (p *planner) planChildren(s *step, x api.PlannedStep) {
 		p.planBranch(&a.body.mainSteps[0], x.Action, x.Reason)
 	}
 	a, ok := s.handler.(*groupStep)
-	undecided := x.Action == verdictRun || x.Action == verdictMaybe // true until a switch branch is known to be selected
+	undecided := x.Action == verdictRun || x.Action == verdictMaybe // becomes false once the plan knows which switch branch is selected
 	for i := range s.branches {
 		verdict, branchReason := x.Action, x.Reason
 		if ok && a.isSwitch && (x.Action == verdictRun || x.Action == verdictMaybe) {
@@ -118,10 +118,11 @@ func (p *planner) planCondition(e *expression) (verdict, reason string) {
 	return verdictRun, ""
 }
 
-// verdictForError returns the verdict for a step whose expression failed during planning. Normally
-// the verdict is verdictFail. If the plan has exhausted its work budget, the verdict is
-// verdictMaybe instead. A real workflow run gets a new budget for each transition, so the
-// expression might succeed there.
+// verdictForError returns the verdict for a step whose expression failed during planning. The
+// verdict is normally verdictFail.
+//
+// It is verdictMaybe if the planner has exhausted its work budget. The expression might still
+// succeed in a real run, where each transition gets a new budget.
 func (p *planner) verdictForError(evalErr *evalError) (verdict, reason string) {
 	if p.scope.transitionBudget.Err() != nil {
 		return verdictMaybe, "the plan reached its work limit"

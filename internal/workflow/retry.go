@@ -108,12 +108,12 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	return nil
 }
 
-// mayRequireApproval reports whether the workflow has, at any depth, an approval step or a workflow
-// step, whose child could have one.
+// mayRequireApproval reports whether the workflow has an approval step at any depth. A workflow
+// step counts too, because its child workflow could have an approval step.
 //
-// A retry cannot change the input of such a workflow, however far the run has progressed. A retry
-// keeps the results and decisions that were computed from the old input, so an approver could see
-// one input while the steps act on the other.
+// A retry must not change the input of such a workflow, no matter how far the run has progressed. A
+// retry keeps the results and decisions that came from the old input. An approver could therefore
+// see one input while the steps act on another.
 func (d *Definition) mayRequireApproval() bool {
 	for _, s := range d.stepsByID {
 		switch s.handler.(type) {

@@ -13,9 +13,9 @@ var schemaSource []byte
 // Schema returns the JSON Schema of workflow definitions, for use in editors. Parse rejects some
 // definitions that the schema allows. The caller must not modify the result.
 //
-// The source file, schema.json, defines the job fields once and refers to that definition with
-// $ref. This layout requires the keyword unevaluatedProperties, which some editors do not support.
-// Schema therefore replaces each of these references with a copy of the job fields.
+// The source file, schema.json, defines the job fields once and includes them with $ref. Schema
+// replaces each of these references with a copy of the fields. The references would require the
+// keyword unevaluatedProperties, which some editors do not support.
 var Schema = sync.OnceValue(func() []byte {
 	var root map[string]any
 	if err := json.Unmarshal(schemaSource, &root); err != nil {

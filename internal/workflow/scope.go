@@ -31,8 +31,8 @@ type runView struct {
 	latestIterations map[*step]*runView
 	// decodedValues caches the variables that CEL expressions have decoded.
 	decodedValues map[*variable]decodedValue
-	// decodedValuesCost is the total cost of decoding the values in decodedValues. It also serves
-	// as a measure of their memory use.
+	// decodedValuesCost is the total work spent on decoding the entries of decodedValues. It is
+	// also used as an estimate of the memory that the entries occupy.
 	decodedValuesCost int
 	// If the run's input is large, inputFields indexes its fields by name. inputFieldsSource is the
 	// input from which the index was built.
@@ -45,10 +45,11 @@ type runView struct {
 	// transitionBudget is shared by all expressions of a transition. If transitionBudget is nil,
 	// there is no shared limit, but each expression still has its own limit.
 	transitionBudget *budget.Budget
-	// largeWork is nil unless the view belongs to a transition that may evaluate large expressions.
+	// largeWork is the transition's permit to evaluate large expressions. It is nil outside a
+	// transition, and in a transition that may not evaluate them.
 	largeWork *largeWorkPermit
-	// conditionCache is set if the view is kept for longer than one transition. The view then
-	// reports the size of its cached data to conditionCache.
+	// conditionCache is the cache that holds this view, if the view outlives a single transition.
+	// The view reports the size of its cached data to that cache.
 	conditionCache *EventConditionCache
 }
 
@@ -97,10 +98,11 @@ func (v *runView) relatedView(d *Definition, r *model.Run, w Env) *runView {
 	return related
 }
 
-// latestIteration returns the view of the latest iteration of s, which is a group with "repeat" or
-// "retry". If s has not started an iteration, the result is an empty view in which no step has
-// started. The result is nil if the iteration no longer exists. The cost of reading the iteration
-// is charged to b.
+// latestIteration returns a view of the latest iteration of s, which must be a group with "repeat"
+// or "retry". It charges the cost of the read to the budget b.
+//
+// Before the first iteration, it returns an empty view in which no step has started. It returns nil
+// if the iteration no longer exists.
 func (v *runView) latestIteration(s *step, b *budget.Budget) *runView {
 	var id job.ID
 	if st := v.state(s); st != nil {
@@ -147,8 +149,10 @@ func (v *runView) rootView() *runView {
 // are specific to one step, loop item or trigger.
 type scope struct {
 	*runView
-	// step is the step that contains the expression, or nil. The now field is the value that now()
-	// returns, or zero if that function is not available.
+	// step is the step that contains the expression, or nil.
+	//
+	// The "now" field is the time that an expression gets when it calls now(). It is zero where
+	// that function is not available.
 	step *step
 	now  job.Time
 	// inOwnLoop is set if the scope belongs to one item or repetition of the step itself. In that
@@ -162,8 +166,8 @@ type scope struct {
 	loopItem   job.JSON
 	// loopItemErr is set if the item cannot be read.
 	loopItemErr *evalError
-	// ownResult holds the step's own output. caughtError is the error that a catch handler's
-	// condition tests. triggerPayload is the event or webhook body being evaluated.
+	// ownResult holds the step's own output. caughtError is the error to test in the condition of a
+	// catch handler. triggerPayload is the event or webhook body that is being evaluated.
 	ownResult      *model.RunItem
 	caughtError    *job.RunError
 	triggerPayload job.JSON
@@ -182,8 +186,8 @@ type scope struct {
 	chargedValues map[*variable]any
 }
 
-// viewFor returns the view of the run that holds a variable's value. The variable must refer to the
-// input or to a step. If the run no longer exists, viewFor returns nil.
+// viewFor finds the run that holds a variable's value, and returns a view of that run. It returns
+// nil if the run no longer exists. The variable must refer to the input or to a step.
 func (sc *scope) viewFor(of *variable) *runView {
 	if of.root == inputRoot {
 		return sc.rootView()
@@ -191,10 +195,11 @@ func (sc *scope) viewFor(of *variable) *runView {
 	return sc.viewOf(of.step.definition)
 }
 
-// viewOf returns the view of the run that executes the definition d, or nil if that run no longer
-// exists. The run is usually the scope's own run or one of its ancestors. If d is the body of a
-// repeated or retried group that does not enclose the scope, the run is that group's latest
-// iteration.
+// viewOf returns a view of the run that executes the definition d, or nil if that run no longer
+// exists. That run is usually the scope's own run or an ancestor.
+//
+// The exception is an expression that refers into a repeated or retried group from outside. In that
+// case, d is the group's body, and viewOf returns the group's latest iteration.
 func (sc *scope) viewOf(d *Definition) *runView {
 	if !sc.def.isWithin(d) {
 		if outer := sc.viewOf(d.enclosingLoopStep.definition); outer != nil {
@@ -259,15 +264,16 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 	}
 }
 
-// readStepField returns the step field that v refers to, and charges for reading it. If v selects
-// one field of an output, the result may lack the output's other fields.
+// readStepField returns the value of a reference such as steps.ID.output, and charges the read to
+// the work budget. If the expression uses only one field of the output, the returned object may
+// omit the other fields.
 func (sc *scope) readStepField(at *runView, v *variable) (job.JSON, *evalError) {
 	if v.fieldName != "" {
 		if raw := sc.selectSmallFields(v, v.fieldName); raw != nil {
 			return raw, nil
 		}
 	}
-	if at.transitionBudget == nil { // an event condition has no transition budget, so charge the expression's
+	if at.transitionBudget == nil { // an event condition has no transition budget, so charge the expression budget instead
 		at.transitionBudget = sc.expressionBudget
 		defer func() { at.transitionBudget = nil }()
 	}
@@ -319,9 +325,11 @@ func (sc *scope) currentTime() (job.Time, *evalError) {
 	return sc.now, nil
 }
 
-// uuid returns the value for a call of uuid() in e. The "call" argument is the number of earlier
-// uuid() calls in the same evaluation. The value is derived from the run's random seed. Evaluating
-// the expression again for the same step, item or repetition therefore gives the same value.
+// uuid returns the result of a uuid() call in expression e. The "call" argument is the number of
+// earlier uuid() calls in the same evaluation.
+//
+// The result is deterministic, because it is derived from the run's random seed. Evaluating the
+// expression again for the same step, item or repetition gives the same UUID.
 func (sc *scope) uuid(e *expression, call int) (string, *evalError) {
 	if sc.runView != nil && sc.status.Seed == nil && sc.pending != nil {
 		sc.status.Seed = sc.env.NewSeed()
@@ -390,8 +398,9 @@ func (sc *scope) timestampValue(v *variable) (any, *evalError) {
 	return t.Time(), nil
 }
 
-// decodeVariable reads and decodes a variable. Step outputs and the run's input cannot change
-// during a transition, so their values are cached, unless they would take too much memory.
+// decodeVariable reads and decodes a variable. It caches the values of step outputs and of the
+// run's input, because those cannot change during a transition. A value that would take too much
+// memory is not cached.
 func (sc *scope) decodeVariable(v *variable) (any, *evalError) {
 	var at *runView
 	if v.root == inputRoot || v.root == stepRoot && (v.stepField == "output" || v.stepField == "outputs") {
@@ -420,8 +429,8 @@ func (sc *scope) decodeVariable(v *variable) (any, *evalError) {
 	return x.value, nil
 }
 
-// runField returns a field of the "run" variable. Inside a loop body, that variable refers to the
-// top-level run, not to the body's child run.
+// runField returns a field of the "run" variable, such as run.id. A loop body executes as a child
+// run, but its "run" variable still refers to the top-level run.
 func (sc *scope) runField(field string) job.JSON {
 	top := sc.rootView()
 	switch field {
@@ -458,7 +467,8 @@ func errorJSON(e *job.RunError) job.JSON {
 }
 
 // stepField returns a field of a step, such as its output or state. If the field name is empty, it
-// returns the object that has(steps.ID.FIELD) inspects.
+// returns an object whose keys are the step's available fields. The expression has(steps.ID.FIELD)
+// looks for FIELD in that object.
 func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 	// Treat a step that has not started as skipped. An expression can refer only to steps that come
 	// before it, so such a step will never start.
@@ -484,8 +494,9 @@ func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 	return orNull(output), evalErr
 }
 
-// stepFieldsJSON returns an object with the fields that a step has in the given state. The values
-// do not matter, because has() only tests for presence.
+// stepFieldsJSON returns a JSON object whose keys are the fields that an expression can read from
+// step s in the given state. The values are placeholders, because the expression function has()
+// tests only whether a key is present.
 func stepFieldsJSON(s *step, state job.RunStepState) job.JSON {
 	switch {
 	case s.loop != nil && state != job.StepSkipped:

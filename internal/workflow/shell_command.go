@@ -16,13 +16,17 @@ const maxCommandDepth = 16
 type commandChecker struct {
 	stdin string
 	files map[string]string
-	// The quoted function reports whether an expression is a call to quote(). The report function
-	// records an expression as unsafe. The spend function charges the parser's budget.
+	// These callbacks identify an expression by its index:
+	//   - quoted reports whether the expression is a call to quote().
+	//   - report records that the expression is unsafe.
+	//
+	// The spend callback subtracts a cost from the parser's budget.
 	quoted func(index int) bool
 	report func(index int)
 	spend  func(cost int)
-	// quotesRemoved is set while checking a command inside a script. The script's shell removes the
-	// quotes that quote() added before the command receives its arguments.
+	// quotesRemoved is set while checking a command inside a script. Such a command receives its
+	// arguments without the protection of quote(), because the script's shell has already removed
+	// the quotes.
 	quotesRemoved bool
 	depth         int
 }
@@ -37,7 +41,7 @@ func placeholders(text string) (indexes []int) {
 	return indexes
 }
 
-// reject reports every expression in the given texts.
+// The reject method reports every expression in the given texts as unsafe.
 func (c *commandChecker) reject(texts ...string) {
 	for _, text := range texts {
 		c.spend(1 + len(text)/16)
@@ -55,7 +59,8 @@ func (c *commandChecker) rejectUnlessQuoted(text string) {
 	}
 }
 
-// rejectCodeAssignments reports the expressions in words that assign one of codeVariables.
+// rejectCodeAssignments looks for words of the form NAME=VALUE, where NAME is in codeVariables. It
+// rejects any expression in the VALUE part.
 func (c *commandChecker) rejectCodeAssignments(words []string) {
 	for _, word := range words {
 		if name, value, _ := strings.Cut(word, "="); slices.Contains(codeVariables, name) {
@@ -93,12 +98,14 @@ var (
 // interpreter describes the command-line options of a program, such as python, that executes code
 // but is not a POSIX shell.
 type interpreter struct {
-	// The code field lists the short options whose value is code, such as "c" for python -c. The
-	// valued field lists the other short options that take a value. longCode lists the long options
-	// whose value is code.
+	// These fields classify the interpreter's command-line options:
+	//   - code: short options whose value is source code, such as "c" for python -c.
+	//   - valued: all other short options that take a value.
+	//   - longCode: long options whose value is source code.
 	code, valued string
 	longCode     []string
-	// lastOption is set if the program stops parsing options after the option that supplies code.
+	// lastOption is set if the option that supplies code ends option parsing. For example, Python
+	// passes everything after "-c CODE" to the code as arguments.
 	lastOption bool
 }
 
@@ -126,7 +133,7 @@ var interpreters = map[string]interpreter{
 // checkCommand checks a program and its arguments.
 func (c *commandChecker) checkCommand(argv []string) {
 	if len(argv) == 0 || strings.HasPrefix(argv[0], exprMark) && !strings.Contains(argv[0], "/") {
-		return // the author lets the expression choose the program
+		return // nothing to check: the command is empty, or an expression deliberately chooses the program
 	}
 	if file, ok := c.files[path.Clean(argv[0])]; ok {
 		c.checkExecutable(file)
@@ -137,9 +144,10 @@ func (c *commandChecker) checkCommand(argv []string) {
 		return
 	}
 	c.rejectCodeAssignments(argv)
-	// Look for a nested command among the arguments. For a known wrapper, any argument may name a
-	// program. An unknown program may be a wrapper too, but there only the names of shells are
-	// considered, because other program names could be ordinary arguments.
+	// Look for a nested command among the arguments. If the program is a known wrapper, such as
+	// sudo, any argument may name another program. An unknown program may also be a wrapper. For an
+	// unknown program, look only for the names of shells, because other program names could be
+	// ordinary arguments.
 	for i := 1; i < len(argv); i++ {
 		c.spend(2 + len(argv[i])/4)
 		inner := programName(argv[i])
@@ -149,8 +157,8 @@ func (c *commandChecker) checkCommand(argv []string) {
 		if !slices.Contains(wrappers, name) && !slices.Contains(posixShells, inner) {
 			continue
 		}
-		// Keep looking if the match follows an option, because it may be that option's value. In
-		// "sudo -u node sh -c", node is a user name.
+		// The matched word may be an option's value instead of a program. For example, in "sudo -u
+		// node sh -c", node is a user name. So keep looking if the previous word is an option.
 		if c.checkProgram(inner, argv[i+1:]) && !strings.HasPrefix(argv[i-1], "-") {
 			return
 		}
@@ -168,14 +176,14 @@ func (c *commandChecker) checkExecutable(file string) {
 	c.reject(file)
 }
 
-// checkSource checks code that comes from stdin or from an input file.
+// checkSource checks the code that an interpreter reads from stdin or from an input file.
 func (c *commandChecker) checkSource(code string, posix bool) {
 	if !posix {
 		c.reject(code)
 		return
 	}
 	inner := *c
-	inner.stdin = "" // stdin may be this script, so avoid checking it recursively
+	inner.stdin = "" // the script may itself have come from stdin; clear stdin so that the check does not recurse
 	inner.checkScript(code)
 }
 
@@ -191,8 +199,8 @@ func (c *commandChecker) checkScriptOperand(operands []string, posix bool) {
 	}
 }
 
-// checkProgram checks the arguments of the named program. It reports whether the program is a shell
-// or an interpreter, in which case no other program among the arguments needs checking.
+// checkProgram checks the arguments of the named program. It returns true if the program is a shell
+// or an interpreter. The caller then does not need to look for other programs among the arguments.
 func (c *commandChecker) checkProgram(name string, args []string) bool {
 	c.spend(1 + len(args)/4)
 	if spec, ok := interpreters[name]; ok {
@@ -244,8 +252,8 @@ func (c *commandChecker) checkProgram(name string, args []string) bool {
 	return true
 }
 
-// checkSplitString checks the arguments of env, whose -S option splits a string into the first
-// words of the command.
+// checkSplitString checks an "env -S STRING" command. The -S option splits STRING into words, which
+// become the start of the command that env runs.
 func (c *commandChecker) checkSplitString(args []string) {
 	values := optionValues(args, 'S', "--split-string")
 	if len(values) == 0 || !strings.HasPrefix(args[0], "-") {
@@ -377,7 +385,7 @@ func (c *commandChecker) checkSSH(args []string) {
 				args = args[1:]
 			}
 			if arg[at] == 'o' && (strings.HasPrefix(args[0], exprMark) || strings.Contains(strings.ToLower(args[0]), "command")) {
-				c.reject(args[0]) // an option such as ProxyCommand runs its value
+				c.reject(args[0]) // ssh executes the value of an option such as ProxyCommand as a command
 			}
 		}
 	}
@@ -388,7 +396,8 @@ func (c *commandChecker) checkSSH(args []string) {
 	c.checkScript(strings.Join(args, " "))
 }
 
-// checkAwk checks the arguments of awk, whose first operand is the program unless -f names a file.
+// checkAwk checks the arguments of an awk command. With the -f option, awk reads its program from a
+// file. Otherwise, the first operand is the program.
 func (c *commandChecker) checkAwk(args []string) {
 	for ; len(args) > 0; args = args[1:] {
 		switch arg := args[0]; {

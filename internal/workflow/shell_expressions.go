@@ -18,17 +18,19 @@ const allowShellField = "allow_shell_expressions"
 // codeVariables are environment variables whose value a shell or an interpreter evaluates.
 var codeVariables = []string{"BASH_ENV", "PROMPT_COMMAND", "PS4", "NODE_OPTIONS", "PERL5OPT", "GIT_SSH_COMMAND"}
 
-// commandPayload is a payload that may describe a command, with its path in the definition.
+// commandPayload is a step's payload that may specify a command to run. The path field locates the
+// payload in the workflow definition.
 type commandPayload struct {
 	node *yaml.Node
 	path string
 }
 
-// queueShellCheck queues the payload of a job or call for checkShellExpressions. n is the step or
-// its compensation. Payloads are queued for every job or call type, not only "exec". The type can
-// be computed at run time, and an agent can register the exec handler under another name.
+// queueShellCheck reports whether the payload of a job or call is a command, which means that it
+// has an "argv" field. If so, it queues the payload for checkShellExpressions. The command's values
+// must also be checked with checkCommandValue. n is the step or its compensation.
 //
-// It reports whether the payload is a command, whose values checkCommandValue must check.
+// The check applies to every job type, not only "exec". The type can be computed at run time, and
+// an agent can register the exec handler under another name.
 func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 	if v := mappingValue(n, allowShellField); v != nil && p.readBool(v, joinPath(path, allowShellField)) {
 		return false
@@ -46,8 +48,10 @@ func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 	return isCommand
 }
 
-// checkCommandValue checks v, the result of an expression in a command, at run time. It enforces
-// two assumptions of checkShellExpressions that static types cannot guarantee.
+// checkCommandValue checks, at run time, a value that an expression inserts into a shell command.
+// It covers two cases that checkShellExpressions cannot rule out from types alone:
+//   - A value that was declared as a number or bool is really a string, list or object.
+//   - quote() produces several words inside a single shell word, as in NAME='a' 'b'.
 func (e *expression) checkCommandValue(v job.JSON) *evalError {
 	kind := jsonKind(v)
 	if isNumberOrBool(e.resultType) && (kind == '"' || kind == '[' || kind == '{') {
@@ -55,7 +59,8 @@ func (e *expression) checkCommandValue(v job.JSON) *evalError {
 			e.shortText(), describeCELType(e.resultType), jsonTypeName(v))
 	}
 	if e.continuesWord && e.program != nil && e.program.isQuoteCall {
-		// A quoted list would give NAME='a' 'b', which runs b as a command.
+		// If the quoted value is a list, the command becomes NAME='a' 'b', and the shell runs b as
+		// a program.
 		if text, _ := decodeJSONString(v); strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'") > 2 {
 			return evalErrorf("%s quotes a list as several words, but is part of a single word, as in NAME=VALUE; "+
 				"put a space before it, or combine the list with join()", e.shortText())
@@ -66,14 +71,16 @@ func (e *expression) checkCommandValue(v job.JSON) *evalError {
 
 func isNumberOrBool(t *cel.Type) bool { return isNumberType(t) || t.Kind() == types.BoolKind }
 
-// endsInsideWord reports whether text that follows the piece would continue a shell word.
+// endsInsideWord reports whether p ends in the middle of a shell word, so that any text appended to
+// p would become part of that word.
 func (p textPiece) endsInsideWord() bool {
 	last := len(p.text) - 1
 	return p.isExpression || strings.IndexByte(" \t\n;&|(", p.text[last]) < 0 || strings.HasSuffix(p.text[:last], `\`)
 }
 
-// checkShellExpressions reports the expressions whose values a shell or an interpreter would
-// execute. It needs their types, so call it after compileExpressions.
+// checkShellExpressions reports an error for each expression whose value a shell or an interpreter
+// would execute as code. Call it after compileExpressions, because it needs the result type of each
+// expression.
 func (p *parser) checkShellExpressions() {
 	resultTypes := make(map[string]*cel.Type)
 	for _, e := range p.pendingExpressions {
@@ -85,7 +92,8 @@ func (p *parser) checkShellExpressions() {
 	}
 }
 
-// payloadMarker converts the strings of one payload to the form that commandChecker analyzes.
+// payloadMarker prepares a job's payload for commandChecker. It replaces the expressions in the
+// payload's strings with placeholders.
 type payloadMarker struct {
 	parser      *parser
 	resultTypes map[string]*cel.Type
@@ -112,7 +120,7 @@ func (m *payloadMarker) check(payload commandPayload) {
 			for file := range slices.Chunk(v.Content, 2) {
 				content := m.mark(file[1], joinPath(at, file[0].Value))
 				if encoded := mappingValue(file[1], "base64"); encoded != nil {
-					content = "'" + m.mark(encoded, joinPath(at, file[0].Value)) + "'" // the quotes make the checker reject even quote()
+					content = "'" + m.mark(encoded, joinPath(at, file[0].Value)) + "'" // wrap the content in quotes, so that the checker rejects an expression even if it uses quote()
 				}
 				c.files[path.Clean(file[0].Value)] = content
 			}

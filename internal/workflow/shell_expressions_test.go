@@ -12,7 +12,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-// checkShellSteps parses steps in which @X is a string expression and @Q is a quoted one.
+// checkShellSteps parses a workflow with the given steps, and checks whether the parser rejects it
+// for command injection. In the steps, @X stands for ${{ input.ref }} and @Q for ${{
+// quote(input.ref) }}.
 func checkShellSteps(t *testing.T, steps string, wantRejected bool) {
 	t.Helper()
 	source := "workflow: w\ninput: {ref: {type: string}, n: {type: integer}}\nsteps: [" + steps + "]"
@@ -113,7 +115,8 @@ func TestShellExpressionsWithLooseSchemas(t *testing.T) {
 }
 
 func TestShellExpressionsAreCheckedAtRunTime(t *testing.T) {
-	// Draft 7 ignores keywords next to $ref, so n has the static type int but accepts any value.
+	// This schema makes the type checker treat n as an int, but validation accepts any value for n.
+	// The reason is that draft 7 ignores keywords next to $ref.
 	const input = `input: {$schema: "http://json-schema.org/draft-07/schema#", definitions: {any: {}}, ` +
 		`properties: {n: {type: integer, $ref: "#/definitions/any"}}}`
 	for _, tt := range []struct{ step, script, input, wantError string }{

@@ -9,10 +9,11 @@ import (
 // placeholder is exprMark, the decimal index of the expression, and exprMark again.
 const exprMark = "\x00"
 
-// scriptScanner finds the places in a POSIX shell script where an expression is unsafe, including
-// those where the single quotes from quote() do not protect its value. It is not a complete parser.
-// If it finds a construct that it cannot parse, it rejects every expression in the rest of the
-// script.
+// scriptScanner finds the places in a POSIX shell script where an expression is unsafe. In some of
+// these places, even the single quotes that quote() adds do not protect the value.
+//
+// The scanner is not a complete parser. After a construct that it cannot parse, it rejects every
+// remaining expression in the script.
 type scriptScanner struct {
 	*commandChecker
 	rest string
@@ -121,7 +122,7 @@ func (s *scriptScanner) scanWord() string {
 			s.take(2)
 			s.scanCommands(true)
 		case s.at("$'") && !inDoubleQuotes:
-			if strings.Contains(s.skipEscapedUntil(2, '\''), `\'`) { // shells disagree on where such a string ends
+			if strings.Contains(s.skipEscapedUntil(2, '\''), `\'`) { // shells disagree on whether \' ends a $'...' string
 				s.giveUp()
 			}
 		case s.at("'") && !inDoubleQuotes:
@@ -137,9 +138,10 @@ func (s *scriptScanner) scanWord() string {
 	return word.String()
 }
 
-// skipEscapedUntil consumes and returns a delimited string, including both delimiters, and rejects
-// the expressions in it. The "opening" argument is the length of the opening delimiter. The string
-// ends at the first "closing" byte that is not escaped with a backslash.
+// skipEscapedUntil consumes a delimited string and returns it, including both delimiters. It
+// reports an error for any workflow expression inside the string. The first argument is the length
+// of the opening delimiter. The string ends at the first closing delimiter that is not escaped with
+// a backslash.
 func (s *scriptScanner) skipEscapedUntil(opening int, closing byte) string {
 	i := opening
 	for ; i < len(s.rest) && s.rest[i] != closing; i++ {
@@ -204,9 +206,9 @@ var (
 	commandPrefixes = []string{"!", "{", "if", "then", "elif", "else", "while", "until", "do", "builtin", "command"}
 )
 
-// checkScriptCommand checks one command of a script. The shell removes one level of quotes before
-// it runs the command. If the command evaluates an argument as code, as eval does, quote()
-// therefore does not protect that argument.
+// checkScriptCommand checks one command of a script. Some commands, such as eval, run their
+// arguments as code. Using quote() does not make such an argument safe, because the shell removes
+// the quotes before the command sees it.
 func (s *scriptScanner) checkScriptCommand(words, piped []string) {
 	for len(words) > 0 && (slices.Contains(commandPrefixes, words[0]) || strings.Contains(words[0], "=")) {
 		s.rejectCodeAssignments(words[:1])

@@ -12,9 +12,10 @@ const maxStaleWaiters = 200
 
 func signalQueueStep(name string) string { return "?" + name }
 
-// signalQueue lists the steps in loop iterations that wait for one signal name, oldest first. It is
-// stored as a linked list of rows, with row 0 as its head. An empty queue has no rows at all, so
-// that old queues do not accumulate in a long-lived run.
+// signalQueue is a FIFO queue of the steps that are waiting for a signal with a given name. It
+// covers the steps inside loop iterations. The queue is stored as a linked list of rows, and row 0
+// is the head. An empty queue has no rows at all, so that old queues do not accumulate in a
+// long-lived run.
 type signalQueue struct {
 	ev   *evaluator
 	name string
@@ -67,10 +68,13 @@ func (q signalQueue) removeAfter(n int64) {
 	})
 }
 
-// pruneSignalQueue removes queue entries whose steps are no longer waiting. It is called each time
-// an entry becomes outdated. It scans the queue incrementally: each call continues where the last
-// one stopped, wraps around at the end, and stops after it has seen two entries that are still
-// waiting. This keeps the queue's length proportional to the number of waiting steps.
+// pruneSignalQueue removes stale entries from a signal's queue. An entry is stale if its step is no
+// longer waiting. The function is called each time an entry becomes stale, which keeps the queue's
+// length proportional to the number of waiting steps.
+//
+// Each call scans only part of the queue. It resumes where the previous call stopped and wraps
+// around at the end. It stops after it has passed two live entries or removed maxStaleWaiters stale
+// entries.
 func (ev *evaluator) pruneSignalQueue(name string) {
 	q := signalQueue{ev, name}
 	cursor := q.row(0).QueueCursor

@@ -55,8 +55,11 @@ func (ev *evaluator) awaitSignal(s *step, name string) {
 	ev.mutableStep(s).Signal, ev.signals.waitStarted = name, true
 }
 
-// abandonSignal must be called just before s stops waiting without a signal. If s is a signal wait
-// in a loop iteration, it notifies the owner, which then prunes its queue.
+// abandonSignal reports that s is giving up its wait for a signal. Call it just before s stops
+// waiting.
+//
+// It has an effect only inside a loop iteration. There, it sends a message to the run that holds
+// the signals (the owner), which then prunes its queue of waiting iterations.
 func (ev *evaluator) abandonSignal(s *step) {
 	if name := ev.state(s).Signal; name != "" && ev.def.isLoopBody() {
 		ev.sendToOwner(model.RunMessage{Kind: model.RunAbandonSignal, Name: name})
@@ -209,10 +212,11 @@ func (ev *evaluator) handleSignalSync(m *model.RunMessage) {
 	}
 }
 
-// handleSignalTimeout handles the timeout of a signal wait in a loop iteration. The iteration sends
-// the message to the owner, which sends it back. When the message returns, the iteration times the
-// step out if it is still waiting. The round trip lets a signal that is already in flight arrive
-// first.
+// handleSignalTimeout handles the timeout message of a loop iteration that waits for a signal. The
+// message makes a round trip, so that a signal already in flight can arrive first:
+//   - The iteration sends the message to the run that owns the loop.
+//   - That run sends the message back.
+//   - If the step is still waiting, the iteration times it out.
 func (ev *evaluator) handleSignalTimeout(m *model.RunMessage) {
 	s := ev.def.ownStep(m.Step)
 	switch {

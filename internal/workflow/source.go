@@ -137,7 +137,8 @@ func (s *source) lineAndColumnOf(n *yaml.Node, part string, at int) (line, colum
 		_, size := utf8.DecodeRune(s.raw[from:])
 		from += size
 	}
-	// The same text may also occur earlier in the value. Skip those earlier occurrences.
+	// Find the text in the source file. If the same text also appears earlier in this YAML value,
+	// skip that many matches.
 	for range strings.Count(n.Value[:at], first) + 1 {
 		i := bytes.Index(s.raw[from:], []byte(first))
 		if i < 0 {
@@ -177,8 +178,8 @@ var fieldSynonyms = map[string][]string{
 	"sleep":      {"delay"},
 }
 
-// fieldForSynonym looks up the given name in fieldSynonyms, and returns the first equivalent field
-// that is in the "known" list. It returns "" if there is none.
+// fieldForSynonym returns the field that the user probably meant by name. It returns the first of
+// the name's entries in fieldSynonyms that is also a known field, or "" if there is none.
 func fieldForSynonym(name string, known []string) string {
 	for _, field := range fieldSynonyms[name] {
 		if slices.Contains(known, field) {

@@ -14,23 +14,26 @@ type step struct {
 	// is the step's position in definition.steps.
 	definition        *Definition
 	indexInDefinition int
-	// containingList is the list of steps that contains this step, and listIndex is the step's
-	// position in it. parentGroup is the step that owns the list, or nil for a top-level list.
-	// branchIndex is the list's index in parentGroup.branches, parentGroup.catches or
-	// parentGroup.finallySteps.
+	// These fields locate the step in the workflow:
+	//   - containingList is the list of steps that contains this step.
+	//   - listIndex is the step's position in that list.
+	//   - parentGroup is the step that owns the list, or nil for a top-level list.
+	//   - branchIndex is the list's index in parentGroup.branches, parentGroup.catches or
+	//     parentGroup.finallySteps.
 	containingList *branch
 	listIndex      int
 	parentGroup    *step
 	branchIndex    int
 	// The needs field holds the steps that this step depends on. They are always in the same list
-	// as this step. hasNeedsField is false if the step only follows the previous step by default.
+	// as this step. hasNeedsField is true if the definition lists them in a "needs" field. Without
+	// that field, a step depends on the previous step.
 	needs         []*step
 	hasNeedsField bool
 	condition     *expression
 	// continueOnError is set if the run continues after the step fails.
 	continueOnError bool
 	// timeout limits the duration of each attempt. It is zero for "job", "call" and "notify" steps,
-	// whose work enforces its own timeout.
+	// because the job, call or notification enforces its own timeout.
 	timeout job.Duration
 	repeat  *repeatSpec
 	// maxAttempts limits the attempts of the step. Zero means one attempt. Job steps do not use it,
@@ -44,9 +47,11 @@ type step struct {
 	isRace bool
 	// catches are the handlers in the step's "catch" field.
 	catches []branch
-	// finallySteps holds one list, the step's "finally" field, or is nil.
+	// finallySteps holds the steps of the "finally" field as a single branch. It is nil if the step
+	// has no such field.
 	finallySteps []branch
-	// handler is nil for a compensation step that only asks child runs to compensate their steps.
+	// handler implements the step's kind. It is nil for a compensation step whose only task is to
+	// ask child runs to compensate their own steps.
 	handler stepHandler
 	// outputSchema validates the output of the step, or of each item. If it is nil, any output is
 	// accepted.
@@ -83,8 +88,8 @@ func (s *step) isWaitStep() bool {
 	return ok
 }
 
-// alwaysHasOutput reports whether the step's output is null when it returns no result. Other steps
-// have no output in that case.
+// alwaysHasOutput reports whether the step has an output even if it returns no result. The output
+// is null in that case.
 func (s *step) alwaysHasOutput() bool {
 	return s.kind == "job" || s.kind == "wait" || s.runsOnLeader() || s.kind == "workflow" && s.startsRuns()
 }
@@ -118,9 +123,9 @@ const (
 
 // stepHandler implements one type of step.
 type stepHandler interface {
-	// The start method starts the step. If the scope has a loop item, the method starts that one
-	// item instead of the whole step. The caller has already marked the step as running. If the
-	// step should wait, the method must change the state in st. It may also end the step.
+	// The start method starts the step, or only one of its loop items if the scope has an item. The
+	// caller has already marked the step as running. To make the step wait instead, the method must
+	// change the state in st. The method may also end the step immediately.
 	start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *evalError
 }
 
@@ -132,12 +137,13 @@ type waitingHandler interface {
 
 // repeatSpec holds the settings of a step with a "repeat" field.
 type repeatSpec struct {
-	// untilCondition may be nil if the step has no limit on its repetitions.
+	// untilCondition ends the repetitions when it is true. It may be nil if the step repeats
+	// without a limit.
 	untilCondition *expression
 	// initial is the value of "previous" in the first repetition, or nil.
 	initial *template
 	delay   job.Duration
-	// maxTimes is zero if there is no limit.
+	// maxTimes is the maximum number of repetitions, or zero if there is no limit.
 	maxTimes int
 }
 
@@ -148,8 +154,9 @@ type loopSpec struct {
 	targetAgentCount, batchSize countOrPercent
 	maxParallel                 int64
 	toleratedFailures           countOrPercent
-	// perAgent is set if the loop's items are agents. Each agent gets its own job. If an agent
-	// stays disconnected for the duration unreachableAfter, the agent's item fails.
+	// perAgent is set if the loop's items are agents. Each agent gets its own job.
+	//
+	// unreachableAfter is how long an agent may stay disconnected before its item fails.
 	perAgent         bool
 	unreachableAfter job.Duration
 }

@@ -21,8 +21,9 @@ type jobStep struct {
 	// payload is constant.
 	staticTemplate *model.Template
 	payload        *template
-	// dynamicSubmission is set if a field other than the payload can differ between jobs. For each
-	// job, the step then renders dynamicSubmission and parses the result with parseSubmission.
+	// dynamicSubmission is the template for the whole job submission. It is set only if a field
+	// other than the payload can differ between jobs. The step then renders this template for each
+	// job and parses the result with parseSubmission.
 	dynamicSubmission *template
 	parseSubmission   func(raw []byte) (*model.Template, []job.FieldError)
 }
@@ -73,8 +74,10 @@ func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
 }
 
 // readSubmission parses the job that a step submits. n is the step's YAML mapping, and v is the
-// node that holds the job type. The fields of n that are listed in stepFieldNames configure the
-// step, and all other fields configure the job. The "with" field holds the payload.
+// node that holds the job type.
+//
+// The mapping mixes the step's settings with the job's settings. stepFieldNames lists the fields
+// that belong to the step. The other fields belong to the job, and "with" is the job's payload.
 func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []string, at exprContext) stepHandler {
 	at.inCommand = p.queueShellCheck(n, path)
 	stepFieldNames = append(slices.Clip(stepFieldNames), allowShellField)
@@ -236,9 +239,9 @@ func nodeAtPointer(n *yaml.Node, pointer string) *yaml.Node {
 	return n
 }
 
-// describePointer formats a JSON pointer as a dotted path with a trailing space, for the start of
-// an error message. An empty pointer refers to the entire value. In that case, describePointer
-// returns the description in the "whole" argument.
+// describePointer formats a JSON pointer for the start of an error message. For example,
+// "/retry/max" becomes "retry.max ", with a trailing space. An empty pointer refers to the entire
+// value, so the "whole" argument is returned instead.
 func describePointer(pointer, whole string) string {
 	if pointer == "" {
 		return whole

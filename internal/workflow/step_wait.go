@@ -115,8 +115,9 @@ func (w *waitStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *
 	return nil
 }
 
-// The expire method times the wait out, unless its event or signal may still be in flight. For an
-// event, the Env decides; see EventEnv. For a signal in a loop iteration, see handleSignalTimeout.
+// The expire method handles the timeout of a "wait" step. It postpones the timeout if the awaited
+// event or signal may still be in flight. For an event, EventEnv.MayTimeOut makes that decision.
+// For a signal in a loop iteration, see handleSignalTimeout.
 func (w *waitStep) expire(ev *evaluator, s *step) {
 	eventEnv, isAsync := ev.env.(EventEnv)
 	switch {

@@ -64,7 +64,7 @@ func (b *loopBodyStep) start(ev *evaluator, s *step, sc *scope, st *model.RunSte
 		return evalErr
 	}
 	cursor := st.EventCursor
-	if s.loop != nil && b.body.waitsForEvents { // every item starts where the loop started
+	if s.loop != nil && b.body.waitsForEvents { // each item may match any event since the loop started, even if the item starts later
 		cursor = ev.eventCursorBefore(s)
 	}
 	ev.startChild(s, sc, ChildRun{

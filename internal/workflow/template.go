@@ -24,9 +24,10 @@ type template struct {
 // templatePart is a piece of literal JSON, optionally followed by an expression.
 type templatePart struct {
 	literalJSON []byte
-	// The expr field is nil if no expression follows literalJSON, which can happen only in the
-	// template's last part. The interpolated field is set if the expression's result is inserted
-	// into a string.
+	// expr is the expression that follows literalJSON. It can be nil only in the template's last
+	// part.
+	//
+	// interpolated is true if the expression's result is inserted into a string.
 	expr         *expression
 	interpolated bool
 }
@@ -94,7 +95,8 @@ func (t *template) renderUpTo(sc *scope, maxBytes int) (job.JSON, *evalError) {
 	return out, nil
 }
 
-// stringContents returns the bytes that represent the expression's result v inside a JSON string.
+// stringContents formats the expression's result v for insertion into a JSON string. The returned
+// bytes are escaped and have no surrounding quotes.
 func (p *templatePart) stringContents(v job.JSON) (job.JSON, *evalError) {
 	switch jsonKind(v) {
 	case '"': // the contents of a JSON string are already escaped
@@ -285,8 +287,8 @@ func findClosingBraces(text string, i int) int {
 	return -1
 }
 
-// readExpression queues an expression for compilation. The want argument is the required result
-// type, or nil to allow any type. The last argument is the field name to use in errors.
+// readExpression queues an expression for compilation. The expression's result must have the given
+// CEL type, or any type if nil is passed. The last argument is the field name to use in errors.
 func (p *parser) readExpression(n *yaml.Node, piece textPiece, at exprContext, path string, want *cel.Type, in string) *expression {
 	p.spendOrAbort(20 + len(piece.text)/4)
 	if strings.TrimSpace(piece.text) == "" {

@@ -10,8 +10,8 @@ import (
 type Env interface {
 	// Now returns the leader's current time.
 	Now() job.Time
-	// Run returns another run and its Env, or nil if there is no such run. Advance uses it only to
-	// move between a run and its loop iterations, in either direction.
+	// Run returns another run and its Env, or nil if there is no such run. Advance calls it only to
+	// get a loop iteration from its parent run, or the parent run from an iteration.
 	Run(id job.ID) (*model.Run, Env)
 	// Item returns one of the run's model.RunItem rows, or nil if there is no such row.
 	Item(step string, item int64) *model.RunItem
@@ -54,7 +54,8 @@ type Transition struct {
 	Messages []AddressedMessage
 	// Events are the custom events to add to the feed.
 	Events []model.CustomEvent
-	// Actions is the result of EngineActions for the run after the transition.
+	// Actions lists the work that the leader itself must do for the run after this transition. See
+	// EngineActions.
 	Actions []Action
 }
 
@@ -85,12 +86,13 @@ type ChildRun struct {
 	LoopBodyStepID string
 	Workflow       string
 	Version        int
-	// These fields are copied to the model.RunSpec of an iteration. BodyStepCount becomes its
-	// StepCount.
+	// These fields apply to a child run that executes a loop iteration. They are copied to the
+	// run's model.RunSpec, where BodyStepCount is named StepCount.
 	BodyStepCount, LoopIndex int64
 	EventCursor              *model.EventCursor
-	// Input has not yet been validated against the child workflow's schema. If the child cannot
-	// start for any reason, the step receives a failure.
+	// Input is the child run's input. It has not yet been validated against the child workflow's
+	// schema. If the input is invalid, or the child cannot start for another reason, the step
+	// receives a failure.
 	Input job.JSON
 	// Detached is set if the step does not wait for the child. The step then completes as soon as
 	// the child has been created.
@@ -110,8 +112,8 @@ type ReopenedRun struct {
 // the job or run has stopped.
 type Cancellation struct {
 	Step string
-	// MessageKind is model.RunCancel or model.RunDrain. RunDrain is used only for a step whose
-	// child runs are loop iterations.
+	// MessageKind is model.RunCancel or model.RunDrain. RunDrain is used only for a loop step that
+	// executes its iterations as child runs.
 	MessageKind model.RunMessageKind
 	// Job or Run identifies the target. If both are zero, all running items of the step are
 	// cancelled.
@@ -135,15 +137,15 @@ type Action struct {
 	Notify       *NotifyRequest
 	Event        *Event
 	AgentTargets *AgentTargets
-	// EvalError is set if the templates of the call or HTTP request could not be evaluated. This
-	// can happen even though they were evaluated successfully when the step started, because every
-	// call of EngineActions evaluates them again. If the call or request is already in flight, the
-	// error is ignored. Otherwise, the step fails with this error.
+	// EvalError is set if the templates of the agent call or HTTP request failed to evaluate. The
+	// templates evaluated successfully when the step started, but EngineActions evaluates them
+	// again each time it runs. If the call or request is already in flight, the error is ignored.
+	// Otherwise, the step fails with this error.
 	EvalError *job.RunError
 }
 
-// AgentTargets is an action that tells the leader to watch a step's target agents. Each item of the
-// step is a job for one agent. If an agent stays disconnected, the leader cancels that agent's job.
+// AgentTargets is an action that tells the leader to watch the agents that a step runs on. The step
+// has one job per agent. If an agent stays disconnected, the leader cancels that agent's job.
 //
 // Unlike a call, this action does not end the step. After a failover, the new leader can continue
 // the action.

@@ -151,14 +151,14 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 	}
 }
 
-// dropDeletionEventTypes removes two event types from a trigger: job.JobDeleted and job.RunDeleted.
-// If the definition is new, and not one that is already stored, it also reports these types as
-// errors.
+// dropDeletionEventTypes removes the event types job.JobDeleted and job.RunDeleted from a trigger.
+// When parsing a new definition, it also reports them as errors. It removes them silently from a
+// stored definition.
 //
 // A trigger on deletions could loop forever: retention eventually deletes each triggered run, and
-// that deletion would trigger another run. Orrery normally stops such loops by limiting chains of
-// runs that trigger each other. That would not work here, because a deletion event does not
-// identify the chain that led to it.
+// that deletion would trigger another run. Orrery normally stops such loops by limiting the length
+// of a chain of triggered runs. That limit does not help here, because a deletion event does not
+// identify its chain.
 func (p *parser) dropDeletionEventTypes(e *Event, n *yaml.Node, path string) {
 	e.Types = slices.DeleteFunc(e.Types, func(typ string) bool {
 		deletion := typ == job.JobDeleted.String() || typ == job.RunDeleted.String()

@@ -43,22 +43,27 @@ type variable struct {
 type exprContext struct {
 	// step is the step that contains the expression, or nil for a top-level field of the workflow.
 	step *step
-	// triggerVariable is "event" or "body" if the expression can use the variable of that name. An
-	// expression in a trigger can use no other variable, except for "headers" along with "body".
+	// triggerVariable is the name of the variable that holds a trigger's data: "event" or "body".
+	// It is empty if the expression can use neither. An expression in a trigger can use only this
+	// variable. If the variable is "body", the expression can also use "headers".
 	triggerVariable string
 	// beforeStart is set if the expression is evaluated before the run starts. At that point, only
 	// the input is available.
 	beforeStart bool
-	// inOwnLoop is set if the expression is evaluated for each item or repetition of the step
-	// itself. hasOutput is set inside "repeat.until" and "compensate", where the step's output is
-	// available.
+	// inOwnLoop is set if the expression belongs to a loop step and is evaluated once per item or
+	// repetition of that step.
+	//
+	// hasOutput is set if the expression can read its own step's output, as in "repeat.until" and
+	// "compensate".
 	inOwnLoop, hasOutput bool
-	// inCompensation is set inside "compensate". inCatch is set in the "if" of a catch handler.
+	// inCompensation is set if the expression is inside a "compensate" field. inCatch is set if the
+	// expression is the "if" condition of a catch handler.
 	inCompensation, inCatch bool
 	// afterAllSteps is set if the expression is in the workflow's "output" field. Such an
 	// expression can also reference run.state and run.error.
 	afterAllSteps bool
-	// inCommand is set in a job or call whose payload is a command; see queueShellCheck.
+	// inCommand is set if the expression belongs to a job or call whose payload has an "argv"
+	// field. See queueShellCheck.
 	inCommand bool
 }
 
@@ -85,12 +90,13 @@ func stepOrRunFieldType(field string) *cel.Type {
 	return cel.DynType
 }
 
-// resolveVariable resolves the leading names of a dotted path to a variable. If the path is inside
-// has(), the "test" argument is the field that has() checks. Otherwise, that argument is "".
+// resolveVariable finds the variable that a dotted path refers to. It returns the variable and the
+// number of leading names that identify it. For example, in steps.fetch.output.files, the first
+// three names normally identify the variable, and "files" is a field of its value. If the path is
+// invalid, the last result is an error message.
 //
-// resolveVariable returns the variable and the number of names that it consumed. For example,
-// steps.fetch.output.files normally consumes three names, because "files" is a field within the
-// variable. If the reference is invalid, the last result is an error message.
+// If the path is inside has(), the "test" argument is the field that has() checks. Otherwise, that
+// argument is "".
 func (p *parser) resolveVariable(at exprContext, names []string, test string) (v *variable, consumed int, problem string) {
 	switch {
 	case at.triggerVariable != "" && names[0] == at.triggerVariable:
@@ -247,7 +253,8 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 		return p.internVariable("steps."+id, variable{root: stepRoot, step: s, typ: stepOrRunFieldType("")}), 2, ""
 	}
 	v := variable{root: stepRoot, step: s, stepField: field, typ: stepOrRunFieldType(field)}
-	// The output of a catch handler replaces the step's output, and need not match "returns".
+	// If the step has catch handlers, don't use its "returns" schema as the output type. A
+	// handler's output replaces the step's output and does not have to match the schema.
 	if s.outputSchema == nil || len(s.catches) > 0 || field != "output" && field != "outputs" {
 		return p.internVariable("steps."+id+"."+field, v), 3, ""
 	}

@@ -10,8 +10,8 @@ import (
 
 // Limits of WaitingSteps. The documentation of api.Run.Waiting repeats them.
 const (
-	// maxWaitingSteps limits approvals and signal waits separately, so that many steps of one kind
-	// cannot crowd out the other kind.
+	// maxWaitingSteps is the maximum number of approval steps listed, and also the maximum number
+	// of signal waits listed. The limits are separate so that one kind cannot crowd out the other.
 	maxWaitingSteps       = 20
 	maxSearchedIterations = 1000
 )
@@ -29,13 +29,14 @@ func (d *Definition) WaitingSteps(r *model.Run, w Env) []api.WaitingStep {
 }
 
 type waitingStepSearch struct {
-	// signalRun is the run that accepts the signals for all iterations.
+	// signalRun is the run to which signals must be sent. It receives them on behalf of all of its
+	// loop iterations.
 	signalRun          job.ID
 	approvals, signals []api.WaitingStep
 	iterationCount     int
 }
 
-// visit adds the waiting steps of v and of its iterations.
+// visit collects the waiting steps of a run, including those in its loop iterations.
 func (ws *waitingStepSearch) visit(v *runView) {
 	for _, s := range v.def.steps {
 		switch body := s.body(); {

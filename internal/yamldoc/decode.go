@@ -26,9 +26,12 @@ func Unmarshal(text []byte, v any) error {
 	return Decode(docs[0].Content[0], v)
 }
 
-// Decode stores a node that Read returned in the value that v points to. It rejects unknown fields.
-// A string receives a scalar's text as written. An interface receives a JSON value in which numbers
-// have the type [json.Number]. Null leaves the destination unchanged.
+// Decode decodes the node n, which must come from Read, into the value that v points to. It rejects
+// unknown fields. The result depends on the type of the destination:
+//   - A string is set to the scalar's text, exactly as written.
+//   - An interface is set to a JSON value whose numbers have the type [json.Number].
+//
+// A YAML null leaves the destination unchanged.
 func Decode(n *yaml.Node, v any) error {
 	var d decoder
 	if d.decode(n, reflect.ValueOf(v).Elem()); len(d.problems) > 0 {

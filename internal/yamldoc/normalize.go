@@ -73,8 +73,10 @@ func keyLines(n *yaml.Node) (map[string]int, error) {
 	return lines, nil
 }
 
-// merge replaces the merge key at n.Content[at] with the fields that it refers to. The mapping's
-// own fields, which are listed in lines, take precedence, followed by earlier sources.
+// merge replaces the YAML merge key (<<) at n.Content[at] with the fields of the mappings that it
+// refers to. It skips fields that are already present, so n's own fields take precedence, and an
+// earlier mapping takes precedence over a later one. The lines map holds the line number of each
+// field that is already present.
 func merge(n *yaml.Node, at int, lines map[string]int) error {
 	key, sources := n.Content[at], []*yaml.Node{n.Content[at+1]}
 	if sources[0].Kind == yaml.SequenceNode {

@@ -105,12 +105,12 @@ func newRejection(code string, fields []job.FieldError) *Rejection {
 }
 
 // AdmitJob validates the job that the template t describes and returns the command that submits the
-// job. It does not modify t. The job's delay and deadline are checked against the time in now.
+// job. It does not modify t. It checks the job's delay and deadline against the given current time.
 //
-// AdmitJob can return both a command and a rejection. This happens when the only problem is the
-// job's start time, its deadline or a schema violation. The request may be a retry that was valid
-// when the client first sent it, before the deadline passed or the schema changed. The caller may
-// propose the command to look up the result of the original request.
+// AdmitJob returns both a command and a rejection if the only problem is the job's start time, its
+// deadline or a schema violation. Such a request may be a retry that was valid at first, before the
+// deadline passed or the schema changed. The caller can then propose the command to look up the
+// result of the original request.
 func (a *Admitter) AdmitJob(namespace string, t *model.Template, now job.Time) (*command.Submit, *Rejection) {
 	return a.admit(a.jobTypeOrEmpty(namespace, t), t, now)
 }
@@ -180,8 +180,8 @@ func (a *Admitter) jobTypeOrEmpty(namespace string, t *model.Template) *model.Ty
 	return undefinedType
 }
 
-// specWithTypeDefaults returns t's spec with the type's defaults applied, and the expression for its
-// fairness key. Key expressions are not evaluated yet.
+// specWithTypeDefaults applies the job type's defaults to template t. It returns the resulting spec
+// and the expression that computes the fairness key. It does not evaluate any key expressions.
 func specWithTypeDefaults(typ *model.Type, t *model.Template) (spec model.Spec, fairness string) {
 	spec = model.TemplateSpecWithDefaults(t, nil)
 	model.NormalizeSpec(&spec)

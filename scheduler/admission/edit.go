@@ -77,7 +77,7 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 			return changes("a value that is used to detect duplicates of the job")
 		}
 	}
-	if stored.Collect != nil { // the keys are computed from the first collected payload
+	if stored.Collect != nil { // the payload is an array of collected payloads, and only the first one determines the keys
 		before.Payload, _ = valueAtPointer(before.Payload, "/0")
 		after.Payload, _ = valueAtPointer(after.Payload, "/0")
 	}
@@ -87,9 +87,8 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 	defer budget.AcquireForValue(len(before.Payload) + len(after.Payload))()
 	oldVars, newVars := keyExpressionVars(&before), keyExpressionVars(&after)
 	for _, text := range stored.KeyExpressions {
-		// Ignore the errors. Eval returns "" for an expression that fails, and "" is not a valid
-		// key. If the edit makes an expression fail, the comparison therefore reports a changed
-		// key.
+		// It is safe to ignore the errors. If an expression fails, Eval returns "", which is not a
+		// valid key. So an edit that breaks an expression still shows up as a changed key.
 		old, _ := e.admitter.keyExpressionCache.Eval(text, oldVars, nil)
 		if key, _ := e.admitter.keyExpressionCache.Eval(text, newVars, nil); key != old {
 			return changes("the key " + strconv.Quote(textutil.Excerpt(old)) + ", which is computed from " + textutil.Excerpt(text))

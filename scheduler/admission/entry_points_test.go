@@ -16,10 +16,12 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// admissionTestByEntryPoint lists the functions through which user input can become a job: those
-// that build a command or an agent call from the input, and the state machine functions that create
-// a job. Each function maps to the name of a test that shows it rejecting a schema violation. If
-// the function needs no admission, it maps to the reason instead.
+// admissionTestByEntryPoint lists the functions through which user input can become a job. These
+// are the functions that build a command or an agent call from the input, and the state machine
+// functions that create a job.
+//
+// Each value names a test that shows that the function rejects a schema violation. If a function
+// needs no admission check, the value explains why.
 //
 // If TestEntryPointsAreListed reports a new function, pass that function's input through an
 // Admitter, add a case to one of these tests, and then list the function here.
@@ -73,9 +75,9 @@ func carriesJobInput(t reflect.Type, seen map[reflect.Type]bool) bool {
 
 // jobInputTypeNames returns the qualified names of the types through which job input enters the cluster.
 func jobInputTypeNames() map[string]bool {
-	// List these types by hand, because the loop below does not find them. wire.Call is not a
-	// command. The other three are commands that take their input from a stored template or
-	// operation.
+	// List the types that the loop below cannot find. The loop looks for commands that contain job
+	// input. wire.Call is not a command, and the other three types get their input from a stored
+	// template or operation.
 	names := map[string]bool{"wire.Call": true, "command.Tick": true, "command.RunSchedule": true, "command.StepOperation": true}
 	for _, kind := range command.Kinds() {
 		if t := reflect.TypeOf(command.New(kind)).Elem(); carriesJobInput(t, map[reflect.Type]bool{}) {
@@ -85,8 +87,8 @@ func jobInputTypeNames() map[string]bool {
 	// The payload of a signal is not a job payload.
 	delete(names, "command.SignalJob")
 	delete(names, "command.TellRun")
-	// These two commands contain job input only inside an AdvanceRun command, which is already in
-	// the set.
+	// Finish and StartRun contain job input only through a nested AdvanceRun command. AdvanceRun is
+	// already in the set, so they need no entries of their own.
 	delete(names, "command.Finish")
 	delete(names, "command.StartRun")
 	return names
@@ -123,8 +125,8 @@ func isEntryPoint(fn *ast.FuncDecl, carriers map[string]bool) (found bool) {
 	return found
 }
 
-// serverSourceFiles returns the Go files of all packages, at any depth, that could propose commands
-// for users.
+// serverSourceFiles returns the repository's Go files that might propose commands on behalf of
+// users. It skips the directories that contain only clients, codecs or test suites.
 func serverSourceFiles(t *testing.T) (files []string) {
 	t.Helper()
 	const root = "../.."

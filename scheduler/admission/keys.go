@@ -22,8 +22,8 @@ type keyExpression struct {
 	resultKeyPtr  *string
 }
 
-// keyExpressions returns the concurrency and rate key expressions in s, followed by the fairness
-// key expression unless that is empty.
+// keyExpressions returns the key expressions of the concurrency and rate limits in s. If there is a
+// fairness key expression, it comes last.
 func keyExpressions(s *model.Spec, fairness *string) (list []keyExpression) {
 	for i := range s.Concurrency {
 		if c := &s.Concurrency[i]; c.KeyFrom != "" {
@@ -56,7 +56,7 @@ func (a *Admitter) computeLimitKeys(s *model.Spec, fairness string) []job.FieldE
 	}
 	// Clone the slices, because they may be shared with the job type's defaults.
 	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
-	list := keyExpressions(s, new(fairness)) // copy the string; taking &fairness would allocate on every call, even for jobs without expressions
+	list := keyExpressions(s, new(fairness)) // new(fairness) copies the string here; &fairness would cause a heap allocation even on calls that return early
 	fieldErrs := a.evaluateKeyExpressions(s, list)
 	if len(fieldErrs) == 0 {
 		for _, e := range list {
@@ -105,9 +105,8 @@ func (a *Admitter) evaluateKeyExpressions(s *model.Spec, list []keyExpression) (
 // copyKeysToTemplate copies the computed keys of an admitted job into the template t. Each key is
 // stored next to the expression that produced it.
 //
-// The job may have inherited limits from its type's defaults. An inherited limit with a key
-// expression is copied into t along with its key. Other inherited limits are left out. See
-// job.Template.
+// The job may have inherited limits from its type's defaults. Such a limit is added to t only if it
+// has a key expression. See job.Template.
 func copyKeysToTemplate(t *model.Template, typ *model.Type, admitted *model.Spec) {
 	spec, fairness := specWithTypeDefaults(typ, t)
 	t.Concurrency, t.Rate = nil, nil

@@ -159,8 +159,8 @@ func (r retryingProposer) propose(ctx context.Context, items ...command.Item) ([
 	}
 }
 
-// minDiskFullSplitBytes is the size above which a proposal is split in half when it is rejected for
-// lack of disk space. Each half is then proposed separately.
+// minDiskFullSplitBytes applies to a proposal that is rejected for lack of disk space. If the
+// proposal is larger than this, it is split in half and each half is proposed separately.
 const minDiskFullSplitBytes = 64 << 10
 
 // exceedsEncodedSize reports whether the encoded size of the items exceeds the given limit, in

@@ -185,7 +185,7 @@ func TestConcurrentlyChangedJob(t *testing.T) {
 					switch round++; {
 					case round%5 == 0 && i < 50: // the job still matches the filter
 						l.MustApply(&command.SetJob{Job: j, Change: job.JobChange{Priority: new(round % 10)}})
-					case round%7 == 0: // the job no longer matches the filter
+					case round%7 == 0: // change the job so that it no longer matches the filter
 						l.MustApply(&command.SetJob{Job: j, Change: job.JobChange{Queue: "other"}})
 					}
 				}

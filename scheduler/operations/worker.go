@@ -90,7 +90,8 @@ func (w *operationWorker) runStepIfDue(ctx context.Context) time.Duration {
 	return wait
 }
 
-// discardSelection makes the next step restart from the cursor in the operation's row.
+// discardSelection drops the jobs that the worker has selected. The next step selects jobs again,
+// starting at the cursor that is stored with the operation.
 func (w *operationWorker) discardSelection() { w.selectedJobs, w.operationRev = nil, 0 }
 
 // step runs one step of the operation: it selects more jobs if necessary, and proposes a change to
@@ -115,9 +116,10 @@ func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, 
 		w.jobFilter = &f
 	}
 	if o.Rev != w.operationRev {
-		// The operation's row is not at the expected revision, so restart from the stored cursor.
-		// This happens when the worker is new or has discarded its selection, or when a step from a
-		// previous leader was applied.
+		// The operation's revision differs from the one that this worker expects, so discard the
+		// selected jobs and restart from the stored position. This happens in three cases: the
+		// worker is new, the worker has already discarded its selection, or a previous leader's
+		// step was applied.
 		w.selectedJobs, w.scannedThroughJobID, w.operationRev, w.checkpointedAt = nil, o.Position, o.Rev, time.Now()
 	}
 	reselected, err := w.changedJobsStillMatching(ctx, o)
@@ -145,9 +147,9 @@ func (w *operationWorker) selectJobs(ctx context.Context, o *model.Operation) (e
 	return err
 }
 
-// changedJobsStillMatching returns the current revisions of the jobs in o.JobsToRevisit that still
-// match the filter. An earlier step skipped those jobs because they changed after they were
-// selected.
+// changedJobsStillMatching rechecks the jobs in o.JobsToRevisit, which the operation skipped
+// because they changed after it selected them. It returns the current revision of each job that
+// still matches the filter.
 func (w *operationWorker) changedJobsStillMatching(ctx context.Context, o *model.Operation) (reselected []query.JobRevision, err error) {
 	for _, id := range o.JobsToRevisit {
 		j, err := w.service.machine.Job(ctx, id)
@@ -164,8 +166,9 @@ func (w *operationWorker) changedJobsStillMatching(ctx context.Context, o *model
 	return reselected, nil
 }
 
-// proposeStep proposes one step of the operation. The step changes the reselected jobs (see
-// changedJobsStillMatching), and as many jobs from w.selectedJobs as fit.
+// proposeStep proposes one step of the operation. The step first takes the given jobs, which
+// changedJobsStillMatching selected a second time. It then takes as many jobs from w.selectedJobs
+// as fit.
 func (w *operationWorker) proposeStep(ctx context.Context, o *model.Operation, reselected []query.JobRevision) (minDuration time.Duration, err error) {
 	n := w.nextStepJobCount(o, len(reselected))
 	c := &command.StepOperation{Operation: o.ID, ExpectedRev: o.Rev, ScannedThroughID: w.scannedThroughJobID}
@@ -200,11 +203,11 @@ func (w *operationWorker) proposeStep(ctx context.Context, o *model.Operation, r
 	return minDuration, nil
 }
 
-// admitIntoStep checks the operation's change against each selected job. If the change is admitted,
-// the job is added to c.Jobs. Otherwise the job is added to c.RejectedJobs.
+// admitIntoStep runs the admission checks for the operation's edit on each selected job. It adds
+// the jobs that pass to c.Jobs, and the others to c.RejectedJobs.
 //
-// A change that affects only timing is not checked here. Such a change is equally valid for every
-// job, so it was validated once, when the operation started.
+// It skips the checks if the edit affects only timing. The validity of such an edit does not depend
+// on the job, so the edit was validated once, when the operation started.
 func (w *operationWorker) admitIntoStep(ctx context.Context, o *model.Operation, selected []query.JobRevision, c *command.StepOperation) error {
 	edit := w.service.admitter.NewEditAdmitter(&o.Set)
 	for _, r := range selected {
@@ -226,8 +229,8 @@ func (w *operationWorker) admitIntoStep(ctx context.Context, o *model.Operation,
 	return nil
 }
 
-// nextStepJobCount returns how many of w.selectedJobs fit into a step that already has the given
-// number of other jobs.
+// nextStepJobCount returns how many jobs from w.selectedJobs fit into the operation's next step.
+// The last argument is the number of jobs that are already in that step.
 func (w *operationWorker) nextStepJobCount(o *model.Operation, others int) int {
 	limit := job.MaxOperationStepJobs
 	if o.PerSecond > 0 {
@@ -239,13 +242,13 @@ func (w *operationWorker) nextStepJobCount(o *model.Operation, others int) int {
 		related := weight.RelatedBytes
 		w.service.machine.CostEstimator().AddJobCost(&weight, r.ID)
 		weight.DirectBytes += len(o.Set.Payload) + len(o.Set.PayloadBytes)
-		// Stop before the first job that would make the step exceed maxStepBytes, but include at
-		// least one job, so that the operation makes progress.
+		// Stop before the first job that would make the step exceed maxStepBytes. Include at least
+		// one job, so that the operation makes progress.
 		//
-		// The limit applies separately to the jobs' own rows (DirectBytes) and to the other rows
-		// that are loaded with them (RelatedBytes). A related row that several jobs share is loaded
-		// only once. A job that adds no new related rows is therefore accepted even if RelatedBytes
-		// is already over the limit.
+		// Two totals are checked separately. DirectBytes covers the jobs' own rows. RelatedBytes
+		// covers the other rows that must be loaded with the jobs, and counts a shared row once.
+		// Even if RelatedBytes is already over the limit, a job that does not increase it is
+		// accepted.
 		if i > 0 && (weight.DirectBytes > maxStepBytes || weight.RelatedBytes > max(maxStepBytes, related)) {
 			return i
 		}

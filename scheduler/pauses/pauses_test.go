@@ -64,8 +64,8 @@ func TestExtendedPauseContinues(t *testing.T) {
 			&command.PauseType{Name: "email.send", Paused: true, Until: first},
 			&command.SetQueue{Queue: "mail", Paused: true, Until: later},
 			&command.PauseType{Name: "email.send", Paused: true, Until: later},
-			// Apply resume commands that still have the original end time, as if the service had
-			// proposed them just before the pauses were extended.
+			// Apply two stale resume commands, which still have the original end time. The service
+			// could have proposed them just before the pauses were extended.
 			&command.SetQueue{Queue: "mail", Until: first},
 			&command.PauseType{Name: "email.send", Until: first},
 		)

@@ -15,12 +15,12 @@ func (s *Service) newBatchSweeper() *tableSweeper[*model.Batch] {
 	}
 }
 
-// batchExpiry returns the earliest time at which b can expire. Each terminal job state has its own
-// retention period. A batch is kept for the longest period that applies to any of its jobs. It is
-// always kept at least as long as a completed job.
+// batchExpiry returns the earliest time at which the batch b can expire. Jobs have a different
+// retention period for each terminal state, and a batch uses the longest period among its jobs. The
+// minimum is the period for completed jobs.
 func batchExpiry(_ context.Context, r *retentionRules, b *model.Batch, now job.Time) rowExpiry {
 	keep := r.namespaceRetention(b.Namespace, job.Completed)
-	due := now.Add(max(1, keep)) // an unfinished batch cannot expire before this time, even if it finishes right now
+	due := now.Add(max(1, keep)) // the earliest that an unfinished batch could expire, which assumes that it finishes right now
 	if b.State.Ended() {
 		for _, state := range job.States {
 			if b.Jobs[state] > 0 {

@@ -35,8 +35,8 @@ type expiryBlockCache struct {
 // block.
 type jobBlockExpiry struct {
 	sweepNumber uint64
-	// coversFinishedThrough is a cutoff time. If a job in the block finished at or before the
-	// cutoff, the summary includes the job.
+	// coversFinishedThrough is the time up to which this summary is complete. The summary includes
+	// every job in the block that had finished by this time.
 	coversFinishedThrough job.Time
 	// earliestExpiry is the earliest expiry time among the jobs in the summary.
 	earliestExpiry job.Time
@@ -53,16 +53,17 @@ func (c *expiryBlockCache) startSweep(r *retentionRules, now job.Time) {
 			delete(c.blocks, block) // the previous sweep found no jobs left in this block
 		}
 	}
-	// Compute the cutoff for this sweep. The sweep may miss a job that finished after the cutoff,
-	// for two reasons. The query omits jobs that are younger than the shortest retention period.
-	// Also, a recently finished job may not have been flushed to the database yet.
+	// This sweep is sure to see only the jobs that finished by coversFinishedThrough. It may miss a
+	// job that finished later, for two reasons:
+	//   - The query omits jobs that are younger than the shortest retention period.
+	//   - A recently finished job may not have been flushed to the database yet.
 	c.rules, c.sweepStartedAt, c.coversFinishedThrough = r, now, now.Add(-r.minCompletedRetention()-maxFlushDelay)
 	c.sweepNumber++
 }
 
-// canSkipBlock reports whether the sweep can skip a block of jobs. It can if an earlier sweep
-// summarized all of the block's jobs, and none of them has expired yet. The "block" argument is the
-// block's first job ID, and "newest" is the latest finish time of its jobs.
+// canSkipBlock reports whether the retention sweep can skip a block of jobs. A block can be skipped
+// if an earlier sweep has seen all of its jobs and none of them has expired yet. The arguments are
+// the block's first job ID and the latest finish time among its jobs.
 func (c *expiryBlockCache) canSkipBlock(block job.ID, newest job.Time) bool {
 	e, ok := c.blocks[block]
 	return ok && e.sweepNumber != c.sweepNumber && newest <= e.coversFinishedThrough && e.earliestExpiry > c.sweepStartedAt
@@ -71,7 +72,7 @@ func (c *expiryBlockCache) canSkipBlock(block job.ID, newest job.Time) bool {
 // recordJobExpiry adds a job with the given expiry time to the summary of its block.
 func (c *expiryBlockCache) recordJobExpiry(row *query.FinishedJob, until job.Time) {
 	if row.State != job.Completed {
-		return // jobs in other states are read in every sweep
+		return // the cache covers only completed jobs; every sweep reads the jobs in other states
 	}
 	block := row.IDRangeStart()
 	e, ok := c.blocks[block]

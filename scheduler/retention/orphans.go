@@ -42,10 +42,9 @@ func (s *Service) deleteOrphanRunsLoop(ctx context.Context, _ uint64) error {
 // It returns nil when the caller should start a new scan.
 func (s *Service) deleteOrphanRuns(ctx context.Context) error {
 	deletions := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.RunDeleted)
-	// An orphan that has not finished cannot be deleted yet, and must be retried later. When such
-	// an orphan is skipped, a timer is started. The timer calls rescan, which cancels the "follow"
-	// context and makes this function return. The caller then starts a new scan, which finds the
-	// orphan again.
+	// An unfinished orphan cannot be deleted yet, so skipping one starts a timer for a retry. The
+	// timer cancels the context below, which makes this function return. The caller then starts a
+	// new scan and finds the orphan again.
 	follow, rescan := context.WithCancel(ctx)
 	defer rescan()
 	var timer *time.Timer
@@ -97,7 +96,7 @@ func (s *Service) deleteOrphanRuns(ctx context.Context) error {
 	}
 }
 
-// deleteChildRuns deletes the direct children of the given parents, which were already deleted. It
+// deleteChildRuns deletes the direct children of parent runs that have already been deleted. It
 // proposes small log entries and pauses after each entry. It reports whether the state machine
 // skipped any child.
 func (s *Service) deleteChildRuns(ctx context.Context, parents []job.ID) (skipped bool, err error) {

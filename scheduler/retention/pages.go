@@ -19,9 +19,8 @@ import (
 // table.
 type tableSweeper[T interface{ Msgsize() int }] struct {
 	listRows func(ctx context.Context, after job.ID, limit int) ([]T, error)
-	// expiryOf returns the time at which a row may be deleted. If that time is in the future, it is
-	// only the earliest possible expiry, and the sweeper calls expiryOf again when the time
-	// arrives.
+	// expiryOf returns the time at which a row may be deleted. A time in the future is only a lower
+	// bound. The sweeper calls expiryOf again when that time arrives.
 	expiryOf         func(ctx context.Context, r *retentionRules, row T, now job.Time) rowExpiry
 	newDeleteCommand func(ids []job.ID) command.Command
 
@@ -35,8 +34,8 @@ type rowExpiry struct {
 	expiresAt job.Time
 }
 
-// pageExpirySummary summarizes the rows with IDs in the range (afterID, lastID]. A new row always
-// gets a higher ID, so it never falls into a range that was already summarized.
+// pageExpirySummary summarizes when the rows with IDs in the range (afterID, lastID] expire. IDs
+// only increase, so new rows are not added to a range that has been summarized.
 type pageExpirySummary struct {
 	afterID, lastID job.ID
 	earliestExpiry  job.Time
@@ -67,8 +66,10 @@ func (t *tableSweeper[T]) sweep(ctx context.Context, s *Service) error {
 }
 
 // takeUnexpiredPages empties the page cache and returns the summaries of the pages that this sweep
-// can skip. A page can be skipped if none of its rows has expired and all of their namespaces still
-// exist. If the retention rules have changed, no page can be skipped.
+// can skip. The sweep can skip a page if all of these conditions hold:
+//   - None of the page's rows has expired.
+//   - The namespaces of those rows still exist.
+//   - The retention rules have not changed.
 func (t *tableSweeper[T]) takeUnexpiredPages(s *Service) (known []pageExpirySummary) {
 	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
 	if t.rulesOfCachedPages != nil && t.rulesOfCachedPages.equal(r) {

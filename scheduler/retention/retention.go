@@ -138,9 +138,8 @@ func (s *Service) pruneAgents(ctx context.Context) error {
 // stickyKeyTTL is how long an unused sticky key stays assigned to its agent.
 const stickyKeyTTL = job.Day
 
-// pruneStickyKeys deletes sticky keys that have been unused for stickyKeyTTL. If the state
-// machine's in-memory rows have reached their size limit, pruneStickyKeys frees memory by deleting
-// keys after only two hours without use.
+// pruneStickyKeys deletes sticky keys that have been unused for stickyKeyTTL. If the state machine
+// has reached its memory limit for rows, the period drops to two hours to free memory.
 func (s *Service) pruneStickyKeys(ctx context.Context) error {
 	keep := stickyKeyTTL
 	if s.machine.CostEstimator().ResidentMemoryFull() {

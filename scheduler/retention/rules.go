@@ -91,8 +91,8 @@ func (r *retentionRules) jobExpiresAt(row *query.FinishedJob) job.Time {
 	return until
 }
 
-// retentionOverrideFor returns the retention period that the job's type, queue or namespace sets,
-// or zero if none of them does.
+// retentionOverrideFor returns the retention period that is configured for the job's type, queue or
+// namespace, in that order of precedence. It returns zero if no period is configured.
 func (r *retentionRules) retentionOverrideFor(row *query.FinishedJob) job.Duration {
 	namespace, _ := row.Queue.Split()
 	typ, queue, namespaceRule := r.byJobType[model.KeyOf(namespace, row.Type)], r.byQueue[row.Queue], r.byNamespace[namespace]

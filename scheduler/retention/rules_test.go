@@ -116,8 +116,9 @@ func TestLongRetainedJobsAreNotReread(t *testing.T) {
 		if q, err := l.Machine.Queue("kept"); err != nil || q.CountsByState[job.Completed] != 0 {
 			t.Errorf("job counts after 4h = %+v, %v; want no completed jobs", q.CountsByState, err)
 		}
-		// The cache must not cause the sweep to skip a new job with a short retention period, even
-		// if the job shares its block with long-retained jobs.
+		// Add a job with a short retention period. The sweep must delete it on time, even if the
+		// other jobs in its block are retained for much longer. The sweep's cache must not hide the
+		// new job.
 		id := submitAndFinish(l, "", model.Spec{})
 		advanceClock(3 * time.Minute)
 		if _, err := l.Machine.Job(t.Context(), id); !errors.Is(err, job.ErrJobNotFound) {

@@ -34,8 +34,9 @@ const minChainedRunRetention = 10 * job.Minute
 // workflow definition. If the definition sets no period, the run is kept as long as a job in the
 // same state.
 //
-// A child run is kept as long as its parent, because the parent may need to compensate (roll back)
-// the child. The exception is a superseded child, which expires like a chained run.
+// A child run is kept as long as its parent, because the parent may need to roll back the child. A
+// superseded child (see IsSuperseded) does not wait for its parent. It is kept for at least
+// minChainedRunRetention.
 func (s *Service) runExpiry(ctx context.Context, r *retentionRules, run *model.Run, now job.Time) rowExpiry {
 	var minimum job.Duration
 	if run.Cause.Kind == "event" || run.Cause.Kind == "run" {
@@ -44,9 +45,10 @@ func (s *Service) runExpiry(ctx context.Context, r *retentionRules, run *model.R
 	keep := func(state job.State) job.Duration {
 		return max(minimum, cmp.Or(run.Retention, r.namespaceRetention(run.Namespace, state)))
 	}
-	// The result must be a lower bound on the run's expiry. Assume that the run finishes right now,
-	// in whichever terminal state has the shortest retention period. This bound also applies to a
-	// finished run, because it can be retried and finish again in a different state.
+	// Do not return a time that is later than the run's actual expiry. The final state is not known
+	// yet, so assume that the run finishes right now, in the state with the shortest retention
+	// period. Assume this even for a finished run, because a retry can make it finish again in a
+	// different state.
 	due := now.Add(max(1, min(keep(job.Completed), keep(job.Failed), keep(job.Cancelled), keep(job.TimedOut))))
 	if run.State.Ended() && !run.HasUnprocessedRetry() {
 		due = min(due, run.FinishedAt.Add(keep(cmp.Or(runStateToJobState[run.State], job.Failed))))

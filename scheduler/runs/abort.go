@@ -59,17 +59,17 @@ func isDefinitionError(err error) bool {
 	return ok && (e.Kind == job.NotFound || e.Code == codeDefinitionUnreadable)
 }
 
-// buildAbortTransition returns a transition that fails a workflow run after a permanent error. The
-// transition also cancels the run's unfinished steps. It does not use the workflow definition, so
-// compensation and "finally" steps are not executed.
+// buildAbortTransition returns a transition that fails a workflow run after a permanent error, and
+// cancels the run's unfinished steps. The transition is built without the workflow definition, so
+// it executes no compensation or "finally" steps.
 //
-// If the run has already finished, its result is usually left unchanged. The exception is a run
-// whose inbox holds a request for a retry or for compensation. Such a run is marked as failed,
-// because its parent may be waiting for the result of the request.
+// A run that has already finished keeps its result, with one exception. If the run's inbox holds a
+// retry or compensation request, the run is marked as failed, because its parent may be waiting for
+// a response to that request.
 func (t *leaderTerm) buildAbortTransition(ctx context.Context, r *model.Run, cause error) (*transition, error) {
 	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}}
 	e := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
-	if r.TransitionCount == 0 { // the run has no state yet, so a retry cannot misinterpret any
+	if r.TransitionCount == 0 { // the run has no state in an older format, so it is safe to record the current version
 		c.Transition.Status.StateVersion = workflow.StateVersion
 	}
 	if s := &c.Transition.Status; !s.State.Ended() || r.HasMessage(model.RunCompensate) || r.HasMessage(model.RunRetry) {

@@ -11,7 +11,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// trackLargestTransition records the size of the largest transition that is proposed from now on.
+// trackLargestTransition starts measuring the proposed transitions. It returns a pointer to the
+// largest size seen so far, in bytes.
 func (h *harness) trackLargestTransition() *int {
 	largest := new(int)
 	h.SetRejectHook(func(items []command.Item) error {
@@ -87,8 +88,9 @@ func TestOversizedTransitionAbortsTheRun(t *testing.T) {
 func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(h *harness) {
 		h.stopTerm()
-		// Start several runs per shard. One run's transition is rejected below, and it must be in
-		// the same proposal as the transitions of other runs.
+		// The test rejects one run's transition and checks that the other runs are not affected.
+		// Start several runs per shard, so that the rejected transition shares a proposal with
+		// other transitions.
 		var ids []job.ID
 		for range 3 * numShards {
 			ids = append(ids, h.startRun("{}"))
@@ -174,7 +176,7 @@ func TestRunOfAnIncompatibleEngineIsAbortedAndCannotBeRetried(t *testing.T) {
 		if _, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &model.RunMessage{Kind: model.RunRetry}); !isIncompatibleRunError(err) {
 			h.t.Errorf("retry: got %v, want %s", err, codeIncompatibleRun)
 		}
-		h.retryRun(id) // a retry that was accepted before the upgrade
+		h.retryRun(id) // simulate a retry request that was accepted before the upgrade
 		h.executeJobsAndWant("[]")
 		h.executeJobsAndWantOutcome(id, job.RunFailed, "incompatible version of Orrery")
 	})

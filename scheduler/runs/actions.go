@@ -22,8 +22,8 @@ type leaderActionSet struct {
 	mu         sync.Mutex
 	byRun      map[job.ID][]*leaderAction
 	startQueue chan *leaderAction
-	// inheritedAgentWatches holds actions that were taken over from the previous leader. Each
-	// action watches the target agents of a step. actionLoop starts these actions.
+	// inheritedAgentWatches holds the actions that the previous leader was running to watch a
+	// step's target agents. actionLoop restarts them on this leader.
 	inheritedAgentWatches []*leaderAction
 }
 
@@ -51,8 +51,9 @@ func (a *leaderAction) sameAttempt(action *workflow.Action) bool {
 	return a.spec.Step == action.Step && a.spec.Attempt == action.Attempt
 }
 
-// syncActionsAndEventWaits makes the actions and event waits of the run r match the "want" list. It
-// starts those that are missing, and cancels those that are not in the list.
+// syncActionsAndEventWaits receives the actions and event waits that a workflow run currently
+// needs. It starts those that are not active yet, and cancels active ones that are no longer
+// needed.
 func (t *leaderTerm) syncActionsAndEventWaits(ctx context.Context, r *model.Run, want []workflow.Action) {
 	if slices.ContainsFunc(want, func(a workflow.Action) bool { return a.Event != nil }) {
 		row, err := t.Machine.WorkflowRun(ctx, r.ID)
@@ -130,9 +131,8 @@ const BytesPerAction = 16 << 10
 
 // queuedMemoryBytes returns the memory that an action needs while it waits for a slot.
 //
-// It returns zero for an action that watches a step's target agents. Such an action must not be
-// rejected when the queue is full, and a size of zero guarantees this. Its real size is small,
-// because it shares its data with the run.
+// An action that watches a step's target agents counts as zero bytes, so that a full queue cannot
+// reject it. Such an action uses little memory, because it shares its data with the run.
 func (a *leaderAction) queuedMemoryBytes() int {
 	const overhead = 512
 	if a.spec.AgentTargets != nil {
@@ -142,8 +142,9 @@ func (a *leaderAction) queuedMemoryBytes() int {
 }
 
 // actionLoop executes each action in its own goroutine, up to Config.MaxConcurrentActions at a
-// time. Further actions wait in a FIFO queue. If the queue already uses
-// MaxConcurrentActions*BytesPerAction bytes, a new call or notify action fails.
+// time. Further actions wait in a FIFO queue. The queue can hold
+// MaxConcurrentActions*BytesPerAction bytes. While it is full, new "call" and "notify" actions
+// fail.
 func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -193,9 +194,9 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// poolExemptPayloadBytes is how many bytes of each payload are not charged to
-// Config.ActionPayloadPool. A step with a small payload therefore still works when large payloads
-// have filled the pool.
+// poolExemptPayloadBytes is the part of each payload that does not count toward
+// Config.ActionPayloadPool. This exemption lets steps with small payloads run even when large
+// payloads have filled the pool.
 const poolExemptPayloadBytes = 4 << 10
 
 // actionPayloadBytes returns the size of the data that a call or notify step sends.
@@ -227,7 +228,7 @@ func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction) {
 	case !fits:
 		failed = &job.RunError{
 			Kind:    "memory_full",
-			Message: "the leader has reached its memory limit for the payloads of running call and notify steps; retry the step, send less data, or raise --memory",
+			Message: "the leader has reached its memory limit for the payloads of steps of type call or notify that are in flight; retry the step, send less data, or raise --memory",
 		}
 	case a.spec.AgentTargets != nil:
 		t.watchTargetAgents(ctx, a)
@@ -238,7 +239,7 @@ func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction) {
 		output, failed = t.SendNotification(ctx, a.spec.Notify)
 	}
 	if ctx.Err() != nil {
-		return // the action was cancelled, or the term ended and the next leader will report the result
+		return // either the action was cancelled and needs no result, or the term ended and the next leader will report the result
 	}
 	t.proposeActionResults(ctx, a.resultCommand(output, failed))
 }

@@ -114,7 +114,7 @@ func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
 		id := h.startRun("{}")
 		synctest.Wait()
 		h.stopTerm()
-		for _, kind := range []model.RunMessageKind{model.RunStepEnded, model.RunSignal} { // fill the inbox; only the signals count toward its limit, not the step results
+		for _, kind := range []model.RunMessageKind{model.RunStepEnded, model.RunSignal} { // fill the inbox with signals, and add step results, which do not count toward the inbox limit
 			messages := make([]command.Command, 1000)
 			for i := range messages {
 				messages[i] = &command.TellRun{Run: id, Message: model.RunMessage{Kind: kind}}
@@ -166,7 +166,7 @@ func TestDescendantsDoNotCopyTheReason(t *testing.T) {
 			}
 			for run, parent := range map[job.ID]job.ID{child: id, grandchild: child} {
 				if tc.word == model.RunCancel {
-					parent = id // the grandchild inherits the child's reason for cancellation, so both name the root run
+					parent = id // the child passes its cancellation reason on unchanged, so the grandchild's reason also names the root run
 				}
 				if got, want := h.getRun(run).Reason, fmt.Sprintf("run %d was %s", parent, tc.verb); got != want {
 					h.t.Errorf("reason of run %d = %q, want %q", run, got, want)

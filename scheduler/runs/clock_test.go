@@ -26,7 +26,7 @@ func (h *harness) wantCompleted(id job.ID) {
 // This test computes one transition while the clock is an hour ahead, and then corrects the clock.
 // The next transition is due immediately, and must not wait for that hour to pass.
 func TestImmediateTransitionIgnoresClock(t *testing.T) {
-	// The output of the "set" step reaches the size limit of one transition, so the "log" step runs
+	// The "set" step produces enough output to fill one transition. The "log" step therefore runs
 	// in a second transition, which is due immediately.
 	const source = `{workflow: w, steps: [{job: one}, {set: "${{ range(60000) }}"}, {log: done}]}`
 	runTestOnce(t, source, false, func(h *harness) {

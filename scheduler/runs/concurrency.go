@@ -32,7 +32,8 @@ type concurrencyRecheckQueue struct {
 	mu          sync.Mutex
 	pendingKeys map[runConcurrencyKey]struct{}
 	recheckAll  bool // recheck the keys of all waiting runs
-	// needsFlush is set if a waiting run may not be in the database yet.
+	// needsFlush is set if the state must be flushed before the recheck, because a waiting run may
+	// not be in the database yet.
 	needsFlush bool
 	wakeup     chan struct{}
 }
@@ -102,9 +103,12 @@ func (t *leaderTerm) recheckKeyOfQueuedRetry(r *model.Run) {
 	}
 }
 
-// checkKeyNotHeldByAncestor returns an error if e.run, or one of its ancestors, has the concurrency
-// key of the child that e.run is about to start and wait for. The two runs could deadlock. A limit
-// above one does not prevent that, because every slot can be held by a run that waits for a child.
+// checkKeyNotHeldByAncestor prevents a deadlock when e.run is about to start a child run and wait
+// for it. It returns an error if the child needs a concurrency key that e.run or one of its
+// ancestors holds.
+//
+// The check applies even if the key's limit is above one, because all slots could be held by runs
+// that are waiting for their children.
 func checkKeyNotHeldByAncestor(e *runEnv, child *model.RunSpec) *job.RunError {
 	if child.Parent == nil || child.ConcurrencyKey == "" {
 		return nil
@@ -122,9 +126,9 @@ func checkKeyNotHeldByAncestor(e *runEnv, child *model.RunSpec) *job.RunError {
 	return nil
 }
 
-// recheckConcurrencyKey schedules a recheck of a run's concurrency key. It is called when the run
-// is created or finishes. If the run cannot be read, for example because it was deleted, its key is
-// unknown. In that case all keys are rechecked.
+// recheckConcurrencyKey schedules a check for waiting runs that can start under the given run's
+// concurrency key. It is called when that run is created or finishes. If the run cannot be read,
+// for example because it was deleted, all keys are checked.
 func (t *leaderTerm) recheckConcurrencyKey(ctx context.Context, id job.ID) {
 	switch r, err := t.Machine.WorkflowRun(ctx, id); {
 	case err != nil:
@@ -174,9 +178,9 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// These constants limit how many runs openRunsForKey reads. Its first query reads enough runs to
-// fill the key's slots, plus waitingRunsPageSize more. If that is not enough to decide which runs
-// to admit, a second query reads up to maxRunsReadPerKey runs.
+// These constants limit how many workflow runs openRunsForKey reads for one concurrency key. The
+// first query reads as many runs as the key's limit allows, plus waitingRunsPageSize. If more runs
+// are needed to decide which ones to admit, a second query reads up to maxRunsReadPerKey.
 const (
 	waitingRunsPageSize = 128
 	maxRunsReadPerKey   = 20_000
@@ -242,7 +246,7 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 		case whenFull == job.DropWhenFull:
 			send(r, model.RunCancel, fmt.Sprintf("dropped because run %d is active with the same concurrency key", open[0].ID))
 		default:
-			queued = true // make later runs wait behind this run, even if their workflow version has a higher limit
+			queued = true // this run has to wait, so later runs must wait too, even if their workflow version has a higher limit
 		}
 	}
 	if len(items) == 0 {

@@ -36,9 +36,9 @@ func TestRetryOfAnOlderRunIsCancelledByTheKeyPolicy(t *testing.T) {
 	}
 }
 
-// This test retries a workflow run while another run holds the only slot of a concurrency key. The
-// key belongs either to the retried run or to its child. The retry must write only a few log
-// entries, and later runs must still be able to use the key.
+// TestRetryWithAFullKeySettles retries a workflow run that needs a concurrency key, either for
+// itself or for its child run. Another run holds the key's only slot. The test checks that the
+// retry writes only a few log entries, and that later runs can still use the key.
 func TestRetryWithAFullKeySettles(t *testing.T) {
 	for _, policy := range []string{"queue", "cancel_oldest", "keep_newest", "drop"} {
 		for _, retried := range []string{"keyed", "w"} {

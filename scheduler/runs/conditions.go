@@ -17,8 +17,8 @@ const cachedBytesPerCostUnit = 64
 type conditionCache struct {
 	conditions workflow.EventConditionCache
 	byWait     map[*eventWait]*workflow.EventCondition
-	// readErrorCollector collects read errors in one place. Each cached condition has its own
-	// runEnv, which forwards its errors here.
+	// readErrorCollector receives the read errors of all cached conditions. Each condition has its
+	// own runEnv, which forwards its errors here.
 	readErrorCollector runEnv
 }
 

@@ -98,9 +98,9 @@ func TestPossibleRollbackPreventsWorkflowDeletion(t *testing.T) {
 	})
 }
 
-// While a retried run is active, the workflow of its child run cannot be deleted. If that workflow
-// was deleted before the retry, the run must not block the deletion of a new workflow with the same
-// name.
+// A retried run prevents its child's workflow from being deleted while the run is active. This must
+// apply only to the original workflow. If the original was deleted before the retry, a new workflow
+// with the same name must remain deletable.
 func TestRetriedRunRetainsOnlyTheOriginalWorkflow(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{workflow: other}, {job: two}]}", false, func(h *harness) {
 		const other = "steps: [{job: one, compensate: {job: undo}}]"

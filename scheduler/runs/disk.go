@@ -17,20 +17,21 @@ import (
 const (
 	// maxLowDiskTransitionBytes is the largest transition that is proposed while disk space is low.
 	maxLowDiskTransitionBytes = 32 << 10
-	// These constants estimate the size of a transition that only stops a run. The estimate is
-	// stopTransitionBaseBytes, plus stopTransitionBytesPerRow for each changed step, item, job or
-	// run. If a transition is no larger than the estimate, it is assumed to store no new data.
+	// These constants estimate the size of a transition that stops a run and does nothing else. The
+	// estimate starts at stopTransitionBaseBytes. Each changed step, item, job or run adds
+	// stopTransitionBytesPerRow. A transition that fits within the estimate is assumed to store no
+	// new data.
 	stopTransitionBaseBytes   = 8 << 10
 	stopTransitionBytesPerRow = 1 << 10
 )
 
-// mustWaitForDisk reports whether the transition t must wait until the cluster has disk space
-// again. Transitions are held back because a single workflow run can write any amount of data. At
-// disk.Low, only large transitions wait. At disk.Critical and disk.Full, small transitions wait
-// too.
+// mustWaitForDisk reports whether the transition t must wait for disk space. Waiting is necessary
+// because a single workflow run can write any amount of data. The result depends on the disk level:
+//   - At disk.Low, only large transitions wait.
+//   - At disk.Critical and disk.Full, small transitions wait too.
 //
-// The exception is a transition that stops a run and stores no new data. Such a transition waits
-// only at disk.Full, and only if the Raft log would reject it.
+// A transition that stops a run and stores no new data normally does not wait. It waits only if the
+// disk is full and the Raft log would reject its command.
 func mustWaitForDisk(t *transition, level disk.Level) bool {
 	c := t.command
 	if level == disk.Full && !command.AllowedOnFullDisk(c, command.Origin{FromLeaderService: true}) {
@@ -43,9 +44,9 @@ func mustWaitForDisk(t *transition, level disk.Level) bool {
 	return !isStoppingOrCancelled(t.runBefore) || len(c.JobsToSubmit)+len(c.RunsToStart)+len(c.Events) > 0 || c.Msgsize() > stopTransitionBaseBytes+rows*stopTransitionBytesPerRow
 }
 
-// isStoppingOrCancelled reports whether r is stopping or has a cancellation in its inbox.
-// Compensation and "finally" steps cannot be cancelled. So while r executes those steps, a
-// cancellation in the inbox does not count.
+// isStoppingOrCancelled reports whether r is stopping or has a cancellation in its inbox. It
+// ignores the inbox while r is executing compensation or "finally" steps, because those steps
+// cannot be cancelled.
 func isStoppingOrCancelled(r *model.Run) bool {
 	phase := cmp.Or(r.ResumeState, r.State)
 	return r.State == job.RunStopping || phase != job.RunCompensating && phase != job.RunFinishing && r.HasMessage(model.RunCancel)
@@ -72,11 +73,11 @@ func (t *leaderTerm) minimalStopTransition(ctx context.Context, d *workflow.Defi
 	return x, nil
 }
 
-// replaceOutputsWithInboxRefs makes c smaller by removing outputs that are already stored in the
-// inbox. If an output is the payload of a message that c consumes, the output is replaced with a
-// reference to that message.
+// replaceOutputsWithInboxRefs makes the command c smaller. An output in c may be identical to the
+// payload of an inbox message that c consumes. That payload is already stored, so the output is
+// replaced with a reference to the message.
 func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage) {
-	messages := make(map[*byte]int) // maps a payload's address to its inbox index; an output from a message has the same address
+	messages := make(map[*byte]int) // maps the memory address of each payload to its inbox index, to recognize outputs that share a payload's bytes
 	for i := range inbox[:c.Transition.ConsumedMessageCount] {
 		if p := inbox[i].Payload; len(p) > 0 {
 			messages[&p[0]] = i
@@ -100,9 +101,9 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage
 }
 
 // parkForDisk sets aside a workflow run that is waiting for disk space. The run is queued again
-// when the shortage becomes less severe than the given level, or when the run receives a message.
+// when it receives a message, or when the disk level improves on the given level.
 //
-// Parked runs are not polled, because polling many runs would keep the shard too busy to process a
+// Parked runs are not polled. Polling many runs would keep the shard too busy to process a
 // cancellation.
 func (s *runShard) parkForDisk(id job.ID, level disk.Level) {
 	s.mu.Lock()

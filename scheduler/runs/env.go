@@ -73,7 +73,9 @@ func (e *runEnv) Run(id job.ID) (*model.Run, workflow.Env) {
 	}
 	r, err := e.term.Machine.WorkflowRun(e.ctx, id)
 	if err != nil {
-		// A run outlives its superseded iterations, but an iteration cannot continue without its parent.
+		// A missing run is normally not an error, because a loop's superseded iterations can be
+		// deleted before the run that owns them. A missing parent is an error, because this run
+		// cannot continue without it.
 		if job.KindOf(err) != job.NotFound || e.run.Parent != nil && e.run.Parent.Run == id {
 			e.recordFirstErr(err)
 		}

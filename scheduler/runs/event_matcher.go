@@ -19,9 +19,9 @@ const (
 	// matchCostPerSlice is the work, in budget steps, after which a matcher yields to other
 	// matchers.
 	matchCostPerSlice = 20_000
-	// eventEncodeCost and eventCompareCost estimate the overhead of encoding one event and of
-	// making one comparison. The matcher adds these costs itself, because an expression's budget
-	// does not include them.
+	// eventEncodeCost is the estimated cost of encoding one event, and eventCompareCost is the
+	// estimated cost of one comparison. The matcher charges these costs separately, because they
+	// are not part of evaluating an expression.
 	eventEncodeCost  = 100
 	eventCompareCost = 10
 )
@@ -52,7 +52,7 @@ type eventMatcher struct {
 	// counts the feed reads that reached or passed furthestFeedPosition.
 	furthestFeedPosition job.EventID
 	completedReadRounds  int
-	// hasReachedFeedEnd is set once the matcher has been at the end of the feed.
+	// hasReachedFeedEnd is set when the matcher first catches up with the end of the feed.
 	hasReachedFeedEnd bool
 	workBudget        triggerBudget
 	sliceCostUsed     int // budget steps used since acquireMatchSlot
@@ -90,9 +90,9 @@ func (t *leaderTerm) runMatchers(ctx context.Context, _ uint64) error {
 func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 	w := t.eventWaits
 	// The "due" slice holds the waits whose deadline has passed. They cannot time out yet, because
-	// a matching event may have been committed before the deadline without having been processed.
-	// They may time out once the matcher has reached "horizon", a feed position that is past all
-	// such events.
+	// the matcher may not have read every event that was committed before the deadline. The feed
+	// position "horizon" is past all of those events. The waits may time out once the matcher
+	// reaches it.
 	var due []expiredWait
 	var horizon job.EventID
 	for ctx.Err() == nil {
@@ -107,8 +107,9 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 		w.mu.Unlock()
 
 		if barrier {
-			// Propose a no-op command as a barrier. Once the command is applied, the feed contains
-			// every event that was committed before the deadlines of the waits.
+			// Some waits have reached their deadlines, but a matching event may be committed and
+			// not yet in this node's feed. Propose a no-op command as a barrier. Once it is
+			// applied, the feed contains every event that was committed before those deadlines.
 			if _, ok := t.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{}}); !ok {
 				return
 			}
@@ -172,8 +173,8 @@ func (m *eventMatcher) activateNewWaits() {
 	m.newWaits = nil
 }
 
-// matchNextEvents processes the next part of the feed and returns the new position. At the end of
-// the feed, it returns the starting position unchanged.
+// matchNextEvents matches the next events in the feed and returns the new feed position. If there
+// are no more events, it returns the position that it was given.
 func (t *leaderTerm) matchNextEvents(ctx context.Context, m *eventMatcher, from job.EventID, types []job.EventType) (job.EventID, error) {
 	t.acquireMatchSlot(m)
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(from, types...)
@@ -209,8 +210,8 @@ func (w *eventWaitRegistry) waitsForEventType(m *eventMatcher, typ job.EventType
 	return slices.AppendSeq(make([]*eventWait, 0, len(m.waitsByEventType[typ])), maps.Keys(m.waitsByEventType[typ]))
 }
 
-// matchEvent evaluates the condition of each listed wait against one event, and returns the waits
-// that are still waiting.
+// matchEvent checks one event against the condition of each wait in the list. It returns the waits
+// that remain unresolved.
 func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.Event, list []*eventWait) ([]*eventWait, error) {
 	var text job.JSON
 	rest := list[:0]
@@ -250,20 +251,19 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 	return rest, nil
 }
 
-// failWaitsAfterFeedGap handles events that were trimmed from the feed before the matcher read
-// them. The "first" argument is the position where the gap ends. Each wait that may have missed its
-// event in the gap fails.
+// failWaitsAfterFeedGap is called when events were trimmed from the feed before the matcher read
+// them. It fails every wait whose event may have been in that gap. The last argument is the
+// position where the gap ends.
 //
-// The exception is a wait that was inherited from an earlier leader, which may already have
-// processed the trimmed events. Such a wait is exempt until this matcher reaches the end of the
-// feed for the first time.
+// A wait inherited from an earlier leader does not fail, because that leader may have processed the
+// trimmed events. This exemption ends when the matcher first reaches the end of the feed.
 func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher, types []job.EventType, first job.EventID) {
 	missed := false
 	for _, typ := range types {
 		for _, w := range t.eventWaits.waitsForEventType(m, typ) {
-			// The wait has missed nothing if it started after the gap, or if it was already
-			// compared with the trimmed events. A step may also search events from before it
-			// started, but it does not fail if those events were trimmed.
+			// The wait has missed nothing if it started after the gap, or if the matcher checked it
+			// against the events before they were trimmed. Some steps also search for events that
+			// precede the step's start. Losing those events does not fail the step.
 			processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || w.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
 			missed = missed || !processed
 			if !processed && (!w.fromEarlierLeader || m.hasReachedFeedEnd) {

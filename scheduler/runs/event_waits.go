@@ -35,15 +35,17 @@ type eventWaitRegistry struct {
 	matchersByNamespace map[string]*namespaceMatchers
 	// runnableMatchers holds the matchers that are waiting for a goroutine.
 	runnableMatchers []*eventMatcher
-	// feedPosition is the position up to which waitFeedLoop has read the event feed. An idle
-	// matcher has no unprocessed events at or before this position.
+	// feedPosition is how far waitFeedLoop has read the event feed. A matcher that is idle has
+	// processed all of its events up to and including this position.
 	feedPosition job.EventID
 }
 
-// namespaceMatchers groups the matchers of one namespace. A matcher must acquire the namespace's
-// matchSemaphore before it waits for eventWaitRegistry.matchSemaphore. So only one matcher per
-// namespace competes for the registry's semaphore. A namespace with many workflows therefore gets
-// no more matching time than any other namespace.
+// namespaceMatchers groups the event matchers of one namespace, so that namespaces share matching
+// time fairly.
+//
+// A matcher first acquires its namespace's matchSemaphore, and then waits for the global semaphore
+// in eventWaitRegistry. Each namespace thus has at most one matcher competing for the global
+// semaphore, no matter how many workflows it has.
 type namespaceMatchers struct {
 	matchSemaphore chan struct{}
 	matchers       map[*eventMatcher]struct{}
@@ -56,9 +58,9 @@ type waitingRun struct {
 	Version             int
 }
 
-// eventWait is a step that waits for an event. An eventWait must not hold a pointer to the run's
-// row or definition, because that would keep large values in memory. Those values are kept in
-// conditionCache instead, which has a size limit.
+// eventWait represents a workflow step that is waiting for an event. It must not point to the run's
+// row or definition, because the pointer would keep those large values in memory. The size-limited
+// conditionCache holds them instead.
 type eventWait struct {
 	run           waitingRun
 	stepID        string
@@ -70,9 +72,9 @@ type eventWait struct {
 	// lastComparedEvent is the last event that was tested against the wait's condition. Only the
 	// matcher uses this field.
 	lastComparedEvent job.EventID
-	// joinedAtReadRound is the value of eventMatcher.completedReadRounds at the time the wait was
-	// activated. Once completedReadRounds exceeds this value, the wait has been compared with all
-	// events up to eventMatcher.furthestFeedPosition.
+	// joinedAtReadRound is the value that eventMatcher.completedReadRounds had when this wait was
+	// activated. A higher value in the matcher means that the wait has caught up: the matcher has
+	// tested it against all events up to eventMatcher.furthestFeedPosition.
 	joinedAtReadRound int
 	// fromEarlierLeader is set if an earlier leader may have processed events for the step.
 	fromEarlierLeader bool
@@ -81,9 +83,10 @@ type eventWait struct {
 
 	// closed is set once the step has a result or no longer waits.
 	closed bool
-	// These fields implement mayTimeOut. lastReachedDeadline is the step's deadline, recorded when
-	// the deadline passes and the matcher is asked to catch up with the feed. noMatchThroughTime is
-	// set to that deadline once the matcher has confirmed that no event matched in time.
+	// These fields let mayTimeOut decide whether the step may time out. When the step's deadline
+	// passes, mayTimeOut stores it in lastReachedDeadline and asks the matcher to catch up with the
+	// feed. If no event matched before the deadline, the matcher stores the deadline in
+	// noMatchThroughTime.
 	lastReachedDeadline, noMatchThroughTime job.Time
 }
 
@@ -142,7 +145,7 @@ func (w *eventWaitRegistry) find(run job.ID, st *model.RunStep) *eventWait {
 // caller holds w.mu.
 func (w *eventWaitRegistry) add(wait *eventWait, types []string) {
 	for _, name := range types {
-		wait.eventTypes = append(wait.eventTypes, job.EventType(strings.Clone(name))) // a substring could keep the definition's source in memory
+		wait.eventTypes = append(wait.eventTypes, job.EventType(strings.Clone(name))) // clone the name, because it may be a substring that keeps the definition's whole source in memory
 	}
 	key := model.KeyOf(wait.run.Namespace, wait.run.Workflow)
 	m := w.matchersByWorkflow[key]
@@ -183,7 +186,7 @@ func (w *eventWaitRegistry) removeMatcherIfIdle(m *eventMatcher) {
 		delete(w.matchersByNamespace, m.namespace)
 	}
 	if len(w.matchersByWorkflow) == 0 {
-		w.conditionCache = newConditionCache() // safe without matchSemaphore, because no matcher is left
+		w.conditionCache = newConditionCache() // no need to acquire matchSemaphore, because no matcher remains to use the cache
 	}
 }
 
@@ -200,14 +203,15 @@ func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
 	chanutil.Notify(w.runnableWakeup)
 }
 
-// mayTimeOut reports whether a step may time out, given that its deadline has passed. The matcher
-// must first confirm that no event matched before the deadline.
+// mayTimeOut reports whether a step that waits for an event may time out now. The caller has
+// already checked that the step's deadline has passed. The step may time out only after the event
+// matcher has confirmed that no matching event arrived before the deadline.
 //
-// If that confirmation is missing, mayTimeOut returns false and asks the matcher to catch up with
-// the feed. If the matcher finds a matching event, it delivers the event. Otherwise it wakes the
-// run, and the step can then time out.
+// Until then, mayTimeOut returns false and asks the matcher to catch up with the feed. If the
+// matcher finds a matching event, it delivers the event. Otherwise it wakes the run, and the step
+// can then time out.
 //
-// The second result is false if the step has no wait in the registry.
+// The second result is false if the step's wait is not in the registry.
 func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *model.RunStep) (ok, registered bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -222,9 +226,9 @@ func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *model.RunStep) (ok, regis
 	return !wait.closed && wait.noMatchThroughTime >= st.Until, true
 }
 
-// EventWaitIndex returns the log index up to which the event feed has been processed for all
-// waiting steps. It returns 0 until the leader has loaded the waiting steps. After that, it returns
-// math.MaxUint64 if no step is waiting for an event.
+// EventWaitIndex returns the log index up to which the leader has checked events against every
+// waiting step. It returns 0 until the leader has loaded the waiting steps. If no step is waiting
+// for an event, it returns math.MaxUint64.
 func (s *Service) EventWaitIndex() uint64 {
 	t := s.activeTerm.Load()
 	if t == nil {
@@ -239,7 +243,7 @@ func (s *Service) EventWaitIndex() uint64 {
 		if m.goroutineRunning {
 			at = m.feedPosition
 		}
-		seen = min(seen, max(at.Index, 1)-1) // subtract one, because the log entry at this index may still have unprocessed events
+		seen = min(seen, max(at.Index, 1)-1) // use the previous index, because this log entry may be only partly processed
 		for _, wait := range m.newWaits {
 			seen = min(seen, wait.startLogIndex)
 		}
@@ -273,9 +277,8 @@ func (t *leaderTerm) waitFeedLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// wakeForEvents wakes the matchers that are interested in the given events. A matcher is interested
-// in an event if it is in the event's namespace and has a step waiting for that event type. The
-// caller holds w.mu.
+// wakeForEvents wakes each matcher that has a step waiting for the type of one of the events. It
+// considers only the matchers in that event's namespace. The caller holds w.mu.
 func (w *eventWaitRegistry) wakeForEvents(events []model.Event) {
 	type topic struct {
 		namespace *namespaceMatchers

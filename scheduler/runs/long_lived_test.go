@@ -43,7 +43,9 @@ func TestSupersededIterationsCanBeDeleted(t *testing.T) {
 }
 
 func TestSignalSkipsDeletedIteration(t *testing.T) {
-	// The entries of the steps that keep waiting delay the removal of the outdated entry.
+	// The six foreach iterations keep waiting for the signal, so they stay in the signal's queue.
+	// Pruning stops after passing two such entries. It therefore does not immediately remove the
+	// stale entry of the repetition that the test deletes.
 	const source = `{workflow: w, steps: [
 		{id: early, foreach: "${{ range(6) }}", steps: [{wait: go}]},
 		{needs: [], repeat: {until: "${{ output != null }}", delay: 0s},

@@ -52,9 +52,9 @@ func (d *Definitions) iterationError(ctx context.Context, r *model.Run, kind mod
 		WithHint("send the request to run %d instead", owner.ID)
 }
 
-// childRetryError returns the error for a direct retry of the child run r. Only the parent may
-// retry a child. The parent has already recorded the child's result, so its rollback would miss any
-// work that the child did afterward.
+// childRetryError returns the error for an attempt to retry the child run r directly. Only the
+// parent run may retry a child, because the parent has already recorded the child's result. If the
+// child ran again on its own, a rollback of the parent would miss the child's new work.
 func (d *Definitions) childRetryError(ctx context.Context, r *model.Run) (err error) {
 	top := r
 	for top.Parent != nil {

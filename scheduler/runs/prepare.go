@@ -16,9 +16,10 @@ import (
 var errNeedsStorage = errors.New("transition needs data that is not in memory")
 
 // These constants set the work budget of one call to Service.Prepare: about 1 ms, plus 20 µs per
-// command. All transitions of the log entry share this budget. It is small because all other
-// proposals must wait until Prepare returns. If a transition exceeds the budget, the run's shard
-// computes the transition later.
+// command. The budget is small because Prepare blocks all other proposals.
+//
+// All workflow transitions in the log entry share the budget. A transition that does not fit is
+// computed later, by its run's shard.
 const (
 	prepareBaseCost    = 10_000
 	prepareCostPerItem = 200
@@ -83,8 +84,8 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 	}
 }
 
-// firstTransition returns the first transition of a new run, or nil if the run's shard must compute
-// it.
+// firstTransition computes the first transition of a new run in advance. It returns nil if that is
+// not possible. The run's shard then computes the transition later.
 func (t *leaderTerm) firstTransition(namespace string, spec *model.RunSpec, b *budget.Budget) *transition {
 	if spec.ConcurrencyKey != "" {
 		return nil
@@ -96,9 +97,9 @@ func (t *leaderTerm) firstTransition(namespace string, spec *model.RunSpec, b *b
 	return t.transitionFromMemory(r, b)
 }
 
-// transitionAfterJob returns the next transition of a workflow run, given that the command c
-// finishes the job of one of its steps. It returns nil if c causes no transition. It also returns
-// nil if the run's shard must compute the transition.
+// transitionAfterJob computes in advance the transition that a workflow run makes when the command
+// c finishes one of the run's jobs. It returns nil if c causes no transition. It also returns nil
+// if the transition cannot be computed from memory now. The run's shard then computes it later.
 func (t *leaderTerm) transitionAfterJob(c *command.Finish, prepared []preparedTransition, b *budget.Budget) *transition {
 	if !c.NextState.Terminal() {
 		return nil

@@ -74,9 +74,9 @@ func TestForeachWritesItsItemsOnce(t *testing.T) {
 func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{agents: "env=prod", job: visit, with: "${{ item }}"}]}`, false, func(h *harness) {
 		synctest.Wait()
-		// At first, the selector matches a list of agents that is large enough to be cached. The
-		// hook below fails the proposal that contains this list and changes the list to ["a"]. The
-		// step must then use the new list, not the cached one.
+		// The selector first matches a list of agents that is large enough to be cached. The hook
+		// below fails the proposal that contains this list, and makes the selector match ["a"]
+		// instead. The step must then use ["a"], not the cached list.
 		agents := []string{strings.Repeat("x", minCachedListBytes)}
 		h.service.SelectAgents = func(string, string) []string { return agents }
 		h.SetRejectHook(func(items []command.Item) error {

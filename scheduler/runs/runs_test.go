@@ -259,7 +259,7 @@ func TestConcurrencyKeys(t *testing.T) {
 					if err := h.Machine.Flush(t.Context()); err != nil {
 						t.Fatal(err)
 					}
-					if len(ids) == 1 { // dispatch the first job, so that cancelling it has to wait for the agent
+					if len(ids) == 1 { // dispatch the first run's job, so that a cancellation is not complete until the agent responds
 						j, _, err := h.Machine.Query().ListJobsWithoutTimeout(t.Context(), pendingJobsFilter, 0, 1)
 						if err != nil || len(j) != 1 {
 							t.Fatal(j, err)

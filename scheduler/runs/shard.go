@@ -35,16 +35,16 @@ type runShard struct {
 	queuesByNamespace   map[string][]job.ID
 	namespaceRoundRobin []string
 	wakeup              chan struct{}
-	// runsNeedingActionSync holds the runs whose actions, event waits and wake-up time the shard
-	// has yet to register. The shard normally registers them after it commits a transition. These
-	// runs missed that step, because Service.Prepare added their last transition to the log without
-	// going through the shard.
+	// runsNeedingActionSync holds the runs whose last transition bypassed the shard, because
+	// Service.Prepare added it directly to the log. After a normal transition, the shard registers
+	// the run's actions, event waits and wake-up time. For these runs, the shard still has to do
+	// so.
 	runsNeedingActionSync map[job.ID]struct{}
 	// throttledRuns holds the runs that are currently yielding to other runs. See throttle.go.
 	throttledRuns map[job.ID]struct{}
 
-	// parkedRunsByDiskLevel holds the workflow runs that are waiting for disk space. The index is
-	// the disk level at the time the run was parked.
+	// parkedRunsByDiskLevel holds the workflow runs that are waiting for disk space. The array is
+	// indexed by the disk level at which each run began to wait.
 	parkedRunsByDiskLevel [disk.Full + 1]map[job.ID]struct{}
 	// panicCounts counts the consecutive panics of each run. Only the shard's goroutine uses it.
 	panicCounts map[job.ID]int
@@ -88,7 +88,8 @@ func (t *leaderTerm) requestActionSync(namespace string, id job.ID) {
 	s.enqueue(namespace, id)
 }
 
-// takeActionSync reports whether an action sync was requested for a run, and clears the request.
+// takeActionSync removes a run from runsNeedingActionSync, and reports whether the run was in that
+// set.
 func (s *runShard) takeActionSync(id job.ID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,11 +115,11 @@ func (s *runShard) waitForWork(ctx context.Context) bool {
 	return false
 }
 
-// dequeue removes and returns the oldest queued run of the next namespace. It returns false if the
-// queue is empty.
+// dequeue removes and returns the next run. Namespaces take turns, and each namespace yields its
+// oldest queued run. dequeue returns false if the queue is empty.
 //
-// A batch can hold only one transition per run. So dequeue also returns false if the next run is
-// already in "taken", which lists the runs in the current batch.
+// The argument lists the runs that are already in the current batch. If the next run is among them,
+// dequeue also returns false, because a batch can hold only one transition per run.
 func (s *runShard) dequeue(taken []queuedRun) (queuedRun, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

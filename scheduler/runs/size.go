@@ -35,9 +35,9 @@ const (
 	maxBatchRunRowBytes = 4 << 20
 )
 
-// These constants limit how many jobs and child runs one log entry may stop. An entry may always
-// stop up to maxCancelsPerEntry of them. It may stop more only if the total size of their rows is
-// at most maxCancelledBytesPerEntry.
+// These constants limit how many jobs and child runs one log entry may stop. Up to
+// maxCancelsPerEntry are allowed regardless of their size. A larger number is allowed if their rows
+// total at most maxCancelledBytesPerEntry.
 const (
 	maxCancelsPerEntry        = 16
 	maxCancelledBytesPerEntry = 8 << 20
@@ -84,8 +84,8 @@ func (b *transitionBudget) chargeStart(size int) error {
 	return nil
 }
 
-// checkAdmissionWork returns an error if the work of admitting the first n jobs and child runs has
-// exceeded maxAdmissionWork.
+// checkAdmissionWork returns an error if admitting jobs and child runs has cost more than
+// maxAdmissionWork. n is the number admitted so far, which the error reports.
 func (b *transitionBudget) checkAdmissionWork(n int) error {
 	if b.admissionWork.Used() > b.maxAdmissionWork {
 		return &overBudgetError{admittedStarts: n}
@@ -103,8 +103,9 @@ func (*overBudgetError) Error() string { return "the transition exceeds its size
 // maxStartsPerTransition returns how many jobs and child runs the next transition of r may start.
 //
 // The result is 1 if r's chain has reached its size limit. A chain is a root run plus all the runs
-// that the root caused. At the limit, the state machine rejects new runs, and the first rejection
-// ends a loop. Trying to start a thousand items would only store a thousand rejections.
+// that the root caused. The state machine rejects new runs in a full chain, and one rejection is
+// enough to end a loop. If the loop tried to start a thousand items, it would only store a thousand
+// rejections.
 func (t *leaderTerm) maxStartsPerTransition(r *model.Run) int {
 	if r.Chain != nil && r.Chain.Root != 0 {
 		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.ChainTotals != nil &&
@@ -118,8 +119,8 @@ func (t *leaderTerm) maxStartsPerTransition(r *model.Run) int {
 // withInboxPrefix returns a copy of r whose inbox holds only as many messages as fit into one
 // transition. It also loads any message payloads that are stored in separate rows.
 //
-// The inbox of a pending or finished run is not shortened. Such a run may be waiting for a RunAdmit
-// message, which allows it to start, and that message could be the last in the inbox.
+// A pending or finished run keeps its whole inbox. Such a run may need a RunAdmit message before it
+// can start, and that message could be at the end of the inbox.
 func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.Run, error) {
 	keepAll := r.State == job.RunPending || r.State.Ended()
 	prefix, size := *r, 0
@@ -135,7 +136,7 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.
 			if err != nil {
 				return nil, err
 			}
-			if row == nil { // an earlier leader's transition has consumed the message since r was read
+			if row == nil { // after r was read, a transition from an earlier leader consumed this message
 				return nil, fmt.Errorf("the output of step %s is no longer in the inbox", m.Step)
 			}
 			m.Payload, m.SpilledPayloadRow = row.Output, 0
@@ -145,8 +146,9 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.
 	return &prefix, nil
 }
 
-// cancelsTooLargeForEntry reports whether c stops more jobs and child runs than one log entry can
-// handle. Stopping a job or a run rewrites its row, so the total size of those rows is limited.
+// cancelsTooLargeForEntry reports whether c stops too many jobs and child runs for one log entry.
+// Stopping a job or run rewrites its row, so the check considers the total size of those rows as
+// well as their number.
 func (t *leaderTerm) cancelsTooLargeForEntry(ctx context.Context, c *command.AdvanceRun) bool {
 	if len(c.JobsToCancel)+len(c.MessagesToRuns) <= maxCancelsPerEntry {
 		return false
@@ -186,8 +188,8 @@ func (t *leaderTerm) proposeCancelsInChunks(ctx context.Context, x *transition) 
 	}
 	c.JobsToCancel = nil
 	c.MessagesToRuns = slices.DeleteFunc(c.MessagesToRuns, func(s command.MessageToRun) bool {
-		// Only these kinds of messages are safe to send twice, so only they can be proposed ahead
-		// of the transition. The other kinds stay in the transition.
+		// Move a message out of the transition and propose it early only if it is safe to send
+		// twice. Messages of the other kinds stay in the transition.
 		repeatable := slices.Contains([]model.RunMessageKind{model.RunCancel, model.RunDrain, model.RunPause, model.RunResume}, s.Message.Kind)
 		if repeatable {
 			add(&command.TellRun{Run: s.Run, Message: s.Message})

@@ -147,8 +147,9 @@ func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
 	})
 }
 
-// When a timeout cancels many jobs, the cancellations are committed before the transition. A leader
-// that takes over in between must still report the timeout.
+// When a timeout cancels many jobs, the leader commits the cancellations first and the run's
+// transition afterward. If a new leader takes over between the two commits, the run must still
+// report the timeout.
 func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 	loop := `foreach: "${{ range(100) }}", limit: 100, job: a, with: "` + strings.Repeat("x", 100<<10) + `"`
 	for _, tc := range []struct {

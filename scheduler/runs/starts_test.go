@@ -69,7 +69,8 @@ func TestItemThatFailsInTheFirstTransitionIsKept(t *testing.T) {
 }
 
 func TestCompensationOfADeletedWorkflowFails(t *testing.T) {
-	// The run fails with the error of branch b, so it does not keep "other" from being deleted.
+	// Branch b fails, so the run ends with that branch's error. Such a run does not prevent the
+	// test from deleting the workflow "other".
 	runTestInBothModes(t, "{workflow: w, steps: [{parallel: {a: [{workflow: middle}], b: [{job: first}]}}]}", func(h *harness) {
 		h.setWorkflow("middle", "on_failure: compensate, steps: [{workflow: other}, {job: two}]")
 		h.setWorkflow("other", "steps: [{job: one, compensate: {job: undo}}]")
@@ -114,7 +115,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 			name    string
 			run     model.Run
 			message model.RunMessage
-			want    string // substring expected in the error, or in the message's payload if the message is accepted
+			want    string // expected substring of the error; for an accepted message, expected substring of its payload
 		}{
 			{"cancellation of a compensated run", compensated, model.RunMessage{Kind: model.RunCancel}, "has failed and no longer accepts"},
 			{"retry of a compensated run", compensated, retry("{}"), "its steps have been compensated"},

@@ -59,9 +59,10 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction) {
 	}
 }
 
-// pendingJobOfItem returns the ID of an item's job if the job is pending, and zero otherwise. A job
-// that was already dispatched needs no cancellation: if its agent is unreachable, the job's lease
-// expires.
+// pendingJobOfItem returns the ID of a loop item's job if the job is pending, and zero otherwise.
+//
+// It skips dispatched jobs because they do not need to be cancelled. If such a job's agent is
+// unreachable, the job's lease expires.
 func (e *runEnv) pendingJobOfItem(step string, item int64) job.ID {
 	i := e.Item(step, item)
 	if i == nil || i.State != job.StepRunning || i.Job == 0 {

@@ -28,7 +28,7 @@ steps:
 		}
 		id := h.startRun("{}")
 		h.executePendingJobs()
-		after(2*time.Minute, id, job.RunRunning) // the agent is connected but has not taken the job
+		after(2*time.Minute, id, job.RunRunning) // the run keeps waiting, because the agent is still connected, although it has not started the job
 		h.agentOffline.Store(true)
 		h.stopTerm()
 		h.startTerm()

@@ -20,7 +20,8 @@ const (
 	bulkItemInterval = 150 * time.Microsecond
 	// minThrottleDelay is the shortest delay that is worth starting a timer for.
 	minThrottleDelay = time.Millisecond
-	// bulkThrottleWindow is how long bulk loops stay throttled after a transition of another run.
+	// bulkThrottleWindow is how long bulk loops stay throttled after any other workflow run has
+	// made a transition.
 	bulkThrottleWindow = time.Second
 )
 
@@ -30,19 +31,18 @@ func (t *transition) advancesBulkLoop() bool {
 	return slices.ContainsFunc(t.command.Transition.ChangedSteps, func(s model.RunStep) bool { return s.Loop != nil && s.Loop.Total > bulkItemThreshold })
 }
 
-// noteNonBulkTransition stores the given time in lastNonBulkTransitionAt, which throttles bulk
-// loops for a while. It does nothing if the transition x advances a bulk loop. It also does nothing
-// if x belongs to a child run, because a child run may be an item of a bulk loop.
+// noteNonBulkTransition records that a run did work outside a bulk loop, which throttles bulk loops
+// for a while. It ignores a transition that advances a bulk loop. It also ignores the transitions
+// of child runs, because a child run may be an item of a bulk loop.
 func (t *leaderTerm) noteNonBulkTransition(x *transition, now job.Time) {
 	if x.runBefore.Parent == nil && !x.advancesBulkLoop() {
 		t.lastNonBulkTransitionAt.Store(int64(now))
 	}
 }
 
-// throttleBulk delays the next transition of a bulk loop if both of these conditions hold:
-//
-//   - Other workflow runs are active.
-//   - The shard is starting items faster than one per bulkItemInterval.
+// throttleBulk slows down a bulk loop while other workflow runs are active. If the shard is
+// starting more than one loop item per bulkItemInterval, throttleBulk delays the loop's next
+// transition.
 func (t *leaderTerm) throttleBulk(s *runShard, x *transition) {
 	if !x.advancesBulkLoop() || t.wallNow().Sub(job.Time(t.lastNonBulkTransitionAt.Load())).Duration().Abs() > bulkThrottleWindow { // Abs, because the wall clock may jump back
 		return

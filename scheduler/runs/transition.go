@@ -38,9 +38,9 @@ func (t *leaderTerm) shardLoop(ctx context.Context, s *runShard) error {
 	return nil
 }
 
-// nextTransitionBatch dequeues workflow runs and computes their transitions, until the batch is
-// large enough for one proposal. It returns the transitions. It also appends the dequeued runs to
-// "taken" and returns the resulting slice.
+// nextTransitionBatch dequeues workflow runs and computes their transitions until it has enough for
+// one proposal. The first result is the transitions. The second is the "taken" slice with the
+// dequeued runs appended.
 func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken []queuedRun) ([]*transition, []queuedRun) {
 	var batch []*transition
 	size, runBytes := 0, 0
@@ -124,13 +124,13 @@ func (t *leaderTerm) reportTransitionFailures(ctx context.Context, x *transition
 		t.metrics.abortedRuns.Inc()
 		level := slog.LevelError
 		if x.runBefore.State.Ended() && x.runAfter.Error.Kind == "definition" {
-			level = slog.LevelWarn // not a bug: someone may have retried or compensated a run whose workflow was deleted
+			level = slog.LevelWarn // only a warning: a user may have retried or compensated a finished run whose workflow was deleted
 		}
 		t.log.Log(ctx, level, "run aborted", obs.RunID(x.runBefore.ID), obs.Workflow(x.runBefore.Workflow), obs.Reason(x.runAfter.Error.Message))
 	}
 	for i := range x.runBefore.Inbox[:x.command.Transition.ConsumedMessageCount] {
-		// Report a chain limit error only for the run that hit the limit. If the message comes from
-		// a child run, the error was already reported for that child.
+		// Report a chain limit error only for the run that hit the limit. Skip messages from child
+		// runs, because each child has already reported its own error.
 		if m := &x.runBefore.Inbox[i]; m.Run == 0 && m.Job == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
 			t.reportChainLimit(ctx, m.Error.Message)
 		}
@@ -150,7 +150,7 @@ func (t *leaderTerm) reportChainLimit(ctx context.Context, message string) {
 // transition is a computed state change of a run, together with the command that commits it.
 type transition struct {
 	runBefore     *model.Run
-	runAfter      *model.Run // state after the transition, without the IDs of new jobs and runs
+	runAfter      *model.Run // state after the transition; the jobs and runs that it creates have no IDs yet
 	leaderActions []workflow.Action
 	command       *command.AdvanceRun
 	// isAbort is set if the transition fails the run because of a permanent error.
@@ -211,9 +211,9 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	return x, err
 }
 
-// syncCommittedRun schedules the wake-up, actions and event waits of a run whose last transition
-// was committed by way of Service.Prepare. Normally the shard does this by calling afterCommit for
-// each transition that it proposes, but the shard did not propose this one.
+// syncCommittedRun schedules a run's wake-up, actions and event waits. The run's shard normally
+// does this in afterCommit, for each transition that it proposes. syncCommittedRun handles a
+// transition that Service.Prepare added to the log without going through the shard.
 func (t *leaderTerm) syncCommittedRun(ctx context.Context, r *model.Run, now job.Time) error {
 	x := &transition{runBefore: r, runAfter: r}
 	if !r.State.Ended() {
@@ -227,8 +227,8 @@ func (t *leaderTerm) syncCommittedRun(ctx context.Context, r *model.Run, now job
 	return nil
 }
 
-// computeTransitionThatFits returns the next transition of r within the size limits, or nil if
-// nothing changes.
+// computeTransitionThatFits computes the next transition of r, and makes sure that the transition
+// stays within the size limits. It returns nil if the run does not change.
 func (t *leaderTerm) computeTransitionThatFits(ctx context.Context, r *model.Run, e *runEnv) (x *transition, err error) {
 	defer func() {
 		if p := recover(); p != nil { // a panic must affect only this run
@@ -390,11 +390,11 @@ func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancella
 	}
 }
 
-// admitStepJob returns the command that submits the job of a step.
+// admitStepJob returns the command that submits a step's job.
 //
-// Service.Prepare must be fast, so it cannot evaluate schemas, expressions or selectors. If Prepare
-// is the caller (e.memoryOnly is set) and the job needs such an evaluation, admitStepJob returns
-// errNeedsStorage. The run's shard then computes the whole transition later.
+// When Service.Prepare is the caller, e.memoryOnly is set. Prepare must be fast, so it cannot
+// evaluate schemas, expressions or selectors. If the job needs any of these, admitStepJob returns
+// errNeedsStorage, and the run's shard computes the whole transition later.
 func (t *leaderTerm) admitStepJob(r *model.Run, template *model.Template, e *runEnv, work *budget.Budget) (*command.Submit, error) {
 	if e.memoryOnly {
 		if c := t.Admitter.AdmitSimpleJob(r.Namespace, template, e.now); c != nil {

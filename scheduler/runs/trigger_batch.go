@@ -55,8 +55,8 @@ type triggerBatch struct {
 	firings       []triggerFiring // parallel to startRunItems
 	triggerErrors []command.TriggerError
 	sizeBytes     int // total size of startRunItems and triggerErrors
-	// cursorNeedsSave is set if runs or errors were added since the feed position was last
-	// committed.
+	// cursorNeedsSave is set when a run or an error is added to the batch. It means that the
+	// position in the event feed must be committed again.
 	cursorNeedsSave bool
 	// limitedChains holds the chains that have reached a limit. It outlives a flush.
 	limitedChains map[workflowInChain]*limitedChain
@@ -132,9 +132,9 @@ func (b *triggerBatch) reportFeedGap(ctx context.Context, list []eventTrigger, f
 	}
 }
 
-// flush starts the buffered workflow runs and then commits the buffered errors. It also advances
-// the stored feed position to the log index "through", unless that index is zero. It returns false
-// if ctx is done before the flush completes.
+// flush starts the buffered workflow runs and then commits the buffered errors. If the "through"
+// argument is not zero, flush also advances the stored feed position to that log index. It returns
+// false if ctx is done before the flush completes.
 func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 	// Start the runs in one proposal, and advance the feed position in a second proposal. With a
 	// single proposal, an overloaded node could reject the new runs and still advance the position.

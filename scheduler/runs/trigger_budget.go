@@ -16,12 +16,13 @@ import (
 // allowance. All conditions of a workflow share one reserve, which is separate from the reserve for
 // triggers but has the same size.
 const (
-	// triggerCostPerEvent is the allowance that a workflow's triggers get for each event, in budget
-	// steps. The allowance is available even if the reserve is empty.
+	// triggerCostPerEvent is how much work a workflow's triggers may do for each event, in budget
+	// steps. This much is allowed even if the workflow has used up its reserve (see
+	// triggerReserveCost).
 	triggerCostPerEvent = 5000
-	// triggerReserveCost is the size of a workflow's reserve, in budget steps. Work that exceeds
-	// triggerCostPerEvent is charged to the reserve. The reserve is refilled every
-	// triggerReservePeriod.
+	// triggerReserveCost is the number of extra budget steps that a workflow has in reserve for
+	// expensive events. If an event costs more than triggerCostPerEvent, the reserve pays the
+	// difference. The reserve is refilled every triggerReservePeriod.
 	triggerReserveCost   = 5_000_000
 	triggerReservePeriod = 5 * job.Second
 )
@@ -32,18 +33,22 @@ var errTriggerWorkLimit = errors.New("the workflow's triggers exceed their work 
 const waitWorkLimitMessage = "the conditions of the workflow's waiting steps exceed their work limit; " +
 	"simplify the condition, wait for fewer events, or use a signal"
 
-// triggerBudget tracks how much of its reserve each workflow has used. The zero value is ready for
-// use.
+// triggerBudget limits the work of workflow triggers. Each workflow has a fixed allowance per
+// event, and a reserve for work beyond that allowance. triggerBudget tracks how much of the reserve
+// each workflow has used. The zero value is ready for use.
 //
-// Refill periods are measured by event timestamps, not by the clock. When the leader processes a
-// backlog quickly, workflows therefore get as many refills as they would have had in real time.
+// The reserve is refilled periodically. The period is measured by event timestamps, not by the
+// clock. So when the leader processes a backlog quickly, workflows get as many refills as they
+// would have had in real time.
 type triggerBudget struct {
 	periodStart            job.Time
 	reserveSpentByWorkflow map[model.Key]int
 
-	// currentBudget is the most recently created budget. It belongs to currentWorkflow and the
-	// event currentEventID. refundedCost is subtracted from the work spent in this budget before
-	// the workflow's reserve is charged. See refundInputCost.
+	// currentBudget is the most recently created budget. It pays for evaluating the triggers of
+	// currentWorkflow against the event currentEventID.
+	//
+	// refundedCost is the part of that work that does not count against the workflow's reserve. See
+	// refundInputCost.
 	currentBudget   *budget.Budget
 	currentWorkflow model.Key
 	currentEventID  job.EventID
@@ -60,11 +65,11 @@ func (b *triggerBudget) forEvent(workflow model.Key, e *model.Event) *budget.Bud
 	return b.newBudget(workflow, e)
 }
 
-// newBudget returns a new budget for the given workflow. The limit is triggerCostPerEvent plus
-// whatever is left of the workflow's reserve.
+// newBudget returns a new work budget for a workflow's triggers. The budget's limit is
+// triggerCostPerEvent plus the unspent part of the workflow's reserve.
 //
-// Before that, it accounts for the previous budget, which may belong to another workflow. Any work
-// beyond the per-event allowance is deducted from that workflow's reserve.
+// First, newBudget settles the previous budget, which may belong to another workflow. If that
+// workflow used more than triggerCostPerEvent, the excess comes out of its reserve.
 func (b *triggerBudget) newBudget(workflow model.Key, e *model.Event) *budget.Budget {
 	if b.currentBudget != nil {
 		b.reserveSpentByWorkflow[b.currentWorkflow] += max(0, b.currentBudget.Used()-triggerCostPerEvent-b.refundedCost)
@@ -76,7 +81,7 @@ func (b *triggerBudget) newBudget(workflow model.Key, e *model.Event) *budget.Bu
 	return b.currentBudget
 }
 
-// refundInputCost refunds one budget step for each byte of a started run's input. Without the
-// refund, a simple trigger could use up the reserve only because its input or default values are
-// large.
+// refundInputCost records a refund for the input of a run that a trigger has started. The refund is
+// one unit of work budget per byte of input. Without it, large inputs or default values could make
+// even a simple trigger exhaust its workflow's reserve budget.
 func (b *triggerBudget) refundInputCost(spec *model.RunSpec) { b.refundedCost += len(spec.Input) }

@@ -99,10 +99,10 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 	return list, from, types
 }
 
-// triggerStartIndex returns a trigger's starting position in the feed. The trigger receives only
-// events with a higher log index. The position is normally the workflow's TriggerCursor. But a
-// trigger that is new in the workflow's latest version starts no earlier than that version, so it
-// does not fire for older events.
+// triggerStartIndex returns the log index after which a trigger starts to receive events. This is
+// normally the workflow's TriggerCursor. If the workflow's latest version added the trigger, the
+// result is at least that version's log index. A new trigger therefore does not fire for events
+// that predate it.
 func (t *leaderTerm) triggerStartIndex(ctx context.Context, w *model.Workflow, of *workflow.Trigger) uint64 {
 	if w.TriggerCursor >= w.Rev {
 		return w.TriggerCursor
@@ -157,7 +157,7 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 		for i := range events {
 			e := &events[i]
 			if changed && e.ID.Index > through {
-				break // later events are processed after the triggers are reloaded
+				break // the triggers have changed; reload them before processing the remaining events
 			}
 			if !changed && slices.Contains(triggerChangeEvents, e.Type) {
 				through, changed = e.ID.Index, true
@@ -252,8 +252,8 @@ func (t *leaderTerm) isItemRunEvent(ctx context.Context, e *model.Event) bool {
 	return r != nil && r.isIteration
 }
 
-// fireTriggers evaluates the listed triggers for one event. The list must hold the triggers of the
-// event's namespace. Any resulting workflow runs and errors are added to the "out" batch.
+// fireTriggers evaluates a list of triggers for one event. The triggers must belong to the event's
+// namespace. It adds the resulting workflow runs and errors to the given triggerBatch.
 func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *model.Event, work *triggerBudget, out *triggerBatch) {
 	var text job.JSON
 	var origin *runLineage

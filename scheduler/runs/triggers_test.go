@@ -201,7 +201,7 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 		// A waiting step that has caught up with the feed does not prevent trimming, however long
 		// it waits.
 		h.growFeed(limit + 1)
-		h.growFeed(1) // trimming stops before the entry at the step's feed position, so move that position forward
+		h.growFeed(1) // advance the step's feed position, because trimming keeps the entry at that position
 		synctest.Wait()
 		if size := h.trimFeed(h.service.EventWaitIndex()); size > limit {
 			h.t.Errorf("the feed still has %d bytes after the step caught up", size)

@@ -32,7 +32,7 @@ const (
 type wakeupQueue struct {
 	mu            sync.Mutex
 	heap          wakeupHeap
-	loadedThrough job.Time // all wake-ups before this time belong in the heap
+	loadedThrough job.Time // wake-ups before this time go in the heap; later ones can be loaded from the database later
 	headChanged   chan struct{}
 }
 
@@ -132,9 +132,9 @@ func (t *leaderTerm) loadWakeupsLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// loadWakeups reads from the database the runs whose wake-up time is between the cursor "after" and
-// the time "horizon". It enqueues the runs that are already due, and schedules a wake-up for the
-// others. It updates the cursor as it goes.
+// loadWakeups reads upcoming wake-ups from the database. It enqueues the workflow runs that are
+// already due, and schedules a wake-up for the others. Reading starts at the given cursor, which
+// loadWakeups advances, and ends at the horizon time.
 func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horizon job.Time) error {
 	t.wakeups.mu.Lock()
 	t.wakeups.loadedThrough = horizon // from here on, afterCommit schedules each new wake-up that is due before the horizon

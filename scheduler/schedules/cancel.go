@@ -21,13 +21,13 @@ func replacedByTickReason(row *model.Schedule) string {
 	return "replaced by the next tick of schedule " + row.Name
 }
 
-// cancelUnlistedJobsLoop completes the cancel_running policy for schedules that have many
+// cancelUnlistedJobsLoop helps to enforce the cancel_running policy for schedules that have many
 // unfinished jobs.
 //
-// A schedule's row lists only a limited number of unfinished jobs, but the schedule can have more,
-// for example after a backfill. A tick cancels only the listed jobs, because a database query for
-// the rest would delay other schedules. This loop cancels the rest in the background. It learns
-// about each queued tick from the "queued" subscription.
+// A schedule's row lists only a limited number of unfinished jobs. The schedule can have more, for
+// example after a backfill. A tick cancels only the listed jobs, because querying the database for
+// the rest would delay other schedules. This loop cancels the rest in the background. The
+// subscription notifies the loop whenever a tick is queued.
 func (t *leaderTerm) cancelUnlistedJobsLoop(ctx context.Context, queued *feed.Subscription) error {
 	for _, row := range t.machine.Schedules() {
 		t.cancelUnlistedOpenJobs(ctx, row.Key())
@@ -44,8 +44,9 @@ func (t *leaderTerm) cancelUnlistedJobsLoop(ctx context.Context, queued *feed.Su
 }
 
 // cancelUnlistedOpenJobs cancels all unfinished jobs and workflow runs of a schedule, so that the
-// schedule's queued tick can fire. It does nothing if the schedule's row already lists all of them.
-// If an error occurs, the cancellation is tried again on the schedule's next tick.
+// schedule's queued tick can fire. It is needed only if there are more of them than the schedule's
+// OpenJobs field lists. Otherwise, it does nothing. After an error, the schedule's next tick tries
+// the cancellation again.
 func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) {
 	row, err := t.machine.Schedule(key)
 	if err != nil || row.Overlap != job.OverlapCancelRunning || row.Queued == 0 || row.Open <= int64(len(row.OpenJobs)) {
@@ -58,8 +59,8 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 			if cancels, after, err = list(ctx, row, after); err != nil || len(cancels) == 0 {
 				continue
 			}
-			// Stop if the schedule has changed, or if the queued tick has fired in the meantime. In
-			// either case, this page could contain the job of a new tick, and that job must not be
+			// Stop if the schedule has changed or its queued tick has fired since the schedule was
+			// read above. This page could then include a new tick's job, which must not be
 			// cancelled.
 			if now, readErr := t.machine.Schedule(key); readErr != nil || now.Rev != row.Rev || now.Ticks.Fired != row.Ticks.Fired {
 				return

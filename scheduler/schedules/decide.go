@@ -21,8 +21,8 @@ type tickDecider struct {
 	isCancelling func(job.ID) bool
 
 	commands []command.Command
-	// tickCursor is the value that the schedule's cursor will have once the commands added so far
-	// are applied. It is zero until the first tick is added.
+	// tickCursor predicts the schedule's cursor after the commands collected so far are applied. It
+	// is zero until the first tick is added.
 	tickCursor job.Time
 }
 
@@ -48,13 +48,14 @@ func (d *tickDecider) decide() []command.Command {
 			d.addTick(&command.Tick{Planned: t.Planned, LastPlanned: t.Through, Count: t.Count, CountIsLowerBound: t.CountIsLowerBound, Action: t.Action, Reason: t.Reason})
 		}
 		if exclusive {
-			break // whether later ticks overlap depends on this tick's outcome, so decide them in a later pass
+			break // stop here; this tick's outcome determines whether later ticks overlap, so a later pass decides them
 		}
 	}
 	return d.commands
 }
 
-// applyOverlapPolicy decides a tick that is due while the schedule has unfinished jobs or runs.
+// applyOverlapPolicy decides what to do with a tick that is due while the schedule's earlier jobs
+// or runs are still unfinished.
 func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 	row := d.schedule
 	switch {
@@ -63,9 +64,9 @@ func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 	case row.Overlap == job.OverlapQueueOne && row.Queued != 0:
 		d.addTick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: "the tick planned for " + row.Queued.String() + " is already queued"})
 	case row.Overlap == job.OverlapCancelRunning:
-		// Add the tick before the cancellations. When the schedule's last unfinished job ends, the
-		// state machine fires the queued tick. A cancellation can end that job, so the tick must
-		// already be queued by then.
+		// Queue the tick first, and then cancel the unfinished jobs. The state machine fires a
+		// queued tick when the schedule's last unfinished job ends. A cancellation can end a job
+		// immediately, so the tick must already be in the queue.
 		d.addTick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "waiting because " + d.describeOpenJobs() + " not finished; cancellation was requested"})
 		for _, id := range row.OpenJobs {
 			if !d.isCancelling(id) {

@@ -23,14 +23,16 @@ const (
 	maxSchedulesPerBatch = 1000
 	maxCommandsPerBatch  = 2000
 	maxBatchBytes        = 4 << 20
-	// maxQueuedRunInputBytes limits the size of the workflow input that a queued tick stores in the
-	// schedule's row. Schedule rows stay in memory, so the limit applies only while the state
-	// machine's memory for such rows is full.
+	// maxQueuedRunInputBytes is the largest workflow input that a queued tick may store when memory
+	// is short. The input is stored in the schedule's row, which always stays in memory. The limit
+	// applies only when such rows have used up their memory budget.
 	maxQueuedRunInputBytes = 4 << 10
-	// maxExprsInCachedRule is the maximum number of expressions and exclusions in a cron rule that
-	// is cached between ticks. A larger rule is compiled each time it is needed. The limit exists
-	// because a compiled rule takes much more memory than the schedule's row, and only the row is
-	// charged to the memory budget.
+	// maxExprsInCachedRule limits the size of the compiled cron rules that are cached between
+	// ticks. A rule with more expressions and exclusions than this is compiled each time it is
+	// needed.
+	//
+	// Large rules are not cached because the memory budget does not account for them. It counts
+	// only the schedule's row, which is much smaller than the compiled rule.
 	maxExprsInCachedRule = 4
 	// maxTickLoopSleep is the longest that tickLoop sleeps. Ticks are due by the wall clock, which
 	// may be adjusted during a sleep, so the loop must check the time regularly.
@@ -77,7 +79,7 @@ type tickBatch struct {
 	sizeBytes int
 }
 
-// commandSource describes where a command of a batch came from.
+// commandSource records which schedule produced a command in a tickBatch.
 type commandSource struct {
 	entry *scheduleEntry
 	// plannedFireAt is when the tick should have fired. It is zero for a missed tick that is fired
@@ -106,7 +108,7 @@ func (t *leaderTerm) nextTickBatch(ctx context.Context, now job.Time) (*tickBatc
 
 // commitBatch proposes a batch, waits until it is applied, and requeues its schedules.
 func (t *leaderTerm) commitBatch(ctx context.Context, b *tickBatch) {
-	t.queue.wake() // lets the other tickLoop handle schedules that become due meanwhile
+	t.queue.wake() // wake the second tickLoop goroutine, so that it handles due schedules while this goroutine waits
 	if len(b.items) > 0 {
 		results, err := t.propose(ctx, b.items...)
 		switch {
@@ -140,11 +142,11 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 		return
 	}
 	d := tickDecider{schedule: row, cronRule: rule, now: now, isCancelling: func(id job.ID) bool { return t.isCancelling(ctx, id) }}
-	var admitted *jobOrRunAdmission // shared by all ticks of this pass
+	var admitted *jobOrRunAdmission // computed once, then reused for this schedule's other ticks in this pass
 	for _, c := range d.decide() {
 		at := job.Time(0)
 		switch v := c.(type) {
-		case *command.Cancel: // add it even if the batch is full, because it must be in the same batch as its tick
+		case *command.Cancel: // a cancellation must share a batch with its tick, so add it even if the batch is full
 			if admitted != nil && admitted.rejectReason != "" {
 				continue // the tick was skipped, so do not cancel the unfinished jobs
 			}
@@ -180,8 +182,8 @@ func (t *leaderTerm) isCancelling(ctx context.Context, id job.ID) bool {
 	return err == nil && r.State == job.RunStopping
 }
 
-// cancelJobOrRunCommand returns the command that cancels c.Job. If c.Job is the ID of a workflow
-// run, the result is a command that cancels the run. Otherwise the result is c.
+// cancelJobOrRunCommand returns a command that cancels the job or workflow run whose ID is c.Job.
+// For a job, it returns c itself. For a run, it returns a TellRun command.
 func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cancel) command.Command {
 	if _, err := t.machine.WorkflowRun(ctx, c.Job); err != nil {
 		return c
@@ -197,8 +199,9 @@ type jobOrRunAdmission struct {
 	rejectReason string
 }
 
-// applyToTick adds the admitted run spec or template keys to c. If admission failed, it marks the
-// tick as skipped.
+// applyToTick copies the result of admission into the tick command c. The result is a workflow
+// run's spec or the keys for a job template. If admission failed, applyToTick marks the tick as
+// skipped instead.
 func (a *jobOrRunAdmission) applyToTick(c *command.Tick) {
 	if a.rejectReason != "" {
 		c.Action, c.Reason = job.TickSkipped, a.rejectReason
@@ -211,8 +214,8 @@ func (a *jobOrRunAdmission) applyToTick(c *command.Tick) {
 // submission. The same checks ran when the schedule was saved, but the job type or the workflow may
 // have changed since then.
 //
-// A queued tick stores the run's input in the schedule's row, which stays in memory. So if the tick
-// is queued and memory is full, admitJobOrRun rejects an input larger than maxQueuedRunInputBytes.
+// A queued tick stores the run's input in the schedule's row, which stays in memory. While memory
+// is full, the input of a queued tick is therefore limited to maxQueuedRunInputBytes.
 func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now job.Time, queued bool) *jobOrRunAdmission {
 	a := new(jobOrRunAdmission)
 	if row.Workflow == "" {
@@ -309,7 +312,7 @@ func (t *leaderTerm) updateDueTime(e *scheduleEntry) {
 	next := due.NextTick(rule, max(row.TickCursor, row.LastResumedAt))
 	switch {
 	case row.LastResumedAt > row.TickCursor && due.NextTick(rule, row.TickCursor) != next:
-		e.dueAt = 0 // due immediately, to record the ticks that fell within the pause
+		e.dueAt = 0 // make the schedule due now, so that the ticks it skipped while paused are recorded
 	case next == 0:
 		e.dueAt = maxTime
 	default:

@@ -18,8 +18,8 @@ type scheduleEntry struct {
 	key model.Key
 	// dueAt is a wall-clock time. Zero means immediately, and maxTime means never.
 	dueAt job.Time
-	// heapIndex is one more than the entry's index in the heap. It is zero while the entry is in
-	// one of the due lists or is being processed.
+	// heapIndex is the entry's index in the heap, plus 1. It is zero while the entry is outside the
+	// heap, either in a due list or being processed.
 	heapIndex int
 	// changedWhileDequeued is set if the schedule changed while the entry was out of the heap. The
 	// requeue method then makes the entry due immediately.
@@ -53,9 +53,9 @@ type scheduleQueue struct {
 	// processed, it goes to the end of the list. This way, a schedule with many ticks to catch up
 	// on does not starve other schedules.
 	dueEntries []*scheduleEntry
-	// diskBlockedEntries holds the entries that are waiting for disk space. popDue ignores them
-	// until diskRetryAt, and then takes entries alternately from diskBlockedEntries and dueEntries.
-	// Each rejection for lack of disk space postpones diskRetryAt.
+	// diskBlockedEntries holds the entries that are waiting for disk space. popDue ignores these
+	// entries until diskRetryAt. After that time, it alternates between this list and dueEntries.
+	// diskRetryAt moves later whenever a proposal is rejected for lack of disk space.
 	diskBlockedEntries    []*scheduleEntry
 	diskRetryAt           time.Time
 	preferDiskBlockedNext bool

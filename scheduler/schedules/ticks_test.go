@@ -432,7 +432,7 @@ func TestOverlap(t *testing.T) {
 	})
 }
 
-// TestTicksExactlyOnce checks that every planned time is decided exactly once, despite random
+// TestTicksExactlyOnce checks that the scheduler processes every tick exactly once, despite random
 // leader changes, rejected proposals and unknown outcomes.
 func TestTicksExactlyOnce(t *testing.T) {
 	for seed := range testenv.NormalOrLong[uint64](2, 6) {

@@ -36,8 +36,9 @@ type loadGenerator struct {
 	cpu func() (time.Duration, error)
 }
 
-// measureSubmit returns the number of jobs acknowledged per second while the given number of
-// callers submit continuously. The "jobs" parameter is the number of jobs in each request.
+// measureSubmit measures how many submitted jobs are acknowledged per second. It runs the given
+// number of concurrent callers. Each caller sends requests continuously, with the given number of
+// jobs per request.
 func (l *loadGenerator) measureSubmit(ctx context.Context, callers, jobs int) (float64, error) {
 	send, err := l.submitFunc(jobs)
 	if err != nil {
@@ -163,9 +164,9 @@ func (l *loadGenerator) submitFunc(jobs int) (func(context.Context) error, error
 	return func(ctx context.Context) error { return b.SubmitBatch(ctx, jobs) }, nil
 }
 
-// runAndSample calls the start function, which must start the goroutines that generate the load. It
-// samples the "jobs" counter at the start and end of the measurement window. It then stops the
-// goroutines and waits for them to exit.
+// runAndSample runs a load and samples the job counter at the beginning and end of the measurement
+// window. It calls start() to launch the goroutines that generate the load. After sampling, it
+// stops those goroutines and waits for them to exit.
 func (l *loadGenerator) runAndSample(ctx context.Context, jobs *atomic.Int64, start func(context.Context, *errgroup.Group)) (begin, end progressSample, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -176,14 +177,14 @@ func (l *loadGenerator) runAndSample(ctx context.Context, jobs *atomic.Int64, st
 	}
 	stop()
 	if failed := group.Wait(); failed != nil {
-		return begin, end, failed // a failed goroutine also makes the sampling fail, so return the goroutine's error
+		return begin, end, failed // prefer the goroutine's error, because a sampling error would only be its consequence
 	}
 	return begin, end, err
 }
 
-// sampleWindow samples the counter at the start and end of the measurement window. It first waits
-// until the counter is above zero, which can take a while. It then lets the system warm up for a
-// fifth of l.duration before the window starts.
+// sampleWindow reads the job counter at the start and at the end of the measurement window. Before
+// the window starts, it waits for the first job to be counted. It then lets the system warm up for
+// l.duration/5.
 func (l *loadGenerator) sampleWindow(ctx context.Context, jobs *atomic.Int64) (begin, end progressSample, err error) {
 	for jobs.Load() == 0 {
 		if err := sleep(ctx, pollInterval); err != nil {
@@ -241,8 +242,8 @@ func jobsPerSecond(begin, end progressSample) float64 {
 type backlogLimiter struct {
 	mu             sync.Mutex
 	spaceAvailable sync.Cond
-	// limit is the maximum number of jobs in the backlog. batchSize is the number of jobs that each
-	// call to the acquire method reserves.
+	// limit is the maximum number of jobs in the backlog. Each call to acquire() reserves batchSize
+	// jobs.
 	limit, batchSize int
 	used             int
 	closed           bool

@@ -212,10 +212,11 @@ func rejectRAMDisk(dir string) error {
 	return nil
 }
 
-// raiseOpenFileLimit raises the open file limit so that this process and the servers can open one
-// connection per slot. The Go runtime already raises the limit for this process, but it restores
-// the original limit for child processes. Calling Setrlimit explicitly makes the servers inherit
-// the higher limit.
+// raiseOpenFileLimit raises the open file limit, so that this process and the servers can open one
+// connection per slot.
+//
+// The Go runtime already raises this process's limit, but child processes get the original limit
+// back. After an explicit Setrlimit call, the servers inherit the higher limit.
 func raiseOpenFileLimit() error {
 	const wantLimit = 1 << 16
 	var l syscall.Rlimit

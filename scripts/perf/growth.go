@@ -102,9 +102,9 @@ func (g scalingSeries) xValues(s *Store) (all []int) {
 	return slices.Compact(all)
 }
 
-// noiseTolerance allows for measurement noise. A cost is reported as worse than logarithmic only if
-// it grows over 1.2 times as much as the logarithm does. Repeated runs of one benchmark vary by
-// about that factor.
+// noiseTolerance allows for measurement noise when a cost's growth is compared with logarithmic
+// growth. The cost is reported as worse than logarithmic only if its growth exceeds the logarithm's
+// by more than this factor. Repeated runs of one benchmark vary by about the same factor.
 const noiseTolerance = 1.2
 
 // compareWithLogGrowth returns a verdict on whether the cost grew faster than the logarithm of x,

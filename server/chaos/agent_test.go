@@ -142,8 +142,9 @@ func runAgent(ctx context.Context) error {
 		return rec.runJob(ctx, j, c)
 	})
 	agent.Handle(a, tickJobType, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) {
-		// All jobs of a schedule have the same payload, so vary it here. The schedule and the tick
-		// determine the submission token, and the job ID determines the sleep duration.
+		// A schedule gives all of its jobs the same payload, so make each job's arguments distinct
+		// here. Derive the submission token from the schedule and the tick, and derive the sleep
+		// duration from the job ID.
 		j.Args.SubmissionToken = tickToken(j.Schedule, job.TimeOf(j.Tick))
 		j.Args.SleepSteps = int(int64(j.ID) % int64(j.Args.SleepSteps+1))
 		return rec.runJob(ctx, j, c)

@@ -48,7 +48,7 @@ func (ha *harness) settleAgentWorkloads(ctx context.Context) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(streamEndTimeout): // any stream that is still open is reported as a violation later, when its reader is cancelled
+	case <-time.After(streamEndTimeout): // stop waiting; a stream that is still open becomes a violation when its reader is cancelled
 	case <-ctx.Done():
 	}
 	if ha.mode == "failover" {

@@ -34,7 +34,8 @@ type callWorkload struct {
 // callRecord holds the options and the outcome of a call.
 type callRecord struct {
 	token string
-	// targetAgentID is empty if the call may go to any agent, or if broadcast is set.
+	// targetAgentID is the ID of the agent to call. It is empty for a broadcast, and for a call
+	// that any agent may answer.
 	targetAgentID string
 	broadcast     bool
 	opts          client.CallOptions

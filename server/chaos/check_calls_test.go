@@ -24,9 +24,9 @@ type callExecutions struct {
 	unfinishedAgentByPID map[int]string
 }
 
-// checkCalls compares the responses that callers received with the agents' activity records
-// (invariant 17), and returns the number of replies. The live map holds the PIDs of the agents that
-// are still running.
+// checkCalls checks invariant 17 by comparing the responses that callers received with the agents'
+// activity records. It returns the number of replies. The "live" argument holds the PIDs of the
+// agents that are still running.
 func checkCalls(all []*callRecord, activity []activityRecord, live map[int]bool, l *violationLog) (answers int) {
 	executions := map[string]*callExecutions{}
 	for _, r := range activity {
@@ -83,7 +83,8 @@ func (r *callRecord) executionProblems(e *callExecutions, live map[int]bool) (pr
 	return problems
 }
 
-// answerProblems reports replies and parts that do not match the call or its executions.
+// answerProblems checks the replies and streamed parts that the caller received. It describes each
+// one that is inconsistent with the call or with what the agents executed.
 func (r *callRecord) answerProblems(e *callExecutions) (problems []string) {
 	parts := map[string]int{}
 	for _, p := range r.receivedParts {

@@ -21,9 +21,9 @@ import (
 // the dispatches that the agent has not confirmed.
 const creditRecoveryTimeout = 20 * time.Second
 
-// checkCredit checks the leader's accounting of agent slots once all jobs have finished (invariant
-// 11). The leader must consider every slot of every agent to be free, and no node may have logged
-// that it had to repair this accounting.
+// checkCredit checks that the leader has not leaked any agent slots (invariant 11). Once all jobs
+// have finished, the leader must count every slot as free. The check also fails if any node has
+// logged that it repaired its slot counts.
 func (ha *harness) checkCredit(ctx context.Context) {
 	shortfall := "could not list the agents"
 	for end := time.Now().Add(creditRecoveryTimeout); shortfall != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
@@ -74,9 +74,9 @@ func (ha *harness) describeCreditShortfall(ctx context.Context) string {
 	return ""
 }
 
-// expectedCredit returns the credit that an idle agent should have, which is normally its slot
-// count. If failed deliveries have put the agent in dispatch backoff, the credit is limited to the
-// backoff window, but is at least 1.
+// expectedCredit returns the credit that an idle agent should have. This is normally the agent's
+// slot count. While the agent is in dispatch backoff, the credit is capped at the backoff window,
+// or at 1 if the window is smaller.
 func expectedCredit(slots int, l *api.AgentLoad) int {
 	if l.Backoff == nil {
 		return slots

@@ -18,8 +18,9 @@ import (
 // allWorkFinishTimeout is how long jobs and runs may take to finish after the last fault is healed.
 const allWorkFinishTimeout = 3 * time.Minute
 
-// noJobStartWindow is how far in the future a job must be due for waitForJobs to ignore it. A job
-// that is due sooner could start while the test is comparing the nodes' rows.
+// noJobStartWindow determines which jobs waitForJobs ignores: those that are due further in the
+// future than this. It must wait for jobs that are due sooner, because they could start while the
+// test compares the nodes' rows.
 const noJobStartWindow = time.Minute
 
 // activeStates are the states of unfinished jobs.

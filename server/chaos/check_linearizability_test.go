@@ -18,8 +18,9 @@ type registerState struct {
 	cancelled bool
 }
 
-// registerModel is the sequential specification of a register. The job is submitted before its
-// history starts, so the initial revision is 1.
+// registerModel treats one job as a register that can be read, cancelled and retried, and specifies
+// how those operations behave in sequence. The initial revision is 1, because the job is submitted
+// before the recorded history starts.
 var registerModel = porcupine.Model{
 	Init: func() any { return registerState{rev: 1} },
 	Step: func(state, input, _ any) (bool, any) {

@@ -44,9 +44,11 @@ func (ha *harness) waitForRuns(ctx context.Context) {
 	}
 }
 
-// isRunDelayedByClockJump reports whether a forward clock jump has delayed r. A wake-up time that
-// was computed during the jump can lie far in the future. The run r counts as delayed if it is
-// waiting for such a time, or if the run that holds its concurrency key is.
+// isRunDelayedByClockJump reports whether a forward clock jump has delayed the run r. A wake-up
+// time that was computed during the jump can lie far in the future. The run counts as delayed in
+// two cases:
+//   - It is waiting for such a time.
+//   - The run that holds its concurrency key is waiting for such a time.
 func (ha *harness) isRunDelayedByClockJump(ctx context.Context, r *api.Run) bool {
 	if len(ha.clockJumps) == 0 {
 		return false
@@ -138,9 +140,9 @@ func (ha *harness) checkRuns(ctx context.Context) {
 		ended[job.RunCompleted], ended[job.RunFailed], ended[job.RunCancelled])
 }
 
-// stepOutcomesByRunToken groups the outcomes of step jobs by run token, in order of job ID. It
-// reports an unfinished job as a violation, except in runs that a clock jump has delayed. The late
-// map holds the tokens of those runs.
+// stepOutcomesByRunToken collects the outcomes of each run's step jobs, in order of job ID. The
+// result is keyed by run token. An unfinished job is reported as a violation. The exception is a
+// run in the "late" map, which holds the runs that a clock jump has delayed.
 func stepOutcomesByRunToken(jobs []*job.Job, late map[string]bool, l *violationLog) map[string]runOutcome {
 	outcomes := map[string]runOutcome{}
 	for _, j := range slices.SortedFunc(slices.Values(jobs), func(a, b *job.Job) int { return int(a.ID - b.ID) }) {

@@ -18,7 +18,7 @@ type tickJobOrigin struct {
 // tickToken returns the token that an agent puts in the result of a schedule's job.
 func tickToken(schedule string, planned job.Time) string { return schedule + " " + planned.String() }
 
-// checkTickJobs compares the schedule-created jobs on a node with those in the event feed.
+// checkTickJobs checks that a node and the event feed agree about the jobs that schedules created.
 func checkTickJobs(node string, jobs []*job.Job, scheduledJobs map[job.ID]*tickJobOrigin, l *violationLog) {
 	has := map[job.ID]bool{}
 	for _, j := range jobs {

@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// maxUndecidedAge is used to detect a schedule that has stopped ticking. When the test reads a
-// schedule's final state, the last recorded tick must be no older than this.
+// maxUndecidedAge is the maximum age of a schedule's last recorded tick when the test reads the
+// final state. An older tick means that the schedule has stopped firing.
 const maxUndecidedAge = 5 * job.Second
 
 // tickEvent is a parsed schedule event. It covers tickCount ticks, from firstPlannedAt to
@@ -68,9 +68,10 @@ type tickReplay struct {
 	earliestClockAt func(at job.Time) job.Time // see earliestClockFunc
 
 	nextUndecidedTick job.Time // planned time of the first tick that has no event yet
-	// unresolvedTimesChangeAt is set to the time of the change if the schedule's timing is changed
-	// while a tick is due. Ticks before that time are then allowed to have no event, but the first
-	// tick after it must have one. The next event that records a tick resets this field to zero.
+	// unresolvedTimesChangeAt is the time at which the schedule's timing was changed, if a tick was
+	// due at that moment. The checker then accepts missing events for ticks before the change. It
+	// still requires an event for the first tick after the change. The next event that records a
+	// tick resets this field to zero.
 	unresolvedTimesChangeAt job.Time
 	queuedTick              job.Time // zero if no tick is queued
 	paused                  bool
@@ -158,7 +159,7 @@ func (r *tickReplay) applyNotFired(t tickEvent) {
 	switch c := r.schedule.catchUp; t.action {
 	case job.TickMissed:
 		r.expectedTickCounts.Missed += t.tickCount
-		newer := 1 // a tick may be recorded as missed only if this many later ticks were also due
+		newer := 1 // the number of later ticks that must also be due before a tick may be recorded as missed
 		if c.Policy == job.CatchUpAll {
 			newer = c.Max
 		}

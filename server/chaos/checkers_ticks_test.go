@@ -184,8 +184,9 @@ func TestCheckTicksOfRecreatedSchedule(t *testing.T) {
 	}
 }
 
-// If a node's clock is set back between deciding a tick and recording it, the tick appears to have
-// fired early. That is allowed only near a clock jump.
+// A tick can appear to have fired early if the node's clock is set back after the node decides on
+// the tick but before it records the tick. The checker must accept an early tick only if a clock
+// jump happened at about the same time.
 func TestCheckTicksNearClockJump(t *testing.T) {
 	events := eventsFromScript(t, "s", "fired 1, early 2")
 	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, intervalAnchor: scheduleEpoch}}
@@ -207,9 +208,9 @@ func TestCheckTicksNearClockJump(t *testing.T) {
 	}
 }
 
-// A resume event can have a later timestamp than the first tick that fires after it. This happens
-// after a clock is set back. The event's timestamp comes from the Raft log, whose time stands still
-// until the clock catches up. The schedule, however, resumes from the earlier wall clock time.
+// After a clock is set back, a schedule's first tick after a resume can have an earlier timestamp
+// than the resume event. The event uses the Raft log's time, which stands still until the clock
+// catches up. The schedule resumes from the wall clock time, which is earlier.
 func TestCheckTicksResumedAfterClockJump(t *testing.T) {
 	events := eventsFromScript(t, "s", "fired 1, pause, paused 2, at 20, resume, fired 3")
 	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, intervalAnchor: scheduleEpoch}}

@@ -9,9 +9,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// clockJump records a change of a node's clock. jumpedAt is the time of the change on the machine's
-// real clock. A tick that was being processed at that time may be recorded up to forwardBy before
-// its planned time.
+// clockJump records a change of a node's clock. jumpedAt is the real time at which the change
+// happened. forwardBy is how far the clock was set forward. A tick that was being processed during
+// the jump may be recorded as early by up to that amount.
 type clockJump struct {
 	jumpedAt  job.Time
 	forwardBy job.Duration
@@ -20,9 +20,9 @@ type clockJump struct {
 	backwardBy job.Duration
 }
 
-// earliestClockFunc returns a function that takes a Raft log timestamp and returns the earliest
-// time that the wall clock may have shown when the entry was written. After a clock jump, the log
-// can be ahead of the wall clock, because log timestamps never decrease.
+// earliestClockFunc returns a function that converts a Raft log timestamp to a lower bound on the
+// wall clock time at which the entry was written. The two times can differ after a clock jump. Log
+// timestamps never decrease, so they stay ahead when the wall clock moves back.
 func earliestClockFunc(jumps []clockJump) func(at job.Time) job.Time {
 	return func(at job.Time) job.Time {
 		earliest := at
@@ -36,26 +36,27 @@ func earliestClockFunc(jumps []clockJump) func(at job.Time) job.Time {
 	}
 }
 
-// isInForwardJump reports whether the given time may have been computed while a node's clock was
-// set forward. Work scheduled for such a time starts late by the size of the jump.
+// isInForwardJump reports whether a node may have computed the given timestamp while its clock was
+// set ahead. If the clock was one hour ahead, for example, work scheduled for that timestamp starts
+// one hour late.
 func isInForwardJump(jumps []clockJump, at job.Time) bool {
 	return slices.ContainsFunc(jumps, func(j clockJump) bool {
 		return at > j.jumpedAt && at <= j.jumpedAt+job.Time(j.forwardBy)+forwardJumpMargin
 	})
 }
 
-// forwardJumpMargin is how far past the target of a forward clock jump a time may lie and still be
-// attributed to that jump. It must cover how long the clock stays set forward, plus any delay that
-// the node adds when it schedules work.
+// forwardJumpMargin decides which timestamps are attributed to a forward clock jump. After a jump
+// to time T, these are the timestamps up to T plus this margin. The margin must cover how long the
+// clock stays set forward, plus any delay that the node adds when it schedules work.
 const forwardJumpMargin = job.Time(time.Minute / time.Millisecond)
 
 // maxDecisionDelay is an upper bound on how long it takes to record a tick, and on how long the
 // scheduler takes to notice that a job has finished.
 const maxDecisionDelay = job.Time(5 * job.Second)
 
-// maxClockLagFunc returns a function that reports how far a Raft log timestamp may lag behind a
-// node's clock because of a clock jump. The lag is zero unless the timestamp is within
-// maxDecisionDelay of a jump.
+// maxClockLagFunc returns a function that computes the tolerance for a Raft log timestamp: how far
+// a clock jump may have left the timestamp behind a node's clock. The tolerance is zero if no jump
+// occurred within maxDecisionDelay of the timestamp.
 func maxClockLagFunc(jumps []clockJump) func(at job.Time) job.Time {
 	return func(at job.Time) (slack job.Time) {
 		for _, j := range jumps {

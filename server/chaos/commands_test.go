@@ -103,8 +103,8 @@ func (ha *harness) commandSubmission(steps int) api.Submission {
 // startOverdueCommand submits a command that will outlast its timeout, and returns the agent that
 // is running it. It returns nil if no agent starts the command within two seconds.
 //
-// The caller uses the result to pause an agent in the middle of such a command. Pausing a random
-// agent would rarely achieve that, because the commands are short.
+// The caller then pauses that agent while the command is running. A randomly chosen agent would
+// rarely be in the middle of such a command, because the commands are short.
 func (ha *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentProcess {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -160,7 +160,7 @@ func cancelAndRetry(ctx context.Context, c *client.Client, id job.ID) {
 	for ctxutil.Sleep(ctx, 100*time.Millisecond) {
 		_, err := c.Retry(ctx, id)
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Kind() != job.Conflict {
-			return // any outcome but a conflict is final; a conflict means that the job has not finished yet
+			return // stop unless the retry was rejected with a conflict, which means that the job is still being cancelled
 		}
 	}
 }

@@ -132,7 +132,7 @@ func (ha *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, duration t
 		if o == n {
 			continue
 		}
-		for range 2 { // the second snapshot removes the log entries that the first snapshot left in place
+		for range 2 { // take two snapshots, because the second removes the log entries that the first one retained
 			c := newClient(client.Config{Addr: o.httpAddr})
 			attemptCtx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 			_, err = c.Snapshot(attemptCtx)
@@ -199,7 +199,7 @@ func (ha *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duratio
 			return nil
 		}
 		if !n.process().alive() {
-			return nil // not an error here, because startNode reports unexpected exits
+			return nil // the node has exited; startNode already reports unexpected exits
 		}
 	}
 	if ctx.Err() == nil {

@@ -81,8 +81,9 @@ func logFaults() []fault {
 	return []fault{{name: "blocked-log", baseDuration: 2 * time.Second, minNodes: 3, inject: blockLogs}}
 }
 
-// blockLogs stalls the log reader of every node, and isolates a follower so that Raft has something
-// to log. The cluster must keep accepting jobs, and the leader must still stop on SIGTERM.
+// blockLogs stops reading the log output of every node. It also isolates a follower, so that Raft
+// produces log messages. The cluster must keep accepting jobs, and the leader must still stop on
+// SIGTERM.
 func blockLogs(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 	follower, err := h.randomFollower(ctx, r)
 	if err != nil {

@@ -37,7 +37,8 @@ func allFaults() []fault {
 	return slices.Concat(processFaults(), networkFaults(), diskFaults(), agentFaults(), leaseFaults(), clusterFaults(), stopFaults(), logFaults(), descriptorFaults())
 }
 
-// minDuration returns the minimum duration of the fault for the given lease.
+// minDuration returns the shortest time that the fault must last. For some faults, this time is
+// proportional to the lease duration.
 func (f *fault) minDuration(lease time.Duration) time.Duration {
 	if f.scalesWithLease {
 		return time.Duration(float64(f.baseDuration) * lease.Seconds() / defaultLease.Seconds())
@@ -118,8 +119,8 @@ func processFaults() []fault {
 			if err := h.cluster.setLease(ctx, lease, 10*time.Second); err != nil {
 				return err
 			}
-			// Kill the leader. The next leader then has only the replicated state from which to
-			// determine the leases that agents were granted.
+			// Kill the leader. The next leader must then work out from the replicated state alone
+			// which leases the agents hold.
 			h.recordLeaderKill()
 			h.killNode(n)
 			ctxutil.Sleep(ctx, duration)
@@ -166,9 +167,9 @@ func processFaults() []fault {
 			if err != nil {
 				return err
 			}
-			// Keep most jumps small, because a forward jump stalls the schedules. They process
-			// every tick up to the new clock time. Once the clock is restored, they do not fire
-			// again until the real time reaches that point.
+			// Keep most jumps small, because a forward jump stalls the schedules. After the jump,
+			// each schedule processes every tick up to the new time. When the clock is restored,
+			// the schedule does not fire again until the real time has caught up.
 			by := time.Duration(3+r.IntN(18)) * time.Second
 			if r.IntN(3) == 0 {
 				by = time.Duration(1+r.IntN(30)) * time.Minute

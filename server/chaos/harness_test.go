@@ -221,16 +221,16 @@ func (ha *harness) startStoppedProcesses() error {
 	return nil
 }
 
-// These timeouts are the longest that the cluster may take to commit again after a fault (invariant
-// 7). commitAfterRestartTimeout applies if processes must restart first, which can be slow on a
+// These timeouts limit how long the cluster may take to resume committing writes after a fault
+// (invariant 7). The longer timeout applies if processes must restart first, which can be slow on a
 // busy machine.
 const (
 	commitAfterHealTimeout    = 5 * time.Second
 	commitAfterRestartTimeout = 15 * time.Second
 )
 
-// submitProbeUntilAcked submits a job until a node acknowledges it, and returns how long that took.
-// It gives up after 4*limit.
+// submitProbeUntilAcked repeatedly submits a job until a node acknowledges it, and returns how long
+// that took. It keeps trying for up to four times the given limit.
 func (ha *harness) submitProbeUntilAcked(ctx context.Context, limit time.Duration) (time.Duration, error) {
 	start := time.Now()
 	r := rand.New(rand.NewPCG(ha.seed, uint64(elapsedNanos())))

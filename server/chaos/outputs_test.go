@@ -62,7 +62,7 @@ func (w *outputWorkload) submitAndFollowLoop(ctx, streamCtx context.Context, see
 		}
 		j, err := c.Submit(ctx, api.Submission{Type: outputJobType, Payload: p, MaxAttempts: 20, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}})
 		if err != nil {
-			continue // the submission may have succeeded anyway, but such a job's stream is not checked
+			continue // the job may have been created despite the error, but its output stream is not checked
 		}
 		w.streamReaderWG.Go(func() {
 			w.readStream(streamCtx, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{jobID: j.ID, linesPerAttempt: p.LineCount})

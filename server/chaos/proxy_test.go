@@ -31,7 +31,7 @@ type network struct {
 	blockedLinks     map[directedLink]bool
 	blockedUDP       map[directedLink]bool
 	throttledLinks   map[directedLink]bool // throttling affects only connections that go through a proxy
-	resetOnDataLinks map[directedLink]bool // a proxy resets a connection that carries data on one of these links
+	resetOnDataLinks map[directedLink]bool // the proxy resets a connection on one of these links as soon as data is sent
 	rulesChanged     chan struct{}         // closed and replaced on every change
 	hostByPort       map[int]string
 	closers          []io.Closer

@@ -92,8 +92,12 @@ type response struct {
 	err      error
 }
 
-// These three methods report whether a request succeeded, conflicted (the state machine rejected
-// it) or was certainly not applied. If none of them returns true, the request's outcome is unknown.
+// The succeeded method and the two methods after it classify a request's outcome:
+//   - It succeeded.
+//   - It conflicted, meaning that the state machine rejected it.
+//   - It was certainly not applied.
+//
+// If all three return false, the outcome is unknown.
 func (r response) succeeded() bool  { return r.err == nil && r.status/100 == 2 }
 func (r response) conflicted() bool { return r.err == nil && r.status == http.StatusConflict }
 func (r response) notApplied() bool {
@@ -197,8 +201,9 @@ const (
 	maxUnknownWrites = 4
 )
 
-// run runs writers and readers on one register at a time until ctx is done. It switches to a new
-// register whenever the history reaches its limits.
+// run creates a register and runs concurrent writers and readers on it. When the register's history
+// has too many operations or too many writes with an unknown outcome, run starts over with a new
+// register. It returns when ctx is done.
 func (rw *registerWorkload) run(ctx context.Context, seed uint64, slot int, interval time.Duration) {
 	r := mrand.New(mrand.NewPCG(seed, 5000+uint64(slot)))
 	for ctx.Err() == nil {
@@ -280,8 +285,8 @@ func (rw *registerWorkload) checkReadYourWrite(ctx context.Context, x *register,
 	}
 	node := r.IntN(len(rw.addrs))
 	a := rw.requestOnce(ctx, node, http.MethodGet, x.path()+"?min_index="+strconv.FormatUint(w.logIndex, 10), "", nil)
-	// Check the revision as well as the log index. The write's response may show a newer revision
-	// than the write itself created, and the read must not return anything older than that.
+	// The read must be at least as new as the write's response, in both log index and revision.
+	// This holds even if the response showed a newer revision than the write itself created.
 	if a.succeeded() && (a.logIndex < w.logIndex || a.decodedBody.Rev < w.decodedBody.Rev) {
 		rw.violations.add(5, "register %d: wrote revision %d at index %d, but node %d with min_index=%d returned revision %d at index %d",
 			x.jobID, w.decodedBody.Rev, w.logIndex, node+1, w.logIndex, a.decodedBody.Rev, a.logIndex)

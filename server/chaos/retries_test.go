@@ -20,9 +20,10 @@ import (
 // retriedJobType is the type of the jobs that retryWorkload submits. No agent handles them.
 const retriedJobType = "repeat"
 
-// maxRetryAge is how long after its first attempt a request may still be resent. The cluster must
-// still remember the request's ID at that point. The value is well below the retention period for
-// request IDs, because each forward clock jump can shorten that period by up to a minute.
+// maxRetryAge is how long the workload may keep resending a request after its first try. The
+// cluster must still have the request's ID when the last retry arrives. The value is therefore well
+// below the retention period for request IDs. The margin is needed because each forward clock jump
+// can shorten that period by up to a minute.
 const maxRetryAge = 4 * time.Minute
 
 // retryWorkload tests request IDs. It repeats requests later and on other nodes, and it reuses

@@ -279,7 +279,7 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 		}
 		checkFeedsMatch(n.name, feed, seen, ha.violations)
 		if len(feed) > 0 && len(seen) > 0 && feed[0].ID == seen[0].ID {
-			seen = feed // this feed starts at the same event, so make it the reference for the remaining nodes
+			seen = feed // both feeds start at the same event, so compare the remaining nodes with this node's feed
 		}
 	}
 	dispatches := checkJobLifecycles(seen, ha.violations)

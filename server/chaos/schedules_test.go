@@ -205,8 +205,8 @@ func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase,
 	}
 }
 
-// sleepUntilNearTick sleeps for a few seconds and wakes close to a tick, so that the caller's next
-// action races with the tick.
+// sleepUntilNearTick sleeps for up to five seconds and wakes within 30 ms of a whole second. The
+// caller's next action then races with any schedule tick that is due at that second.
 func sleepUntilNearTick(ctx context.Context, r *rand.Rand) bool {
 	at := time.Now().Add(time.Duration(1+r.IntN(5)) * time.Second).Truncate(time.Second)
 	at = at.Add(time.Duration(r.IntN(40)-30) * time.Millisecond)

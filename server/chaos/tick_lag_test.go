@@ -113,8 +113,8 @@ func (ha *harness) measureLag(ctx context.Context, minutes int) error {
 	}
 	i := slices.Index(ha.nodes, n)
 	follower := ha.nodes[(i+1)%len(ha.nodes)]
-	// Start and end the measurement half a second before the start of a minute, so that no tick is
-	// near either boundary.
+	// Start and end the measurement half a second before a full minute, so that no tick is close to
+	// either end.
 	from := time.Now().Add(2 * time.Second).Truncate(time.Minute).Add(time.Minute - 500*time.Millisecond)
 	to := from.Add(time.Duration(minutes) * time.Minute)
 	listenCtx, stopListening := context.WithDeadline(ctx, to.Add(20*time.Second))
@@ -181,8 +181,8 @@ func formatPercentiles(d []time.Duration) string {
 	return fmt.Sprintf("p50 %s, p99 %s, p99.9 %s, max %s", at(.5), at(.99), at(.999), d[len(d)-1].Round(time.Millisecond))
 }
 
-// collectTickLags reads a node's event feed until it has received the wanted number of ticks with a
-// planned time in [from, to), or until ctx is done.
+// collectTickLags reads a node's event feed and collects the ticks planned in [from, to). It stops
+// when it has the wanted number of ticks, or when ctx is done.
 func collectTickLags(ctx context.Context, n *node, from, to job.Time, want int) (ticks []tickLag) {
 	c := newClient(client.Config{Addr: n.httpAddr})
 	for ev, err := range c.Events(ctx, client.EventOptions{Types: []job.EventType{job.ScheduleFired}}) {

@@ -51,8 +51,8 @@ func (w *twinWorkload) run(ctx context.Context, seed, workerID uint64) {
 			w.incrementSharedCounter(ctx, c, agent)
 			continue
 		}
-		// If an update is not acknowledged, use a new field for later updates. The unacknowledged
-		// update may still be in flight, and could overwrite a later value in the old field.
+		// Switch to a new field name whenever an update is not acknowledged. That update may still
+		// be in flight. If the field were reused, the late update could overwrite a newer value.
 		name := fmt.Sprintf("w%d-%d", workerID, fieldGeneration[agent])
 		if !w.setOwnCounter(ctx, c, agent, name) {
 			fieldGeneration[agent]++

@@ -59,9 +59,9 @@ type runOutcome struct {
 	completedSteps, failedSteps, compensationSteps []string
 }
 
-// workflowHeaderFormat is the start of every definition. It gives the steps a high priority. Faults
-// leave a backlog of about 30 seconds of jobs, and without that priority each step of a run would
-// wait behind the backlog.
+// workflowHeaderFormat is the start of every workflow definition in these tests. It gives the steps
+// a high priority. An injected fault leaves a backlog of about 30 seconds of jobs, and each step
+// would otherwise wait behind that backlog.
 const workflowHeaderFormat = `workflow: %s
 input:
   token: {type: string}
@@ -90,8 +90,8 @@ func (c *workflowCase) definition() string {
 	}
 }
 
-// expectedSequentialOutcome models sequential steps, each of which appends its name to the previous
-// step's output.
+// expectedSequentialOutcome predicts the outcome of a workflow that runs the named steps in order.
+// Each step appends its name to the previous step's output.
 func expectedSequentialOutcome(in *runInput, names ...string) (o runOutcome) {
 	var value strings.Builder
 	for i, name := range names {

@@ -26,10 +26,10 @@ type workflowWorkload struct {
 
 	mu   sync.Mutex
 	runs []*workflowRun
-	// clockDelayedTokensOrWorkflows records the runs that a forward clock jump has delayed, by run
-	// token. If a delayed run has a concurrency key, the map also holds the name of its workflow,
-	// because other runs of that workflow may be waiting for the key. The map is nil until
-	// isRunDelayedByClockJump fills it.
+	// clockDelayedTokensOrWorkflows is a set with two kinds of keys. It has the token of each run
+	// that a forward clock jump has delayed. If such a run has a concurrency key, the set also has
+	// its workflow's name, because the workflow's other runs may be waiting for the key. The set is
+	// nil until isRunDelayedByClockJump fills it.
 	clockDelayedTokensOrWorkflows map[string]bool
 }
 

@@ -93,9 +93,9 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 // chooseDatabase selects the database to recover, and opens and inspects it. It normally selects
 // the live database.
 //
-// If the node was waiting for a copy from the leader, the live database is empty. chooseDatabase
-// then compares two options: the latest quarantined database, and the empty database with the log
-// replayed into it. It selects the quarantined database only if that recovers more entries.
+// The live database is empty if the node was waiting for a copy from the leader. Recovery can then
+// either rebuild the live database from the log or start from the latest quarantined database.
+// chooseDatabase selects the quarantined database only if it leads to a later log position.
 func (r *Recovery) chooseDatabase(ctx context.Context) error {
 	live := r.dataDir.EntryPath(datadir.DatabaseDir)
 	err := r.openDatabaseAndChooseLog(ctx, live)
@@ -115,9 +115,8 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 	return r.openDatabaseAndChooseLog(ctx, live)
 }
 
-// openDatabaseAndChooseLog opens the database in dbDir and selects the log to replay into it. The
-// candidates are the live log and the quarantined log. It selects the one that recovers more recent
-// entries.
+// openDatabaseAndChooseLog opens the database in dbDir and chooses which log to replay into it: the
+// live log or the quarantined log. It chooses the log that recovers the more recent entries.
 func (r *Recovery) openDatabaseAndChooseLog(ctx context.Context, dbDir string) (err error) {
 	if err := r.closeMachine(); err != nil {
 		return err
@@ -145,8 +144,9 @@ func (r *Recovery) clusterConfig(logDir string) cluster.Config {
 	return cluster.Config{ID: r.Node, LogDir: logDir, Machine: r.machine, Version: r.cfg.Version, Log: r.cfg.Log}
 }
 
-// CheckRescueFiles returns an error if this machine has a rescue file of the same cluster that is
-// more recent than the node's data. If the node's cluster is unknown, it compares every file.
+// CheckRescueFiles returns an error if a rescue file on this machine is more recent than the node's
+// data. It ignores rescue files from other clusters. If the node's cluster ID is unknown, it checks
+// every file.
 func (r *Recovery) CheckRescueFiles() error {
 	for _, f := range FindRescueFiles(r.cfg.Data) {
 		if r.Cluster != "" && f.ClusterID != r.Cluster || !lastUsableLogPosition(r.RecoveryInspection).Before(logstore.Position{Term: f.Term, Index: f.Index}) {
@@ -195,8 +195,9 @@ func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
 // moveFilesIntoPlace puts the selected database and log in their normal locations in the data
 // directory, and reopens the database for writing. It returns the paths that it moved aside.
 func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err error) {
-	// replace moves an entry of the data directory aside. If from is not empty, it is the path of a
-	// subdirectory of that entry, which is then renamed to take the entry's place.
+	// The "replace" helper moves the named entry of the data directory aside. The second argument
+	// is optional, and names a subdirectory of that entry. The subdirectory is moved up to take the
+	// entry's place.
 	replace := func(name, from string) {
 		if err != nil {
 			return
@@ -251,7 +252,7 @@ func (r *Recovery) Close() error {
 // RescueFile is a backup that a node saved when it lost its files.
 type RescueFile = datadir.RescueFile
 
-// FindRescueFiles returns the rescue files next to a data directory and in the temporary directory,
-// grouped by cluster and then ordered by highest term and highest index. It works even if Open
-// fails.
+// FindRescueFiles looks for rescue files next to a data directory and in the temporary directory.
+// It groups the files by cluster. Within a cluster, it sorts them by term and then by index,
+// highest first. It works even if Open fails.
 func FindRescueFiles(dataDir string) []RescueFile { return datadir.FindRescueFiles(dataDir) }

@@ -119,11 +119,11 @@ func (e *episode) newAgent(name string, client *http.Client) *agent.Agent {
 	return a
 }
 
-// jobScript is a job payload that controls the handler. A job with any other payload simply
-// completes.
+// jobScript is a job payload that specifies what the test's handler does. If a job has any other
+// payload, the handler simply completes it.
 type jobScript struct {
 	Action string `json:"do"`
-	// RunMillis is how long the handler runs after the action.
+	// RunMillis is how long the handler keeps running after it has performed Action.
 	RunMillis int `json:"ms"`
 	// OutputBytes is the size of the checkpoint, log line or result.
 	OutputBytes int `json:"size"`
@@ -131,7 +131,8 @@ type jobScript struct {
 	// job.
 	Outcome string `json:"end"`
 
-	// RawMessages and RawResult are sent by rawAgent, which adds the job and fence fields.
+	// RawMessages and RawResult are protocol messages for rawAgent to send. It adds the "job" and
+	// "fence" fields before sending them.
 	RawMessages []map[string]map[string]any `json:"send"`
 	RawResult   map[string]any              `json:"result"`
 }

@@ -43,7 +43,7 @@ func (e *episode) restoreBackup(n int, query string) {
 	if len(e.backupPaths) == 0 {
 		return
 	}
-	e.checkState() // check first, because the restore would hide any damage
+	e.checkState() // check the state now, because the restore will overwrite any corruption
 	backup, err := os.ReadFile(e.backupPaths[len(e.backupPaths)-1-n%len(e.backupPaths)])
 	if err != nil {
 		e.t.Fatal(err)
@@ -176,8 +176,9 @@ func (e *episode) checkRuns(namespace string, w workflowSummary, runs []runSumma
 	}
 }
 
-// checkDefinition compares the output of a run's first step with the definition that is stored for
-// the run's version. It returns false if the step has not completed yet.
+// checkDefinition checks that a run executed the workflow version that it reports. To do so, it
+// compares the output of the run's first step with that version's stored source. It returns false
+// if the step has not completed yet.
 func (e *episode) checkDefinition(namespace string, r runSummary) bool {
 	var run struct {
 		Steps []struct {
@@ -192,8 +193,9 @@ func (e *episode) checkDefinition(namespace string, r runSummary) bool {
 		}
 		var stored struct{ Source string }
 		e.get(namespace, fmt.Sprintf("/v1/workflows/%s?version=%d", r.Workflow, r.Version), &stored)
-		// Take the expected marker from the stored source. The marker that was generated may not be
-		// the one that was stored, because injectEdgeValue can change the request.
+		// The step must output the marker string found in the workflow's stored source. Don't
+		// compare with the marker that the test generated, because injectEdgeValue may have altered
+		// the request.
 		if got, want := definitionMarkerPattern.FindString(string(s.Output)), definitionMarkerPattern.FindString(stored.Source); got != want {
 			e.failf("run %d executed %s, but version %d of workflow %s is %s", r.ID, got, r.Version, r.Workflow, want)
 		}

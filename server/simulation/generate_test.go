@@ -37,7 +37,7 @@ type opBuilder struct {
 
 	ops            []operation
 	namespace      string
-	burstNameIndex int // selects the name that pickName returns during a burst; zero at other times
+	burstNameIndex int // nonzero while a burst of operations is generated; makes pickName return the same name each time
 	// mutationDisabled turns off the random changes to requests. It is set while a scenario emits
 	// its operations.
 	mutationDisabled bool

@@ -17,14 +17,15 @@ import (
 // settleTimeout is the virtual time allowed for the remaining work of an episode to finish.
 const settleTimeout = time.Hour
 
-// checkLiveness checks that all work either finishes or is waiting for a reason that the API
-// reports correctly.
+// checkLiveness checks that all work either finishes or waits for a valid reason, and that the API
+// reports that reason. The test derives the valid reasons from the recorded state, without asking
+// the scheduler. The steps are:
 //
-// The test derives the valid reasons for waiting from the recorded state, independently of the
-// scheduler. Work without such a reason must finish. For all other work, the API must report one of
-// the reasons. The check is repeated after everything that is paused has been resumed, to find
-// stuck work that a pause was hiding. Finally, all work is cancelled and must end. Schedules are
-// deleted before any of this, because they would keep creating work.
+//  1. Delete the schedules, which would keep creating work.
+//  2. Advance time until all remaining work has a valid reason to wait. Check that the
+//     API reports such a reason.
+//  3. Resume everything that is paused, and repeat step 2. A pause can hide stuck work.
+//  4. Cancel all work, and check that it ends.
 func (e *episode) checkLiveness() {
 	for _, ns := range e.fetchNamespaces() {
 		for _, s := range listAll[struct{ Name string }](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
@@ -43,9 +44,9 @@ func (e *episode) checkLiveness() {
 	e.waitUntilSettled("does not end after it was cancelled", (*unfinishedWorkView).cancelAll)
 }
 
-// waitUntilSettled advances time until no namespace has outstanding work. The callback lists a
-// namespace's outstanding work as API paths. waitUntilSettled returns the last view of each
-// namespace, or nil if the test has failed.
+// waitUntilSettled advances time until no namespace has outstanding work. The callback receives a
+// view of one namespace, and returns the API paths of the work that is still outstanding there.
+// waitUntilSettled returns the final view of each namespace, or nil if the test has failed.
 func (e *episode) waitUntilSettled(problem string, outstanding func(*unfinishedWorkView) []string) []*unfinishedWorkView {
 	deadline := time.Now().Add(settleTimeout)
 	for pause := 15 * time.Second; e.failureCount.Load() == 0; pause += pause / 2 {
@@ -238,9 +239,9 @@ func (v *unfinishedWorkView) jobWaitCauses(j *model.Job) (causes []string) {
 		if err != nil {
 			continue
 		}
-		// A failed dependency is still a reason to wait if j is waiting for that dependency to be
+		// A failed dependency can still block j, because j may be waiting for the dependency to be
 		// retried. This happens if j's policy is "wait", or if j itself was retried. The API does
-		// not expose the second case, so consult the dependency's stored row.
+		// not expose the second case, so read the dependency's stored row.
 		awaitingRetry := slices.Contains(model.CopyRelations(dependency).DependentsAwaitingRetry, j.ID)
 		if !dependency.State.Terminal() || awaitingRetry && dependency.State != job.Completed {
 			causes = append(causes, id.String())
@@ -331,9 +332,9 @@ func (v *unfinishedWorkView) batchWaitCauses(b *model.Batch) (causes []string) {
 	if b.State != job.BatchCancelling && slices.ContainsFunc(v.unfinishedJobs, func(j *model.Job) bool { return j.Batch == b.ID }) {
 		causes = append(causes, "jobs")
 	}
-	// Cancelling a batch does not cancel the callback jobs of its nested batches, so the batch may
-	// have to wait for them. Accept them as a reason only when they are the batch's last unfinished
-	// jobs.
+	// A cancelled batch may still have to wait for the callback jobs of its nested batches, because
+	// cancellation does not stop those jobs. Accept them as the cause of the wait only if the batch
+	// has no other unfinished jobs.
 	if b.State == job.BatchCancelling && !slices.ContainsFunc(v.unfinishedJobs, func(j *model.Job) bool { return j.Batch == b.ID && j.CallbackOf == 0 }) {
 		for _, j := range v.unfinishedJobs {
 			if j.Batch == b.ID {

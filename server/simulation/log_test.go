@@ -44,9 +44,9 @@ type logRecord struct {
 // applyOutcome is the effect of an entry. It must be the same on every node.
 type applyOutcome struct {
 	results []command.Result
-	// changeDigest is a digest of the entry's events and of the jobs and runs that those events
-	// refer to. It reveals a difference between nodes even if later entries overwrite the differing
-	// rows before the next verification.
+	// changeDigest is a digest of the entry's events, and of the jobs and runs that they refer to.
+	// It catches short-lived differences between nodes. A verification would miss these if a later
+	// entry overwrote the differing rows first.
 	changeDigest uint64
 }
 
@@ -99,8 +99,9 @@ type fakeRaftLog struct {
 	rand                   *rand.Rand
 	lastIndex, currentTerm uint64
 	records                []*logRecord
-	// highestIssuedID and highestRevisionByJob are the highest values ever issued. A restore does
-	// not reset them, so that the test can detect a value that is issued again.
+	// highestIssuedID is the highest ID ever issued, and highestRevisionByJob holds the highest
+	// revision that each job has ever had. A restore does not reset these fields, so the test can
+	// detect a reused ID or revision.
 	highestIssuedID      job.ID
 	highestRevisionByJob map[job.ID]uint64
 }
@@ -127,8 +128,8 @@ func (l *fakeRaftLog) commit(m cluster.Machine, data []byte) (results []command.
 	return slices.Clone(r.results), nil
 }
 
-// checkNoIDOrRevisionReuse checks that the entry at index has not reused a job's ID or revision,
-// including those issued by entries that a restore has discarded.
+// checkNoIDOrRevisionReuse checks that the log entry at the given index does not reuse a job ID or
+// a job revision. A number counts as used even if a restore has discarded the entry that issued it.
 func (l *fakeRaftLog) checkNoIDOrRevisionReuse(m *fsm.Machine, index uint64) {
 	events, err := m.Feed().Subscribe(job.EventID{Index: index - 1, N: math.MaxUint32}).Poll(context.Background())
 	if err != nil {
@@ -144,9 +145,9 @@ func (l *fakeRaftLog) checkNoIDOrRevisionReuse(m *fsm.Machine, index uint64) {
 		}
 	}
 	for id, rev := range seen {
-		// Check the revision only if this entry changed the job's row. After a restore, an
-		// unchanged row still has its revision from the backup, which may be lower than the highest
-		// revision seen.
+		// Check that the job's revision has not decreased. Skip jobs whose row this entry did not
+		// change. After a restore, such a row still has its revision from the backup, which may be
+		// lower than the highest revision seen.
 		if j, err := m.Job(context.Background(), id); err == nil && slices.Contains(j.EventIndexes, index) && rev < l.highestRevisionByJob[id] {
 			l.failTest("entry %d gives job %d revision %d after %d", index, id, rev, l.highestRevisionByJob[id])
 		}
@@ -209,8 +210,8 @@ type fakeConsensus struct {
 	proposer       *proposer.Proposer
 	onLeaderChange func(id string)
 	startupChecked chan struct{}
-	// betweenTermsFuncCh sends a function to Run, which stops the leader's services and then calls
-	// that function. The function receives a callback, next, that advances to a new term.
+	// betweenTermsFuncCh carries functions for Run to call between two terms, after Run has stopped
+	// the leader's services. Each function receives a callback that advances to a new term.
 	betweenTermsFuncCh chan func(next func())
 	leadingTerm        atomic.Uint64 // zero while there is no leader
 	// inflightEntryLost is set when an entry is lost before it is committed. The later entries of
@@ -253,7 +254,7 @@ func (f *commitFuture) Error() (err error) {
 	}
 	f.results, err = c.log.commit(c.nodeConfig.Machine, f.data)
 	if deposed {
-		return raft.ErrLeadershipLost // the entry was committed, as if by the next leader, but the proposer does not learn that
+		return raft.ErrLeadershipLost // the entry was committed, but the deposed leader sees only an error
 	}
 	return err
 }

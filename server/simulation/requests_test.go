@@ -19,8 +19,7 @@ var generatorFamilies = [][]weightedGenerator{
 var longLivedResourceFamilies = [][]weightedGenerator{scheduleRequests, workflowRequests}
 
 // randomJobType returns a random job type. It sometimes returns "orphan", a type that no agent
-// handles (like the "idle" queue in randomQueue). It never returns "alarm", because only clients
-// submit jobs of that type.
+// handles. It does not return "alarm", because only clients submit jobs of that type.
 func (b *opBuilder) randomJobType() string {
 	return pick(b, "work", "work", "work", "work", "work", "mail", "mail", "raw", "raw", "raw", "orphan")
 }

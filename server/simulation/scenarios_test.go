@@ -87,7 +87,7 @@ var scenarios = []weightedGenerator{
 		g.put("/v1/workflows/endless", g.workflowWithMarkerStep("endless", jsonObject{"workflow": "endless", "wait": false}))
 		g.post("/v1/workflows/endless/runs", nil)
 	}},
-	{1, func(g *opBuilder) { // a custom event that triggers a run, which waits for an event of its own
+	{1, func(g *opBuilder) { // a custom event triggers a run; the run then emits another event and waits for it
 		workflow := g.workflowWithMarkerStep("relay", jsonObject{"emit": jsonObject{"type": "relay.sent", "data": "${{ run.id }}"}},
 			jsonObject{"wait": jsonObject{"event": jsonObject{"type": "relay.sent", "if": "event.data == run.id"}, "timeout": "2s"}})
 		g.put("/v1/workflows/relay", withFields(workflow, jsonObject{"triggers": []jsonObject{{"event": jsonObject{"type": "relay.requested"}}}}))
@@ -121,7 +121,7 @@ var scenarios = []weightedGenerator{
 		}
 		g.sleep(10 * time.Second)
 	}},
-	{0, func(g *opBuilder) { // state that is removed when it expires: an old lease, a rate limit, a sticky key and finished operations
+	{0, func(g *opBuilder) { // create state that expires, and wait for its removal: an old lease, a rate limit, a sticky key and finished operations
 		g.post("/v1/jobs", jsonObject{"type": "work", "placement": "sticky spare", "rate": []jsonObject{{"key": "spare", "n": 1, "per": "1s"}}})
 		g.patch("/v1/settings", jsonObject{"lease": "10s"})
 		g.sleep(time.Minute)

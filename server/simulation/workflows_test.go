@@ -25,8 +25,9 @@ func (b *opBuilder) randomCustomEvent(workflows []string) jsonObject {
 	return withFields(jsonObject{"type": typ}, b.randomFields(50, "subject", b.randomLimitKey(), "data", b.randomJSONValue(job.MaxEventDataBytes)))
 }
 
-// workflowWithMarkerStep returns a workflow whose first step outputs a value that identifies the definition;
-// see episode.checkRuns.
+// workflowWithMarkerStep returns a workflow that consists of a marker step followed by the given
+// steps. The marker step outputs a unique value, so episode.checkRuns can identify which definition
+// a run used.
 func (b *opBuilder) workflowWithMarkerStep(name string, steps ...any) jsonObject {
 	return jsonObject{
 		"workflow": name,

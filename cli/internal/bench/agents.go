@@ -197,8 +197,8 @@ var errJobsStalled = errors.New("the benchmark's jobs are not being executed")
 // jobStallTimeout is how long the benchmark waits for the next result before it gives up.
 const jobStallTimeout = 30 * time.Second
 
-// waitForResults waits until the cluster has responded to a result for every submitted job that it
-// acknowledged.
+// waitForResults waits until every successfully submitted job has a result that the cluster has
+// responded to.
 //
 // The cluster either records a result or tells the agent to discard it. A discarded result may
 // leave its job unfinished. If any result was discarded, waitForResults therefore also waits until

@@ -65,8 +65,8 @@ type progressStage struct {
 // the results are invalid.
 var ErrCountMismatch = errors.New("the cluster's job counts do not match the benchmark's")
 
-// cleanupTimeout limits the total time for verification and cleanup, which run even after Ctrl-C. A
-// cleanup that makes no progress for jobStallTimeout fails without waiting this long.
+// cleanupTimeout limits the total time for verification and cleanup, which run even after Ctrl-C.
+// Cleanup fails earlier if it makes no progress for jobStallTimeout.
 const cleanupTimeout = 10 * time.Minute
 
 // Run runs a benchmark and returns its report. The report is nil if nothing was measured.
@@ -308,8 +308,8 @@ func (b *benchmark) reportProgress(ctx context.Context) {
 	}
 }
 
-// unlistedNodesNote returns a note for the report, saying that resource usage is incomplete because
-// the user gave the addresses of only some nodes.
+// unlistedNodesNote returns a note for the benchmark report. The note warns that the resource usage
+// is incomplete, because the user did not give the address of every node.
 func unlistedNodesNote(named, servers int) string {
 	return fmt.Sprintf("the cluster has %d nodes, but addresses were given for only %d; the resource usage of the others is not included", servers, named)
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
-// verifyCounts checks that the benchmark and the cluster agree on the job counts. If the complete
-// argument is true and the mode executes jobs, verifyCounts also requires that every job has
-// completed.
+// verifyCounts checks that the benchmark and the cluster agree on the job counts. Pass true as the
+// last argument to also check that every job has completed. That check applies only to benchmark
+// modes that execute jobs.
 func (b *benchmark) verifyCounts(ctx context.Context, rep *Report, complete bool) error {
 	c := &rep.CountCheck
 	counters := b.counters
@@ -60,12 +60,13 @@ func (c *CountCheck) describeMismatch(complete bool) string {
 // fetchServerJobCounts returns the queue's job counts by state, and the number of jobs that
 // retention has deleted since the benchmark started.
 //
-// The number of deleted jobs comes from a metric that covers all queues. While the benchmark's jobs
-// are too new to have expired, any deletions belong to other queues, so the function reports zero.
+// The number of deleted jobs comes from a metric that covers all queues. If the benchmark's jobs
+// are too new to have expired, the metric counts only other queues' jobs, so the function reports
+// zero.
 //
-// Once the jobs can expire, a deletion during the fetch would make the two results inconsistent.
-// The function therefore reads the metric before and after fetching the counts, and retries until
-// the two readings are equal.
+// Otherwise, a job could be deleted while the counts are being fetched, and the two results would
+// disagree. The function therefore reads the metric before and after fetching the counts. It
+// retries until the two readings are equal.
 func (b *benchmark) fetchServerJobCounts(ctx context.Context) (byState map[job.State]int64, deleted int64, err error) {
 	for start := time.Now(); time.Since(start) < retentionSweepTimeout; {
 		before := b.countDeletedJobs(ctx)
@@ -199,9 +200,8 @@ func (b *benchmark) fetchClusterState(ctx context.Context) (clusterCountsSnapsho
 	return s, nil
 }
 
-// interferenceNotes returns caveats about unrelated cluster activity that may have affected the
-// results. The own argument is the name of the benchmark's queue. Activity in that queue is
-// ignored.
+// interferenceNotes returns warnings about unrelated cluster activity that may have affected the
+// results. It ignores activity in the benchmark's own queue, whose name is the last argument.
 func (s clusterCountsSnapshot) interferenceNotes(after clusterCountsSnapshot, own string) (notes []string) {
 	var active, moved int64
 	for name, before := range s.jobCountsByQueue {
@@ -222,9 +222,9 @@ func (s clusterCountsSnapshot) interferenceNotes(after clusterCountsSnapshot, ow
 	return notes
 }
 
-// sumStateCountIncreases compares an earlier and a later set of job counts by state, and adds up
-// the increases. The result is a lower bound for the number of jobs that were submitted or changed
-// state in between. Decreases are ignored, because they may only mean that retention deleted
+// sumStateCountIncreases returns a lower bound for the number of jobs that were submitted or
+// changed state between two samples. Each sample has a job count for each state, and the result is
+// the sum of the increases. Decreases are ignored, because retention may simply have deleted
 // finished jobs.
 func sumStateCountIncreases(before, is map[job.State]int64) (n int64) {
 	for state, count := range is {

@@ -26,9 +26,9 @@ func (b *benchmark) generateLoad(ctx context.Context) error {
 		end = start + unboundedDuration
 		b.measuredInterval.set(start, end)
 	}
-	// Workers block on the in-flight limiter until the results of earlier jobs are recorded. If the
-	// cluster stopped recording results, they would block forever. To prevent that, close the
-	// limiter when the measured interval ends.
+	// Close the in-flight limiter when the measured interval ends. Workers block on the limiter
+	// until the results of earlier jobs are recorded. If the cluster stopped recording results, an
+	// open limiter would block the workers forever.
 	limited, cancel := context.WithTimeout(inner, end-start)
 	defer cancel()
 	defer b.inflightLimiter.closeWhenDone(limited)()
@@ -95,9 +95,9 @@ func (b *benchmark) endMeasurement(ctx context.Context, t time.Duration) {
 // known yet.
 const unboundedDuration = 10000 * time.Hour
 
-// newClosedLoopTicketFunc returns a function that a worker calls before each request, to get a
-// requestTicket. That function blocks while too many jobs are in flight. It returns false when the
-// worker should stop.
+// newClosedLoopTicketFunc returns a function that issues requestTickets. A worker calls the
+// function before each request. The function blocks while too many jobs are in flight, and returns
+// false when the worker should stop.
 func (b *benchmark) newClosedLoopTicketFunc(ctx context.Context, end time.Duration) func() (requestTicket, bool) {
 	var remaining atomic.Int64
 	remaining.Store(unboundedDuration.Nanoseconds())
@@ -115,12 +115,12 @@ func (b *benchmark) newClosedLoopTicketFunc(ctx context.Context, end time.Durati
 	}
 }
 
-// newOpenLoopTicketFunc returns a function that a worker calls before each request, to get the
-// pacer's next requestTicket.
+// newOpenLoopTicketFunc returns a function that gets the next requestTicket from the pacer. A
+// worker calls it before each request.
 //
-// After the measured interval has ended, the function skips requests that are overdue by more than
-// lateRequestThreshold. It still records how long each skipped request has waited, as that
-// request's latency. Otherwise an overloaded cluster would look faster than it is.
+// Once the measured interval is over, requests that are overdue by more than lateRequestThreshold
+// are skipped. The time that a skipped request has waited is still recorded as its latency.
+// Otherwise, an overloaded cluster would look faster than it is.
 func (b *benchmark) newOpenLoopTicketFunc(p *openLoopPacer, end time.Duration) func() (requestTicket, bool) {
 	var sent atomic.Int64
 	c := b.counters

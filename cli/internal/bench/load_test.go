@@ -326,8 +326,8 @@ func TestInflightLimiter(t *testing.T) {
 
 func millisOf(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// approxEqual reports whether got is within 2% or 3 ms of want, whichever is larger. The tolerance
-// also covers the histogram's rounding.
+// approxEqual reports whether a measurement is close to its expected value. The tolerance is 2% or
+// 3 ms, whichever is larger, which also covers the histogram's rounding.
 func approxEqual(got, want float64) bool {
 	d := got - want
 	return d <= max(want*0.02, 3) && -d <= max(want*0.02, 3)

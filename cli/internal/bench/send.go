@@ -22,7 +22,7 @@ type loadWorker struct {
 	conn            rawHTTPConn
 	template        *requestTemplate
 	templateKey     templateKey
-	agentIDOffset   int // offset of the agent's ID in a call template; 0 when calling all agents
+	agentIDOffset   int // byte offset of the agent ID in the request template for a call; 0 if the call goes to all agents
 	requestsSent    uint64
 }
 

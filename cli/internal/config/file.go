@@ -20,8 +20,8 @@ const maxConfigFileBytes = 1 << 20
 // fileSetting is a setting read from a configuration file.
 type fileSetting struct {
 	lineNumber int
-	// values holds the elements if the setting is a list, and one element if it is a scalar. A
-	// setting whose value is null is skipped, so no fileSetting is created for it.
+	// values holds the elements of a list setting, or the single value of a scalar setting. Null
+	// settings are skipped and have no fileSetting.
 	values []string
 	isList bool
 }

@@ -137,9 +137,8 @@ func (s *caseRun) runStep(ctx context.Context, step scriptStep) error {
 	return nil
 }
 
-// processEvents handles connection events until a condition is met or a timeout expires, and
-// reports whether the condition was met. The done callback tests the condition, and length is the
-// timeout. If the callback is nil, processEvents runs until the timeout.
+// processEvents handles connection events until done() returns true or the given length of time has
+// passed. It reports whether done() returned true. With a nil callback, it runs for the whole time.
 func (s *caseRun) processEvents(ctx context.Context, length time.Duration, done func() (bool, error)) (bool, error) {
 	timer := time.NewTimer(length)
 	defer timer.Stop()
@@ -174,9 +173,9 @@ func (s *caseRun) processEvents(ctx context.Context, length time.Duration, done 
 	}
 }
 
-// awaitOrViolation handles connection events until the done callback returns true. If the timeout
-// expires first, it returns a Violation. The expected string tells the user what the agent should
-// have done.
+// awaitOrViolation handles connection events until done() returns true. If the timeout expires
+// first, it returns a Violation. The "expected" argument is the Violation's description of what the
+// agent should have done.
 func (s *caseRun) awaitOrViolation(ctx context.Context, timeout time.Duration, expected string, done func() (bool, error)) error {
 	ok, err := s.processEvents(ctx, timeout, done)
 	if err != nil || ok {
@@ -328,9 +327,10 @@ func (s *caseRun) checkHello(m *agentMessage) *Violation {
 	return nil
 }
 
-// forbidMessage makes the case fail if the agent sends a message that matches the given pattern
-// from now on. It also checks the earlier messages that no script step has consumed, except
-// heartbeats, and returns a Violation if any of them matches the pattern.
+// forbidMessage makes the case fail if the agent later sends a message that matches the pattern.
+//
+// It also checks the messages that have already arrived but that no script step has consumed. If
+// one of them matches, it returns a Violation. Earlier heartbeats are ignored.
 func (s *caseRun) forbidMessage(no scriptMessage) error {
 	for _, m := range s.unmatchedMessages {
 		if m.kind == no.kind && m.kind != "heartbeat" && matchObject(no.body, m.jsonFields) {
@@ -346,10 +346,11 @@ func (s *caseRun) forbidMessage(no scriptMessage) error {
 // violation.
 var skippableMessageKinds = []string{"ack", "heartbeat", "log", "progress", "start", "checkpoint", "drain", "credit"}
 
-// expectMessage waits for a message that matches the given pattern. It considers only messages
-// about the same attempt or call as the pattern. If such a message does not match, expectMessage
-// returns a Violation. The exception is a message whose kind is in skippableMessageKinds, which is
-// discarded.
+// expectMessage waits for a message that matches the wanted pattern. It handles other messages as
+// follows:
+//   - A message about a different attempt or call stays queued.
+//   - A message whose kind is in skippableMessageKinds is discarded.
+//   - Any other message causes a Violation.
 func (s *caseRun) expectMessage(ctx context.Context, want scriptMessage, timeout time.Duration) error {
 	subject := attemptOrCallKey(want.body)
 	return s.awaitOrViolation(ctx, timeout, want.String(), func() (bool, error) {

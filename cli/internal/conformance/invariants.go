@@ -65,13 +65,14 @@ type trackedAttempt struct {
 	//   - The connection closed before the agent acknowledged the dispatch, so the dispatch may
 	//     never have arrived.
 	possiblyLost bool
-	// ackOrRevokeMessageNumber shows when the agent must know that the attempt is over. It is 0
-	// until the node revokes the attempt or acknowledges its result.
+	// ackOrRevokeMessageNumber is a dispatch_seq value. An agent that reports this value must know
+	// that the attempt is over. The field is 0 until the node revokes the attempt or acknowledges
+	// its result.
 	//
-	// For example, if the node sends dispatch_seq 7 and then revokes the attempt, the field is set
-	// to 8. Messages arrive in order, so an agent that reports 8 must have received the revocation
-	// too. If a newer dispatch of the job revokes the attempt, the field is set to that dispatch's
-	// own number.
+	// For example, the node sends dispatch_seq 7 and then revokes the attempt. The field is set to
+	// 8. Messages arrive in order, so an agent that has seen dispatch 8 has also seen the
+	// revocation. If the revocation is implied by a newer dispatch of the same job, the field is
+	// set to the number of that dispatch.
 	//
 	// revokedAt is the time when the attempt was revoked, or zero if it was not revoked.
 	ackOrRevokeMessageNumber uint64
@@ -151,7 +152,7 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 			at.ackOrRevokeMessageNumber, at.revokedAt = d.DispatchSeq, now
 		}
 	}
-	if newest { // the agent must ignore a dispatch with an outdated fence, so do not track such a dispatch
+	if newest { // track only the dispatch with the highest fencing token, because the agent must ignore older ones
 		i.attempts[id] = &trackedAttempt{
 			dispatchMessageNumber: d.DispatchSeq, dispatchedAt: now, logTextBySeq: map[int64]string{},
 			leaseDuration: time.Duration(d.LeaseMillis) * time.Millisecond, timeout: time.Duration(d.TimeoutMillis) * time.Millisecond,
@@ -169,7 +170,7 @@ func (i *invariantChecker) recordRevokedAttempts(drop []wire.HeldAttempt, now ti
 }
 
 // renewLease renews the lease when the node acknowledges a hello or heartbeat. The new lease starts
-// at receivedAt, which is the time when that hello or heartbeat arrived.
+// when the acknowledged message arrived (receivedAt), not when it was acknowledged.
 func (i *invariantChecker) renewLease(receivedAt, now time.Time) {
 	i.expireLeases(now)
 	if receivedAt.After(i.leaseGrantedAt) {

@@ -16,7 +16,7 @@ import (
 // sendScriptMessages fills in default fields and sends the messages to the agent as one frame.
 func (s *caseRun) sendScriptMessages(ctx context.Context, script []scriptMessage) error {
 	if len(script) == 1 && script[0].kind == "heartbeat_ack" {
-		s.nextHeartbeatAckFields = script[0].body // these fields are sent later, in the reply to the agent's next heartbeat
+		s.nextHeartbeatAckFields = script[0].body // do not send it now; use its fields in the reply to the agent's next heartbeat
 		return nil
 	}
 	c := s.currentConn

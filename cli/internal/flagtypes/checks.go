@@ -11,8 +11,8 @@ import (
 )
 
 // RestrictRange makes the named flag reject values outside [minimum, maximum]. The flag's default
-// value is not checked. The pointer must refer to the variable in which the flag stores its value.
-// The text callback formats the two bounds for the error message.
+// value is not checked. The "to" argument must point to the variable that stores the flag's value.
+// The "text" callback formats the bounds for the error message.
 func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, minimum, maximum T, text func(T) string) {
 	f := cmd.Flags().Lookup(name)
 	f.Value = validatedFlag{f.Value, func(s string) error {

@@ -14,8 +14,8 @@ import (
 )
 
 // cutTrailingOptions parses the options at the end of s and returns the text before them. For
-// "db=5,units=2", it parses "units=2" and returns "db=5". The parts map has a pointer for each
-// option name, through which the option's value is stored.
+// "db=5,units=2", it parses "units=2" and returns "db=5". The second argument maps each option name
+// to a pointer to the variable that receives the option's value.
 //
 // Parsing works backward because s starts with a limit key, which may itself contain commas.
 func cutTrailingOptions(s string, parts map[string]any) (rest string, err error) {
@@ -141,8 +141,9 @@ func (f rateFlag) Set(s string) error {
 	return nil
 }
 
-// noLimitKeyword is the flag value that clears a field of a declared limit. For example, after the
-// declared rate is cleared, the rate that the jobs themselves specify takes effect.
+// noLimitKeyword is the flag value that clears one field of a declared limit. For example, passing
+// "none" as the rate removes the declared rate. The rate that each job specifies then applies
+// again.
 const noLimitKeyword = "none"
 
 // RateLimit returns a flag value for the rate of a declared limit. It accepts N/DURATION[,burst=N]

@@ -51,7 +51,7 @@ func RejectRepeatedFlags(cmd *cobra.Command) {
 			return
 		}
 		if f.DefValue == "0s" {
-			f.DefValue = "0" // keep the zero default out of the help: for a wrapped flag, pflag hides "0" but shows "0s"
+			f.DefValue = "0" // the help should omit a zero default, but for a wrapped flag, pflag omits only "0", not "0s"
 		}
 		f.Value = &singleValueFlag{Value: f.Value}
 	}

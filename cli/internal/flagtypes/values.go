@@ -165,8 +165,8 @@ func (f enumFlag) Set(s string) error {
 
 func (f enumFlag) Type() string { return "string" }
 
-// RegisterEnum adds a flag that accepts one of the given choices, with shell completion. The noun
-// argument describes the value in error messages and includes its article, as in "a level".
+// RegisterEnum adds a flag that accepts one of the given choices, with shell completion. Error
+// messages refer to the value by the given noun, which must include an article, as in "a level".
 func RegisterEnum(cmd *cobra.Command, target *string, name, noun string, choices []string, usage string) {
 	cmd.Flags().Var(enumFlag{target, noun, choices}, name, usage)
 	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp))

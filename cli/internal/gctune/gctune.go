@@ -79,7 +79,7 @@ func shouldReleaseMemory(allocated uint64, idleIntervals int) bool {
 // process is idle. It runs until ctx is done.
 func tuneGC(ctx context.Context, targetBytes float64) {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
-	var freed, before uint64 // values of the allocated-bytes counter at the last memory release and at the previous tick
+	var freed, before uint64 // total bytes allocated, as of the last FreeOSMemory call (freed) and as of the previous tick (before)
 	tick := time.NewTicker(gcTuneInterval)
 	defer tick.Stop()
 	last, idleIntervals := 0, 0

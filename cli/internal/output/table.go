@@ -95,9 +95,9 @@ func (t *Table) columnWidths() []int {
 	return columns
 }
 
-// overflowWidth returns how much wider than the given limit a row with these column widths is, in
-// terminal character cells. The result is zero or negative if the row fits. A limit of 0 means no
-// limit, and the result is then 0.
+// overflowWidth returns the number of terminal cells by which a table row is too wide. It takes the
+// width of each column and the maximum width of the row. If the row fits, the result is zero or
+// negative. A maximum of 0 means no limit.
 func overflowWidth(columns []int, width int) int {
 	if width == 0 {
 		return 0

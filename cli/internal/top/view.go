@@ -90,8 +90,8 @@ func (v *view) statusLine(now time.Time) styledLine {
 	return styledLine{text, tcell.StyleDefault.Dim(true)}
 }
 
-// summaryLines returns the lines above the table of job types, with up to maxItems attention items. A
-// width of 0 means no limit.
+// summaryLines returns the lines that appear above the table of job types. They list up to maxItems
+// problems that need an operator's attention. A width of 0 means no limit.
 func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 	add := func(c color.Color, format string, args ...any) {
 		all = append(all, styledLine{output.Sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
@@ -110,7 +110,7 @@ func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 		minutes = minutes[max(len(minutes)-max(width-labelWidth, 0), 0):]
 	}
 	var done, failed, waits []int64
-	var wait job.Duration // the MaxWait of the latest minute in which a job started
+	var wait job.Duration // the longest wait in the most recent minute in which any job started
 	for _, m := range minutes {
 		done, failed, waits = append(done, m.Completed), append(failed, m.Failed), append(waits, int64(m.MaxWait))
 		if m.Started > 0 {

@@ -56,8 +56,8 @@ func (a *Applier) SetLastCommandIndex(index uint64) { a.lastCommandIndex.Store(i
 // RestoringBackup reports whether this node is restoring a backup.
 func (a *Applier) RestoringBackup() bool { return a.restoringBackup.Load() }
 
-// SetRestoringBackup sets whether the next database to be installed is a backup that only this node
-// has.
+// SetRestoringBackup sets whether the next database to be installed is a backup that this node is
+// restoring. No other node has that database yet.
 func (a *Applier) SetRestoringBackup(on bool) { a.restoringBackup.Store(on) }
 
 var (
@@ -193,9 +193,9 @@ func (a *Applier) installReceivedFile(r *receivedFile) error {
 		ConfigurationIndex: r.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(r.meta.Configuration),
 	})
 	if err != nil {
-		// Roll back the log store's record of the installation. The current database is still
-		// usable, because the state machine validates the received file before it replaces the
-		// database.
+		// The installation failed, so undo the log store's record that one is in progress. The old
+		// database is still usable, because the state machine validates the received file before
+		// replacing the database with it.
 		return errors.Join(fmt.Errorf("install received database: %w", err), rollback())
 	}
 	if err := a.failpoint("swapped"); err != nil {
@@ -230,7 +230,7 @@ func (a *Applier) failpoint(name string) error {
 }
 
 // checkInstalled verifies the snapshot marker and the applied index of a newly installed database.
-// The "before" parameter is this node's applied index prior to the installation.
+// Pass the applied index that this node had before the installation as the last argument.
 func (a *Applier) checkInstalled(r *receivedFile, marker fsm.SnapshotMarker, before uint64) error {
 	applied, _ := a.machine.AppliedPosition()
 	switch {

@@ -44,10 +44,10 @@ type Config struct {
 	Machine  Machine
 	Log      *slog.Logger
 	LogStore *logstore.Store
-	// CopyRetention controls how long the Store keeps two things:
-	//   - A database copy can be reused for this long after it is created.
-	//   - After a copy is sent, the log entries that follow it are kept for this long. The
-	//     follower needs those entries to catch up.
+	// CopyRetention is how long a copy of the database can be reused after it is created.
+	//
+	// It is also how long the Store retains log entries after sending a copy to a follower. The
+	// follower needs the entries that come after the copy in order to catch up.
 	CopyRetention time.Duration
 	// RunContext returns the context of the node's Run method. Raft passes no context when it calls
 	// this package, so those calls use RunContext.
@@ -64,14 +64,15 @@ type Config struct {
 	Registerer prometheus.Registerer
 }
 
-// Store implements raft.SnapshotStore. It holds a single snapshot, which is the live database as
-// described by its snapshot marker.
+// Store implements raft.SnapshotStore. It holds a single snapshot, which is the live database
+// itself. The snapshot marker in the database records the snapshot's log position.
 //
-//   - A local snapshot writes the marker to the database with a full fsync. A sink is local if
-//     localSnapshot.Persist was called with that sink. The sink's content is never inspected.
-//   - Each installation starts a new epoch. A local snapshot from an earlier epoch is rejected,
-//     because it would move Raft's latest snapshot backward. For the same reason, an installation
-//     waits for local snapshots that have set their marker but have not been released.
+//   - Taking a local snapshot writes the marker to the database with a full fsync. Store treats a
+//     snapshot as local if localSnapshot.Persist was called with its sink. Store never inspects
+//     the sink's content.
+//   - Installing a snapshot starts a new epoch. Store rejects a local snapshot from an earlier
+//     epoch, because it would move Raft's latest snapshot backward. For the same reason, an
+//     installation waits until Raft has released each local snapshot that has set its marker.
 //   - Open copies the live database. The copy may already include entries after its marker. When
 //     Raft sends those entries again, the receiver's state machine skips them.
 //   - After Raft sends a copy, it reads the log entry at the copy's marker. The log therefore
@@ -93,10 +94,10 @@ type Store struct {
 
 	mu                  sync.Mutex
 	installEpoch        uint64
-	unreleasedSnapshots map[*localSnapshot]struct{} // snapshots that have set their marker but that Raft has not released
+	unreleasedSnapshots map[*localSnapshot]struct{} // local snapshots whose marker is written, until Raft calls their Release method
 	snapshotReleased    *sync.Cond                  // signaled when an entry is removed from unreleasedSnapshots
 	logPins             map[*logPin]struct{}
-	latestCopy          *databaseCopy    // newest copy made since the last installation started, or nil
+	latestCopy          *databaseCopy    // newest copy of the database since the last snapshot installation started, or nil
 	receivedSinksByID   map[string]*sink // fully received snapshots that have not been opened yet
 	lastFileNumber      uint64
 }
@@ -153,9 +154,12 @@ func (s *Store) MarkerPosition() logstore.Position {
 	return logstore.Position{}
 }
 
-// MarkerOrPinTermAt returns the term of the log entry at index. It works only for the index of the
-// current snapshot marker, and for the marker index of a database copy that still pins the log (see
-// logPin). For any other index, ok is false.
+// MarkerOrPinTermAt returns the term of the log entry at the given index. The term is known in only
+// two cases:
+//   - The index is that of the current snapshot marker.
+//   - The index is the marker index of a database copy that still pins the log (see logPin).
+//
+// Otherwise, ok is false.
 func (s *Store) MarkerOrPinTermAt(index uint64) (term uint64, ok bool) {
 	if position := s.MarkerPosition(); position.Index == index {
 		return position.Term, true
@@ -183,9 +187,8 @@ func (s *Store) recordMarkerInLogStore(m fsm.SnapshotMarker) error {
 		}
 		s.lastStoredRaftConfig = m.Configuration
 	}
-	// Write the term before the index. If the node crashes between the two writes, the log store
-	// holds the new term with the old index. That term is too high for the index, which is
-	// harmless.
+	// Write the term before the index. A crash between the two writes then leaves the new term
+	// paired with the old index. A term that is too high is harmless.
 	if old := s.MarkerPosition(); old.Term != m.Term {
 		if err := s.logStore.SetUint64(logstore.KeyMarkerTerm, m.Term); err != nil {
 			return err
@@ -233,15 +236,14 @@ func (s *Store) newLocalSnapshot() *localSnapshot {
 	return &localSnapshot{store: s, installEpoch: s.installEpoch}
 }
 
-// advanceEpochAndLockMarker prepares for installing a received database. The snapshot marker stays
-// locked until the caller calls the returned function.
+// advanceEpochAndLockMarker prepares for installing a database that was received from another node.
+// It does three things:
 //
-// First, the method advances the epoch, so that local snapshots created earlier can no longer set
-// the marker. Some of those snapshots may have set the marker already, so the method waits for Raft
-// to release them.
-//
-// The method also prevents reuse of the latest database copy. After the installation, this node's
-// log lacks the entries that follow that copy, so a follower could not catch up from it.
+//   - It advances the epoch, so that existing local snapshots can no longer set the snapshot
+//     marker. Some may have set the marker already, so it also waits for Raft to release them.
+//   - It locks the marker. Call the returned function to unlock it.
+//   - It prevents reuse of the latest database copy. A follower could not catch up from that copy,
+//     because this node's log will lack the entries that follow it.
 func (s *Store) advanceEpochAndLockMarker() (release func()) {
 	s.mu.Lock()
 	s.installEpoch++
@@ -281,8 +283,9 @@ func (l *localSnapshot) Release() {
 	l.store.snapshotReleased.Broadcast()
 }
 
-// reserveIfEpochCurrent makes later installations wait until Raft releases this snapshot. It
-// returns an error instead if an installation has started since the snapshot was created.
+// reserveIfEpochCurrent reserves this local snapshot, so that no other snapshot is installed until
+// Raft releases it. It returns an error if an installation has already started since this snapshot
+// was created.
 func (l *localSnapshot) reserveIfEpochCurrent() error {
 	l.store.mu.Lock()
 	defer l.store.mu.Unlock()
@@ -474,8 +477,8 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return &meta, r, nil
 }
 
-// makeCopy protects the log entries from the current snapshot marker onward against trimming (see
-// logPin), and then copies the database.
+// makeCopy copies the database. It first pins the log at the current snapshot marker, so that this
+// entry and later entries are not trimmed (see logPin).
 func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	m, ok := s.machine.LatestSnapshotMarker()
 	if !ok {
@@ -518,9 +521,11 @@ func (s *Store) removeCopyFile(c *databaseCopy) {
 	}
 }
 
-// releaseCopy records that a reader of c has finished. The log stays pinned for CopyRetention,
-// because the follower needs the entries that follow the copy. Unless disk space is low, the file
-// is also kept for CopyRetention, so that a retry or another follower can reuse it.
+// releaseCopy records that a reader has finished with the database copy c.
+//
+// The follower still needs the log entries that come after the copy, so the log is protected from
+// compaction for CopyRetention. The file is kept for the same time, so that a retry or another
+// follower can reuse it. If disk space is low, the file is deleted as soon as it has no readers.
 func (s *Store) releaseCopy(c *databaseCopy) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

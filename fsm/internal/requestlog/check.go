@@ -41,8 +41,8 @@ func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job
 // Orrery version so far, so rows written by older versions pass.
 const maxRequestTTL = max(job.Day, command.RequestTTL)
 
-// idsWereIssued reports whether all job IDs from r.Job through r.Job+count-1 have been issued. It
-// does not check r.Jobs, because that list may contain IDs that a client supplied.
+// idsWereIssued reports whether the cluster has issued the count consecutive job IDs that start at
+// r.Job. It ignores the separate list r.Jobs, which may contain IDs that a client supplied.
 func idsWereIssued(lastID job.ID, r *command.Result, count uint32) bool {
 	return r.Job >= 0 && r.Job <= lastID && (count == 1 || r.Job+job.ID(count)-1 <= lastID)
 }

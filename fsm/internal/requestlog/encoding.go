@@ -52,7 +52,8 @@ func (s *storedResult) coversPart(part uint32) bool {
 	return part >= s.firstPart && part-s.firstPart < s.partCount
 }
 
-// resultFor returns the replayed result for a part that s covers.
+// resultFor returns the result to replay when a request is retried. The part number selects one
+// command of the request, and must be in the range that s covers.
 func (s *storedResult) resultFor(part uint32) command.Result {
 	r := s.firstPartResult
 	if part != s.firstPart {
@@ -90,8 +91,9 @@ const (
 
 var errMalformedRequestRow = errors.New("malformed row of request results")
 
-// encodeResults encodes the results of one log entry. The format byte and the two times are
-// followed by each result's key, digest, first part, part count, TTL and value.
+// encodeResults encodes the results of one log entry. The encoding starts with the format byte, the
+// entry's time and the expiry clock. Each result then has its key, request digest, first part
+// number, part count, TTL and value.
 func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
 	b := binary.AppendVarint([]byte{rowFormatVersion}, int64(at.entryTime))
 	b = binary.AppendVarint(b, int64(at.expiryClock))
@@ -103,7 +105,7 @@ func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
 		b = binary.AppendUvarint(b, uint64(result.partCount))
 		b = binary.AppendVarint(b, int64(result.expiresAt-at.expiryClock))
 		r := result.firstPartResult
-		r.Index, r.Dispatched, r.Run, r.Transitioned = 0, false, 0, false // Index is stored as the row's key; the other three fields are never replayed
+		r.Index, r.Dispatched, r.Run, r.Transitioned = 0, false, 0, false // do not store these: Index is already the row's key, and a retry never returns the other three
 		switch {
 		case isJobOnlyResult(&r):
 			b = append(b, encodingJobID)

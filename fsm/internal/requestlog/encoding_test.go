@@ -20,7 +20,7 @@ func TestResultEncodingKeepsAllFields(t *testing.T) {
 	}
 	for f := range reflect.TypeFor[command.Result]().Fields() {
 		if f.Name == "Index" || f.Name == "Dispatched" || f.Name == "Run" || f.Name == "Transitioned" {
-			continue // Index is stored as the row's key; the other fields are never replayed
+			continue // these fields are not encoded: Index is the row's key, and a retried request does not return the others
 		}
 		var want command.Result
 		reflect.ValueOf(&want).Elem().FieldByIndex(f.Index).Set(reflect.ValueOf(set[f.Name]))

@@ -19,8 +19,8 @@ type requestIndex struct{ generations []*requestGeneration }
 
 // requestGeneration is one generation of the index: a hash table with open addressing.
 //
-// The upper 32 bits of a slot hold the hash of a request's key. The lower 32 bits identify the
-// request's row, as the row's log index - firstLogIndex + 1. The 1 is added so that 0 can mark an
+// The upper 32 bits of a slot hold the hash of a request's key. The lower 32 bits locate the
+// request's row, and hold (row's log index - firstLogIndex + 1). Adding 1 leaves 0 free to mark an
 // empty slot.
 type requestGeneration struct {
 	startedAt     job.Duration // on the expiry clock
@@ -73,8 +73,8 @@ func (g *requestGeneration) grow() {
 }
 
 // candidateRows finds the rows that may contain results for key, and appends their log indexes to
-// the given slice. It does not append the same row twice in succession. The last argument is the
-// log index up to which rows have expired. Those rows are skipped.
+// the given slice. It omits consecutive duplicates. It also omits expired rows, which are those
+// with a log index up to and including "dropped".
 func (r *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) []int64 {
 	for _, g := range r.generations {
 		hash := key.hash()

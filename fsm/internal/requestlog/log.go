@@ -38,15 +38,15 @@ type Log struct {
 	db       *database.DB
 	index    requestIndex
 
-	// lastRecordedAt is the time of the most recent row. When the next row is recorded, the expiry
-	// clock advances by the time between the two rows, up to MaxClockStep.
+	// lastRecordedAt is the time at which the most recent row was recorded. Each new row advances
+	// the expiry clock by the time since lastRecordedAt, but by no more than MaxClockStep.
 	lastRecordedAt requestTime
 
 	rowSummaries        []requestRowSummary // unexpired rows, oldest first
 	resultCount         int64               // total results in rowSummaries
 	storedBytes         int64
 	expiredThroughIndex int64 // rows up to this log index have expired
-	deletedThroughIndex int64 // rows up to this log index have been handed to a flush for deletion
+	deletedThroughIndex int64 // rows up to this log index were passed to a flush, which deletes them
 
 	currentEntryResults    []storedResult // results of the entry being applied
 	entryHadFullRejection  bool           // the current entry had a request rejected for lack of space
@@ -123,7 +123,8 @@ func errRequestsFull(limit int64) *job.Error {
 			"or omit Orrery-Request-Id from requests that are safe to repeat")
 }
 
-// clockAt returns the requestTime of an entry with the given timestamp.
+// clockAt computes the request log's time for a new log entry with the given timestamp. The expiry
+// clock advances by the time since the last recorded entry, but by at most MaxClockStep.
 func (l *Log) clockAt(now job.Time) requestTime {
 	step := max(0, job.Duration(now-l.lastRecordedAt.entryTime))
 	return requestTime{entryTime: now, expiryClock: l.lastRecordedAt.expiryClock + min(step, MaxClockStep)}
@@ -148,7 +149,8 @@ func (l *Log) lookUpAndCacheResults(id string, now requestTime) error {
 	return nil
 }
 
-// findStoredResults appends the unexpired results that earlier entries stored for key.
+// findStoredResults looks up the results that earlier log entries stored for a request. It appends
+// the unexpired results to the given slice.
 func (l *Log) findStoredResults(to []storedResult, key requestKey, clock job.Duration) ([]storedResult, error) {
 	for _, row := range l.index.candidateRows(nil, key, l.expiredThroughIndex) {
 		doc, err := l.readRow(row)

@@ -26,8 +26,8 @@ func (l *Log) TakeDirty() int {
 	return len(l.flushingRows)
 }
 
-// Write stores the changes that TakeDirty collected. Unlike the other methods, it does not need the
-// state machine's apply lock, so it may run concurrently with them.
+// Write stores the changes that TakeDirty collected. It is the only method that does not need the
+// state machine's apply lock, so it may run concurrently with the other methods.
 func (l *Log) Write(tx *database.Tx) error {
 	var doc []byte
 	for _, r := range l.flushingRows {

@@ -168,7 +168,7 @@ func (c *cache[K]) putDirty(key K, row any, size int, stored bool) {
 	c.dirtyBytes += size - old
 }
 
-// takeDirty calls visit for every dirty entry and starts the next generation.
+// takeDirty passes every dirty entry to the callback, and then starts the next generation.
 func (c *cache[K]) takeDirty(visit func(*entry[K])) {
 	for _, e := range c.dirtyEntries {
 		visit(e)
@@ -192,8 +192,8 @@ func (c *cache[K]) maxEvictableGen() uint64 {
 
 func (c *cache[K]) overBudget() bool { return c.maxBytes > 0 && c.Bytes() > c.maxBytes }
 
-// evictKey evicts the row with the given key if the row's flush generation is no later than the
-// evictable generation. A row that has changed again since then stays in memory.
+// evictKey evicts the row with the given key. The second argument is the latest flush generation
+// that may be evicted. If the row was changed in a later generation, it stays in memory.
 func (c *cache[K]) evictKey(key K, evictable uint64) {
 	s := c.lockShard(key)
 	if e := s.entries[key]; e != nil && e.flushGen <= evictable {
@@ -207,7 +207,7 @@ func (c *cache[K]) evictToLimits() {
 	if c.maxRowsPerShard == 0 {
 		return
 	}
-	first := c.committedGen.Load() // rotate the starting shard, so that the same shards do not always lose rows to meet maxBytes
+	first := c.committedGen.Load() // start at a different shard after each commit, so that evictions for maxBytes are spread over the shards
 	for i := range uint64(shardCount) {
 		s := &c.shards[(first+i)%shardCount]
 		s.mu.Lock()
@@ -246,9 +246,9 @@ func (c *cache[K]) removeEntry(s *shard[K], e *entry[K]) {
 
 func (c *cache[K]) pinCommittedGen() (unpin func()) { return c.readerPins.add(c.committedGen.Load()) }
 
-// pinSet tracks the readers that have called Table.PinFlushedRows and not yet finished. Each reader
-// pins the flush generation that was the last to commit before the reader started. Rows written by
-// later flushes cannot be evicted until the reader finishes.
+// pinSet tracks the readers that have called Table.PinFlushedRows and have not finished yet. Each
+// reader pins the generation (sequence number) of the latest committed flush. Until the reader
+// finishes, the cache cannot evict rows that later flushes write.
 type pinSet struct {
 	mu               sync.Mutex
 	readerCountByGen map[uint64]int

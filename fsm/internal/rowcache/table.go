@@ -37,7 +37,7 @@ type Table[K comparable, V any] struct {
 	// Get returns the latest version of a row, loading it if necessary, or nil if the row does
 	// not exist. Errors come from Config.Load and are not cached.
 	Get func(context.Context, K) (*V, error)
-	// Peek returns the version of a row that is in memory, without loading it. If the row was
+	// Peek returns a row if it is in memory. It does not load the row from SQLite. If the row was
 	// deleted but the deletion has not been flushed yet, Peek returns nil and true.
 	Peek func(K) (row *V, ok bool)
 	// Each calls a function for every row in memory, in unspecified order. The function must
@@ -58,7 +58,8 @@ type Table[K comparable, V any] struct {
 	// Stats reports the table's memory use and hit rate.
 	Stats *Stats
 
-	// These functions are for the writer, and for the flusher while the writer is stopped.
+	// Only the writer may call the following functions. As an exception, the flusher may call them
+	// while the writer is stopped.
 
 	// Put stores a new version of a row.
 	Put func(K, *V)

@@ -24,8 +24,8 @@ type tableFixture struct {
 	duringLoad func() // called after load has read the row and before it returns
 }
 
-// newTableFixture returns a table that keeps maxRows clean rows. Rows with negative values are
-// cold.
+// newTableFixture returns a table that caches up to maxRows clean rows. The table's IsCold function
+// returns true for rows with a negative value.
 func newTableFixture(t *testing.T, maxRows int) *tableFixture {
 	f := &tableFixture{t: t, fakeDBRows: make(map[int]*testRow)}
 	f.Table = New(Config[int, testRow]{
@@ -139,7 +139,7 @@ func TestColdRowIsEvictedByItsFlush(t *testing.T) {
 		f.Put(i, &testRow{i - 2})
 	}
 	changes := f.TakeDirty(nil)
-	f.Put(1, &testRow{-5}) // change cold row 1 during the flush; the unflushed change must keep it in memory
+	f.Put(1, &testRow{-5}) // row 1 is cold, but it changes during the flush, so it must stay in memory
 	f.commitChanges(changes)
 	for i := range 5 {
 		if _, inMemory := f.Peek(i); inMemory != (i != 0) {
@@ -153,14 +153,14 @@ func TestSlowReaderDoesNotRestoreOldVersion(t *testing.T) {
 	for _, latest := range []*testRow{{2}, nil} {
 		f := newTableFixture(t, 1)
 		f.fakeDBRows[1] = &testRow{1}
-		f.duringLoad = func() { // while the reader holds version 1, change the row, flush and fill the cache
+		f.duringLoad = func() { // the reader has loaded version 1; before it continues, change the row, flush, and fill the cache
 			f.duringLoad = nil
 			f.Put(1, latest)
 			f.flush()
 			for i := 2; i < 50; i++ {
 				f.Put(i, &testRow{i})
 			}
-			f.flush() // only the reader's pin keeps this flush from evicting row 1
+			f.flush() // this flush would evict row 1 if the reader had not pinned it
 		}
 		for range 2 {
 			if got := f.get(1); got != latest {

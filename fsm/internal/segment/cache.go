@@ -14,7 +14,7 @@ const maxCachedBlocks = 64
 // blockCache holds the most recently read blocks.
 type blockCache struct {
 	mu          sync.Mutex
-	clearCount  uint64        // number of times that the cache has been cleared; put uses it to reject stale blocks
+	clearCount  uint64        // incremented when the cache is cleared, so that the put method can reject a block that was read before then
 	jobsByBlock [][]PackedJob // the jobs of each cached block, newest block last
 }
 

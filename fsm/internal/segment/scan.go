@@ -35,21 +35,22 @@ type Scan struct {
 	SkipSegments     bool                           // visit rows only
 	NoSegmentIndex   bool                           // do not use the segments_brief index, which older schemas lack
 	Visit            func(*PackedJob) (bool, error) // called for each packed job until it returns false
-	// SkipRange, if not nil, is called for each segment and reports whether to skip it. It receives
-	// the start of the ID range that contains the segment, and the latest finish time of the
-	// segment's jobs.
+	// SkipRange, if not nil, reports whether to skip a segment. Its first argument is the start of
+	// the ID range that contains the segment. Its second argument is the latest finish time among
+	// the segment's jobs.
 	SkipRange func(job.ID, job.Time) bool
 
 	UnvisitedJobs []PackedJob // remaining jobs of the current ID range, in scan order
 	stopped       bool
 }
 
-// MergeWithRows runs a query on the jobs table and interleaves its rows with the jobs in segments,
-// so that all are visited in ID order. The query must be sorted in the direction of the scan.
+// MergeWithRows visits jobs in ID order from two sources: the rows that a query on the jobs table
+// returns, and the jobs that are packed in segments. The query must be sorted in the direction of
+// the scan.
 //
-// The callback f scans a row and returns the row's job ID and a function that visits the row.
-// MergeWithRows first visits the packed jobs that precede that ID, and then calls the returned
-// function. It stops if that function returns false.
+// For each row, f decodes the row and returns its job ID and a visit function. MergeWithRows visits
+// the packed jobs that come before that ID, and then calls the visit function. The scan stops if
+// the visit function returns false.
 func (s *Scan) MergeWithRows(ctx context.Context, query string, args []any, f func(database.Row) (job.ID, func() (bool, error), error)) error {
 	err := database.QueryRows(ctx, s.DB, query, args, func(r database.Row) (bool, error) {
 		id, visit, err := f(r)

@@ -22,17 +22,18 @@ const (
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 	sqlDeleteJobRows = "DELETE FROM jobs WHERE id BETWEEN ? AND ?"
 	sqlDeleteSegment = "DELETE FROM segments WHERE id = ?"
-	// Selects the segments of an ID range that may contain jobs between two IDs.
+	// Selects the segments that may contain jobs with IDs from A to B. The parameters are
+	// RangeStart(A), B and A.
 	sqlOverlappingSegments = "SELECT id, doc FROM segments WHERE id >= ? AND id <= ? AND last >= ? ORDER BY id"
 	// Selects the job rows of an ID range that are candidates for packing.
 	sqlUnpackedJobs = "SELECT id, doc FROM jobs NOT INDEXED WHERE id >= ? AND id < ? AND state = 5 AND schedule IS NULL AND length(doc) <= ? ORDER BY id"
 )
 
 const (
-	// These thresholds determine when an ID range is compacted. A range is compacted once it has
-	// 512 completed jobs that are still stored as rows, or 16 segments. Rows and segments count
-	// together, so 256 rows and 8 segments also trigger compaction. A range is compacted only after
-	// all of its IDs have been issued.
+	// These thresholds determine when a range of job IDs is compacted: at 512 completed jobs that
+	// are still stored as rows, or at 16 segments. A proportional mix, such as 256 rows and 8
+	// segments, also triggers compaction. A range is compacted only after all of its IDs have been
+	// issued.
 	rowsToTriggerCompaction     = 512
 	segmentsToTriggerCompaction = 16
 )
@@ -40,9 +41,9 @@ const (
 // AddCompactionDebt records that a flush wrote the given number of packable jobs to an ID range.
 // The range is identified by its first ID.
 //
-// A range is compacted once its debt reaches rowsToTriggerCompaction. Each job normally adds 1 to
-// the debt. If there were enough jobs to form a segment, they instead add the fixed cost of one
-// segment, which is 32.
+// The debt measures how fragmented a range is. The range is compacted when its debt reaches
+// rowsToTriggerCompaction. Jobs that are too few to form a segment add 1 each. A whole segment adds
+// 32, regardless of its size.
 func (s *Store) AddCompactionDebt(block job.ID, jobs int) {
 	if jobs >= MinJobsPerSegment {
 		jobs = rowsToTriggerCompaction / segmentsToTriggerCompaction
@@ -134,9 +135,8 @@ func readSegments(tx *database.Tx, first, last job.ID) (list [][]PackedJob, err 
 	return list, err
 }
 
-// rewriteSegments deletes some segments and packs the given jobs into new ones. The jobs must be in
-// ID order. Each segment to delete is identified by its first job, which is listed in the "old"
-// slice.
+// rewriteSegments deletes old segments and packs the given jobs into new segments. The "old" slice
+// holds the first job of each segment to delete. The jobs to pack must be in ID order.
 func (s *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
 	s.cacheIsStale = true
 	for _, p := range old {
@@ -170,8 +170,8 @@ func (s *Store) CompactOneRange(tx *database.Tx, lastID job.ID) error {
 	return nil
 }
 
-// compactRange merges the packable rows and the segments of an ID range into as few segments as
-// possible.
+// compactRange rewrites the jobs of one ID range into as few segments as possible. It merges the
+// range's existing segments with the job rows that qualify for a segment (see IsPackable).
 func (s *Store) compactRange(tx *database.Tx, block job.ID) error {
 	end := block + 1<<idRangeBits
 	list, err := readSegments(tx, block, end-1)
@@ -219,7 +219,7 @@ type Store struct {
 	cache              blockCache
 	openSegmentBuilder segmentBuilder
 	cacheIsStale       bool           // the current transaction has replaced a segment
-	compactionDebt     map[job.ID]int // each ID range's progress toward the compaction threshold; see AddCompactionDebt
+	compactionDebt     map[job.ID]int // how fragmented each ID range is, keyed by the range's first ID; see AddCompactionDebt
 }
 
 // AfterCommit must be called after each commit. It drops cached blocks that may be out of date.
@@ -235,8 +235,8 @@ func (s *Store) AfterCommit() {
 // which lets Read avoid caching an outdated block.
 func (s *Store) CachedJob(id job.ID) (p *PackedJob, epoch uint64) { return s.cache.findJob(id) }
 
-// Read returns a job from its segment, or nil if no segment contains it. epoch must be the value
-// returned by CachedJob.
+// Read returns a job from its segment, or nil if no segment contains it. Call CachedJob first, and
+// pass the epoch that it returns.
 func (s *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint64) (j *model.Job, err error) {
 	err = db.LookupRows(ctx, sqlFindSegments, []any{int64(RangeStart(id)), int64(id), int64(id)}, func(r database.Row) (bool, error) {
 		var first job.ID

@@ -46,8 +46,8 @@ func (s *searchTerms) add(j *model.Job) {
 	}
 }
 
-// columnValue returns the value to store. It is nil if there are too many terms, and an empty slice
-// if there are none.
+// columnValue returns the search terms as they are stored in the "words" column. It returns nil if
+// there are too many terms, and an empty slice if there are no terms.
 func (s searchTerms) columnValue() any {
 	if len(s) > maxTermsBytes {
 		return nil

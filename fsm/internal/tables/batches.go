@@ -27,13 +27,12 @@ type BatchTable struct {
 	PendingCallbackBytes atomic.Int64
 }
 
-// callbackOverheadBytes is added to the size of a callback's template to estimate the size of the
-// callback job. It allows for the job type's defaults, which the job receives but the template does
-// not include.
+// callbackOverheadBytes estimates how much larger a batch's callback job is than its template. The
+// job is larger because it also receives the defaults of its job type.
 const callbackOverheadBytes = 4 << 10
 
-// pendingCallbackBytes estimates the size of the callback jobs that b may still create. The success
-// callback of a failed batch is included, because the batch can still succeed later.
+// pendingCallbackBytes estimates the size of the callback jobs that b may still create. For a
+// failed batch, it counts the OnSuccess callback, because such a batch can still succeed later.
 func pendingCallbackBytes(b *model.Batch) (n int64) {
 	if b.State == job.BatchSucceeded || b.State == job.BatchCancelled {
 		return 0

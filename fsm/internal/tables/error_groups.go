@@ -42,10 +42,12 @@ func (t *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
 
 // AssignGroupToJob sets the ErrorGroup of a dead letter. Call it before storing the job.
 //
-// A group is normally identified by job type, error kind and the given error message pattern. If
-// the job's group does not exist yet, two limits apply. With MaxPatternErrorGroups or more groups,
-// the job is grouped by type and error kind only. With MaxErrorGroups groups, no group is created,
-// so the job may get none.
+// A group is normally identified by job type, error kind and the given error message pattern. Two
+// limits restrict the creation of new groups:
+//   - Once MaxPatternErrorGroups groups exist, a new group is identified only by job type and error
+//     kind.
+//   - Once MaxErrorGroups groups exist, no more are created. A job that fits no existing group is
+//     left without one.
 func (t *ErrorGroupTable) AssignGroupToJob(j *model.Job, pattern string) {
 	kind := ""
 	if j.Error != nil {

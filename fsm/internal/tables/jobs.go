@@ -48,9 +48,9 @@ func newJobTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 // ReadStored reads a job from its row or segment, bypassing the row cache. It returns nil if SQLite
 // does not have the job.
 func (t *JobTable) ReadStored(ctx context.Context, id job.ID) (*model.Job, error) {
-	// Check the block cache before the jobs table. Neighboring jobs are often read one after
-	// another, so the job's block may already be cached. After a hit, the jobs table can be
-	// skipped, because a job is never stored in both places.
+	// Check the block cache first. Neighboring jobs are often read one after another, so this job's
+	// block may already be cached. A cache hit needs no query of the jobs table, because a job is
+	// never stored in both a segment and that table.
 	p, epoch := t.segments.CachedJob(id)
 	if p != nil {
 		return p.Decode()
@@ -142,7 +142,7 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) e
 			continue
 		}
 		if hasSegments && t.completedBeforeFlush(c.Row) {
-			t.staleInSegmentIDs = append(t.staleInSegmentIDs, c.Key) // the job may already be in a segment, and that copy is now outdated
+			t.staleInSegmentIDs = append(t.staleInSegmentIDs, c.Key) // a segment may already hold a copy of this job, which is now outdated
 		} else if pack && segment.IsPackable(c.Row) {
 			packed, err := t.segments.AddJob(tx, c.Row)
 			if err != nil {
@@ -166,7 +166,7 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) e
 	if err != nil {
 		return err
 	}
-	if n < len(t.deletedIDs) && hasSegments { // some deleted jobs had no row, so they may be in segments
+	if n < len(t.deletedIDs) && hasSegments { // some deleted jobs were not in the jobs table, so they may be packed in segments
 		t.staleInSegmentIDs = append(t.staleInSegmentIDs, t.deletedIDs...)
 		slices.Sort(t.staleInSegmentIDs)
 	}
@@ -176,10 +176,11 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) e
 	return t.segments.DeleteJobs(tx, t.staleInSegmentIDs)
 }
 
-// completedBeforeFlush reports whether a changed job had already completed by the previous flush,
-// in which case a segment may hold its old version. This happens only when a job's first log lines
-// arrive after its completion. Segments cannot hold jobs with logs, so the new version is stored as
-// a row.
+// completedBeforeFlush reports whether a changed job was already completed at the time of the
+// previous flush. If so, a segment may hold an outdated version of the job.
+//
+// This happens only when the job's first log lines arrive after it has completed. Segments cannot
+// hold jobs with logs, so the new version is stored as an ordinary row.
 func (t *JobTable) completedBeforeFlush(j *model.Job) bool {
 	n := len(j.EventIndexes)
 	return j.State == job.Completed && (n == 0 || j.EventIndexes[n-1] <= t.currentFlush.PreviousIndex)

@@ -136,7 +136,7 @@ func (t *QueueTable) takeDirty() {
 			t.flushingChanges = append(t.flushingChanges, rowcache.Change[model.Key, record.QueueInfo]{Key: q.key, Row: &i, MayExistOnDisk: true})
 		case nil:
 			t.flushingChanges = append(t.flushingChanges, rowcache.Change[model.Key, record.QueueInfo]{Key: q.key, MayExistOnDisk: true})
-		default: // the queue was deleted and recreated; its new row is also in dirtyRows and is written instead
+		default: // q is stale because the queue was deleted and recreated; the new row has its own entry in dirtyRows
 		}
 	}
 	clear(t.dirtyRows)

@@ -50,7 +50,7 @@ func newWorkflowVersionTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 type RunItemTable struct {
 	*rowcache.Table[job.StepRef, model.RunItem]
 	stateTable
-	deletedRuns, flushingDeletedRuns []job.ID // runs whose items the next flush and the current flush delete, respectively
+	deletedRuns, flushingDeletedRuns []job.ID // runs whose items must be deleted: by the next flush (deletedRuns) or by the flush in progress (flushingDeletedRuns)
 }
 
 func newRunItemTable(s *Set, spec *Spec, e *tableEnv) stateTable {

@@ -11,9 +11,11 @@ import (
 // Spec describes a SQLite table and provides the constructor for the corresponding in-memory table.
 type Spec struct {
 	Name string // name of the SQLite table
-	// KeyColumns and valueColumns are comma-separated lists of the table's columns. An empty
-	// valueColumns means "doc". For the jobs table, valueColumns omits the columns that are derived
-	// from the document; jobWriter adds them in its own INSERT statements.
+	// KeyColumns and valueColumns are comma-separated lists of the table's columns. valueColumns
+	// defaults to the single column "doc".
+	//
+	// The jobs table also has columns that are derived from the document. They are not listed here,
+	// because jobWriter adds them in its own INSERT statements.
 	KeyColumns, valueColumns string
 	SinceSchemaVersion       int // schema version that added the table
 	// newTable creates the empty in-memory table and stores it in the Set.

@@ -87,8 +87,10 @@ func newCachedTable[K comparable, V any](s *Spec, t *rowcache.Table[K, V], w row
 }
 
 // newResidentTable creates a table that is kept entirely in memory. Each row consists of a string
-// key and a document. It stores the new row cache in *table, which is a field of Set, and returns
-// the stateTable that loads and flushes that cache.
+// key and a document.
+//
+// The first argument points to a field of Set, in which newResidentTable stores the new row cache.
+// The returned stateTable loads and flushes that cache.
 func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[model.Key, V], s *Spec, e *tableEnv, size func(*V) int) stateTable {
 	t := rowcache.New(rowcache.Config[model.Key, V]{Hash: e.hashKey, RowBytes: size})
 	*table = t

@@ -147,8 +147,9 @@ func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
 	}
 }
 
-// isCounted reports whether a job is included in the counts. A job whose queue and type are both
-// empty is not counted, because the row with the empty key is reserved for storing countedAfterID.
+// isCounted reports whether a job is included in the counts. A job with an empty queue and an empty
+// type is not counted. Its counts would have the empty key, and the row with that key stores
+// countedAfterID.
 func (t *TypeCountTable) isCounted(j *model.Job) bool {
 	return j.ID > t.countedAfterID && !j.ExcludedFromTypeCounts && (j.Type != "" || j.QueueKey() != "")
 }

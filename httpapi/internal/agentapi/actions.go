@@ -204,9 +204,8 @@ func (h *Handler) singleAgentActionHandler(read agentActionDecoder) rest.Handler
 // maxAgentsPerCommand is the maximum number of agents that one command changes.
 const maxAgentsPerCommand = 1000
 
-// maxAgentCommandBytes is the maximum amount of data that one command may store. Each agent stores
-// its own copy of the change, so the amount is the size of the change multiplied by the number of
-// agents.
+// maxAgentCommandBytes limits the data that one command may store across all the agents that it
+// changes. The change is stored once per agent, so a 1 KiB change to 100 agents counts as 100 KiB.
 const maxAgentCommandBytes = 1 << 20
 
 // bulkAgentActionHandler returns a handler that applies an action to all agents that match the
@@ -257,15 +256,18 @@ func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int
 	}
 }
 
-// errRequestFinished prevents a resent request from changing agents that its first try did not select.
+// errRequestFinished marks a resent request whose earlier try has already finished. It keeps the
+// resent request from changing additional agents that now match the selector.
 var errRequestFinished = errors.New("an earlier try of the request has finished")
 
 // proposeAgentChunks proposes one command for each chunk of agent keys, and returns the number of
 // agents that changed.
 //
-// The selector can match different agents when the request is resent, so a chunk's position does not
-// identify it. Its part number is a checksum of its keys instead. The last chunk is always part 0,
-// which therefore records that the request has finished.
+// Each chunk has a part number, by which the cluster deduplicates a resent request. On a resend,
+// the selector may match different agents, so a chunk's position alone cannot identify the chunk.
+// The part number therefore includes a checksum of the chunk's keys.
+//
+// The last chunk is always part 0. A stored result for part 0 shows that the request has finished.
 func (h *Handler) proposeAgentChunks(response *rest.Response, r *http.Request, chunks [][]string, newCommand func(ids []string) command.Command) (changed int64, _ error) {
 	_, finished, err := h.Backend.RecordedResult(response, r, 0)
 	if err != nil {
@@ -281,7 +283,9 @@ func (h *Handler) proposeAgentChunks(response *rest.Response, r *http.Request, c
 	for i, chunk := range chunks {
 		var part uint32
 		if i < len(chunks)-1 {
-			// The low bits hold the position, so that the chunks of one try never share a part.
+			// Derive the request part number from the chunk. The high 16 bits are a checksum of the
+			// chunk's agent keys. The low 16 bits are the chunk's position, so that two chunks of
+			// the same try cannot get the same number.
 			part = crc32.ChecksumIEEE([]byte(strings.Join(chunk, "\n")))<<16 | uint32(i+1) //nolint:gosec // a small index
 		}
 		res, err := h.Backend.ProposeChecked(response, r, part, newCommand(chunk), rejection)

@@ -29,8 +29,8 @@ func ParseSelector(q *rest.Query) *selector.Selector {
 	return s
 }
 
-// selectorInput returns the data that the selector s needs in order to test agent. The agent's
-// gauges are loaded only if the selector refers to a gauge.
+// selectorInput returns the data that the selector s needs to test an agent. It loads the agent's
+// gauges only if the selector refers to a gauge.
 func (h *Handler) selectorInput(s *selector.Selector, agent *model.Agent) selector.Agent {
 	a := selector.Agent{Agent: agent}
 	if s.NeedsGauges() {
@@ -58,7 +58,7 @@ func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents
 }
 
 // NoAgentForCallError returns an error that explains why none of the agents can accept a call of
-// type typ.
+// the given type.
 func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *selector.Selector, agents []*model.Agent) error {
 	var types []string
 	var connected []selector.Agent

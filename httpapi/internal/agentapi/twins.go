@@ -183,8 +183,8 @@ func (h *Handler) getTwin(response *rest.Response, r *http.Request, q *rest.Quer
 	return h.respondWithTwin(response, id, model.TwinDesired)
 }
 
-// respondWithTwin responds with the agent's twin. The side argument selects which version the ETag
-// contains: that of the desired state or that of the reported state.
+// respondWithTwin responds with the agent's twin. The ETag holds the version of either the desired
+// state or the reported state, depending on the side argument.
 func (h *Handler) respondWithTwin(r *rest.Response, id string, side model.TwinSide) error {
 	t := h.Machine.Twin(r.NamespacedKey(id))
 	if t == nil {
@@ -262,9 +262,9 @@ func (h *Handler) readTwinStateBody(response *rest.Response, r *http.Request, ty
 	return bytes.Clone(jsonscan.Trim(b.Bytes())), nil
 }
 
-// twinPreconditionError returns the 412 error for a failed If-Match or If-None-Match condition.
-// Pass a nil t if the twin does not exist. Pass the version from the If-Match header as expected,
-// or 0 if the request specified no version.
+// twinPreconditionError returns the 412 error for a failed If-Match or If-None-Match condition. If
+// the twin does not exist, t is nil. The last argument is the version from the If-Match header, or
+// 0 if the request specified no version.
 func twinPreconditionError(id string, t *model.Twin, side model.TwinSide, expected uint64) error {
 	e := &rest.HTTPError{StatusOverride: http.StatusPreconditionFailed}
 	if t == nil || t.Side(side).Version == 0 {

@@ -15,8 +15,8 @@ type PauseRequest struct {
 	Until  job.Time // zero means indefinitely
 }
 
-// PauseHandler returns the handler of a pause route, or of a resume route if paused is false. The
-// handler decodes the request and passes it to the serve function.
+// PauseHandler returns the handler for a pause route (paused is true) or a resume route (paused is
+// false). The handler decodes the request and passes it to the serve callback.
 func (b *Backend) PauseHandler(paused bool, serve func(*rest.Response, *http.Request, PauseRequest) error) rest.HandlerFunc {
 	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
 		p, err := b.ReadPauseRequest(response, r, paused)

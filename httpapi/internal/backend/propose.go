@@ -34,7 +34,8 @@ func (b *Backend) ProposeItemAndAwaitApply(ctx context.Context, r *rest.Response
 	return b.awaitResult(ctx, r, &results[0])
 }
 
-// awaitResult waits until this node has applied a successful result, and sets the response headers.
+// awaitResult returns the error of a rejected command. For a successful command, it waits until
+// this node has applied the command. It also sets the response headers.
 func (b *Backend) awaitResult(ctx context.Context, r *rest.Response, res *command.Result) (command.Result, error) {
 	if res.Replayed {
 		r.SetReplayedHeader()
@@ -90,8 +91,8 @@ func (b *Backend) CheckCommandSupported(ctx context.Context, c command.Command) 
 	if supported() {
 		return nil
 	}
-	// This node may have just become ready and not flushed yet. A new schema version takes effect
-	// only at a flush, so flush now and check again.
+	// The schema version may be out of date, because a new version takes effect only at a flush. A
+	// node that has just become ready may not have flushed yet. Flush now and check again.
 	if err := b.machine.Flush(ctx); err != nil || supported() {
 		return err
 	}
@@ -111,10 +112,10 @@ func (b *Backend) CheckRelatedJobsSize(items ...command.Item) error {
 }
 
 // startedRunAndJobBytes estimates the total size of the runs and jobs that the items would create.
-// Only items that start a workflow or run a schedule are counted.
+// It counts only the items that start a workflow or run a schedule.
 //
-// Such a request can create megabytes of data even if its body is empty. The caller therefore
-// charges this estimate to the memory budget for request bodies.
+// A request with such items can create megabytes of data even if its body is empty. The caller
+// therefore charges this estimate to the memory budget for request bodies.
 func (b *Backend) startedRunAndJobBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {

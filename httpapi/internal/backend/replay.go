@@ -10,14 +10,14 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// ProposeChecked is ProposeCommand for a handler that checks a request against the current state
-// before proposing it. Pass the result of those checks as rejection, and never return it directly:
-// a resent request can fail the checks because the state has changed since its first try, often as
-// a result of that try.
+// ProposeChecked is like ProposeCommand, for a handler that first checks the request against the
+// current state. If the checks fail, pass their error as the rejection argument. Do not return that
+// error to the client directly, because the request may be a retry whose first try succeeded. For
+// example, the first try may have created a resource that the checks now report as a duplicate.
 //
 // If rejection is nil, ProposeChecked proposes c as the given part of the request. Otherwise it
-// ignores c and returns the recorded result of that part. If there is no such result, it returns
-// rejection and a zero Result.
+// ignores c and returns the result that an earlier try recorded for that part. If there is no such
+// result, it returns rejection and a zero Result.
 func (b *Backend) ProposeChecked(response *rest.Response, r *http.Request, part uint32, c command.Command, rejection error) (command.Result, error) {
 	if rejection == nil {
 		item, err := response.NewCommandItem(r, c)
@@ -37,13 +37,14 @@ func (b *Backend) ProposeChecked(response *rest.Response, r *http.Request, part 
 	return b.awaitResult(r.Context(), response, &res)
 }
 
-// RecordedResult returns the result that the cluster has stored for a part of the request under the
-// request's ID, and reports whether there is one. A request without an ID has none, and neither has
-// a request whose body has not been read.
+// RecordedResult looks up the stored result of an earlier try of this request, by request ID and
+// part number. It finds nothing if the request has no ID, or if the request's body has not been
+// read yet.
 //
-// RecordedResult returns an error if the ID belongs to a different request, or if this node cannot
-// catch up with the leader. In the second case, an earlier try may have taken effect, so the
-// handler must return this error instead of rejecting the request.
+// It returns an error in two cases:
+//   - The ID belongs to a different request.
+//   - This node cannot catch up with the leader. An earlier try may then have taken effect, so the
+//     handler must return this error instead of rejecting the request.
 func (b *Backend) RecordedResult(response *rest.Response, r *http.Request, part uint32) (_ command.Result, found bool, _ error) {
 	if r.ContentLength != 0 && !response.BodyFullyRead {
 		return command.Result{}, false, nil
@@ -67,7 +68,8 @@ func (b *Backend) recordedResult(ctx context.Context, r *rest.Response, request 
 	return res, found, err
 }
 
-// replayItems returns the recorded results of items, or rejection if any item has none.
+// replayItems returns the results that were recorded when the items were first applied. If any item
+// has no recorded result, it returns the error that the caller passed in.
 func (b *Backend) replayItems(ctx context.Context, r *rest.Response, items []command.Item, rejection error) ([]command.Result, error) {
 	results := make([]command.Result, len(items))
 	for i := range items {
@@ -83,14 +85,17 @@ func (b *Backend) replayItems(ctx context.Context, r *rest.Response, items []com
 	return results, nil
 }
 
-// JobAlreadySubmitted reports whether a job has the given idempotency key, which may be "". A
-// submission may have become invalid by the time it is repeated. If its key is in use, callers
-// propose it anyway, so that the client receives the existing job.
+// JobAlreadySubmitted reports whether a job with the given idempotency key exists. It returns false
+// for an empty key.
+//
+// A submission that was valid the first time can fail validation when the client retries it. If the
+// job already exists, callers propose the submission anyway, so that the client receives that job.
 func (b *Backend) JobAlreadySubmitted(response *rest.Response, r *http.Request, key string) bool {
 	return key != "" && b.hasIdempotencyKey(r.Context(), response, response.NamespacedKey(key))
 }
 
-// RunAlreadyStarted is JobAlreadySubmitted for the idempotency key of a workflow run.
+// RunAlreadyStarted reports whether a workflow run with the given idempotency key exists. Callers
+// use it in the same way as JobAlreadySubmitted.
 func (b *Backend) RunAlreadyStarted(response *rest.Response, r *http.Request, key string) bool {
 	return key != "" && b.hasIdempotencyKey(r.Context(), response, record.RunIdempotencyKey(response.Namespace, key))
 }

@@ -21,9 +21,11 @@ func (b *Backend) RestoreIndexSuffix() string {
 	return ""
 }
 
-// CutRestoreIndexSuffix removes the current RestoreIndexSuffix from id, which is the Last-Event-ID
-// of a client that is resuming a job's log or output stream. It returns an error if id lacks that
-// suffix, which means that id was issued before the last restore or recovery.
+// CutRestoreIndexSuffix removes the current RestoreIndexSuffix from id. The id is the Last-Event-ID
+// header of a client that is resuming a job's log or output stream.
+//
+// It returns an error if the suffix is missing. Such an ID was issued before the last restore or
+// recovery.
 func (b *Backend) CutRestoreIndexSuffix(id string) (string, error) {
 	suffix := b.RestoreIndexSuffix()
 	position, ok := strings.CutSuffix(id, suffix)

@@ -159,12 +159,15 @@ func (ws *watcherSet) close() {
 }
 
 // AwaitRow waits until isDone returns true for the row with the given ID, and returns that row. A
-// row is a job, a batch or a workflow run. If d elapses first or the API closes, AwaitRow returns
-// the row in its current state. It does the same if the node has no capacity for another waiting
-// request and r has already committed a command.
+// row is a job, a batch or a workflow run. AwaitRow returns the row early, in its current state, in
+// these cases:
+//   - The timeout d expires.
+//   - The API closes.
+//   - The node has no capacity for another waiting request, but this request has already
+//     committed a command.
 //
-// AwaitRow reads the row again after each event for that ID. If terminalOnly is set, it does so
-// only after an event that reports that the row has finished or was deleted.
+// AwaitRow rereads the row after each event for that ID. If terminalOnly is set, it ignores events
+// until the row finishes or is deleted.
 func AwaitRow[T any](ctx context.Context, b *Backend, r *rest.Response, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
 	watch := b.watchers.addWatcher(id, terminalOnly)
 	defer watch.Close()

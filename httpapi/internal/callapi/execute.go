@@ -24,9 +24,10 @@ var (
 	errCallStalled   = errors.New("no agent sent anything within the idle timeout")
 )
 
-// executeCall runs a call, passes every chunk and reply to the callback, and reports how the call
-// ended. The stop argument must be the function that cancels ctx. executeCall calls it when a
-// timeout expires.
+// executeCall runs a call and reports how the call ended. It passes every chunk and reply to
+// each().
+//
+// When a timeout expires, executeCall calls stop(), which must cancel ctx.
 func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *activeCall, each func(p *api.CallPart) error) (api.CallEnd, error) {
 	start := time.Now()
 	total := time.AfterFunc(c.timeout+callTimeoutGracePeriod, func() { stop(errCallTimedOut) })

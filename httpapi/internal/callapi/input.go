@@ -27,9 +27,9 @@ const (
 	defaultInputCallTimeout = 24 * time.Hour
 	// inputBufferBytes is the amount of memory that a call reserves for buffering its input.
 	inputBufferBytes = 448 << 10
-	// maxBufferedInputValues is the number of long input values that a call can hold in memory at
-	// the same time. A value is long if it exceeds inputChunkBytes. One value is queued for the
-	// agent, one waits in the buffer, and one is being read from the request.
+	// maxBufferedInputValues is how many input values larger than inputChunkBytes a call can hold
+	// in memory at the same time. There can be three: one queued for the agent, one waiting in the
+	// buffer, and one being read from the request.
 	maxBufferedInputValues = 3
 )
 
@@ -142,8 +142,8 @@ type longInputReservation struct {
 	reservedBytes int64
 }
 
-// reserve grows the reservation to cover maxBufferedInputValues values of the given size in bytes.
-// It reports whether enough memory was available.
+// reserve grows the memory reservation so that maxBufferedInputValues input values of size bytes
+// each can be buffered. It reports whether enough memory was available.
 func (r *longInputReservation) reserve(size int) bool {
 	more := max(maxBufferedInputValues*int64(size-inputChunkBytes)-r.reservedBytes, 0)
 	if !r.pool.AcquireOrReject(more) {

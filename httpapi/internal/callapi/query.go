@@ -59,9 +59,8 @@ func parseFireAndForget(q *rest.Query) bool {
 // maxSentinelBytes is the maximum size of the sentinel parameter.
 const maxSentinelBytes = 1 << 10
 
-// stopSentinelValue holds the sentinel of a call, which is a JSON value. The call ends as soon as
-// an agent sends that value. A nil *stopSentinelValue means that the call has no sentinel, so no
-// message matches.
+// stopSentinelValue is the JSON value of a call's "sentinel" parameter. The call ends as soon as an
+// agent sends that value. A nil pointer means that the call has no sentinel.
 type stopSentinelValue struct{ decodedJSON any }
 
 func parseSentinel(q *rest.Query) *stopSentinelValue {
@@ -87,9 +86,8 @@ func (s *stopSentinelValue) matches(m *wire.Message) bool {
 	default:
 		data = m.Chunk.Data
 	}
-	// Do not decode data that is too long to equal the sentinel. Allow six times the sentinel's
-	// maximum size, because JSON can write a one-byte character as a six-byte escape such as
-	// \u0041.
+	// Skip the decoding if the data is too long to match the sentinel. The limit is
+	// 6*maxSentinelBytes, because JSON may write one byte as a six-byte escape such as \u0041.
 	return len(data) > 0 && len(data) <= 6*maxSentinelBytes && reflect.DeepEqual(decodeJSONKeepingNumbers(data), s.decodedJSON)
 }
 

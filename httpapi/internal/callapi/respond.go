@@ -68,7 +68,7 @@ func (h *Handler) callAndWriteRawReply(response *rest.Response, r *http.Request,
 		return write(p.Data, p.DataBytes, true)
 	})
 	if callEnd.Reason == "sentinel" && last == nil {
-		return nil // the sentinel was already written as the last chunk
+		return nil // the call ended because the handler sent the sentinel value, which has already been written as the last chunk
 	}
 	if err == nil {
 		err = errorFromCallReply(last, callEnd)
@@ -94,7 +94,7 @@ func (h *Handler) callAndCollectReplies(response *rest.Response, r *http.Request
 	ctx, stopInput := c.startStreamingInput(ctx, response, r, response.StreamMemoryPool())
 	defer stopInput()
 	res, size := api.CallResult{Replies: []api.CallReply{}}, 0
-	var held int64 // bytes reserved from the streams pool beyond BaseCallMemoryBytes
+	var held int64 // bytes reserved from the stream memory pool, in addition to BaseCallMemoryBytes
 	defer func() { response.StreamMemoryPool().Release(held) }()
 	if res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
 		if p.Reply == nil {

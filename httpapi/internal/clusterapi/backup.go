@@ -112,7 +112,7 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 	if err != nil {
 		return wrapBackupErrorIfDiskFull(ctx, err)
 	}
-	defer os.Remove(file.Name()) // remove the file after closing it; the disk budget would not count a deleted file that is still open
+	defer os.Remove(file.Name()) // runs after Close, because the disk budget cannot see a deleted file that is still open
 	defer file.Close()
 	sum := sha256.New()
 	size, err := io.Copy(sum, ctxutil.NewReader(ctx, file))
@@ -258,9 +258,9 @@ func parseDigestHeader(r *http.Request) ([]byte, error) {
 	return nil, nil
 }
 
-// receiveRestoreFile writes the request body to a temporary file and returns the file's path. The
-// want argument is the expected SHA-256 digest of the file, or nil to skip the check. The caller
-// must remove the file.
+// receiveRestoreFile writes the request body to a temporary file and returns the file's path. It
+// checks the file against the given SHA-256 digest, unless the digest is nil. The caller must
+// remove the file.
 func (h *Handler) receiveRestoreFile(response *rest.Response, r *http.Request, want []byte) (_ string, err error) {
 	if r.ContentLength > maxRestoreBytes {
 		return "", rest.TooLarge("", fmt.Sprintf("the body is %s; the limit is %s", textutil.FormatBytes(r.ContentLength), textutil.FormatBytes(maxRestoreBytes)))

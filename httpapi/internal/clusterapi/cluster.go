@@ -82,7 +82,7 @@ var ErrStandalone = &job.Error{
 
 // Timeouts of cluster operations.
 const (
-	listMembersTimeout      = 5 * time.Second // must be longer than the timeout for asking the leader for the member list
+	listMembersTimeout      = 5 * time.Second // must exceed the timeout of the RPC that fetches the member list from the leader
 	membershipChangeTimeout = 30 * time.Second
 	snapshotTimeout         = 2 * time.Minute
 	verifyTimeout           = 10 * time.Minute

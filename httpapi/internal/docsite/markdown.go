@@ -37,8 +37,8 @@ type page struct {
 	name     string
 	keywords []string
 	sections []*section
-	// linkGroups holds the links from which the sidebar is built. It has one group for each
-	// second-level heading, containing the page links that start list items under that heading.
+	// linkGroups holds the links for the sidebar, with one group for each second-level heading. A
+	// link is included if it points to a page and is the first thing in a list item.
 	linkGroups []navGroup
 }
 
@@ -161,8 +161,8 @@ func (b *pageBuilder) addHeading(n *ast.Heading) {
 	}
 }
 
-// addToLinkGroup adds n to the link group of the current heading. It does so only if n is at the
-// start of a list item and links to another page.
+// addToLinkGroup adds the link n to the navigation group for the current heading. It ignores n
+// unless n starts a list item and points to another page.
 func (b *pageBuilder) addToLinkGroup(n *ast.Link) {
 	file, _, ok := b.resolve(n.Destination)
 	if !ok || !b.hasFile(file) || path.Ext(file) != ".md" || n.PreviousSibling() != nil || n.Parent().Parent().Kind() != ast.KindListItem {

@@ -20,8 +20,9 @@ const (
 	snippetRunes  = 220
 )
 
-// Ranking weights. A page can declare search keywords in an HTML comment. If the whole query equals
-// one of them, the page gets exactKeywordScore and outranks pages without such a keyword.
+// These weights rank the search results. A page can declare search keywords in an HTML comment. If
+// the whole query equals one of those keywords, the page gets exactKeywordScore and outranks pages
+// without such a match.
 const (
 	exactKeywordScore = 1000
 	titleWeight       = 8

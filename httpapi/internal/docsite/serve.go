@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// maxPathBytes is the maximum length of a request path. It keeps the 404 page small, because every
-// relative link on that page has one "../" per path segment.
+// maxPathBytes is the maximum length of a request path. The limit keeps the 404 page small. Each
+// segment of the path adds a "../" to every relative link on that page.
 const maxPathBytes = 120
 
 const mediaHTML = "text/html; charset=utf-8"
@@ -21,7 +21,8 @@ const mediaHTML = "text/html; charset=utf-8"
 var errTooManySearches = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
 	WithHint("retry in a second")
 
-// pagePolicy is the dashboard's content security policy, except that it allows the search form.
+// pagePolicy is a copy of the dashboard's content security policy that also allows submitting the
+// search form.
 var pagePolicy = strings.Replace(dashboard.ContentSecurityPolicy, "form-action 'none'", "form-action 'self'", 1)
 
 // filePolicy allows the inline styles of SVG charts and nothing else.

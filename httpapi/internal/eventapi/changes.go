@@ -171,8 +171,8 @@ type changedResourceSet struct {
 
 func (c *changeAggregator) hasChanges() bool { return len(c.changedByKind) > 0 }
 
-// readEvents reads the next events from the feed and aggregates them. The until argument is the
-// deadline for waiting. Reaching it without any events is not an error.
+// readEvents reads the next events from the feed and aggregates them. If no event arrives before
+// the given deadline, it returns nil.
 func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) error {
 	if c.hasChanges() && !c.hasBacklog {
 		pause := time.NewTimer(min(changesPollInterval, time.Until(until)))
@@ -214,7 +214,7 @@ func (c *changeAggregator) addEvent(e *model.Event) {
 	if set.truncated {
 		return
 	}
-	key := e.Subject.Name // an ID, if present, replaces the name below, because all runs of a workflow share one name
+	key := e.Subject.Name // the ID takes precedence below, because all runs of a workflow have the same name
 	if e.Subject.ID != 0 {
 		key = strconv.FormatInt(int64(e.Subject.ID), 10)
 	}

@@ -202,8 +202,8 @@ func (h *Handler) streamStoredEvents(response *rest.Response, r *http.Request, f
 		return err
 	}
 	defer stop()
-	// Do not start the response until the first event has been read. If reading fails before then,
-	// the client can still get a normal error response with a status code.
+	// Delay the response headers until the first event has been read. If that read fails, the
+	// client can then still get a normal error response with a status code.
 	var s *rest.Stream
 	next, err := h.forEachStoredEvent(ctx, after, filter, func(e *model.Event) (bool, error) {
 		if s == nil {

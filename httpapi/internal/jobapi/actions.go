@@ -74,9 +74,10 @@ func (h *Handler) proposeJobAction(response *rest.Response, r *http.Request, rej
 	return h.Backend.WriteJob(r.Context(), response, http.StatusOK, j)
 }
 
-// jobRevisionConflictError returns the 412 error for an action that was rejected because the job's
-// revision was not rev. To report the job's current revision, it first waits until this node has
-// applied the rejected command, whose log index is index.
+// jobRevisionConflictError returns the 412 error for an action that was rejected because the job
+// did not have the expected revision, rev. The error includes the job's current revision. To read
+// an up-to-date revision, the method first waits until this node has applied the rejected command
+// at the given log index.
 func (h *Handler) jobRevisionConflictError(r *http.Request, id job.ID, rev, index uint64) error {
 	if err := h.Machine.WaitApplied(r.Context(), index); err != nil {
 		return err

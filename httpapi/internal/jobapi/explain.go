@@ -105,7 +105,7 @@ func (e *Explainer) explainRetryFilters(j *model.Job) {
 func (h *Handler) ExplainJobState(ctx context.Context, e *Explainer, j *model.Job, now job.Time) {
 	switch {
 	case j.State.Terminal():
-		e.AddReason("the job finished with state %s", j.State) // must be first: the dashboard skips it
+		e.AddReason("the job finished with state %s", j.State) // keep this reason first, because the dashboard relies on its position to hide it
 		if j.State.DeadLetter() {
 			e.explainRetryFilters(j)
 			e.suggestJobAction(j, "retry", "runs the job again")

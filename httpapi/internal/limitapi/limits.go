@@ -165,7 +165,7 @@ func (h *Handler) listLimits(response *rest.Response, r *http.Request, q *rest.Q
 	list := api.LimitList{Limits: []api.Limit{}}
 	uses, all, err := h.Scheduler.KeyUsage(r.Context(), response.Namespace, prefix, maxKeys)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
-		return err // ErrNotLeader is tolerated: without a leader, the limits are listed without their usage
+		return err // if there is no leader (ErrNotLeader), continue and list the limits without their usage
 	}
 	list.OmittedKeyCount = all - len(uses)
 	var declared []*model.Limit
@@ -228,8 +228,8 @@ func (h *Handler) writeLimit(ctx context.Context, r *rest.Response, status int, 
 	return r.WriteJSON(status, view)
 }
 
-// limitView returns the declared limit and the current usage of a key. For an unknown key, it
-// returns a view with neither, rather than an error.
+// limitView returns the declared limit and the current usage of a key. An unknown key is not an
+// error: its view simply has no limit and no usage.
 func (h *Handler) limitView(ctx context.Context, r *rest.Response, key string) (*api.Limit, error) {
 	view := &api.Limit{Limit: job.Limit{Namespace: r.Namespace, Key: key}}
 	if l, ok := h.Machine.Limit(model.KeyOf(r.Namespace, key)); ok {

@@ -49,7 +49,7 @@ func (h *Handler) patchLimit(response *rest.Response, r *http.Request, _ *rest.Q
 	if e := rest.CheckJSON("the body", b.Bytes()); e != nil {
 		return e
 	}
-	for attempt := uint32(0); ; attempt++ { // each attempt is a separate part of the request
+	for attempt := uint32(0); ; attempt++ { // the attempt number serves as the request's part number
 		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func (h *Handler) patchLimit(response *rest.Response, r *http.Request, _ *rest.Q
 // meantime.
 func (h *Handler) commandFromLimitPatch(id model.Key, key string, patch []byte) (*command.SetLimit, error) {
 	var d rest.Decoder
-	d.ForEachFieldIndex(rest.FieldPath{}, patch, limitFields(new(model.Limit)).Names(), func(int, []byte) {}) // check for unknown fields before merging, because the merge would hide one that is set to null
+	d.ForEachFieldIndex(rest.FieldPath{}, patch, limitFields(new(model.Limit)).Names(), func(int, []byte) {}) // check for unknown fields now, because the merge would drop an unknown field whose value is null
 	if err := d.Err(); err != nil {
 		return nil, err
 	}

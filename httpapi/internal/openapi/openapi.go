@@ -100,8 +100,8 @@ func writeIndented(b *bytes.Buffer, prefix string, v any) error {
 	return nil
 }
 
-// buildOperation returns the OpenAPI operation for a route. Describing the request body may add new
-// schemas to reg. The names of those schemas are added to the requests set.
+// buildOperation returns the OpenAPI operation for a route. If the route's request body needs new
+// schemas, buildOperation adds them to reg and records their names in the requests map.
 func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool) *huma.Operation {
 	op := &huma.Operation{
 		Method: rt.Method, Path: rt.Path, OperationID: rt.OperationID,

@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 )
 
-// newSchemaRegistry returns a schema registry. The registry has type aliases for the types in
-// package job and for the types that are declared by the given resources.
+// newSchemaRegistry returns a schema registry with type aliases. The aliases cover the types in
+// package job and the types that the given resources declare.
 func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 	template := submission.TemplateSchemaType()
 	reg := huma.NewMapRegistry("#/components/schemas/", func(t reflect.Type, hint string) string {

@@ -57,8 +57,8 @@ func (h *Handler) deadLetterRoutes() []rest.Route {
 	}
 }
 
-// restrictToDeadLetters reports whether f selects only dead-letter states. If f has no states, it
-// first sets f.States to the dead-letter states.
+// restrictToDeadLetters makes sure that the filter f selects only dead letters. If f lists no
+// states, it sets f.States to the dead-letter states. It returns false if f lists any other state.
 func restrictToDeadLetters(f *model.Filter) bool {
 	if len(f.States) == 0 {
 		f.States = []job.State{job.Failed, job.TimedOut}

@@ -282,9 +282,9 @@ func (h *Handler) readOperationRequest(response *rest.Response, r *http.Request,
 		return nil, false, err
 	}
 	now := job.TimeOf(time.Now())
-	// Accept a small body even when the node is out of memory, because the request may free memory
-	// by cancelling or deleting jobs. Any other action is rejected below, after the body has been
-	// decoded.
+	// A request that cancels or deletes jobs may free memory, so it is allowed even when the node
+	// is out of memory. The action is not known until the body is decoded. Therefore, accept any
+	// small body here, and reject the other actions below.
 	limit, full := int64(rest.MaxSubmissionBodyBytes), response.MemoryExhausted()
 	if full && r.ContentLength <= rest.MaxSmallBodyBytes {
 		limit = rest.MaxSmallBodyBytes

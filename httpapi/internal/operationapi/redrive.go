@@ -134,7 +134,7 @@ type deadLetterUpdate struct {
 	request         *deadLetterRequest
 	newCommand      func([]job.ID) command.Command
 	dedupKey        *command.Request
-	nextRequestPart uint32 // numbers the next command among the commands of this request
+	nextRequestPart uint32 // the command.Item.RequestPart of the next command; one request can propose several commands
 	// lastProcessedJobID is the ID of the last job in the most recent chunk, or 0 before the first
 	// chunk.
 	lastProcessedJobID job.ID
@@ -302,9 +302,9 @@ func (h *Handler) forEachChunkByID(ctx context.Context, r *deadLetterRequest, af
 	return nil
 }
 
-// forEachChunkByFilter passes the IDs of the jobs that match the filter to the callback in chunks.
-// It starts after the given ID. If a job becomes a dead letter during the iteration, the job might
-// be missed.
+// forEachChunkByFilter calls the callback with successive chunks of job IDs. The IDs are those of
+// the jobs that match the filter, starting after the given ID. It may miss a job that becomes a
+// dead letter during the iteration.
 func (h *Handler) forEachChunkByFilter(ctx context.Context, r *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
 	if err := h.Machine.Flush(ctx); err != nil {
 		return err
@@ -336,10 +336,10 @@ func (h *Handler) forEachChunkByFilter(ctx context.Context, r *deadLetterRequest
 const MaxInlineDeadLetters = 2000
 
 // startOperationIfLarge starts a background operation if the filter matches more than
-// MaxInlineDeadLetters jobs, or if the jobs cannot be counted in time. It reports whether it wrote
-// the response. If not, the caller must process the request itself.
+// MaxInlineDeadLetters jobs, or if counting the jobs times out. It returns true if it has written
+// the response. If it returns false, the caller must process the request itself.
 //
-// If the request is a retry and the original started an operation, the response describes that
+// If a client retries a request that started an operation, the response describes the existing
 // operation.
 func (h *Handler) startOperationIfLarge(response *rest.Response, r *http.Request, request *deadLetterRequest, action job.BulkAction) (done bool, err error) {
 	if !request.hasFilter || request.dryRun {
@@ -360,9 +360,10 @@ func (h *Handler) startOperationIfLarge(response *rest.Response, r *http.Request
 		return false, err
 	}
 	if q != nil {
-		// Handle a retry in the same way as the original request, even if the number of matching
-		// jobs has changed since then. If the original started a background operation, first.Job
-		// holds the operation's ID. If first.Job is 0, the original changed the jobs directly.
+		// The client may be resending an earlier request. Handle the request as it was handled the
+		// first time, even if the number of matching jobs has changed. If the first request started
+		// a background operation, first.Job is the operation's ID. If it changed the jobs directly,
+		// first.Job is 0.
 		if first, found, err := h.Machine.RecordedRequestResult(q, 0); err == nil && found {
 			if first.Job == 0 {
 				return false, nil

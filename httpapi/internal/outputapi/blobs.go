@@ -17,8 +17,8 @@ import (
 // jobBlobRoute describes a route that returns the raw bytes of one part of a job.
 type jobBlobRoute struct {
 	pathSegment, operationID, doc string
-	// contentOf returns the content of this part of the job, either as JSON or as raw bytes. If the
-	// job does not have this part, both results are empty.
+	// contentOf returns the part of the job that this route serves, either as JSON or as raw bytes.
+	// Both results are empty if the job does not have that part.
 	contentOf func(j *model.Job) (job.JSON, []byte)
 }
 

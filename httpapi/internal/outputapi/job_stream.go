@@ -28,8 +28,9 @@ const (
 	// outputRetryInterval is how long fetchOutput waits before it retries a failed request to the
 	// agent's node.
 	//
-	// maxOutputRetries limits these retries once the job's attempt has finished. From then on, only
-	// too_many_streams errors are retried. While the attempt is running, there is no limit.
+	// While the job's attempt is running, fetchOutput retries without limit. After the attempt has
+	// finished, fetchOutput retries only too_many_streams errors, and at most maxOutputRetries
+	// times.
 	outputRetryInterval = 500 * time.Millisecond
 	maxOutputRetries    = 20
 	// outputIdleTimeoutAfterEnd is how long a stream waits for another output chunk after the
@@ -271,10 +272,11 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job, keepAlive <
 	return err
 }
 
-// sendOrHoldChunk sends the chunk c, or holds it back if log lines that precede it have not been
-// sent yet. The caller passes the result of "c, more := <-parts".
+// sendOrHoldChunk sends the output chunk c to the client. If earlier log lines have not been sent
+// yet, it holds the chunk back instead.
 //
-// It returns the channel to receive from next: parts, or nil if parts is closed.
+// The caller has just received from the channel with "c, more := <-parts", and passes all three
+// values. The result is the channel to receive from next. It is nil once the channel is closed.
 func (s *jobStream) sendOrHoldChunk(parts chan *wire.Chunk, c *wire.Chunk, more bool) (chan *wire.Chunk, error) {
 	if !more {
 		return nil, nil
@@ -371,9 +373,8 @@ func (s *jobStream) sendProgress(p *job.Progress) error {
 	return s.sendEvent("progress", &api.JobPart{Progress: p})
 }
 
-// reportMissingOutputTail notifies the client when the last part of the attempt's output is
-// missing. It detects the missing part by comparing the stream's position with the output size that
-// was recorded for the attempt.
+// reportMissingOutputTail notifies the client if it has missed the end of the attempt's output.
+// That is the case if the attempt's recorded output size is greater than the stream's offset.
 func (s *jobStream) reportMissingOutputTail(j *model.Job) error {
 	i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == s.logTailer.currentAttempt })
 	if i < 0 || j.Attempts[i].OutputBytes <= s.outputOffset {

@@ -17,8 +17,8 @@ import (
 // These constants limit the cost of finding workflow runs that are waiting for approval. Such runs
 // are not indexed, so finding them requires a scan of all runs that are in the running state.
 const (
-	// maxApprovalScanRuns limits a scan to this many top-level runs plus this many child runs,
-	// newest first.
+	// maxApprovalScanRuns limits how many runs one scan reads, newest first. The limit applies
+	// separately to top-level runs and to child runs.
 	maxApprovalScanRuns = 2000
 	// approvalCacheTTLPerRun determines how long the result of a scan is cached. The cache lifetime
 	// is this duration multiplied by the number of workflow runs scanned, so expensive scans are
@@ -32,7 +32,7 @@ const (
 type approvalCache struct {
 	mu                   sync.Mutex
 	scansByNamespace     map[string]approvalScan
-	stateLoadCountAtScan uint64 // the cache is stale if fsm.Machine.StateLoadCount differs from this
+	stateLoadCountAtScan uint64 // fsm.Machine.StateLoadCount at the last scan; the cache is stale if it has changed since
 }
 
 type approvalScan struct {

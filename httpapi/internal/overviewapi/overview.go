@@ -153,9 +153,9 @@ func (h *Handler) blockedJobAttentionItems(namespace string, agents []*model.Age
 
 type queueAndType struct{ queue, jobType string }
 
-// dropPendingServedByAgents removes the pending jobs that a connected agent can run from the
-// waiting map, and returns the map. An agent can run a job if it serves the job's queue and handles
-// the job's type.
+// dropPendingServedByAgents takes the counts of pending jobs by queue and type. It deletes each
+// entry whose queue and type a connected agent serves, and returns the same map. The remaining
+// entries are the jobs that no agent can run.
 func dropPendingServedByAgents(waiting map[queueAndType]int64, agents []*model.Agent) map[queueAndType]int64 {
 	for _, a := range agents {
 		if len(waiting) == 0 {

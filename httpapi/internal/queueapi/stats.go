@@ -82,9 +82,9 @@ func (h *Handler) getStats(response *rest.Response, r *http.Request, q *rest.Que
 			s.Uncounted -= n
 		}
 	}
-	// Uncounted is the number of jobs in the per-queue counters minus the number in the per-type
-	// counters. It can be negative, because the per-type counters are read later and may include
-	// newer jobs. Report zero in that case.
+	// Uncounted is the per-queue total of jobs minus the per-type total. The per-type counters were
+	// read later, so they may include newer jobs and make the difference negative. Report zero in
+	// that case.
 	s.Uncounted = max(0, s.Uncounted)
 	s.Types, s.OmittedTypeCount, s.QueueActivity = h.typeStats(r.Context(), types, finder, s.QueueActivity)
 	if finder.firstErr != nil {
@@ -146,9 +146,9 @@ func earliestNonZeroTime(a, b job.Time) job.Time {
 // request makes one lookup for each queue, and one for each job type within a queue.
 const maxOldestJobLookups = 200
 
-// oldestPendingJobFinder looks up the oldest pending job of a queue or job type, and returns the
-// time at which that job became ready to run. When lookupsLeft reaches zero or a lookup fails, all
-// later lookups are skipped and return 0.
+// oldestPendingJobFinder finds out when the oldest pending job of a queue or job type became ready
+// to run. It performs at most lookupsLeft lookups, and stops after the first error. Further lookups
+// return 0.
 type oldestPendingJobFinder struct {
 	h           *Handler
 	lookupsLeft int

@@ -56,8 +56,8 @@ const (
 	nameCursorHeaderSize = 1 + 4
 )
 
-// EncodeNameCursor returns a cursor for the position just after name. The scope argument identifies
-// the list.
+// EncodeNameCursor returns a pagination cursor that continues after the item with the given name.
+// The scope identifies the list. The cursor is valid only with the same scope.
 func EncodeNameCursor(name, scope string) string {
 	b := make([]byte, 0, nameCursorHeaderSize+len(name))
 	b = append(b, nameCursorFormatByte)

@@ -288,7 +288,7 @@ func (re *Response) WriteError(r *http.Request, err error) {
 	body = append(body, '\n')
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	unread := re.hasUnreadBody(r)
-	if unread { // set the read deadline before responding, because net/http may read the rest of the body before it sends the header
+	if unread { // set the deadline first: net/http may read the rest of the request body before it sends the response
 		_ = http.NewResponseController(re.ResponseWriter).SetReadDeadline(time.Now().Add(re.server.BodyDrainTimeout))
 	}
 	re.WriteHeader(p.Status)
@@ -309,7 +309,7 @@ func errorAfterCommit(method string, err error) error {
 		e := *job.ErrOutcomeUnknown
 		e.Message = "some or all of the request took effect before it failed: " + p.Detail
 		return &e
-	case p.Status == http.StatusNotFound && method != http.MethodDelete: // a delete command also succeeds if it finds nothing
+	case p.Status == http.StatusNotFound && method != http.MethodDelete: // skip DELETE: its command commits even if the resource never existed
 		return job.Errorf(job.NotFound, p.Code, "%s", p.Detail).WithHint("the request took effect, but the resource no longer exists; do not repeat the request")
 	}
 	return err

@@ -7,8 +7,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Field binds a field of a JSON object to its destination. The destination is unchanged if the field is
-// absent or null.
+// Field describes how to decode one field of a JSON object into a Go variable. If the JSON field is
+// absent or null, the variable is unchanged.
 type Field struct {
 	name   string
 	decode func(d *Decoder, p FieldPath, raw []byte)

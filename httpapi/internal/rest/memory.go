@@ -130,18 +130,18 @@ func (m *memoryReservation) WaitForResponseMemory(ctx context.Context, n int64) 
 	return nil
 }
 
-// ReserveEncodingMemory reserves enough memory to encode a response of about size bytes, and waits
-// for the memory if necessary. If the request's current response reservation is too small, the
-// request first releases all the memory that it holds.
+// ReserveEncodingMemory reserves enough memory to encode a response of about size bytes, waiting if
+// necessary. If the request has not already reserved enough, it releases all of its memory before
+// it waits.
 //
-// A GET or HEAD request waits for at most responseMemoryTimeout. Any other request has already
-// committed a write and must not be rejected, so it waits until its context is done.
+// A GET or HEAD request waits for at most responseMemoryTimeout. Any other request waits until its
+// context is done, because it has already committed a write and must not be rejected.
 func (m *memoryReservation) ReserveEncodingMemory(r *http.Request, size int) error {
 	n := 3 * int64(size)
 	if m.budget == nil || size <= UnmeteredResponseBytes || n <= m.responseBytes {
 		return nil
 	}
-	m.ReleaseAllMemory() // release first, or two waiting requests could block each other
+	m.ReleaseAllMemory() // release before waiting, or two requests could each wait for the memory that the other holds
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return m.WaitForResponseMemory(r.Context(), n)
 	}

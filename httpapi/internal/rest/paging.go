@@ -48,9 +48,9 @@ func (q *Query) ParsePage(list string) PageRequest {
 	return p
 }
 
-// CursorScope returns a string that combines the namespace, the name of the list and the query's
-// filter parameters. A page cursor is tied to this string, so a client cannot reuse the cursor with
-// another list or filter.
+// CursorScope returns a string that identifies a list query by its namespace, list name and filter
+// parameters. A page cursor is valid only for the scope that it was issued for, so a client cannot
+// reuse it with another list or filter.
 func (q *Query) CursorScope(list string) string {
 	v := url.Values{}
 	for name, values := range q.Values {

@@ -148,8 +148,8 @@ func (q *Query) Boolean(name string, fallback bool) bool {
 // MaxSearchTextBytes limits the length of a search string, in bytes.
 const MaxSearchTextBytes = 200
 
-// ValidatedNames returns the values of a parameter that is a list of queue, job type or agent
-// names. It records an error if a value is not a valid name.
+// ValidatedNames parses a query parameter as a list of queue, job type or agent names. If a name is
+// invalid, it records an error and returns nil.
 func (q *Query) ValidatedNames(name string) []string {
 	all := q.List(name)
 	for _, v := range all {

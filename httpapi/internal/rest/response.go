@@ -129,7 +129,7 @@ func (re *Response) SetIndexHeader(i uint64) {
 	re.Header().Set("Orrery-Index", strconv.FormatUint(i, 10))
 }
 
-// RaiseIndexHeader is like SetIndexHeader, but never lowers the index.
+// RaiseIndexHeader calls SetIndexHeader if i is higher than the index that is already set.
 func (re *Response) RaiseIndexHeader(i uint64) {
 	if i > re.indexHeaderValue {
 		re.SetIndexHeader(i)
@@ -169,7 +169,7 @@ func (re *Response) WriteBody(status int, media string, b *bytes.Buffer) {
 	_ = rc.SetWriteDeadline(time.Time{})
 }
 
-// A write that is larger than the socket buffer blocks while the client is not reading. These
+// If a client stops reading, a write that does not fit into the socket buffer blocks. These
 // constants limit how long such a write may block.
 const (
 	// SocketBufferBytes is the number of bytes that the kernel is assumed to buffer while the

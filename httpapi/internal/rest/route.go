@@ -20,9 +20,9 @@ type Route struct {
 	Permission access.Permission
 	// ServedWithoutCluster marks routes that work before the node has joined a cluster.
 	ServedWithoutCluster bool
-	// Namespaced is true if the route operates within a namespace. The router sets this field on
-	// every route of a Resource that is not Clusterwide. In a Clusterwide Resource, set it yourself
-	// on the routes that need a namespace.
+	// Namespaced is true if the route operates within a namespace. Normally, the router sets this
+	// field for you. The exception is a Resource with Clusterwide set. There, you must set the
+	// field on each route that needs a namespace.
 	Namespaced bool
 	// Params lists the query and header parameters. Other query parameters are rejected.
 	Params []Param

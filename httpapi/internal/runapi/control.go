@@ -158,9 +158,11 @@ func (h *Handler) sendRunMessage(response *rest.Response, r *http.Request, m *mo
 	return h.WriteRun(response, r, http.StatusOK, run, false)
 }
 
-// routeRunMessage validates m against the state of run id, and returns the run that must receive m.
-// A valid message can fail validation because this node is lagging, so routeRunMessage catches up
-// with the leader before it rejects one.
+// routeRunMessage validates m against the state of the given run, and returns the ID of the run
+// that must receive m.
+//
+// Validation can fail just because this node is lagging. Before routeRunMessage rejects a message,
+// it therefore catches up with the leader and validates the message again.
 func (h *Handler) routeRunMessage(ctx context.Context, r *rest.Response, id job.ID, m *model.RunMessage) (job.ID, error) {
 	for {
 		run, err := h.findRun(ctx, r, id)
@@ -176,7 +178,8 @@ func (h *Handler) routeRunMessage(ctx context.Context, r *rest.Response, id job.
 	}
 }
 
-// awaitEmptyInbox waits briefly for the leader to process the messages of a run, and returns the run.
+// awaitEmptyInbox waits briefly for the leader to process the messages in a workflow run's inbox.
+// It then returns the run.
 func (h *Handler) awaitEmptyInbox(ctx context.Context, r *rest.Response, id job.ID) (*model.Run, error) {
 	return backend.AwaitRow(ctx, h.Backend, r, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(run *model.Run) (bool, error) { return len(run.Inbox) == 0, nil })
 }

@@ -208,9 +208,9 @@ func (h *Handler) WriteRun(response *rest.Response, r *http.Request, status int,
 	return response.WriteJSON(status, x)
 }
 
-// withJobStepSummaries returns a copy of a workflow run's steps, with details about the jobs that
-// are executing them. Such a job can record durable steps of its own, which are distinct from
-// workflow steps. Each running workflow step gets a summary of its job's durable steps.
+// withJobStepSummaries returns a copy of a workflow run's steps, with summaries added to the
+// running steps. The job that executes a workflow step can record durable steps of its own. The
+// summary describes these durable steps.
 func (h *Handler) withJobStepSummaries(steps []model.RunStep) []model.RunStep {
 	all := append(make([]model.RunStep, 0, len(steps)), steps...)
 	for i := range all {
@@ -250,10 +250,9 @@ func (h *Handler) listRunItems(response *rest.Response, r *http.Request, q *rest
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
-// isLoopItem reports whether a stored item row belongs to the current execution of the loop step
-// st. Two kinds of rows do not:
-//   - Rows of a step that is not a loop. These are internal.
-//   - Rows that are left over from before the loop was restarted.
+// isLoopItem reports whether a stored item row belongs to the current execution of a loop step. It
+// returns false if the step is not a loop, because the rows of such a step are internal. It also
+// returns false for a row that is left over from before the loop was restarted.
 func isLoopItem(st *model.RunStep, it *model.RunItem) bool {
 	return st.Loop != nil && (it.Item < st.Loop.NextItem || strings.HasPrefix(st.ID, job.CompensationPrefix))
 }

@@ -55,11 +55,13 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 	}
 }
 
-// decodeStartRun decodes and validates a request to start a workflow run. The argument p is the
-// location of raw within the HTTP body. If raw is empty, it is treated as an empty JSON object.
+// decodeStartRun decodes and validates a request to start a workflow run. An empty request is
+// treated as an empty JSON object. The path p gives the request's location in the HTTP body, for
+// error messages.
 //
-// If the request is well formed but the current workflow rejects it, the error is returned together
-// with a command that has no spec. See isRepeatedStart.
+// A well-formed request can still fail, for example if its input does not match the workflow's
+// schema. In that case, decodeStartRun returns both the error and a command without a spec. The
+// caller can pass that command to isRepeatedStart.
 func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name string, p rest.FieldPath, raw []byte) (*command.StartRun, error) {
 	c, version, parent := new(command.StartRun), 0, p.String()
 	var input job.JSON
@@ -98,9 +100,12 @@ func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name str
 	return c, nil
 }
 
-// isRepeatedStart reports whether c, which decodeStartRun returned with an error, repeats the
-// idempotency key of an earlier request. The workflow may have been changed or deleted since then.
-// The caller proposes c anyway to get the existing run; without a spec, c cannot start a new one.
+// isRepeatedStart reports whether an invalid request to start a run has the idempotency key of an
+// existing run. This happens if the workflow was changed or deleted before the client resent its
+// request. The argument c is the command that decodeStartRun returned along with its error.
+//
+// If the result is true, the caller proposes c anyway to get the existing run. The command has no
+// spec, so it cannot start a new run.
 func (h *Handler) isRepeatedStart(response *rest.Response, r *http.Request, c *command.StartRun) bool {
 	return c != nil && h.Backend.RunAlreadyStarted(response, r, c.IdempotencyKey)
 }

@@ -60,7 +60,7 @@ func (h *Handler) receiveWebhook(response *rest.Response, r *http.Request, _ *re
 	owner, trigger := h.findWebhookTrigger(r.Context(), response.Namespace, name)
 	if trigger == nil || trigger.Webhook.SecretName == "" {
 		if err := h.Auth.Authorize(response, r, access.Submit); err != nil {
-			return err // authorize first, so that strangers cannot learn which webhooks exist
+			return err // checked before "not found", so that unauthorized clients cannot learn which webhooks exist
 		}
 		if trigger == nil {
 			return job.Errorf(job.NotFound, "webhook_not_found", "webhook %q not found; no workflow has a trigger with that name", name)
@@ -80,7 +80,9 @@ func (h *Handler) receiveWebhook(response *rest.Response, r *http.Request, _ *re
 	spec, err := h.webhookRunSpec(r.Context(), response.Namespace, owner, trigger, workflow.TriggerData{Payload: body, Headers: webhook.HeadersJSON(r.Header)})
 	switch {
 	case err != nil:
-		// The workflow may have changed since the first delivery. See isRepeatedStart.
+		// The sender may be repeating a delivery that already started a run, and the workflow may
+		// have changed since then. In that case, ignore the error and return the existing run. See
+		// isRepeatedStart.
 		if !h.Backend.RunAlreadyStarted(response, r, c.IdempotencyKey) {
 			return err
 		}
@@ -115,7 +117,7 @@ func (h *Handler) webhookRunSpec(ctx context.Context, namespace, owner string, t
 // readDelivery reads a webhook request and checks its signature. It returns the JSON payload.
 func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *workflow.Webhook) (payload job.JSON, delivery webhook.Delivery, err error) {
 	accepted := []string{rest.MediaJSON}
-	if hook.Scheme == webhook.GitHub { // GitHub can send forms; unsigned webhooks must not accept them, because any web page can submit a form
+	if hook.Scheme == webhook.GitHub { // GitHub can send form data; other schemes reject it, because any web page could post a form to an unsigned webhook
 		accepted = append(accepted, mediaForm)
 	}
 	media, err := rest.CheckContentType(r, accepted...)

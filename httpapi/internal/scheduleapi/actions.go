@@ -118,9 +118,9 @@ func (h *Handler) runSchedule(response *rest.Response, r *http.Request, q *rest.
 	if prefer {
 		response.SetWaitPreferenceApplied(wait)
 	}
-	// The ID in res.Job belongs to either a workflow run or a job. Look up the ID to find out
-	// which. Checking the schedule's current definition would not be reliable: this request may be
-	// a retry, and the schedule may have been edited since the original request.
+	// res.Job can be the ID of a workflow run or of a job, so check whether such a run exists. The
+	// schedule's current definition is not a reliable guide. This request may be a retry, and the
+	// schedule may have been edited since the original request.
 	if _, err := h.Machine.WorkflowRun(r.Context(), res.Job); err == nil {
 		return h.writeStartedRun(response, r, res.Job, wait)
 	}

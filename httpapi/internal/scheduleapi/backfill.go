@@ -18,8 +18,8 @@ const (
 	// maxBackfillCreatedBytes is the maximum total size of the jobs or workflow runs that one
 	// backfill creates. The size is measured after default values have been applied.
 	maxBackfillCreatedBytes = 16 << 20
-	// maxTicksCountedForError limits the work of building the error for a backfill range that has
-	// too many ticks. The error reports the number of ticks, and counting stops at this limit.
+	// maxTicksCountedForError is the number at which tick counting stops. If a backfill range has
+	// too many ticks, the error reports their number. This limit keeps the counting cheap.
 	maxTicksCountedForError = 100_000
 	// backfillSearchTimeout is the maximum time to spend finding the ticks of one backfill.
 	backfillSearchTimeout = 2 * time.Second

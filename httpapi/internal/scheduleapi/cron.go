@@ -16,9 +16,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// compileCronRule compiles a schedule's cron rule from the schedule's name, interval anchor and
-// definition. If the definition is invalid, the error identifies the field and the position within
-// the cron expression.
+// compileCronRule compiles a schedule's cron rule. If the definition is invalid, the error
+// identifies the field and the position within the cron expression.
 func compileCronRule(row *model.Schedule) (*cron.Rule, error) {
 	rule, err := due.CompileRule(row)
 	if cronErr, ok := errors.AsType[*cron.Error](err); ok {
@@ -48,7 +47,7 @@ func cronFieldErrors(cronErr *cron.Error, s *model.ScheduleSpec) []job.FieldErro
 			e.Pointer += "/" + strconv.Itoa(f.Index)
 			e.Position = runePosition(list[f.Index], f.Offset)
 			e.Detail = fmt.Sprintf("at position %d: %s", e.Position, f.Message)
-		} else if f.Field != cron.FieldZone { // a time zone message can follow the field's name directly; other messages need "is invalid:" in between
+		} else if f.Field != cron.FieldZone { // the detail must read as a sentence after the field's name; a time zone message already does
 			e.Detail = "is invalid: " + f.Message
 		}
 		if fields = append(fields, e); len(fields) == rest.MaxFieldErrors {

@@ -16,9 +16,9 @@ import (
 
 func TestBackfillSearchIsBounded(t *testing.T) {
 	t.Parallel()
-	// The rule has 20 expressions. The exclusions cover minutes 0, 20 and 40 of every hour, which
-	// are the only minutes in which 19 of the expressions match. Only the first expression has any
-	// ticks left.
+	// Build a rule that is slow to search. Its first expression matches every second. The other 19
+	// expressions match only in minutes 0, 20 and 40, and those minutes are excluded in every hour.
+	// Those 19 expressions therefore never produce a tick.
 	cfg := cron.Config{Expressions: []string{"* * * * * *"}, Zone: "Europe/Berlin"}
 	for i := range 19 {
 		cfg.Expressions = append(cfg.Expressions, fmt.Sprintf("%d */20 * * * *", i))

@@ -53,7 +53,8 @@ func DecodeSchedule(raw []byte) (*model.ScheduleSpec, error) {
 	return decodeScheduleWithExtraFields(raw, nil)
 }
 
-// decodeScheduleWithExtraFields is like DecodeSchedule, but also accepts the extra fields.
+// decodeScheduleWithExtraFields is like DecodeSchedule, but also accepts the additional JSON fields
+// that the caller lists.
 func decodeScheduleWithExtraFields(raw []byte, extra rest.Fields) (*model.ScheduleSpec, error) {
 	var d rest.Decoder
 	s := &model.ScheduleSpec{}

@@ -106,9 +106,11 @@ func TestScheduleDocument(t *testing.T) {
 			FairnessKey: "f", Requires: "env=prod", Placement: "spread zone", Unique: &model.Unique{By: []string{"queue"}, OnConflict: job.ConflictReject},
 		}},
 	}
-	// Check that the test schedule sets every applicable field, so that the round trip covers them
-	// all. The switch below skips the fields that do not apply to this kind of schedule. It also
-	// skips Payload, which cannot be combined with PayloadBytes, and Priority, which is set to 0.
+	// Check that the test schedule sets every field, so that the round trip covers them all. The
+	// switch below skips these exceptions:
+	//   - fields that do not apply to this kind of schedule
+	//   - Payload, which cannot be combined with PayloadBytes
+	//   - Priority, which is set to 0
 	for _, v := range []any{spec, spec.Template.Spec, spec.Template.Retry} {
 		r := reflect.ValueOf(v)
 		for i := range r.NumField() {
@@ -137,7 +139,7 @@ func TestScheduleDocument(t *testing.T) {
 			t.Fatalf("DecodeSchedule(%s): %v", b.String(), err)
 		}
 		if spec.Agent != "" {
-			spec.Template.OmittedFields = got.Template.OmittedFields // fields that a local schedule does not support are omitted
+			spec.Template.OmittedFields = got.Template.OmittedFields // a local schedule cannot specify some fields, so ignore differences in OmittedFields
 		}
 		if spec.Template.Unique != nil {
 			spec.Template.Unique.Digest = "" // the digest is computed during admission

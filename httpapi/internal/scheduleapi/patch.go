@@ -132,15 +132,16 @@ func applySchedulePatch(old *model.ScheduleSpec, patch []byte, replace []string)
 	return spec, nil
 }
 
-// replaceField copies the value at path from patch to merged, which is the result of applying the
-// patch. It returns merged unchanged if the patch omits or removes that field.
+// replaceField overwrites one field of a patched document with the value from the patch, instead of
+// merging the two values. The merged argument is the patched document, and path locates the field.
+// If the patch omits or removes the field, the document is returned unchanged.
 func replaceField(merged, patch job.JSON, path []string) job.JSON {
 	if len(path) == 0 {
 		return patch
 	}
 	var from, to map[string]json.RawMessage
 	if json.Unmarshal(patch, &from) != nil || json.Unmarshal(merged, &to) != nil || from[path[0]] == nil || to[path[0]] == nil {
-		return merged // DecodeSchedule rejects a value that should be an object but is not
+		return merged // nothing to replace; if a value has the wrong type, DecodeSchedule reports that later
 	}
 	to[path[0]] = json.RawMessage(replaceField(job.JSON(to[path[0]]), job.JSON(from[path[0]]), path[1:]))
 	var b bytes.Buffer

@@ -199,7 +199,7 @@ func (h *Handler) listTicks(response *rest.Response, r *http.Request, q *rest.Qu
 	if err != nil {
 		return err
 	}
-	p := q.ParsePage("ticks/" + name + h.Backend.RestoreIndexSuffix()) // the suffix invalidates older cursors, because tick sequence numbers can repeat after a restore
+	p := q.ParsePage("ticks/" + name + h.Backend.RestoreIndexSuffix()) // the suffix invalidates cursors from before a restore, because a restore can reuse tick sequence numbers
 	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
 		return err
 	}

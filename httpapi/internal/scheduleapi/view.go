@@ -85,8 +85,8 @@ func (h *Handler) writeSchedule(response *rest.Response, r *http.Request, status
 	if err != nil {
 		return wrapScheduleNotFound(name, err)
 	}
-	// Read the applied index after reading the schedule. The index in the response header is then
-	// at least as new as the schedule's last change.
+	// Read the applied index only after reading the schedule, so that the index in the response
+	// header includes the schedule's last change.
 	applied, _ := h.Machine.AppliedPosition()
 	response.RaiseIndexHeader(applied)
 	if err := response.ReserveEncodingMemory(r, row.Msgsize()); err != nil {
@@ -96,8 +96,8 @@ func (h *Handler) writeSchedule(response *rest.Response, r *http.Request, status
 	return response.WriteJSON(status, h.scheduleView(row, job.TimeOf(time.Now()), true))
 }
 
-// scheduleWarnings returns warnings about a valid schedule. A warning concerns either the
-// schedule's timing, or the job or workflow run that its next tick would create.
+// scheduleWarnings returns warnings about a valid schedule. It checks the schedule's timing, and
+// the job or workflow run that the next tick would create.
 func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.Time) []string {
 	list := rule.Warnings(now.Time())
 	if s.Workflow != "" {

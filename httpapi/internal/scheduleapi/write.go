@@ -91,7 +91,7 @@ func (h *Handler) setSchedule(response *rest.Response, r *http.Request, buildSpe
 	if err != nil {
 		return err
 	}
-	for attempt := range uint32(maxSetScheduleAttempts) { // each attempt is a separate part of the request
+	for attempt := range uint32(maxSetScheduleAttempts) { // the attempt number is also the request part, so the cluster records each attempt's result separately
 		old, err := h.findScheduleWithPrecondition(r.Context(), response, name, precondition)
 		var c *command.SetSchedule
 		if err == nil {

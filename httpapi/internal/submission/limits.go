@@ -27,7 +27,7 @@ func rateFields(r *job.Rate) rest.Fields {
 	}
 }
 
-// RateLimitFields returns the fields of a rate limit object that has no "key" field.
+// RateLimitFields returns the JSON fields of a rate limit, except for "key".
 func RateLimitFields(r *job.RateLimit) rest.Fields {
 	return rest.Fields{
 		rest.Int("n", &r.N, 1, job.MaxLimitUnits),

@@ -38,9 +38,11 @@ func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defa
 }
 
 // PatchRemovingInheritedFields returns a JSON merge patch that removes the given fields from a
-// schedule's template, such as {"template":{"queue":null}}. Apply it to an encoded schedule before
-// decoding the schedule again. Otherwise the decoder would treat these fields as explicitly set,
-// and they would stop inheriting the job type's defaults.
+// schedule's template, such as {"template":{"queue":null}}.
+//
+// An encoded schedule includes the values that it inherited from its job type. Apply the patch
+// before you decode such a schedule. Otherwise the decoder treats those values as explicitly set,
+// and they stop following the job type's defaults.
 func PatchRemovingInheritedFields(fields model.FieldSet) []byte {
 	if fields == 0 {
 		return []byte("{}")

@@ -23,12 +23,13 @@ import (
 // bulkSubmission holds the state of a bulk request while it is decoded and proposed.
 type bulkSubmission struct {
 	response api.BatchResult
-	// admittedSubmits holds the commands of the items that passed validation. For each command,
-	// responseIndexBySubmit holds the index of its result in response.Items.
+	// admittedSubmits holds a command for each item that passed validation. The result of
+	// admittedSubmits[i] belongs in response.Items[responseIndexBySubmit[i]].
 	admittedSubmits       []*command.Submit
 	responseIndexBySubmit []int
-	// recordedResults holds the results of the items that are invalid now, but that an earlier try
-	// of the request proposed. responseIndexByRecorded holds their positions in response.Items.
+	// recordedResults applies when a request is retried. An item may fail validation now even
+	// though an earlier try proposed it. recordedResults holds the earlier results of such items,
+	// and responseIndexByRecorded holds their positions in response.Items.
 	recordedResults         []command.Result
 	responseIndexByRecorded []int
 	batchTarget             BatchTarget
@@ -189,8 +190,9 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 	return b, nil
 }
 
-// replayOrRejectItem rejects an item of a non-atomic request, unless an earlier try of the request
-// recorded a result for it.
+// replayOrRejectItem handles an item of a non-atomic bulk request that is about to be rejected. If
+// the request is a retry and an earlier try recorded a result for the item, that result is
+// replayed. Otherwise, the item is rejected.
 func (h *Handler) replayOrRejectItem(response *rest.Response, r *http.Request, b *bulkSubmission, index int, rejection error) error {
 	res, found, err := h.Backend.RecordedResult(response, r, rest.ItemPartNumber(index))
 	if found {
@@ -217,7 +219,7 @@ func (h *Handler) readSubmittedJobs(ctx context.Context, r *rest.Response, items
 		}
 		j, err := h.Machine.Job(ctx, item.ID)
 		if err != nil {
-			continue // omit the job; the client will get the error when it fetches the job separately
+			continue // leave the job out of the response; the client can fetch it separately
 		}
 		if size += rest.EstimateJobJSONSize(j); size > rest.MaxPageBytes || size > rest.UnmeteredResponseBytes && !r.TryReserveResponseMemory(3*int64(size)) {
 			return jobs
@@ -312,7 +314,7 @@ func atomicBulkError(first error, fieldErrs []job.FieldError) error {
 }
 
 // proposeAtomic proposes all jobs in one command, so that either all or none are created. The
-// arguments b and rejection are the results of decodeBulk.
+// caller passes in the two results of decodeBulk: the decoded request and its error, if any.
 func (h *Handler) proposeAtomic(response *rest.Response, r *http.Request, b *bulkSubmission, rejection error) (*api.BatchResult, error) {
 	all := &command.SubmitAll{}
 	if rejection == nil {

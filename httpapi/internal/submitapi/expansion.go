@@ -17,8 +17,8 @@ import (
 // maximum size of the expanded request is this factor multiplied by the maximum body size.
 const maxBodyExpansionFactor = 2
 
-// emptySubmitSize is the size that Submit.Msgsize reports for an empty command. ChargeJob subtracts
-// this overhead, because the actual encoding omits most of it.
+// emptySubmitSize is what Submit.Msgsize estimates for an empty command. The real encoding omits
+// most of those bytes, so ChargeJob subtracts this amount from its estimate.
 var emptySubmitSize = new(command.Submit).Msgsize()
 
 // ExpansionBudget limits the memory and CPU time that one bulk request can consume. Limiting the
@@ -51,15 +51,16 @@ const MaxSelectorMatches = 500_000
 // keeps one set of matching agents for each such group.
 type selectorKey struct{ queue, jobType, selectorText string }
 
-// NewExpansionBudget returns the budget for one bulk request. It also sets r.AdmissionWorkBudget to
-// a new work budget, which rejects further work once ctx is cancelled.
+// NewExpansionBudget returns the budget that limits the expanded size of one bulk request. It also
+// stores a separate work budget in r.AdmissionWorkBudget. The work budget rejects further work once
+// ctx is cancelled.
 func (h *Handler) NewExpansionBudget(ctx context.Context, r *rest.Response, noun string, bodyLimit int64) *ExpansionBudget {
 	r.AdmissionWorkBudget = budget.New(ctx, admission.MaxRequestCost)
 	return &ExpansionBudget{handler: h, response: r, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
 }
 
-// ChargeJob charges one job to the budget. Pass the job's command as c, or nil if there is no
-// command. If the job was rejected, pass the error as rejection.
+// ChargeJob charges one job to the budget. c is the job's Submit command and may be nil. The
+// rejection argument is the error if the job was rejected, and nil otherwise.
 func (e *ExpansionBudget) ChargeJob(c *command.Submit, rejection error) error {
 	size := 0
 	if c != nil {
@@ -100,8 +101,8 @@ func (e *ExpansionBudget) countSelectorMatches(spec *model.Spec) {
 	e.selectorMatchCount += matches
 }
 
-// ChargeRun charges one workflow run to the budget. Pass the run's command as c, or nil if there is
-// no command. If the run was rejected, pass the error as rejection.
+// ChargeRun charges one workflow run to the budget. The argument c is the command that starts the
+// run, and may be nil. The last argument is the error that rejected the run, or nil.
 func (e *ExpansionBudget) ChargeRun(c *command.StartRun, rejection error) error {
 	size := 0
 	if c != nil {
@@ -111,10 +112,10 @@ func (e *ExpansionBudget) ChargeRun(c *command.StartRun, rejection error) error 
 }
 
 // chargeItem adds one job or run of the given size to the request's totals, and reserves memory for
-// it. If a limit is exceeded, chargeItem returns an error, which rejects the whole request.
+// it. If a limit is exceeded, chargeItem returns an error, and the whole request fails.
 //
-// If the item was rejected, its error message counts toward the size. The message can be large,
-// because it can quote a stored schema.
+// If this item has already been rejected, the caller passes that error as well. Its message is
+// added to the size, because the message can be large when it quotes a stored schema.
 func (e *ExpansionBudget) chargeItem(size int, rejection error) error {
 	if f, ok := errors.AsType[*rest.HTTPError](rejection); ok {
 		size += len(f.Cause.Message)

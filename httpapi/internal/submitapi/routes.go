@@ -23,7 +23,8 @@ type Scheduler interface {
 	DryRun(ctx context.Context, namespace string, s *model.Spec) (scheduler.DryRunResult, error)
 }
 
-// Handler serves job submissions, and admits jobs for the other handlers that create them.
+// Handler serves job submissions. Other handlers that create jobs also use it to run the admission
+// checks.
 type Handler struct {
 	Backend    *backend.Backend
 	Machine    *fsm.Machine

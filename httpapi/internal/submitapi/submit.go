@@ -110,13 +110,13 @@ func (h *Handler) admitSingleSubmission(ctx context.Context, r *rest.Response, s
 	return c, err
 }
 
-// AdmitSubmission applies defaults to the submission at p, validates the submission and returns its
-// command.
+// AdmitSubmission applies defaults to a submission, validates it and returns its command. The path
+// p locates the submission in the request body.
 //
-// If the only problem is that a deadline has passed, AdmitSubmission returns both the command and
-// the error. The request may repeat the idempotency key of a job that was accepted before the
-// deadline. In that case the caller still proposes the command, so that the client gets the job. See
-// backend.Backend.JobAlreadySubmitted.
+// If the only problem is an expired deadline, AdmitSubmission returns both the command and the
+// error. The client may be resending a submission that was accepted before the deadline. If the
+// idempotency key matches an existing job, the caller still proposes the command, so that the
+// client receives that job. See backend.Backend.JobAlreadySubmitted.
 func (h *Handler) AdmitSubmission(r *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
 	t := s.Template()
 	c, rejection := h.Admitter.WithBudget(r.AdmissionWorkBudget).AdmitJob(r.Namespace, &t, now)

@@ -217,9 +217,9 @@ func (h *Handler) listWorkflows(response *rest.Response, r *http.Request, q *res
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
-// workflowFromRequest returns the workflow in the URL path, read at the requested consistency
-// level. If the workflow is missing, this node may be lagging, so the function catches up with the
-// leader and looks once more.
+// workflowFromRequest returns the workflow that the URL path names, using the requested consistency
+// level. A workflow may be missing only because this node is lagging. So before it reports a
+// missing workflow, the function catches up with the leader and looks again.
 func (h *Handler) workflowFromRequest(response *rest.Response, r *http.Request, q *rest.Query) (*model.Workflow, error) {
 	name, err := rest.PathName(r, "name", "a workflow")
 	if err == nil {
@@ -369,9 +369,9 @@ func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.
 	}
 	res, err := h.proposeWorkflowChange(response, r, name, precondition, new(set), rejection)
 	if errors.Is(err, command.ErrDiskFull) && !set.HasTriggers && !precondition.MustExist && !precondition.MustNotExist {
-		// The disk is full, but an update that removes a workflow's triggers is still allowed. To
-		// be accepted, the command must set MustExist, which guarantees that it cannot create a new
-		// workflow. Retry with MustExist if the stored workflow has triggers to remove.
+		// The disk is full. The cluster still accepts an update that removes a workflow's triggers,
+		// but only with the MustExist precondition, which rules out creating a workflow. If the
+		// stored workflow has triggers, retry with that precondition.
 		if old := h.Machine.Workflow(response.NamespacedKey(name)); old != nil && old.HasTriggers {
 			set.Precondition.MustExist = true
 			res, err = h.proposeWorkflowChange(response, r, name, precondition, &set, rejection)
@@ -444,8 +444,8 @@ func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, workflow mo
 	return e.WithHint("cancel them or wait until they finish; they include %s", strings.Join(names, ", "))
 }
 
-// proposeWorkflowChange proposes c and converts a failed precondition to a 412 error. See
-// backend.Backend.ProposeChecked for the meaning of rejection.
+// proposeWorkflowChange proposes c and converts a failed precondition to a 412 error. The last
+// argument is the error from the handler's own checks, or nil. See backend.Backend.ProposeChecked.
 func (h *Handler) proposeWorkflowChange(response *rest.Response, r *http.Request, name string, precondition command.Condition, c command.Command, rejection error) (command.Result, error) {
 	res, err := h.Backend.ProposeChecked(response, r, 0, c, rejection)
 	p, ok := rest.PublicProblem(err)

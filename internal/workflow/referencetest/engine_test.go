@@ -43,8 +43,8 @@ func TestEngineAgreesWithReference(t *testing.T) {
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for reports.Load() < *maxReports {
-				// A program with an Undecided verdict may be discarded. Generate one extra program
-				// for each discarded one.
+				// Generate one extra program for each program that was discarded because its
+				// verdict was Undecided.
 				n := next.Add(1) - 1
 				if n >= *programCount+discarded.Load() {
 					next.Add(^uint64(0))
@@ -77,7 +77,8 @@ func TestEngineAgreesWithReference(t *testing.T) {
 	}
 }
 
-// describeDisagreement shrinks a program, and returns it with both traces.
+// describeDisagreement describes a program on which the engine and the reference model disagree. It
+// shrinks the program first, and includes the trace from each side.
 func describeDisagreement(p *referencetest.Program) string {
 	referencetest.Shrink(p, func() bool {
 		got, err := runOnEngine(p)

@@ -20,14 +20,14 @@ func Generate(seed uint64) *Program {
 }
 
 // GenerateUntimed returns a random program whose jobs and result do not depend on timing, so that
-// it can run on a real cluster. The program has no races, no calls and no timeouts that compete
-// with other work. A failure never stops concurrent steps.
+// it can run on a real cluster. The program has no race steps and no calls. Its timeouts do not
+// compete with other work, and a failure never stops concurrent steps.
 //
-// The program's commands start with signals, which can arrive at any time. A retry and a
-// cancellation follow after the run has finished.
+// The program's list of commands starts with signals, which can be sent at any time. The list ends
+// with a retry and a cancellation, which are sent after the run has finished.
 //
-// Every payload contains a step ID of the form "sSEED_N". The payload of a compensation starts with
-// [Ordered] if its place in the rollback is fixed.
+// Every payload contains a step ID of the form "sSEED_N". If a compensation must run at a fixed
+// position in the rollback, its payload starts with [Ordered].
 func GenerateUntimed(seed uint64) *Program {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), untimed: true, stepPrefix: fmt.Sprintf("s%d_", seed)}
 	p := g.program(seed)
@@ -59,7 +59,8 @@ type generator struct {
 // site describes the place in a program where a step is being generated.
 type site struct {
 	depth int
-	// deepen is set if the step must have nested steps that reach the nesting depth [Depth].
+	// deepen is set if the generator must keep nesting steps inside this step until it reaches
+	// [Depth] levels.
 	deepen bool
 	// readable lists the steps that an expression can read here. variables lists the other values
 	// that it can read, such as the loop index.
@@ -68,9 +69,10 @@ type site struct {
 	// path is a string expression that has a different value in each concurrent execution of the
 	// step.
 	path *Expr
-	// inFinally is set inside a "finally" list of the step's own workflow. inChild is set if that
-	// workflow is a child workflow. concurrent is set if other steps of any workflow can run at the
-	// same time.
+	// These fields describe where the step is:
+	//   - inFinally: inside a "finally" list of the step's own workflow.
+	//   - inChild: in a child workflow.
+	//   - concurrent: in a place where other steps, of any workflow, can run at the same time.
 	inFinally, inChild, concurrent bool
 }
 
@@ -165,8 +167,8 @@ func (g *generator) list(w *Workflow, at site) (steps []*Step) {
 	return steps
 }
 
-// exposed returns the given steps, plus their nested steps that later steps can read. It leaves out
-// the body of a foreach step.
+// exposed returns the steps whose results a later expression can read. These are the given steps
+// and the steps nested in them, except for those in the body of a foreach step.
 func exposed(steps ...*Step) (all []*Step) {
 	for _, s := range steps {
 		lists := s.nested()
@@ -178,9 +180,9 @@ func exposed(steps ...*Step) (all []*Step) {
 	return all
 }
 
-// value returns a list expression for use as a payload or output. The list identifies the
-// execution, and includes some randomly chosen variables and step results so that their values are
-// compared too.
+// value returns a list expression for use as a payload or output. The first elements of the list
+// identify this execution of the step. The list also includes randomly chosen variables and step
+// results, so that the test compares their values too.
 func (g *generator) value(label string, at site, more ...*Expr) *Expr {
 	elements := append([]*Expr{literal(label), at.path}, more...)
 	if len(at.variables) > 0 {
@@ -215,8 +217,9 @@ func (g *generator) condition(at site) *Expr {
 	return pick(g, choices...)
 }
 
-// commands generates the commands for a run, in up to three phases. Each phase ends with a
-// cancellation, in case the run is still waiting. Each phase after the first starts with a retry.
+// commands generates the commands to send to a run. They come in up to three phases. A phase ends
+// by cancelling the run, in case the run is still waiting. The next phase starts by retrying the
+// run.
 func (g *generator) commands(w *Workflow) (all []Command) {
 	steps := allSteps(w.Steps, w.Finally)
 	for n := range int64(pick(g, 1, 2, 2, 3)) {
@@ -260,7 +263,8 @@ func (g *generator) retry(w *Workflow) (c Command) {
 	if g.chance(30) {
 		c.Name = pick(g, allSteps(w.Steps, w.Finally)...).ID
 	}
-	// A rejected retry exercises little, so rarely try to change an input that is fixed.
+	// Sometimes retry with a new input. Do so less often if the workflow's input is fixed, because
+	// the retry is then rejected and tests very little.
 	if g.chance(30) && (!w.hasFixedInput() || g.chance(15)) {
 		c.Value = "q"
 	}

@@ -58,8 +58,9 @@ func (g *generator) kind(at site) string {
 	}
 }
 
-// loop may add foreach, repeat and retry to s. It returns the site for the step's other fields,
-// which includes the variables of the new loop.
+// loop randomly adds "foreach", "repeat" and "retry" fields to step s. It returns the site (the
+// generator's context) for generating the step's other fields. That site includes the new loop's
+// variables.
 func (g *generator) loop(s *Step, at site) site {
 	percent := map[string]int{"job": 12, "call": 15, "workflow": 20, "steps": 35}[s.Kind]
 	switch n := g.IntN(100); {
@@ -123,8 +124,10 @@ func (g *generator) body(w *Workflow, s *Step, at site) {
 }
 
 func (g *generator) wait(s *Step, at site) {
-	// Add a timeout wherever the step could otherwise wait forever. Commands are not sent to child
-	// runs, finally steps cannot be cancelled, and an untimed program sends no votes.
+	// Add a timeout wherever the step could otherwise wait forever:
+	//   - in a child run, because child runs receive no commands
+	//   - in a finally step, because such a step cannot be cancelled
+	//   - in an approval step of an untimed program, because such a program sends no votes
 	needsTimeout := at.inChild || at.inFinally || g.untimed && s.Kind == "approval"
 	if needsTimeout || !g.untimed && g.chance(60) {
 		s.Timeout, s.OnTimeout = g.duration(30), pick(g, "fail", "continue", "continue")

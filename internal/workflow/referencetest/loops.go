@@ -113,8 +113,8 @@ func (r *Retry) allows(attempts int, err *Error) bool {
 	return r != nil && attempts < r.Attempts && (r.On == nil || err.matches(r.On)) && !err.matches(r.Except)
 }
 
-// current returns the execution to run or resume. It creates a new one if there is none or the last
-// one is superseded.
+// current returns the execution to run or resume, which is normally the latest execution. If the
+// record has no executions or the latest is superseded, it adds a new execution.
 func (r *record) current() *execution {
 	if n := len(r.executions); n == 0 || r.executions[n-1].superseded {
 		r.executions = append(r.executions, &execution{})

@@ -29,7 +29,8 @@ type Command struct {
 	// Kind is signal, approve, reject, pause, resume, cancel or retry. A retry is sent only to a
 	// finished run, and the other commands only to an unfinished one.
 	Kind string
-	// Name is the signal, the approval step, or the step to retry from.
+	// Name depends on Kind. It is the name of the signal, the step to approve or reject, or the
+	// step to retry from.
 	Name string
 	// Value is the signal's payload, the approver, or a new input.p for a retry.
 	Value string
@@ -45,9 +46,10 @@ type Workflow struct {
 
 // Step is a step of any kind. The fields correspond to docs/reference/workflow-syntax.md.
 type Step struct {
-	// Kind is the type keyword, or "race" for a parallel step in that mode.
+	// Kind is the keyword of the step's type. A parallel step in race mode has the kind "race".
 	ID, Kind string
-	// Needs is nil if the step needs the previous step.
+	// Needs lists the IDs of the steps that this step depends on. If it is nil, the step depends on
+	// the previous step.
 	Needs []string
 	If    *Expr
 	// Continue is "on_error: continue".
@@ -55,7 +57,8 @@ type Step struct {
 	// Value depends on the step's kind. It is the payload of a job or call, the input.p of a child
 	// workflow, the signal name of a wait, or the value of set or succeed.
 	Value *Expr
-	// Lists holds a group's steps and its else list, or the branches of a switch or parallel step.
+	// Lists holds the nested lists of steps. A group has its main steps and its "else" steps. A
+	// switch or parallel step has one list for each branch.
 	Lists [][]*Step
 	// Cases holds the conditions of a switch, one for each entry in Lists. If Lists has an extra
 	// entry, that is the else branch.
@@ -172,9 +175,12 @@ type Outcome struct {
 
 var workErrors = []Error{{Kind: "red"}, {Kind: "blue"}, {Kind: "exit", ExitCode: 75}, {Kind: "http", HTTPStatus: 503}}
 
-// Perform returns the outcome of the nth job or call with the given payload. The payload must be in
-// the form that [Canonical] returns. Concurrent jobs and calls always have different payloads, so
-// their outcomes do not depend on the order in which they start.
+// Perform returns the simulated outcome of a job or call. The outcome depends on the payload and on
+// n, which counts the executions with that payload. The payload must be in the format that
+// [Canonical] returns.
+//
+// Concurrent jobs and calls always have different payloads, so their outcomes do not depend on the
+// order in which they start.
 func (p *Program) Perform(payload string, n int) Outcome {
 	sum := sha256.Sum256(fmt.Append(nil, p.Seed, payload, n))
 	draw := func(i, limit int) int { return int(binary.BigEndian.Uint32(sum[4*i:]) % uint32(limit)) }

@@ -29,8 +29,8 @@ func (w *Workflow) hasFixedInput() bool {
 	return slices.ContainsFunc(allSteps(w.Steps, w.Finally), func(s *Step) bool { return s.Kind == "approval" || s.Child != nil })
 }
 
-// reset prepares the run for a retry. The next call of execute resumes the main steps or, if a
-// rollback has started, continues the rollback.
+// reset prepares the workflow run for a retry. If a rollback has started, the next call to the
+// execute method continues the rollback. Otherwise, that call resumes the main steps.
 func (r *run) reset() {
 	r.scope = &scope{}
 	if !r.rollbackStarted {
@@ -66,8 +66,9 @@ func containsStep(list []*Step, id string) bool {
 	return slices.ContainsFunc(allSteps(list), func(s *Step) bool { return s.ID == id })
 }
 
-// following returns two lists. The first has the step with the given ID and all steps that follow
-// it. The second has the steps that enclose it.
+// following returns the steps that are affected by a retry from the step with the given ID. The
+// first result contains that step and the steps that run after it. The second result contains the
+// steps in which it is nested.
 func following(list []*Step, id string) (steps, enclosing []*Step) {
 	affected := make(map[string]bool)
 	for i, s := range list {
@@ -80,7 +81,7 @@ func following(list []*Step, id string) (steps, enclosing []*Step) {
 			if inner, outer := following(nested, id); inner != nil {
 				affected[s.ID] = true
 				steps, enclosing = inner, append(outer, s)
-				if n < len(s.Lists) { // The step's catch handlers and finally steps also follow it.
+				if n < len(s.Lists) { // The target is in the body of s, so the catch and finally steps of s come after the target too.
 					steps = append(steps, allSteps(s.nested()[len(s.Lists):]...)...)
 				}
 			}

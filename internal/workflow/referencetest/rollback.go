@@ -2,13 +2,15 @@ package referencetest
 
 import "slices"
 
-// ownCompensation reports whether the compensate field of s applies to x.
+// ownCompensation reports whether a rollback runs the "compensate" field of step s for the
+// execution x.
 func (x *execution) ownCompensation(s *Step) bool {
 	return s.Compensate != nil && (x.state == completed || s.Compensate.Always && x.started)
 }
 
-// nested returns the frame of the execution's child run or body, or nil. A rollback compensates
-// that frame's steps if x has no compensation of its own.
+// nested returns the frame that holds the steps inside x, or nil. These are the steps of its child
+// run or of its body. If x has no compensation of its own, a rollback compensates these steps
+// instead.
 func (x *execution) nested() *frame {
 	if x.child != nil && !x.child.rolledBack {
 		return x.child.frame
@@ -16,9 +18,9 @@ func (x *execution) nested() *frame {
 	return x.body
 }
 
-// position returns the step's place in the order of completion, for sorting a rollback. This is the
-// order field of its last execution that needs compensation. It is zero if there is nothing to
-// compensate.
+// position returns the sort key that orders this step in a rollback. Among the step's executions
+// that need compensation, it returns the highest order field. It returns zero if there is nothing
+// to compensate.
 func (r *record) position() (last int) {
 	if r.inFinally {
 		return 0
@@ -47,7 +49,8 @@ func (f *frame) rollBack() bool {
 	return ok
 }
 
-// rollBack compensates the executions of one step, highest item or latest repetition first.
+// rollBack compensates the executions of one step in reverse order, starting with the last loop
+// item or repetition.
 func (r *record) rollBack() bool {
 	limit, running := 1, 0
 	if r.step.Foreach != nil {

@@ -47,7 +47,8 @@ type interpreter struct {
 	trace   Trace
 	// performed counts the jobs and calls by payload.
 	performed map[string]int
-	// endedExecutions counts the executions that have ended. It supplies execution.order.
+	// endedExecutions counts the executions that have ended. The count is used to set
+	// execution.order.
 	endedExecutions int
 }
 
@@ -59,11 +60,15 @@ type run struct {
 	frame    *frame
 	// scope contains the run's main steps.
 	scope *scope
-	// decided is the result of the main steps. Its state is "" until that result is known. The
-	// result field is the run's final result, which a failed rollback or finally step can change.
+	// The "decided" field holds the result of the main steps. Its state is "" until those steps
+	// have an outcome.
+	//
+	// The "result" field holds the run's final result. The two can differ if a rollback or a
+	// finally step fails.
 	decided, result result
-	// rollbackStarted is set if the run has started its own rollback, as opposed to being rolled
-	// back by its parent. rolledBack is set if all compensations of that rollback have succeeded.
+	// rollbackStarted is set if the run itself has started a rollback. It is not set when the
+	// parent rolls the run back. rolledBack is set if all compensations of the run's own rollback
+	// have succeeded.
 	rollbackStarted, rolledBack bool
 	signals                     []Command
 	// waiting holds the wait and approval steps, longest waiting first.
@@ -76,8 +81,9 @@ type waiter struct {
 	received *Command
 }
 
-// interpret executes p with the given order of simultaneous events. It returns the trace, and the
-// times at which several tasks were ready, so that another order could change the trace.
+// interpret executes p and returns its trace. The order o decides which task runs first when
+// several are ready at once. The second result lists the times at which that happened. At those
+// times, a different order could change the trace.
 func interpret(p *Program, o order) (Trace, []int64) {
 	in := &interpreter{program: p, performed: make(map[string]int)}
 	in.order = o
@@ -158,7 +164,7 @@ func (r *run) execute() {
 		r.mainSteps(at)
 	}
 	r.result = r.decided
-	at.scope = &scope{} // Nothing stops a rollback or the finally steps.
+	at.scope = &scope{} // use a new scope, so that a stop request does not interrupt the rollback or the finally steps
 	onlyCompensations := r.rollbackStarted
 	if r.result.state != completed && r.workflow.OnFailure == "compensate" && r.frame.compensable() {
 		r.rollbackStarted = true
@@ -195,7 +201,8 @@ func (r *run) mainSteps(at position) {
 	}
 }
 
-// child starts or resumes the child run of a workflow step.
+// child executes a step that runs another workflow. It starts or resumes the child run and returns
+// the step's result.
 func (at position) child(s *Step, x *execution) result {
 	if x.child == nil || x.child.rolledBack {
 		x.child = at.newRun(s.Child, s.Value.eval(at).(string))
@@ -210,8 +217,9 @@ func (at position) child(s *Step, x *execution) result {
 	})()
 	x.child.execute()
 	if at.yield(); x.child.result.stopped() && !at.scope.cancelled() {
-		// The child was cancelled before the retry, and has now only finished its rollback. Nothing
-		// is cancelling this step any longer, so the cancelled child counts as a failure.
+		// The child run was cancelled before this step was retried, and it has just finished
+		// rolling back. The step itself is no longer being cancelled, so it treats the child's
+		// cancellation as a failure.
 		return failure(cancelled, "cancelled", s)
 	}
 	return x.child.result

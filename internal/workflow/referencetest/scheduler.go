@@ -24,9 +24,9 @@ type scheduler struct {
 	ties   []int64
 }
 
-// order selects one ordering of simultaneous events. It maps a virtual time to a random seed, which
-// determines the order of the tasks that are ready at that time. A time without a seed uses the
-// default order, in which tasks run depth first until they yield.
+// An order determines the sequence in which simultaneous tasks run. It maps a virtual time to a
+// random seed, which orders the tasks that are ready at that time. If a time has no seed, its tasks
+// run depth first until they yield.
 type order map[int64]uint64
 
 type task struct {
@@ -77,9 +77,9 @@ func (s *scheduler) await(ready func() bool) {
 	s.current.suspend(struct{}{})
 }
 
-// yield moves the current task behind the other ready tasks in the default order. Call it where the
-// engine would send a message, so that the default order is likely to match the engine's. It does
-// not add to the set of possible orders.
+// yield lets the other ready tasks run before the current task. This changes only the default order
+// of tasks, not the set of possible orders. Call it where the engine would send a message, so that
+// the default order is likely to match the engine's order.
 func (s *scheduler) yield() {
 	s.turns++
 	s.current.turn = s.turns
@@ -113,7 +113,8 @@ func (s *scheduler) after(ms int64, pausable bool) (due func() bool) {
 	return func() bool { return t.left <= 0 }
 }
 
-// timeout starts a pausable timer, like the after method. If ms is zero, the timer never expires.
+// timeout starts a timer that can be paused, and returns a function that reports whether the timer
+// has expired. If ms is zero, the timer never expires.
 func (s *scheduler) timeout(ms int64) (due func() bool) {
 	if ms == 0 {
 		return func() bool { return false }
@@ -132,9 +133,10 @@ func (s *scheduler) runTasks() {
 	}
 }
 
-// pick returns the ready task with the highest priority, or nil if no task is ready. If the current
-// time has a seed, priorities are random and change only occasionally. This produces both orders in
-// which one task gets far ahead and orders in which tasks alternate.
+// pick returns the ready task with the highest priority, or nil if no task is ready.
+//
+// If s.order has a random seed for the current time, the priorities are random and change only
+// occasionally. As a result, sometimes one task gets far ahead, and sometimes the tasks alternate.
 func (s *scheduler) pick() (best *task) {
 	for _, t := range s.tasks {
 		if !t.ready() {
@@ -156,8 +158,8 @@ func (s *scheduler) pick() (best *task) {
 	return best
 }
 
-// draw returns a random priority. If the current seed is even, most tasks get the same priority, so
-// that the order stays close to the default.
+// draw returns a random priority for a task. If the seed for the current time is even, draw usually
+// returns the same priority, so that tasks run almost in their default order.
 func (s *scheduler) draw() float64 {
 	if s.order[s.now]%2 == 0 && s.random.IntN(8) > 0 {
 		return 0.5

@@ -11,7 +11,8 @@ type position struct {
 	*run
 	frame *frame
 	scope *scope
-	// onFailure is the workflow's on_failure, or "finally" inside the finally steps.
+	// onFailure holds the workflow's on_failure setting. While the "finally" steps are running, it
+	// holds "finally" instead.
 	onFailure string
 
 	item, previous, output any
@@ -25,7 +26,8 @@ type scope struct {
 	stop   int
 	// err is the first error among the scope's own steps.
 	err *Error
-	// exit is the result of the first step in the scope that ended the run through a succeed step.
+	// exit is set if a succeed step has ended the run from within this scope. It is the result of
+	// the first step in the scope that ended this way.
 	exit *result
 }
 
@@ -38,13 +40,14 @@ const (
 func (s *scope) stopped() bool   { return s != nil && (s.stop >= drain || s.parent.stopped()) }
 func (s *scope) cancelled() bool { return s != nil && (s.stop == cancel || s.parent.cancelled()) }
 
-// inner returns the same position in a new scope.
+// inner returns a copy of the position with a new scope, which is nested in the current scope.
 func (at position) inner() position {
 	at.scope = &scope{parent: at.scope}
 	return at
 }
 
-// fail records a failure in the current scope, and drains the scope if on_failure requires that.
+// fail records a failure in the current scope. If on_failure is "stop" or "compensate", it also
+// drains the scope, so that no new steps start there.
 func (at position) fail(err *Error) {
 	at.scope.err = cmp.Or(at.scope.err, err)
 	if at.onFailure == "stop" || at.onFailure == "compensate" {
@@ -52,10 +55,10 @@ func (at position) fail(err *Error) {
 	}
 }
 
-// noteExit cancels the current scope if r comes from a succeed step.
+// noteExit cancels the current scope if a "succeed" step produced the result r.
 func (at position) noteExit(r result) {
 	if r.exit {
-		r.err = nil // an error that the step caught does not belong to the enclosing step
+		r.err = nil // the step caught this error, so don't pass the error up to the enclosing step
 		at.scope.exit, at.scope.stop = cmp.Or(at.scope.exit, &r), cancel
 	}
 }
@@ -84,11 +87,12 @@ type record struct {
 	step      *Step
 	inFinally bool
 	result
-	// final is set if a retry of the run keeps the result.
+	// final is set if this result is kept when the run is retried.
 	final bool
 	// beforeFinally is the result that the step had when its finally steps started.
 	beforeFinally result
-	// These fields record the step's decisions, which are kept if a retry resumes the step.
+	// These fields record the choices that the step made, such as the branch that it took. If a
+	// retry of the run resumes the step, the step reuses these choices.
 	branch  int
 	items   []any
 	handler *Handler
@@ -108,7 +112,7 @@ type execution struct {
 	superseded bool
 	body       *frame
 	child      *run
-	// order is the execution's place in the order of completion.
+	// The order field numbers executions in the order in which they completed.
 	order       int
 	compensated bool
 }
@@ -134,7 +138,8 @@ func (f *frame) read(id string) result {
 	return result{state: skipped}
 }
 
-// findLatest is like find, but also searches the latest repetition or attempt of each group.
+// findLatest is like find, but also searches the steps that are nested in groups. If a group ran
+// several times, only its latest repetition or attempt is searched.
 func (f *frame) findLatest(id string) *record {
 	for _, r := range f.records {
 		if r.step.ID == id {
@@ -161,7 +166,7 @@ func (at position) list(steps []*Step) result {
 			at.frame.records = append(at.frame.records, &record{step: s, inFinally: at.onFailure == "finally"})
 		}
 		rec, needs := at.frame.find(s.ID), needs(steps, i)
-		at.noteExit(rec.result) // a succeed step may have run before the run was retried
+		at.noteExit(rec.result) // if the run was retried, a "succeed" step may already have run before the retry
 		blocked := func() bool {
 			return slices.ContainsFunc(needs, func(id string) bool { return broken[id] }) && (at.onFailure != "finally" || s.Needs != nil)
 		}
@@ -214,8 +219,8 @@ func (at position) listResult(steps []*Step) result {
 	return out
 }
 
-// stepAndFinally runs a step and then its finally steps. If the step itself completed before the
-// run was retried, only the finally steps run.
+// stepAndFinally runs a step and then its finally steps. When a run is retried, a step that has
+// already completed is not repeated; only its finally steps run.
 func (at position) stepAndFinally(s *Step, rec *record) result {
 	r := rec.beforeFinally
 	switch {
@@ -236,7 +241,7 @@ func (at position) stepAndFinally(s *Step, rec *record) result {
 	return r
 }
 
-// step runs a step and, if it fails, its handler.
+// The step method runs s. If s fails, it runs the first matching catch handler.
 func (at position) step(s *Step, rec *record) result {
 	if rec.handler == nil {
 		if !rec.resumes() && !at.choose(s, rec) {
@@ -261,7 +266,8 @@ func (at position) step(s *Step, rec *record) result {
 	return r
 }
 
-// choose evaluates the step's conditions, and reports whether the step runs.
+// choose evaluates the step's "if" condition and switch cases, and stores the selected branch in
+// rec. It reports whether the step runs.
 func (at position) choose(s *Step, rec *record) bool {
 	if !s.If.holds(at) {
 		rec.branch = 1
@@ -288,7 +294,7 @@ func (at position) timed(s *Step, body func(position) result) result {
 	return r
 }
 
-// execute runs or resumes one execution of a step.
+// execute runs or resumes x, which is one item, repetition or attempt of the step s.
 func (at position) execute(s *Step, rec *record, x *execution) result {
 	x.at = at
 	x.result = at.act(s, rec, x)
@@ -337,7 +343,8 @@ func (at position) act(s *Step, rec *record, x *execution) result {
 	return result{state: completed}
 }
 
-// parallel runs the branches in one scope, so that they drain together.
+// parallel runs the step's branches concurrently. The branches share one scope, so draining that
+// scope stops new steps from starting in every branch.
 func (at position) parallel(s *Step) result {
 	at = at.inner()
 	var tasks []func() bool

@@ -65,21 +65,22 @@ type Verdict int
 const (
 	// Legal means that the interpreter produced the same trace.
 	Legal Verdict = iota
-	// Illegal means that the trace has an extra or missing event, and none of the orders tried
-	// accounts for that difference.
+	// Illegal means that the trace has an extra or missing event. Check tried different orderings
+	// of simultaneous events, and none of them explains the difference.
 	Illegal
-	// Undecided means that the search found no order that reproduces the trace, but one may exist.
-	// The interpreter's event at the first difference changed when the order changed.
+	// Undecided means that the trace may still be legal, although Check could not reproduce it.
+	// Reordering simultaneous events changed the event at which the traces first differ, so an
+	// order that Check did not try might match.
 	Undecided
 )
 
 // Check searches for an order of simultaneous events that makes the interpreter produce the given
-// sorted trace. It tries at most the given number of orders. It returns the verdict and the closest
-// trace that the interpreter produced.
+// sorted trace. The last argument limits the number of orders to try. Check returns the verdict and
+// the closest trace that the interpreter produced.
 //
-// Each try picks one or two points in time, no later than the first difference between the traces,
-// and reorders their events. The search keeps the new order if the traces still match at least as
-// far as before.
+// Each try reorders the events at one or two points in time. These points lie at or before the
+// first difference between the traces. The search keeps the new order unless it makes the traces
+// differ earlier.
 func Check(p *Program, got Trace, tries int) (Verdict, Trace) {
 	random := rand.New(rand.NewPCG(p.Seed, 1))
 	best := order{}
@@ -93,7 +94,8 @@ func Check(p *Program, got Trace, tries int) (Verdict, Trace) {
 		}
 		next := maps.Clone(best)
 		for range 1 + random.IntN(2) {
-			// Prefer the times closest to the difference, because they most likely caused it.
+			// Prefer to change the order of events shortly before the traces first differ. Those
+			// events are the most likely cause of the difference.
 			back := random.IntN(1 + random.IntN(len(candidates)))
 			next[candidates[len(candidates)-1-back]] = random.Uint64()
 		}

@@ -31,8 +31,8 @@ type Queue struct {
 // New returns an empty Queue. WakeupChan is not signaled before the first call to PrepareSleep.
 func New() *Queue { return &Queue{wakeup: make(chan struct{}, 1)} }
 
-// WakeupChan returns a channel that wakes the consumer early. Each call to PrepareSleep plans a
-// wake-up time. If a timer is then set to expire before that time, the channel is signaled.
+// WakeupChan returns a channel that interrupts the consumer's sleep. The channel is signaled when a
+// timer is set to expire before the wake-up time that PrepareSleep last planned.
 func (q *Queue) WakeupChan() <-chan struct{} { return q.wakeup }
 
 // Set schedules tm to expire at the given time, replacing any previous deadline.

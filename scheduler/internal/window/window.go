@@ -80,9 +80,9 @@ func (j Job) position() sortPosition {
 // BeforeFirst, the window's range is empty.
 var BeforeFirst = Job{Priority: job.MaxPriority + 1}
 
-// Window holds the first pending jobs of a group, in dispatch order. If HoldsAllJobs is set, it
-// holds all of the group's pending jobs. Otherwise it holds every job up to and including
-// CoveredThrough. It is not safe for concurrent use.
+// Window is the in-memory front part of a group's pending jobs, in dispatch order. If HoldsAllJobs
+// is set, the window has all of the group's pending jobs. Otherwise, it has every job up to and
+// including the position CoveredThrough. A Window is not safe for concurrent use.
 type Window struct {
 	heap []Job
 	// sortPositionByJob holds the current position of every job in the window. A heap entry that
@@ -101,11 +101,11 @@ type Window struct {
 // Len returns the number of jobs in the window.
 func (w *Window) Len() int { return len(w.sortPositionByJob) }
 
-// Capacity returns how many jobs the window may hold. The capacity is half of the shared budget
-// that the other windows leave unused, clamped between minCapacity and MaxCapacity.
+// Capacity returns how many jobs the window may hold. All windows share one budget. This window may
+// use half of what the other windows leave free, but at least minCapacity and at most MaxCapacity.
 //
-// Taking only half leaves room for new windows. When a new window fills, the capacity of the
-// existing windows drops. Those windows then shrink as their jobs are dispatched.
+// The other half leaves room for new windows. As a new window fills, the capacity of the existing
+// windows drops. They then shrink as their jobs are dispatched.
 func (w *Window) Capacity() int {
 	if w.Usage == nil {
 		return MaxCapacity
@@ -125,7 +125,8 @@ func (w *Window) addUsage(n int) {
 	}
 }
 
-// covers reports whether j's position in dispatch order is within the window's range.
+// covers reports whether j belongs in the window. That is true if the window holds all jobs, or if
+// j is not after CoveredThrough in dispatch order.
 func (w *Window) covers(j Job) bool { return w.HoldsAllJobs || !w.CoveredThrough.Before(j) }
 
 // Add inserts j and returns true. If j sorts after the end of the window, Add does nothing and
@@ -215,12 +216,12 @@ func (w *Window) NeedsRefill() bool {
 	return !w.HoldsAllJobs && len(w.sortPositionByJob) <= w.Capacity()/2
 }
 
-// Fill inserts jobs that were read from the database. If the "all" argument is true, the group has
-// no more jobs, and Fill sets HoldsAllJobs. Otherwise "reached" is the position where the read
-// stopped, and becomes the new CoveredThrough.
+// Fill inserts jobs that were read from the database. It skips jobs that are already in the window,
+// because the window's copy is more recent.
 //
-// Fill skips jobs that are already in the window, because the window's copy is more recent than the
-// database's.
+// Pass all=true if the read reached the end of the group's jobs. Fill then sets HoldsAllJobs.
+// Otherwise, Fill sets CoveredThrough to the "reached" argument, which is the position where the
+// read stopped.
 func (w *Window) Fill(rows []Job, reached Job, all bool) {
 	for _, j := range rows {
 		if _, ok := w.sortPositionByJob[j.ID]; !ok {

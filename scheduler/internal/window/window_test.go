@@ -187,7 +187,7 @@ func TestWindowAgreesWithSortedList(t *testing.T) {
 		case 0, 1:
 			j := Job{ID: job.ID(rnd.IntN(500) + 1), ReadyAt: job.Time(rnd.IntN(100) + 1), Priority: int8(rnd.IntN(10))}
 			if _, exists := model[j.ID]; exists {
-				continue // a pending job is always removed before its position changes
+				continue // skip duplicates; the real scheduler removes a job before it adds the job at a new position
 			}
 			w.Add(j)
 			model[j.ID] = j

@@ -174,7 +174,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	rejected := make(chan error, 1)
 	running.Go(func() { rejected <- a.reconnectLoop(runCtx) })
 
-	var err, reason error // Run returns err (a node's rejection) if it is set, and otherwise reason, such as ErrRestart
+	var err, reason error // err is a node's rejection of the agent; reason is any other cause for stopping, such as ErrRestart
 	select {
 	case err = <-rejected:
 	case <-a.closeRequested:

@@ -69,7 +69,7 @@ type attempt struct {
 
 // resultDelivery tracks an attempt's result until the cluster acknowledges it.
 type resultDelivery struct {
-	// result is assigned only once, before the attempt is added to the send queue. The spooled
+	// The result field is set once, before the attempt is added to the send queue. The spooled
 	// field is true if the result is on disk or is being written to disk.
 	result  *wire.Result
 	spooled bool

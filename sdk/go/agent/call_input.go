@@ -28,7 +28,7 @@ type callInput struct {
 	// readMu serializes Read and WriteTo.
 	readMu      sync.Mutex
 	unread      []byte // remainder of the current chunk
-	atLastChunk bool   // set once the final chunk has been taken from the queue; unread holds what is left of it
+	atLastChunk bool   // set once the final chunk has been moved from the queue to the "unread" buffer
 	// grantedBytes is the total number of bytes that the node has been allowed to send (its flow
 	// control credit). consumedBytes is how many of those bytes the handler has read.
 	grantedBytes, consumedBytes int64

@@ -32,7 +32,7 @@ func TestCallAfterReconnect(t *testing.T) {
 		c = n.acceptAndWelcome()
 		c.send(call)
 		synctest.Wait()
-		free <- "the first" // the handler from the first connection receives this, because it has waited longest
+		free <- "the first" // two handlers are waiting; this releases the older one, from the first connection
 		synctest.Wait()
 		expectEqual(t, "messages from the abandoned call", len(c.takeMessages()), 0)
 		free <- "the second"

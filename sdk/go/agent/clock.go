@@ -19,9 +19,9 @@ type leaseClock struct {
 
 	// suspendedNanos is how long the machine has been suspended since createdAt.
 	//
-	// lastWallDriftNanos is the wall clock's elapsed time minus the monotonic clock's, as of the
-	// last update of suspendedNanos. If this difference changes, the machine may have been
-	// suspended again.
+	// lastWallDriftNanos is how far the wall clock had run ahead of the monotonic clock when
+	// suspendedNanos was last updated. If this drift changes, the machine may have been suspended
+	// again.
 	lastWallDriftNanos, suspendedNanos atomic.Int64
 }
 

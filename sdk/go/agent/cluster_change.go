@@ -6,13 +6,13 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// leaveCluster discards the state that belongs to the agent's previous cluster, after a node of an
-// unrelated cluster has rejected the hello. That cluster may issue the same job IDs, fencing tokens
-// and twin versions.
+// leaveCluster discards the state from the agent's previous cluster. It is called when a node of a
+// different cluster rejects the agent's hello. The state must go because the new cluster may use
+// the same job IDs, fencing tokens and twin versions.
 //
-// The next hello lists no attempts, so the previous cluster may reassign their jobs as soon as the
-// agent returns to it. leaveCluster therefore waits for the handlers to stop, for at most the
-// lease's safety margin.
+// leaveCluster also waits for running handlers to stop, for at most the lease's safety margin. The
+// agent's next hello lists no attempts. If that hello reaches the previous cluster, the cluster may
+// immediately give the jobs to other agents.
 func (s *session) leaveCluster() {
 	a := s.agent
 	a.twin.discardDesired()

@@ -9,8 +9,9 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// moveToSecondCluster rejects the next hello, which must name the fake node's usual cluster. It then
-// welcomes the agent to the cluster "second".
+// moveToSecondCluster makes the agent switch to another cluster. It expects a hello that names the
+// original cluster, and rejects that hello. When the agent reconnects, the fake node welcomes it
+// with the cluster ID "second".
 func (n *fakeNode) moveToSecondCluster() *fakeConn {
 	n.t.Helper()
 	c, hello := n.nextConn()
@@ -23,7 +24,7 @@ func (n *fakeNode) moveToSecondCluster() *fakeConn {
 	w.ClusterID = "second"
 	c.send(wire.Message{Welcome: w})
 	for _, m := range c.takeMessages() {
-		if m.Schedules == nil { // an agent with an outbox requests its local schedules
+		if m.Schedules == nil { // only a request for local schedules is expected; an agent with an outbox sends one
 			n.t.Fatalf("the agent sent an unexpected %s message after the welcome", m.Kind())
 		}
 	}
@@ -60,7 +61,8 @@ func TestSpooledResultsKeepTheirCluster(t *testing.T) {
 		start := func() *fakeNode {
 			return startAgent(t, Config{Outbox: dir}, func(a *Agent) { Handle(a, "hold", h.run) })
 		}
-		// finishAndRestart leaves a result unacknowledged and starts an agent on a copy of the outbox.
+		// This helper runs a job and leaves its result unacknowledged. It then simulates a restart
+		// by starting a new agent on a copy of the outbox.
 		finishAndRestart := func(c *fakeConn, dispatch wire.Message) *fakeNode {
 			c.send(dispatch)
 			h.releaseErrCh <- nil

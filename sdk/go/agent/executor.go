@@ -31,8 +31,8 @@ type executor struct {
 	hooks Hooks
 	log   *slog.Logger
 
-	// spoolMu serializes the spool's disk I/O and guards spooledClusterID, which is the content of
-	// spoolClusterFile. It is acquired before mu.
+	// spoolMu serializes the spool's disk I/O. It also guards spooledClusterID, the cluster ID
+	// stored in spoolClusterFile. To hold both locks, acquire spoolMu before mu.
 	spoolMu          sync.Mutex
 	spooledClusterID string
 
@@ -144,9 +144,9 @@ func (e *executor) claimNextAttempt() *attempt {
 	}
 	now := e.now()
 	late := func(at *attempt) bool { return !at.startDeadline.IsZero() && now.After(at.startDeadline) }
-	// Take the first attempt that has a valid lease. An attempt that has missed its start deadline
-	// must be rejected, which requires a connection. While the agent is disconnected, leave such
-	// attempts in the queue.
+	// Take the first attempt that has a valid lease. While the agent is disconnected, skip attempts
+	// that have missed their start deadline. The agent must reject those attempts, and it needs a
+	// connection to do so.
 	at := e.startQueue.takeFirstStartable(func(at *attempt) bool { return e.lease.validAt(at.leaseDuration, now) && (e.connected || !late(at)) })
 	if at == nil {
 		e.requestHeartbeat()

@@ -15,13 +15,13 @@ const (
 	// startReportDelay is how long an attempt must run before the agent tells the cluster that it
 	// has started.
 	startReportDelay = time.Second
-	// maxSlotWait is how long a queued attempt may wait for a slot before the agent returns it to
-	// the cluster. If no handler at all has started for this long, the agent returns every queued
-	// attempt.
+	// maxSlotWait is how long a queued attempt may wait for a slot before the agent hands it back
+	// to the cluster. If the agent has not started any handler for this long, it hands back every
+	// queued attempt.
 	//
 	// When an agent finishes jobs quickly, the cluster sends it more jobs than it has slots, and
-	// the extra jobs are queued. If the running jobs then turn out to be slow, the queued jobs are
-	// stuck. Returning them lets an idle agent run them sooner.
+	// the agent queues the extra jobs. If the running jobs then turn out to be slow, the queued
+	// jobs are stuck. Handing them back lets an idle agent run them sooner.
 	maxSlotWait = 2 * time.Second
 	// busyTickInterval is the time between ticks while the agent holds attempts. A tick is one
 	// iteration of the loop in runHeartbeats.
@@ -44,7 +44,8 @@ const (
 	idleTickInterval = time.Hour
 )
 
-// heartbeatState determines when the next heartbeat and tick are due.
+// heartbeatState determines when the agent sends its next heartbeat and when its periodic timer
+// next ticks.
 type heartbeatState struct {
 	// earlySendRequested asks for a heartbeat as soon as minHeartbeatInterval has passed since the
 	// previous heartbeat. immediateSendRequested asks for a heartbeat on the next tick.
@@ -52,7 +53,7 @@ type heartbeatState struct {
 	// ticksPaused is true while the idle agent ticks only when a heartbeat is due. Starting a job
 	// resumes the frequent ticks.
 	ticksPaused bool
-	// idleTickCount counts consecutive ticks without any attempts.
+	// idleTickCount counts the consecutive timer ticks during which the agent had no attempts.
 	idleTickCount int
 	// ackOverdueSince is when the agent first noticed that a heartbeat acknowledgement was overdue.
 	// It is zero if no acknowledgement is overdue.
@@ -212,10 +213,10 @@ func (e *executor) planNextTick(now time.Time) tickResult {
 	return t
 }
 
-// heartbeatTimedOut reports whether a heartbeat acknowledgement has been overdue for at least
-// heartbeatAckGrace. The missing parameter is true if an acknowledgement is overdue now.
+// heartbeatTimedOut reports whether a heartbeat acknowledgment has been overdue for at least
+// heartbeatAckGrace. Pass missing=true if an acknowledgment is overdue now.
 //
-// The grace period matters when this process resumes after a pause. The acknowledgement may have
+// The grace period matters when this process resumes after a pause. The acknowledgment may have
 // arrived during the pause, and the agent needs time to read it.
 func (e *executor) heartbeatTimedOut(now time.Time, missing bool) bool {
 	if !missing {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// When an overdue heartbeat acknowledgement finally arrives, ackOverdueSince must be cleared.
-// Otherwise, an idle agent would keep ticking, and the next overdue acknowledgement would time out
-// without a grace period.
+// When an overdue heartbeat acknowledgement finally arrives, ackOverdueSince must be cleared. A
+// stale value would keep the timer of an idle agent firing. It would also leave the next overdue
+// acknowledgement without a grace period.
 func TestLateAckEndsOverduePeriod(t *testing.T) {
 	now := time.Now()
 	e := &executor{connected: true} // all heartbeats have been acknowledged

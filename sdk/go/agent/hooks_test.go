@@ -36,8 +36,8 @@ func TestHooks(t *testing.T) {
 		c.send(resultAckMessage(1, 10)) // a duplicate has no effect
 		c.send(wire.Message{ResultAck: &wire.ResultAck{Job: 2, Fence: 11, Reason: "too late"}})
 		synctest.Wait()
-		// Job 3 is revoked after it finishes, so its result is dropped. Job 4 is revoked while it
-		// is running, so it has no result and triggers no hook.
+		// Revoke two jobs. Job 3 has already finished, so the agent drops its result and calls a
+		// hook. Job 4 is still running, so it has no result to drop, and no hook is called.
 		c.send(dispatchMessage(3, 12, "hold"))
 		synctest.Wait()
 		h.releaseErrCh <- nil

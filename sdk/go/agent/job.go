@@ -73,8 +73,10 @@ type RawJob struct {
 // handlerSink receives a handler's logs, progress and output. For a job, it forwards them to the
 // cluster. For a call, it forwards them to the caller.
 type handlerSink interface {
-	// writeLogLines splits text into lines and logs them. writeLogFragment logs a single line or a
-	// part of a line. If the "more" parameter is true, the next fragment continues the same line.
+	// writeLogLines splits text into lines and logs them.
+	//
+	// writeLogFragment logs a single line or part of a line. Pass more=true if the next fragment
+	// continues the same line.
 	writeLogLines(now time.Time, level, text string)
 	writeLogFragment(now time.Time, level, text string, more bool)
 	reportProgress(p wire.Progress)
@@ -159,8 +161,8 @@ func (j *RawJob) Progress(percent float64, message string) {
 	j.reportProgress(wire.Progress{Percent: min(max(percent, 0), 100), Message: message})
 }
 
-// ProgressStep is like [RawJob.Progress], but reports progress as step n of a total. Pass 0 as the
-// total if it is unknown.
+// ProgressStep is like [RawJob.Progress], but reports progress as a step count. For example,
+// ProgressStep(3, 10, msg) reports step 3 of 10. Pass 0 as the total if it is unknown.
 func (j *RawJob) ProgressStep(n, of int, message string) {
 	n, of = max(n, 0), max(of, 0)
 	p := wire.Progress{CurrentStep: n, TotalSteps: of, Message: message}

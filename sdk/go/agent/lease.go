@@ -29,9 +29,9 @@ type leaseGrant struct {
 	duration, safetyMargin time.Duration
 }
 
-// expiresAt returns the time by which an attempt must stop, which is the lease's expiry minus the
-// safety margin. The own parameter is the lease duration that the job specifies. The longer of that
-// duration and g.duration applies.
+// expiresAt returns the time by which an attempt must stop. This is the end of the lease minus a
+// safety margin. The lease lasts for g.duration or for the job's own lease duration (the argument),
+// whichever is longer.
 func (g *leaseGrant) expiresAt(own time.Duration) time.Time {
 	length := max(own, g.duration)
 	return g.grantedAt.Add(length - min(g.safetyMargin, length/2))
@@ -109,9 +109,9 @@ func (l *sessionLease) currentGrant() leaseGrant {
 	return leaseGrant{l.renewedAt, l.duration, l.safetyMargin}
 }
 
-// expiresAt returns the time by which an attempt must stop, under the current lease or
-// previousGrant, whichever expires later. The own parameter is the lease duration that the job
-// specifies.
+// expiresAt returns the time by which an attempt must stop. It computes the expiry under both the
+// current lease and previousGrant, and returns the later one. The argument is the lease duration
+// from the job's spec.
 func (l *sessionLease) expiresAt(own time.Duration) time.Time {
 	now := l.currentGrant()
 	end := now.expiresAt(own)
@@ -122,7 +122,7 @@ func (l *sessionLease) expiresAt(own time.Duration) time.Time {
 }
 
 // validAt reports whether the lease allows an attempt to start or keep running at the given time.
-// The own parameter is the lease duration that the job specifies.
+// The "own" argument is the lease duration from the job's spec.
 func (l *sessionLease) validAt(own time.Duration, now time.Time) bool {
 	return !l.renewedAt.IsZero() && now.Before(l.expiresAt(own))
 }

@@ -106,7 +106,8 @@ func (w *lineWriter) Close() error {
 	return nil
 }
 
-// completeRunesLen returns the length of text[:n] without any incomplete UTF-8 sequence at its end.
+// completeRunesLen returns the length of text[:n], minus the bytes of any incomplete UTF-8
+// character at the end.
 func completeRunesLen[T string | []byte](text T, n int) int {
 	for i := n - 1; i >= max(0, n-utf8.UTFMax); i-- {
 		if !utf8.RuneStart(text[i]) {

@@ -156,8 +156,9 @@ func (at *attempt) waitForLogSpace() bool {
 	}
 }
 
-// enforceLimits drops lines if the buffer is over its limits, and returns the number of bytes
-// freed. The caller holds b.mu.
+// enforceLimits drops lines if the buffer exceeds its limit for sent or for unsent lines. If
+// overTotalLimit is true, both limits are lowered to minAttemptLogBytes. It returns the number of
+// bytes freed. The caller holds b.mu.
 func (b *logBuffer) enforceLimits(overTotalLimit bool) (freed int) {
 	sent, unsent := maxUnackedLogBytes, maxUnsentLogBytes
 	if overTotalLimit {
@@ -333,9 +334,11 @@ func (b *logBuffer) signalSpace() {
 	}
 }
 
-// takeUnsent returns the next unsent lines and marks them as sent. It stops adding lines once their
-// total size in bytes reaches the budget, but takes at least one line if any is unsent. It also
-// returns the pending progress report, if any, and whether unsent lines remain.
+// takeUnsent returns the next unsent lines and marks them as sent. It takes lines until their total
+// size reaches the budget, in bytes. If there are unsent lines, it takes at least one.
+//
+// It also returns the pending progress report, or nil. The last result is true if unsent lines
+// remain.
 func (b *logBuffer) takeUnsent(budget int, logged *atomic.Int64) (lines []wire.LogLine, report *wire.Progress, more bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

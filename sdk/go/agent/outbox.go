@@ -51,7 +51,7 @@ func (e *executor) addResultToOutbox(at *attempt, result *wire.Result) {
 		e.requestHeartbeat() // the cluster may be waiting for the handler to stop
 	case result == nil:
 		e.removeAttempt(at)
-		e.requestHeartbeat() // a heartbeat that omits the attempt tells the cluster that it has ended
+		e.requestHeartbeat() // the next heartbeat omits the attempt, which shows the cluster that the attempt has ended
 	default:
 		at.result, at.resultSentAt = result, e.now()
 		e.outbox.add(at)

@@ -22,8 +22,8 @@ type outputStream struct {
 	// creditBytes is the number of bytes that the handler may still send. Credit is valid only on
 	// the connection that granted it, so creditBytes is reset after a reconnect.
 	//
-	// creditedConnection is the value that sendQueue.disconnectCh had when the credit was granted.
-	// That pointer differs for each connection, so comparing the two detects a reconnect.
+	// creditedConnection identifies the connection that granted the credit. It is a copy of the
+	// pointer sendQueue.disconnectCh, which changes with each new connection.
 	creditBytes        int64
 	creditedConnection *chan struct{}
 	closed             bool

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestProbeLeaderless covers the cases in which the agent should disconnect from an unresponsive
-// node, so probeLeaderless must return false. For a case in which the agent stays connected, see
+// TestProbeLeaderless checks that probeLeaderless returns false when the agent should disconnect
+// from an unresponsive node. The opposite case, in which the agent stays connected, is covered by
 // server.TestCallsWorkWithoutQuorum.
 func TestProbeLeaderless(t *testing.T) {
 	node := func(status int, code string) string {

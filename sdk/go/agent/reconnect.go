@@ -55,12 +55,12 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		}
 		known = known || welcomed
 		// Give up after a rejection in two cases:
-		//   - No node has accepted the agent yet. This reports invalid credentials at startup.
+		//   - No node has accepted the agent yet. Giving up makes invalid credentials visible at
+		//     startup.
 		//   - The node accepted this connection and rejected the agent later in the session.
 		//
-		// In the remaining case, the agent was accepted earlier but is now rejected during a
-		// handshake. The node is probably being reinstalled, so keep retrying and let the running
-		// jobs continue.
+		// Otherwise, a node has rejected the handshake of an agent that was accepted before. That
+		// node is probably being reinstalled, so keep retrying and let the running jobs continue.
 		if rejected, ok := errors.AsType[*RejectedError](err); ok && (!known || welcomed) {
 			return rejected
 		}
@@ -89,9 +89,9 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		if rejections++; welcomed || !redirected {
 			rejections = 0
 		}
-		// Try the next node without waiting if the session was stable, or if this node asked the
-		// agent to try another node. Once every node in a row has asked for that, back off to avoid
-		// a busy loop.
+		// Try the next node without waiting if the session was stable, or if this node redirected
+		// the agent. If all nodes have redirected the agent one after another, back off instead, to
+		// avoid a busy loop.
 		if others := a.nodeAddrs.count() - 1; others > 0 && (stable || redirected && rejections <= others) {
 			a.log.Info("connecting to another node", "addr", addr, "error", err)
 			continue

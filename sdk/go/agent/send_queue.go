@@ -25,8 +25,8 @@ type sendQueue struct {
 	writerWake chan struct{}
 	// bufferedLogBytes is the total size of the log lines that all attempts hold.
 	bufferedLogBytes atomic.Int64
-	// clusterEpoch counts how often the agent has moved to an unrelated cluster. Nothing is sent
-	// about an attempt from an earlier epoch.
+	// clusterEpoch is incremented each time the agent moves to an unrelated cluster. The agent
+	// sends no messages about attempts from an earlier epoch.
 	clusterEpoch atomic.Uint64
 	// disconnectCh is closed when the current connection is lost. It is nil while disconnected.
 	disconnectCh atomic.Pointer[chan struct{}]
@@ -121,7 +121,7 @@ func (q *sendQueue) wakeWriter() {
 	chanutil.Notify(q.writerWake)
 }
 
-// frameBuilder collects the protocol messages for one WebSocket message.
+// frameBuilder collects protocol messages so that they can be sent together in one WebSocket frame.
 type frameBuilder struct {
 	msgs      []wire.Message
 	sizeBytes int
@@ -215,8 +215,8 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 	return q.writeInProgress
 }
 
-// hasQueuedOutput reports whether output chunks of r's job are still waiting to be sent. If so, r
-// must wait too, because the node rejects output that arrives after the result. The caller holds
+// hasQueuedOutput reports whether the result r must wait behind output chunks of the same job that
+// are still queued. The node rejects output that arrives after the result. The caller must hold
 // q.mu.
 func (q *sendQueue) hasQueuedOutput(r *wire.Result) bool {
 	return r.TotalOutputBytes > 0 && slices.ContainsFunc(q.controlMessages, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })

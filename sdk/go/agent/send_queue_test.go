@@ -9,7 +9,7 @@ import (
 func TestResultIsSentAfterJobOutput(t *testing.T) {
 	q := newSendQueue()
 	q.startSession(nil)
-	for range 3 { // each chunk fills 2/3 of a frame, so a result fits after it but a second chunk does not
+	for range 3 { // each chunk fills 2/3 of a frame, which leaves room for a result but not for another chunk
 		q.queueControl(wire.Message{Chunk: &wire.Chunk{Job: 1, Fence: 10, Bytes: make([]byte, wire.TargetFrameSize*2/3)}})
 	}
 	for _, r := range []*wire.Result{{Job: 2, Fence: 10, TotalOutputBytes: 1}, {Job: 1, Fence: 10, TotalOutputBytes: 1}} {

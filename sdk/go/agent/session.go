@@ -129,7 +129,7 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 // readFrame reads one frame and decodes its messages. To reuse memory, pass in the slice that the
 // previous call returned.
 func (s *session) readFrame(before []wire.Message) ([]wire.Message, error) {
-	clear(before) // release the old payloads while the read blocks
+	clear(before) // let the previous frame's payloads be garbage collected while the read blocks
 	b, err := s.conn.read()
 	if err != nil {
 		return nil, fmt.Errorf("read: %w", err)

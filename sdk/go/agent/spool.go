@@ -156,9 +156,12 @@ func (e *executor) removeObsoleteFilesLocked() {
 	}
 }
 
-// storeClusterID records the cluster of the results that are about to be written. It first deletes
-// the discarded results of the previous cluster, so that a crash cannot leave them under the new ID.
-// The caller holds e.spoolMu.
+// storeClusterID writes the cluster's ID to the spool directory, before that cluster's results are
+// written there.
+//
+// If the ID has changed, it first deletes the files of the previous cluster's discarded results.
+// Otherwise, after a crash, those results would appear to belong to the new cluster. The caller
+// holds e.spoolMu.
 func (e *executor) storeClusterID(id string) error {
 	if id == e.spooledClusterID {
 		return nil

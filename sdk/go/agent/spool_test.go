@@ -37,8 +37,8 @@ func TestResultSpool(t *testing.T) {
 
 func TestAgentStopsWhenItsOutboxIsReplaced(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "outbox")
-	// Replace the directory when the agent's first request arrives. The agent locks the directory
-	// before it connects, so it holds the lock by then.
+	// The test must replace the directory after the agent has locked it. The agent takes the lock
+	// before it connects, so do the replacement when its first request arrives.
 	var once sync.Once
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		once.Do(func() {

@@ -272,7 +272,7 @@ func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) e
 		if s.ackChansByStepName == nil {
 			s.ackChansByStepName = make(map[string]chan *wire.StepAck)
 		}
-		s.ackChansByStepName[name] = acks // register before every send, because a concurrent step with the same name may have replaced this channel
+		s.ackChansByStepName[name] = acks // register the channel before every send, because a concurrent step with the same name may have overwritten the map entry
 		s.mu.Unlock()
 		at.queueUnlessAbandoned(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
 		select {

@@ -29,8 +29,10 @@ func newTokenSource(initial, file string) *tokenSource {
 }
 
 // currentToken returns the token, or "" if there is none. If a token file is configured,
-// currentToken reads it on each call. If the read times out or the file is a named pipe,
-// currentToken returns the previously read token, provided that there is one.
+// currentToken reads the file on each call.
+//
+// Once a token has been read, it serves as a fallback. currentToken returns that token again if a
+// later read times out, or if the file is a named pipe.
 func (s *tokenSource) currentToken(ctx context.Context, log *slog.Logger) (string, error) {
 	last := *s.lastToken.Load()
 	if s.file == "" {
@@ -39,7 +41,7 @@ func (s *tokenSource) currentToken(ctx context.Context, log *slog.Logger) (strin
 	read := func() (string, error) {
 		secret, err := token.ReadFirstSecret(s.file)
 		if err == nil {
-			s.lastToken.Store(&secret) // save the token for the next connection, even if this read has already timed out
+			s.lastToken.Store(&secret) // store the token even if the caller has stopped waiting, so that the next connection can use it
 		}
 		return secret, err
 	}

@@ -26,8 +26,11 @@ type twinState struct {
 	sendQueue *sendQueue
 	// handler is the function passed to HandleTwin, or nil. It does not change after Run starts.
 	handler func(ctx context.Context, desired job.JSON) (any, error)
-	// desiredChanged is signaled when a new desired state arrives. The reconnected channel is
-	// signaled after a reconnect, because reports sent on the old connection may have been lost.
+	// desiredChanged is signaled when a new desired state arrives.
+	//
+	// The "reconnected" channel is signaled after the agent reconnects. Reports that were sent on
+	// the old connection may have been lost.
+	//
 	// Both channels have a capacity of 1.
 	desiredChanged, reconnected chan struct{}
 
@@ -38,8 +41,8 @@ type twinState struct {
 	desiredState   job.JSON
 	lastReportSeq  uint64
 	reportAckCh    chan *wire.TwinAck
-	// applyingDiscarded is true if the desired state that runTwin last read came from a cluster that
-	// the agent has since left. The outcome of applying that state is not reported.
+	// applyingDiscarded is true if the agent has left the cluster that sent the desired state that
+	// runTwin last read. The agent then does not report the outcome of applying that state.
 	applyingDiscarded bool
 }
 
@@ -172,7 +175,8 @@ func (t *twinState) handleDesired(m *wire.Twin) {
 	chanutil.Notify(t.desiredChanged)
 }
 
-// discardDesired discards the desired state, so that the next cluster sends its own.
+// discardDesired discards the desired state that came from the previous cluster. The agent's next
+// cluster will then send its own desired state.
 func (t *twinState) discardDesired() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -35,8 +35,8 @@ type frameConn interface {
 }
 
 // dialTimeout limits the WebSocket handshake when the agent knows only one node. If there are other
-// nodes to try, the agent uses the shorter failoverDialTimeout, so that its lease does not expire
-// while it waits for a dead node.
+// nodes to try, the agent uses the shorter failoverDialTimeout. A long wait for a dead node could
+// otherwise let the agent's lease expire.
 const (
 	dialTimeout         = 10 * time.Second
 	failoverDialTimeout = 3 * time.Second

@@ -151,8 +151,9 @@ type RestoreOptions struct {
 	// PauseSchedules pauses all restored schedules. Without it, the schedules catch up on the ticks
 	// that have become due since the backup was taken.
 	PauseSchedules bool
-	// AllowDiverged accepts a backup even if, when it was taken, its node reported that the nodes'
-	// data had diverged. By default, such a backup is rejected with the code "backup_diverged".
+	// AllowDiverged accepts a backup that was taken while its node reported divergence, meaning
+	// that the nodes' data differed. By default, such a backup is rejected with the code
+	// "backup_diverged".
 	AllowDiverged bool
 	// Progress, if not nil, is called as the file is uploaded.
 	Progress ProgressFunc

@@ -259,8 +259,8 @@ func Invoke[R any](ctx context.Context, c *Client, typ string, args any, opts Ca
 // firstCallReply makes a call and returns its first reply. If no agent replies, it returns a
 // CallEnd that describes how the call ended.
 //
-// It uses a streaming request only if opts.Input is set. Abandoning a streamed response after the
-// first reply prevents the HTTP connection from being reused.
+// It avoids a streaming request, because abandoning the stream after the first reply would prevent
+// reuse of the HTTP connection. It streams only if opts.Input is set.
 func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts CallOptions) (*api.CallReply, *api.CallEnd, error) {
 	if opts.Input != nil {
 		for p, err := range c.Call(ctx, typ, args, opts) {

@@ -247,7 +247,7 @@ func (e *Error) neverSent() bool {
 	return e.Code == CodeUnreachable || e.Code == CodeUntrusted
 }
 
-// rejectedWithoutEffect reports whether e proves that the HTTP request that caused it had no
+// rejectedWithoutEffect reports whether the error e proves that the failed HTTP request had no
 // effect. If that request was a retry, an earlier try may still have taken effect.
 func (e *Error) rejectedWithoutEffect() bool {
 	switch e.Kind() {

@@ -77,7 +77,7 @@ const CodeEventsTrimmed = "events_trimmed"
 func (c *Client) Events(ctx context.Context, opts EventOptions) iter.Seq2[job.Event, error] {
 	return func(yield func(job.Event, error) bool) {
 		if opts.NoFollow && opts.After == nil {
-			return // the stream would start at the end of the feed and not wait, so it is empty
+			return // these options select only future events but do not wait for them, so there is nothing to yield
 		}
 		if err := c.followEvents(ctx, opts, yield); err != errConsumerDone { //nolint:errorlint // it is never wrapped
 			yield(job.Event{}, err)

@@ -12,9 +12,9 @@ import (
 // errConsumerDone signals that a stream ended normally because its callback returned false.
 var errConsumerDone = errors.New("done")
 
-// minHealthyStreamAge is how long a stream without any events must stay open to count as healthy.
-// When a healthy stream closes, the client resets its reconnect backoff, because the likely cause
-// is a proxy's idle timeout rather than a failure.
+// minHealthyStreamAge is how long a stream must stay open to count as healthy, if it delivers no
+// events. When a healthy stream closes, the client resets its reconnect backoff. The likely cause
+// of such a close is a proxy's idle timeout, not a failure.
 const minHealthyStreamAge = time.Second
 
 // followSSE reads a stream of server-sent events. If the stream is interrupted, followSSE

@@ -61,7 +61,7 @@ func TestSubmitAndWait(t *testing.T) {
 	s := newFakeServer(t,
 		respondWith(201, `{"id":7,"state":"running"}`),
 		respondWith(200, `{"id":7,"state":"running"}`),
-		dropConnection, dropConnection, // drop both a poll and its automatic retry
+		dropConnection, dropConnection, // drop the connection twice: during a poll, and during the automatic retry of that poll
 		respondWith(200, `{"id":7,"state":"completed","result":{"n":1}}`),
 	)
 	j, err := s.client.SubmitAndWait(t.Context(), api.Submission{Type: "echo"})
@@ -185,6 +185,6 @@ func TestList_endsWithAnError(t *testing.T) {
 		t.Errorf("got %d yields ending with error %v, want one job and then an error", n, last)
 	}
 	for range s.client.List(t.Context(), client.ListOptions{}) {
-		break // this loop panics if the iterator ignores the break and yields again
+		break // the iterator must stop here; Go panics if it yields again
 	}
 }

@@ -37,9 +37,10 @@ func (c *Client) SetLimit(ctx context.Context, l job.Limit) (*api.Limit, error) 
 	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodPut, path: limitPath(l.Key), body: body, idempotent: true})
 }
 
-// LimitChange is a partial update for [Client.PatchLimit]. A nil field is left unchanged. A pointer
-// to a zero value removes the field from the declared limit. For example, if Concurrency points to
-// 0, the concurrency limit that the jobs themselves specify applies again.
+// LimitChange is a partial update for [Client.PatchLimit]. A nil field leaves that setting
+// unchanged, and a pointer to a zero value clears the setting. For example, if Concurrency points
+// to 0, the declared concurrency limit is removed, and the jobs' own concurrency limit applies
+// again.
 type LimitChange struct {
 	Description *string
 	Concurrency *int
@@ -53,7 +54,7 @@ func (c LimitChange) MarshalJSON() ([]byte, error) {
 	addToPatch(patch, "description", c.Description)
 	addToPatch(patch, "concurrency", c.Concurrency)
 	addToPatch(patch, "rate", c.Rate)
-	if r := c.Rate; patch["rate"] != nil && r.Burst == 0 { // without the null, the old burst would remain
+	if r := c.Rate; patch["rate"] != nil && r.Burst == 0 { // send "burst": null, because a merge patch that omits the field would keep the old burst
 		patch["rate"] = map[string]any{"n": r.N, "per": r.Per, "burst": nil}
 	}
 	addToPatch(patch, "weight", c.Weight)

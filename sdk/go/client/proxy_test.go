@@ -63,8 +63,8 @@ func (c *idleTimeoutConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// runBehindProxy calls the body function in a synctest bubble, with a client that connects to the
-// given node through a simulated proxy. The proxy closes idle connections.
+// runBehindProxy runs a test function in a synctest bubble and passes it a client. The client
+// connects to the given node through a simulated proxy that closes idle connections.
 func runBehindProxy(t *testing.T, idle time.Duration, node http.Handler, body func(*testing.T, *client.Client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

@@ -145,7 +145,7 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 		r.header.Set(requestIDHeader, rand.Text())
 	}
 	r.idempotent = r.idempotent || r.method == http.MethodGet
-	var outcome error // error of the last try that may have taken effect; a later rejection must not hide it
+	var outcome error // set if a failed try may have taken effect; a later rejection must not hide this error
 	tries := max(2, len(c.nodeAddrs))
 	start := time.Now()
 	unreachable := 0

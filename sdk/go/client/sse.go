@@ -32,9 +32,8 @@ type sseEvent struct {
 // incomplete event at the end of the stream.
 type sseReader struct {
 	r *bufio.Reader
-	// lastEventID is the most recent event ID that the stream has sent. An ID counts only once its
-	// event is complete. Events without data also update lastEventID, although Next does not return
-	// them.
+	// lastEventID is the most recent event ID in the stream. It is updated once the whole event has
+	// been received. This includes events without data, which Next does not return.
 	lastEventID   string
 	maxEventBytes int
 	// afterCR is true if the previous byte was a CR. If the next byte is an LF, the two bytes count

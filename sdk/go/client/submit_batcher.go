@@ -138,9 +138,11 @@ func (s *submitBatcher) yieldToSubmitters() {
 	}
 }
 
-// nextBatch removes the next batch from the queue and returns it. Submissions whose context is done
-// are dropped. If nextBatch returns an empty batch, it also decrements inflightRequestCount, and
-// the calling sendLoop must exit.
+// nextBatch removes the next batch from the queue and returns it. It drops submissions whose
+// context is done.
+//
+// An empty result means that the calling sendLoop must exit. In that case, nextBatch has already
+// decremented inflightRequestCount.
 func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -194,9 +196,9 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 		case item.Problem != nil && item.Problem.Status != http.StatusTooManyRequests:
 			submit.err = ProblemError(item.Problem)
 		default:
-			// This submission needs a separate request, for one of two reasons:
-			//   - The cluster did not store the job, so it must be submitted again.
-			//   - The response contains only the job's ID, so the full job must be fetched.
+			// This submission needs a request of its own. Either the cluster did not store the job,
+			// so it must be submitted again, or the response has only the job's ID, so the full job
+			// must be fetched.
 			rest.Go(func() { s.sendUnbatched(submit, item.ID) })
 			continue
 		}

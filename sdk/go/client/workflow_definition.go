@@ -287,8 +287,9 @@ type RetryDefinition struct {
 
 // CatchHandler handles a failure of a step. Its expressions can read the variable "error".
 type CatchHandler struct {
-	// On lists error patterns; see [job.Failure.Matches]. If is a further condition. A handler with
-	// neither catches every error.
+	// On and If select the errors that the handler catches. The On field lists error patterns; see
+	// [job.Failure.Matches]. The If field holds an additional condition. If both are empty, the
+	// handler catches every error.
 	On    []string         `workflow:"on"`
 	If    string           `workflow:"if"`
 	Steps []StepDefinition `workflow:"steps"`

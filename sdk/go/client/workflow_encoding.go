@@ -136,7 +136,7 @@ func submissionFields(s *api.Submission) (map[string]any, error) {
 			fields["with"] = value
 		case name != "type":
 			fields[name] = value
-		case s.Type != "": // omit "job" if Type is empty, as it is in WorkflowDefinition.Defaults
+		case s.Type != "": // Type is empty in WorkflowDefinition.Defaults, which must not get a "job" field
 			fields["job"] = value
 		}
 	}

@@ -71,8 +71,9 @@ type caseRunner struct {
 // waiting for approval.
 type deferredCommand struct {
 	*Command
-	// sentFor lists the IDs of the runs for which the command has already been scheduled. Each loop
-	// iteration is a separate run, so a vote for a step inside a loop can have several entries.
+	// sentFor lists the IDs of the runs for which the command has already been scheduled. The list
+	// can have several IDs if the command is a vote on a step inside a loop, because each iteration
+	// is a separate run.
 	sentFor []job.ID
 }
 
@@ -108,8 +109,9 @@ func (r *caseRunner) executeStub(w Work) Outcome {
 	return Outcome{Duration: job.Second}
 }
 
-// onTransition schedules the commands that were waiting for a step, once that step is ready. For a
-// vote, the step must be waiting for approval. For any other command, the step must have started.
+// onTransition schedules each deferred command whose target step is now ready for it. A step is
+// ready for a vote when it is waiting for approval. It is ready for any other command when it has
+// started.
 func (r *caseRunner) onTransition(_ *Definition, _, after *model.Run, _ *Transition) {
 	if len(r.deferredCommands) == 0 || !r.isOwnRun(after) {
 		return
@@ -145,9 +147,9 @@ func (c *deferredCommand) isDue(run *model.Run) bool {
 	return len(c.sentFor) == 0
 }
 
-// sendCommand sends a command to the run under test. Votes are an exception, because an approval
-// step may be inside a loop. A vote is sent to stepRun, the run or loop iteration that contains the
-// waiting step.
+// sendCommand sends a command to the run under test. If the command is a vote, it goes to stepRun
+// instead, which is the run that contains the approval step. The two runs differ if the step is
+// inside a loop, because each iteration is a separate run.
 func (r *caseRunner) sendCommand(c *Command, stepRun job.ID) {
 	m := model.RunMessage{By: c.By, Text: c.Reason, Payload: toJSON(c.Payload)}
 	switch {

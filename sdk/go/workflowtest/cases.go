@@ -86,8 +86,9 @@ func (s *Stubs) UnmarshalYAML(n *yaml.Node) error {
 // Pause, Resume, Cancel and Retry.
 type Command struct {
 	Signal string `yaml:"signal"`
-	// Approve and Reject each hold the ID of an approval step. If the step is inside a loop, the vote
-	// is sent to every iteration. To select one, add its 1-based number, as in review[2].
+	// Approve and Reject each hold the ID of the approval step to vote on. If the step is inside a
+	// loop, the vote is sent to every iteration. To vote in a single iteration, append its number.
+	// For example, review[2] selects the second iteration.
 	Approve string `yaml:"approve"`
 	Reject  string `yaml:"reject"`
 	Event   any    `yaml:"event"`
@@ -122,8 +123,8 @@ type Expectation struct {
 	Error string `yaml:"error"`
 	// Steps maps step IDs to their expected states. Use "none" for a step that has not started.
 	Steps map[string]string `yaml:"steps"`
-	// Order lists steps and loop items in the order in which they are expected to start. The list
-	// must contain exactly the steps and items that start a job, child run, call or HTTP request.
+	// Order lists steps and loop items in the order in which they are expected to start. List every
+	// step or item that starts a job, child run, call or HTTP request, and no others.
 	Order []string `yaml:"order"`
 	// Duration is the expected simulated duration of the run.
 	Duration job.Duration `yaml:"duration"`

@@ -253,9 +253,10 @@ func checkStartedSteps(t *testing.T, seed uint64, m *workflowtest.Simulator, tex
 	}
 }
 
-// checkCompensated checks which steps a run compensated (rolled back). If undoing is true, the run
-// must have compensated each completed step that defines a compensation, in reverse order of
-// completion. If undoing is false, the run must not have compensated any of those steps.
+// checkCompensated checks which steps a run compensated (rolled back). It considers the completed
+// steps that define a compensation. If the "undoing" argument is true, the run must have
+// compensated all of them, in reverse order of completion. Otherwise, it must have compensated none
+// of them.
 func checkCompensated(t *testing.T, seed uint64, r *model.Run, undoing bool, text string) {
 	t.Helper()
 	var compensated, must []string
@@ -263,7 +264,7 @@ func checkCompensated(t *testing.T, seed uint64, r *model.Run, undoing bool, tex
 	slices.SortFunc(steps, func(a, b model.RunStep) int { return b.CompensationOrder - a.CompensationOrder })
 	for _, s := range r.Steps {
 		if of, ok := strings.CutPrefix(s.ID, job.CompensationPrefix); ok {
-			if hasCompensation(text, of) { // skip loops with nested steps: each iteration is checked as a separate run
+			if hasCompensation(text, of) { // false for a loop with nested steps, whose iterations are checked as separate runs
 				compensated = append(compensated, of)
 			}
 			if s.State != job.StepCompleted {

@@ -353,9 +353,9 @@ func (r *simulatedRun) setItem(step string, n int64, it *model.RunItem) {
 	}
 }
 
-// executeWork simulates a job, call or HTTP request. It calls Simulator.Execute to get the outcome,
-// and copies the outcome into the result message, which is the "end" argument. The run receives
-// that message after the outcome's Duration. If the outcome has Hangs set, the message is not sent.
+// executeWork simulates a job, call or HTTP request. It gets the outcome from Simulator.Execute and
+// stores it in the message "end". The run receives that message once Outcome.Duration has passed.
+// If Outcome.Hangs is set, the message is not sent.
 func (r *simulatedRun) executeWork(w Work, end model.RunMessage) {
 	w.Run = r.runRow.ID
 	key := fmt.Sprint(w.Step, w.Item)

@@ -107,7 +107,7 @@ export async function* followEvents(transport: Transport, r: Request): AsyncGene
 			failure = cause;
 		}
 		if (opened && performance.now() - startedAt >= 1000) {
-			backoff = new Backoff(); // the stream worked for at least a second, so a proxy probably closed it; reset the backoff
+			backoff = new Backoff(); // the stream was open for at least a second, so treat this as a routine disconnect, such as by a proxy
 		}
 		if (!(await backoff.retry(r.signal))) {
 			throw failure;

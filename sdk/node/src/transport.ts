@@ -49,9 +49,9 @@ export interface Request {
 	/** The long-poll duration in milliseconds, which is added to the timeout. */
 	wait?: number;
 	/**
-	 * Whether the request may be resent when it is unknown whether a node received it. Set this
-	 * field only if a duplicate is harmless, because the endpoint has no side effects or
-	 * deduplicates by request ID. GET requests may be resent regardless of this field.
+	 * Whether the request may be resent even though a node may already have received it. Set this
+	 * field only if a duplicate is harmless. That is the case if the endpoint has no side effects
+	 * or deduplicates by request ID. GET requests may be resent regardless of this field.
 	 */
 	retryable?: boolean;
 	/** Whether the response is a stream. If so, the timeout covers only its headers. */
@@ -145,7 +145,7 @@ export class Transport {
 		}
 		const tries = Math.max(2, this.#nodes.length);
 		const startedAt = performance.now();
-		let outcome: OrreryError | undefined; // the last error from a try that may have taken effect; it is thrown in preference to later errors
+		let outcome: OrreryError | undefined; // set if a failed try may have taken effect; later errors must not hide this error
 		for (let n = 1; ; n++) {
 			const index = this.#current;
 			try {

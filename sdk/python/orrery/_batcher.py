@@ -97,9 +97,9 @@ class SubmissionBatcher:
             )
             items = response["items"]
         except Error as exc:
-            # Fail all submissions if the error applies to the whole batch, which is true of 401,
-            # 429 and errors outside the 4xx range. Other 4xx errors may be caused by a single job,
-            # so the code below resubmits each job separately.
+            # A 401, a 429 or an error outside the 4xx range applies to the whole batch, so fail
+            # all submissions. Any other 4xx error may be caused by a single job, so the code below
+            # resubmits each job separately.
             if not 400 <= exc.status < 500 or isinstance(exc, (Unauthorized, Overloaded)):
                 _reject_all(batch, exc)
                 return

@@ -82,7 +82,7 @@ class ActiveCall:
     def _flush(self) -> None:
         while self._pending and (
             self._credit > 0 or not self._pending[0][0]
-        ):  # the reply can be sent even without credit
+        ):  # chunks need flow control credit, but the final reply does not
             self._send(*self._pending.popleft())
         self._changed.notify_all()
 

@@ -192,9 +192,9 @@ class ConnectionThread:
             # A fatal error normally stops the agent, so that a problem such as bad credentials is
             # reported immediately on startup.
             #
-            # However, if an agent that has connected before is rejected while reconnecting, the
-            # likely cause is that the node is being reinstalled. In that case, keep retrying so
-            # that the running jobs are not lost.
+            # The exception is an agent that has connected before and is now rejected while
+            # reconnecting. The node is probably being reinstalled, so keep retrying to avoid
+            # losing the running jobs.
             if isinstance(error, FatalError) and (welcomed or not ever_welcomed):
                 raise error
             if isinstance(error, DuplicateIdError):
@@ -214,9 +214,9 @@ class ConnectionThread:
             redirected = isinstance(error, TryOtherNodeError)
             rejections = rejections + 1 if redirected and not welcomed else 0
             backoff = _MIN_BACKOFF if stable else backoff
-            # Try the next node immediately if the session had been stable, or if the node
-            # redirected the agent (TryOtherNodeError). Once all nodes in a row have redirected the
-            # agent without accepting it, back off instead, to avoid a tight loop.
+            # Try the next node immediately after a stable session or a redirect
+            # (TryOtherNodeError). However, if every node in turn has redirected the agent without
+            # accepting it, back off to avoid a tight loop.
             others = len(self._nodes) - 1
             if others and (stable or (redirected and rejections <= others)):
                 log.info("connection to %s ended: %s; trying another node", address, error)

@@ -192,7 +192,7 @@ class Executor:
         del attempt.job  # free the payload, because the result may stay in the outbox for a long time
         if attempt.revoked:
             self._revoke(attempt)
-            self.request_heartbeat()  # the cluster may be waiting for this handler to stop
+            self.request_heartbeat()  # send a heartbeat now, because the cluster may be waiting to learn that this handler has stopped
         elif outcome is None:
             self._remove_attempt(attempt)
             self.request_heartbeat()  # report promptly that the agent no longer holds the attempt

@@ -174,9 +174,9 @@ class Heartbeats:
         """Handles a heartbeat acknowledgment, which renews the lease and may revoke attempts."""
         e = self._executor
         e.last_message_number = max(e.last_message_number, ack.get("dispatch_seq", 0))
-        e.revoke_all(ack.get("drop") or ())  # revoke first, so that none of these attempts can start
+        e.revoke_all(ack.get("drop") or ())  # revoke before renewing the lease, so that a revoked attempt cannot start
         if not e.lease.valid(0, now := _clock.now()):
-            e.last_start_at = now  # restart the wait for a slot, because no handler could start without a lease
+            e.last_start_at = now  # no handler could start while the lease was invalid, so don't count that time as waiting for a slot
         e.lease.handle_ack(ack.get("seq", 0))
         e.fill_slots()
 

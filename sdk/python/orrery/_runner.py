@@ -31,9 +31,9 @@ class HandlerRun:
         self._handler = handler
         self._job = job
         self._on_finish = on_finish
-        # The task that runs the handler. It stays None until execute() starts, which keeps
-        # stop_on_loop() from cancelling the task too early. A task that is cancelled before it
-        # starts never runs, so on_finish would never be called.
+        # The task that runs the handler. It is set only once execute() has started, so that
+        # stop_on_loop() cannot cancel it earlier. A task that is cancelled before it starts never
+        # runs, and would never call on_finish.
         self._task: asyncio.Task[None] | None = None
         # Why the handler was asked to stop, and an optional message. If it is asked more than
         # once, only the first request is recorded.

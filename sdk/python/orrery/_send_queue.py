@@ -50,10 +50,10 @@ class SendQueue:
         self._control: deque[bytes] = deque()
         # The number of control messages sent so far.
         #
-        # This counter ensures that a result is sent after the job's output, because the node
-        # accepts no output after the result. Output is queued in _control. So each entry in
-        # _results stores the value that this counter will have once all earlier control messages
-        # are sent. The result is not sent until then.
+        # This counter keeps a job's result from overtaking the job's output, because the node
+        # accepts no output after the result. Output is queued in _control. Each entry in _results
+        # holds a number, and the result is not sent until the counter reaches that number. At that
+        # point, all control messages that were queued before the result have been sent.
         self._control_sent = 0
         self._results: deque[tuple[AttemptState, int]] = deque()
         self._pending_logs: deque[AttemptState] = deque()
@@ -106,7 +106,7 @@ class SendQueue:
             self._wake()
 
     def discard_logs(self) -> None:
-        """Discards the queued log lines. Their buffers must be detached."""
+        """Discards the queued log lines. First call `detach` on each queued log buffer."""
         while self._pending_logs:
             buffer = self._pending_logs.popleft().log_buffer
             while buffer.has_unsent:

@@ -124,8 +124,9 @@ class Session:
     async def _leave_cluster(self) -> None:
         """Abandons the attempts of the previous cluster and waits for their handlers to stop.
 
-        The next hello lists no attempts, so the previous cluster may reassign their jobs as soon
-        as the agent returns to it. The wait lasts for at most the lease's safety margin.
+        The wait matters if the agent reconnects to that cluster. Its hello message will list
+        no attempts, so the cluster may reassign their jobs immediately. The wait is limited
+        to the lease's safety margin.
         """
         self._executor.abandon_attempts()
         end = _clock.now() + self._executor.lease.terms.margin

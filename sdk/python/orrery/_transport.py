@@ -143,7 +143,7 @@ class Transport:
         if query:
             path += "?" + urlencode(query, doseq=True)
         tries, started, unreachable = max(2, len(self._pools)), time.monotonic(), 0
-        outcome: Error | None = None  # the last error from a try that may have taken effect
+        outcome: Error | None = None  # the latest error after which the request may still have taken effect
         while True:
             index = self._current
             try:

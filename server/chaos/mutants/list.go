@@ -25,8 +25,8 @@ var mutants = []mutant{
 		detectingInvariants: "5", chaosFaults: "kill-leader,isolate-leader", chaosRunDuration: "25s",
 		sourceEdits: []sourceEdit{
 			{"cluster/proposer/proposer.go", "		e.future = p.cfg.ApplyToRaft(data)\n", "		e.future = p.cfg.ApplyToRaft(data)\n		p.acknowledgeEarly(e)\n"},
-			// Acknowledge only cancel and retry commands early, because their results can be
-			// predicted. The result of a submission cannot.
+			// Acknowledge cancel and retry commands before they are committed. Leave submissions
+			// alone, because their results cannot be predicted.
 			{"cluster/proposer/proposer.go", "func (p *Proposer) encode(", `func (p *Proposer) acknowledgeEarly(e *inflightEntry) {
 	results := make([]command.Result, len(e.items))
 	for i := range e.items {
@@ -211,11 +211,12 @@ func (p *Proposer) encode(`},
 		name: "stale-definition", removedSafeguard: "a cached workflow definition survives the deletion of its workflow",
 		testPackage: "./scheduler/runs", testNamePrefix: "TestDefinitionIsNotStaleAfterRecreate",
 		sourceEdits: []sourceEdit{
-			// Also disable pruning. If it stayed enabled, it would hide the bug by evicting most
-			// stale cache entries before they are used.
+			// This edit disables pruning of the cache. Pruning would hide the injected bug, because
+			// it evicts most stale entries before they are used.
 			{"scheduler/runs/definitions.go", "return w == nil || !w.HasVersion(key.version)", "return w != nil && key.version < 0"},
-			// The following edits replace the comparison of sources with a weaker check, which only
-			// tries to detect that the workflow was deleted and created again.
+			// The correct code compares a cached definition's source with the stored source. The
+			// following edits replace that comparison with a weaker check, which only tries to
+			// detect that the workflow was deleted and created again.
 			{"scheduler/runs/definitions.go", "	usesRunID bool\n", "	usesRunID bool\n	since job.ID\n"},
 			{"scheduler/runs/definitions.go", `runIDReferencePattern.Match(row.Source),`, `runIDReferencePattern.Match(row.Source), d.since(name),`},
 			{"scheduler/runs/definitions.go", `known.matchesSource(row)`, `known.matchesSource(row) && known.since == d.since(name)`},

@@ -20,13 +20,15 @@ import (
 // mutant is a variant of the program that lacks one safeguard.
 type mutant struct {
 	name, removedSafeguard string
-	// chaosFaults and chaosRunDuration configure the chaos run that must detect the mutant.
-	// detectingInvariants lists the numbers of the invariants that the run may report as violated.
-	// It is empty if a package test detects the mutant instead.
+	// detectingInvariants lists, by number, the invariants that a chaos run may report as violated
+	// for this mutant. chaosFaults and chaosRunDuration configure that run.
+	//
+	// detectingInvariants is empty if a package test detects the mutant instead of a chaos run.
 	detectingInvariants, chaosFaults, chaosRunDuration string
 	// testPackage and testNamePrefix select the tests that must fail.
 	testPackage, testNamePrefix string
-	// needsRootReason is the reason why the run requires root, or empty.
+	// needsRootReason explains why testing this mutant requires root. It is empty if root is not
+	// required.
 	needsRootReason string
 	sourceEdits     []sourceEdit
 }

@@ -36,7 +36,7 @@ type Dir struct {
 	// isNewNode is set if the directory held no node's data, so that Open created a new node
 	// identity.
 	isNewNode bool
-	// pinnedFiles holds every file that a restart needs.
+	// pinnedFiles detects whether any file that a restart needs has been deleted or replaced.
 	pinnedFiles atomicfs.FileIdentityChecker
 
 	mu             sync.Mutex // guards lastSaveFailed and identity
@@ -129,7 +129,7 @@ func lockDir(path, version, inUseAdvice string) (*Dir, error) {
 }
 
 // lockDirReadOnly is like lockDir, but takes a shared lock and changes no files. If the lock file
-// is missing, it takes no lock. No node is running in that case, because a node stops when its lock
+// is missing, it succeeds without a lock. This is safe because a running node stops when its lock
 // file is deleted.
 func lockDirReadOnly(path, version, inUseAdvice string) (*Dir, error) {
 	abs, err := filepath.Abs(path)
@@ -165,7 +165,7 @@ func (d *Dir) acquireLock(mode int, inUseAdvice string) error {
 // describeLockHolder describes the process that holds the lock, for an error message.
 func (d *Dir) describeLockHolder() string {
 	if unix.Flock(int(d.lockFile.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil {
-		return " or a recovery dry run" // a dry run does not write its process ID, so the stored ID is stale
+		return " or a recovery dry run" // a shared lock means a dry run, which does not write its process ID to the lock file
 	}
 	b, err := os.ReadFile(d.lockFile.Name())
 	if pid := strings.TrimSpace(string(b)); err == nil && pid != "" {
@@ -244,9 +244,9 @@ func (d *Dir) Close() error {
 	return d.lockFile.Close()
 }
 
-// explainPathError adds advice for the operator to a file system error. The advice must never
-// suggest an empty directory for an existing node, because the inaccessible directory may still
-// hold that node's data.
+// explainPathError adds advice for the operator to a file system error. Never advise switching an
+// existing node to an empty directory. The node's data may still be intact in the directory that it
+// cannot access.
 func explainPathError(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):

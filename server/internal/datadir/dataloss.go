@@ -11,15 +11,18 @@ import (
 	"time"
 )
 
-// rescueNameFormat is the format of the name of the directory that holds a rescue file. A random
-// suffix is appended to it. The rescue file is named after its directory, plus ".db". File names
-// therefore stay distinct if an operator copies the files of several nodes into one directory.
+// rescueNameFormat is the format string for naming a rescue directory. A random suffix is appended
+// to the name.
+//
+// The rescue file inside has the same name plus ".db". An operator can therefore collect the files
+// of several nodes in one directory without name clashes.
 const rescueNameFormat = "orrery-rescue-index-%d-term-%d-cluster-%s-node-%s-"
 
 var rescueNamePattern = regexp.MustCompile(`^orrery-rescue-index-(\d{1,19})-term-(\d{1,19})-cluster-(.*?)-node-(.+)-\d+(\.db)?$`)
 
-// RescueFile is a backup that a node saved when it lost its files. Term and Index identify the last
-// log entry in the backup. They can be compared only within one cluster.
+// RescueFile describes a backup that a node saved when it lost its files. Term and Index identify
+// the last log entry in the backup. Comparing these positions is meaningful only for backups of the
+// same cluster.
 type RescueFile struct {
 	Path      string    `json:"path"`
 	ClusterID string    `json:"cluster_id"`

@@ -18,7 +18,8 @@ func TestFindRescueFilesRanksByTermThenIndex(t *testing.T) {
 		}
 		return path
 	}
-	// A missing parent directory makes the node use the temporary directory.
+	// The first file is saved in the temporary directory, because its parent directory does not
+	// exist.
 	want := []string{save(filepath.Join(parent, "missing"), "A", 3, 32), save(parent, "A", 3, 9), save(parent, "A", 2, 1<<40), save(parent, "B", 9, 99)}
 	collected := filepath.Join(parent, filepath.Base(want[1]))
 	if err := os.Rename(want[1], collected); err != nil {

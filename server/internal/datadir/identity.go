@@ -32,10 +32,12 @@ type nodeIdentity struct {
 	// SeenMemberIDs are the IDs of all other nodes that this node has ever seen as members. The
 	// list includes former members.
 	SeenMemberIDs []string `json:"members,omitempty"`
-	// SplitBrain is set once the node has found that it runs alongside the real cluster.
+	// SplitBrain is set if the node has discovered that it is running as a one-node cluster,
+	// separate from the real cluster.
 	SplitBrain *SplitBrain `json:"split_brain,omitempty"`
-	// DismissedClusterIDs are the clusters that were named in SplitBrain when the operator chose to
-	// keep this node's data by recovering it.
+	// DismissedClusterIDs lists the rival clusters that the operator has chosen to ignore. If the
+	// operator recovers this node to keep its data after a split brain, the cluster named in
+	// SplitBrain is added here.
 	DismissedClusterIDs []string `json:"dismissed_clusters,omitempty"`
 	// WriterVersion is the version of the program that wrote the file.
 	WriterVersion string `json:"version"`
@@ -105,8 +107,9 @@ func (d *Dir) ClusterMismatchMessage(database string) string {
 	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.identity.ClusterID, database)
 }
 
-// LeaveCluster clears the cluster ID and the list of members. It also clears the SplitBrain record,
-// and dismisses the cluster that the record names.
+// LeaveCluster clears the cluster ID and the list of members. It also clears the SplitBrain record.
+// The rival cluster in that record is added to DismissedClusterIDs, so that the node ignores it
+// from now on.
 func (d *Dir) LeaveCluster() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -117,8 +120,8 @@ func (d *Dir) LeaveCluster() error {
 	return d.saveIdentity()
 }
 
-// SetPeers stores the addresses of the other members, replacing the stored addresses. It adds the
-// members' IDs to the IDs that were seen before.
+// SetPeers stores the addresses and IDs of the other members. The addresses replace the stored
+// addresses. The IDs are added to SeenMemberIDs, which also keeps the IDs of former members.
 func (d *Dir) SetPeers(ids, addrs []string) error {
 	addrs = slices.Sorted(slices.Values(addrs))
 	d.mu.Lock()

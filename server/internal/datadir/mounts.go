@@ -24,12 +24,11 @@ func checkMounted(dir string) error {
 	return nil
 }
 
-// missingMount returns a mount point that contains dir and should be mounted but is not. It returns
-// "" if there is none.
+// missingMount checks whether dir belongs on a file system that is configured but not mounted. If
+// so, it returns the mount point. Otherwise it returns "".
 //
-// The last two arguments are tables in the format of fstab(5): the configured mounts and the
-// current mounts. If the table of current mounts is empty, nothing can be checked, and the result
-// is "".
+// The last two arguments list the configured mounts and the current mounts, in the format of
+// fstab(5). If the list of current mounts is empty, the check is skipped.
 func missingMount(dir, configured, mounted string) string {
 	if mounted == "" {
 		return ""
@@ -52,8 +51,8 @@ func mountPoints(table string) (points []string) {
 	return points
 }
 
-// resolveLinks resolves the symbolic links in an absolute path. If the end of the path does not
-// exist, it resolves only the leading part that does.
+// resolveLinks resolves the symbolic links in an absolute path. The path need not exist. Links are
+// resolved in the part that exists, and the rest is appended unchanged.
 func resolveLinks(path string) string {
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
 		return resolved

@@ -12,10 +12,10 @@ import (
 )
 
 // checkRecoveryUser returns an error if this process runs as root and the node's files belong to
-// another user. A recovery would create files that the node could not open.
+// another user. A recovery by root would create files that the node could not open.
 //
-// It checks the files that the node created rather than the directory, because a volume's root
-// often belongs to a different user than the node.
+// It checks the owner of the files, not of the data directory. The directory may be a mount point,
+// which often belongs to a different user than the node.
 func checkRecoveryUser(path string) error {
 	if os.Geteuid() != 0 {
 		return nil

@@ -2,17 +2,18 @@ package datadir
 
 import "slices"
 
-// SplitBrain is the evidence that a one-node cluster runs alongside the real cluster. It identifies
-// the node of the real cluster that connected to this node.
+// SplitBrain records evidence that this node is running as a one-node cluster, separate from the
+// real cluster. The evidence is a connection from a node of the real cluster, and the fields
+// identify that node.
 type SplitBrain struct {
 	NodeID    string `json:"node"`
 	Address   string `json:"address"`
 	ClusterID string `json:"cluster"`
-	// ExpectedNodeID is the member that the other node expected at this node's address. It is empty
-	// if OutdatedCopy is set.
+	// ExpectedNodeID is the ID of the cluster member that the connecting node expected to find at
+	// this node's address. It is empty if OutdatedCopy is set.
 	ExpectedNodeID string `json:"expected,omitempty"`
-	// OutdatedCopy is true if both nodes have the same cluster ID, and this directory is a copy from
-	// before the other node joined.
+	// OutdatedCopy is true if this data directory is a copy from before the node NodeID joined the
+	// cluster. Both nodes then have the same cluster ID.
 	OutdatedCopy bool `json:"outdated_copy,omitempty"`
 }
 
@@ -26,9 +27,12 @@ func (d *Dir) SplitBrain() (SplitBrain, bool) {
 	return *d.identity.SplitBrain, true
 }
 
-// RecordSplitBrain stores s until LeaveCluster is called. It does nothing if evidence is already
-// stored, or if LeaveCluster has dismissed the cluster that s names. If the write fails, SplitBrain
-// still returns s, and the next call to SetClusterID writes it again.
+// RecordSplitBrain stores s as evidence of a split brain. The evidence is kept until LeaveCluster
+// is called. RecordSplitBrain does nothing if evidence is already stored, or if LeaveCluster has
+// dismissed the cluster s.ClusterID.
+//
+// If the disk write fails, the evidence stays in memory, so [Dir.SplitBrain] still returns it. The
+// next call to SetClusterID retries the write.
 func (d *Dir) RecordSplitBrain(s SplitBrain) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

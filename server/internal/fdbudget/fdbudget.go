@@ -40,9 +40,12 @@ type Limits struct {
 	MaxAnonymousConns int
 }
 
-// allocateDescriptors divides the available file descriptors among the kinds of sockets. The
-// process may open limit files, of which inUse are already open. Each kind of socket is also capped
-// by the memory budget b, except for client connections, which are capped by the clients argument.
+// allocateDescriptors divides the available file descriptors among the kinds of sockets. Its
+// arguments are:
+//   - b: the memory budget, which also caps every kind of socket except client connections.
+//   - limit: the process's limit on open files.
+//   - inUse: the number of files that are already open.
+//   - clients: the maximum number of client connections.
 func allocateDescriptors(b *memory.Budget, limit, inUse, clients int) (Limits, error) {
 	shared := limit - inUse - reservedDescriptors
 	if shared < minSharedDescriptors {

@@ -250,7 +250,7 @@ func (n *Network) addressOf(node string) string {
 		return ""
 	}
 	if node == n.localNodeID {
-		return n.clusterPort.AdvertisedAddress() // shortcut, because Raft looks up this node's own address for every message
+		return n.clusterPort.AdvertisedAddress() // skip the gossip lookup, because Raft asks for this node's own address for every message
 	}
 	p, _ := n.gossip.Peer(node)
 	if p.Address != "" && !p.AliveAtOtherAddress {
@@ -320,8 +320,8 @@ func (n *Network) Join(ctx context.Context, addr string) error {
 }
 
 // explainJoinError converts the error from a failed join into an error that can be shown to
-// clients. The result has kind Conflict even if the address is unreachable, because clients would
-// retry an Unavailable error on other nodes.
+// clients. The result has the kind Conflict, even if the address is unreachable. With the kind
+// Unavailable, clients would retry the request on other nodes.
 func explainJoinError(addr string, err error) error {
 	if dialErr, ok := errors.AsType[*port.DialError](err); ok {
 		err = dialErr // its message already includes the address

@@ -38,8 +38,8 @@ const (
 )
 
 // addressClaim records that another cluster expects one of its members at this node's address. This
-// node learns of such a claim when a node of that cluster connects and asks for that member. Only
-// the most recent claim is kept.
+// node finds out when a node of the other cluster connects and asks for that member. Only the most
+// recent claim is kept.
 type addressClaim struct {
 	mu         sync.Mutex
 	claimant   port.PeerMismatch
@@ -82,17 +82,19 @@ func (n *Network) onClone(address string, older bool) {
 
 // admitPeerUnlessDataOutdated reports whether to keep a connection to a peer from the same cluster.
 //
-// It rejects the peer if two conditions hold: this node has never seen the peer as a member, and
-// this node's Raft configuration lists only the node itself. The data directory must then be a copy
-// from before the peer joined, so this node has to stop. If the node kept running, it would be the
-// leader of a one-node cluster, and would reject the real members as if they had been removed. It
-// would also write log entries that Raft could not distinguish from the real cluster's entries.
+// It rejects the peer if this node's Raft configuration lists only this node, and this node has
+// never seen the peer as a member. That can happen only if the data directory is a copy from before
+// the peer joined, so this node has to stop.
+//
+// If the node kept running, it would lead a one-node cluster and reject the real members as if they
+// had been removed. It would also write log entries that Raft could not distinguish from the real
+// cluster's entries.
 func (n *Network) admitPeerUnlessDataOutdated(node, address string) bool {
 	if n.cfg.DataDir.HasSeenMember(node) {
 		return true
 	}
 	servers := n.raftNode.Status().Servers
-	if len(servers) == 0 { // Raft has not started, so it is too early to stop this node: its log may list more members
+	if len(servers) == 0 { // Raft has not started, so do not stop this node yet; its log may list more members
 		_, stored := n.cfg.Machine.Configuration()
 		return stored == nil || len(raft.DecodeConfiguration(stored).Servers) > 1
 	}
@@ -121,9 +123,9 @@ func (n *Network) bootstrapDelayReason(waited time.Duration) string {
 // CheckSplitBrain returns an error if this node may be running as a second cluster alongside the
 // real cluster. The problem is detected only while this node is the only member of its cluster.
 func (n *Network) CheckSplitBrain() error {
-	// The order of the next two checks matters. First check that the search for clones has
-	// finished, and then check whether it found a clone. In the opposite order, a clone that was
-	// found between the two checks would be missed.
+	// Keep the next two checks in this order. The first checks that the search for clones of this
+	// node has finished. The second checks whether the search found a clone. In the opposite order,
+	// the search could find a clone and finish between the checks, and the clone would be missed.
 	if !n.gossip.TriedAllSeeds() && time.Since(n.openedAt) < cloneSearchTimeout && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "node_joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
 	}
@@ -133,10 +135,12 @@ func (n *Network) CheckSplitBrain() error {
 	return n.CheckSecondCluster()
 }
 
-// CheckSecondCluster returns an error if this node has ever found that it runs alongside the real
-// cluster. The finding is stored in the data directory, and only a recovery clears it. The real
-// cluster's silence proves nothing: it may be down, or may have removed the member that it expected
-// at this address.
+// CheckSecondCluster returns an error if this node has ever detected that it forms a second cluster
+// alongside the real one. The detection is stored in the data directory, and only a recovery clears
+// it.
+//
+// The error persists even if the real cluster stops contacting this node. That cluster may just be
+// down, or may have removed the member that it expected at this address.
 func (n *Network) CheckSecondCluster() error {
 	n.detectSecondCluster()
 	evidence, found := n.cfg.DataDir.SplitBrain()
@@ -148,14 +152,15 @@ func (n *Network) CheckSecondCluster() error {
 	return job.Errorf(job.Unavailable, "second_cluster", "%s", problem).WithHint("%s", advice)
 }
 
-// detectSecondCluster records whether this node has formed its own cluster at an address where
-// another cluster expects a member. This can happen after the node is started with an empty data
-// directory, in two ways:
+// detectSecondCluster records a split brain if this node has formed its own single-node cluster at
+// an address where another cluster expects a member. This can happen if the node starts with an
+// empty data directory and one of these is true:
 //   - The node was started without --cluster.
 //   - The other cluster was unreachable when the node started.
 //
-// A cluster with more members is exempt. It may have been rebuilt on the same addresses, and a
-// leftover node of its predecessor must not stop it.
+// Nothing is recorded if this node's cluster has several members. Such a cluster may have been
+// rebuilt on the addresses of an old cluster, and a leftover node of the old cluster must not stop
+// it.
 func (n *Network) detectSecondCluster() {
 	peer, ok := n.addressClaim.recentClaimant()
 	if !ok {
@@ -175,9 +180,12 @@ func (n *Network) recordSplitBrain(evidence datadir.SplitBrain) {
 	}
 }
 
-// CheckDataDir returns an error if a node must not run on dir because of a recorded split brain. An
-// outdated copy never runs. A second cluster runs so that the operator can read its jobs, but not
-// as a standalone node, which would accept writes.
+// CheckDataDir returns an error if dir has recorded a split brain that forbids starting the node.
+//
+//   - If dir is an outdated copy of a data directory, the node must not start.
+//   - If dir belongs to a second cluster, the node may start so that the operator can read its
+//     jobs.
+//     It must not start in standalone mode, because it would then accept writes.
 func CheckDataDir(dir *datadir.Dir, standalone bool) error {
 	evidence, found := dir.SplitBrain()
 	if !found || !evidence.OutdatedCopy && !standalone {
@@ -187,7 +195,8 @@ func CheckDataDir(dir *datadir.Dir, standalone bool) error {
 	return fmt.Errorf("%s; %s", problem, advice)
 }
 
-// describeSplitBrain returns a description of the evidence, and the operator's two ways out.
+// describeSplitBrain returns a description of the split brain, and advice for the operator. The
+// advice offers two options: rejoin the original cluster, or keep this node as a separate cluster.
 func describeSplitBrain(s datadir.SplitBrain) (problem, advice string) {
 	if s.OutdatedCopy {
 		return fmt.Sprintf("this data directory is a copy from before node %s at %s joined the cluster; "+

@@ -50,9 +50,9 @@ export async function keep_markup_as_text_and_fit_a_phone_in_both_directions({ p
   // The API rejects markup in type and queue names.
   for (const job of [{ type: markup }, { type: "echo", queue: markup }])
     await assert.rejects(api("POST", "/v1/jobs", job), /: 400 /);
-  // Check that each page displays the markup as plain text. Otherwise a page could pass the
-  // escaping check just by omitting the markup. The `without` pattern lists the exempt pages, which
-  // show only names and numbers or keep the markup inside form fields.
+  // Check that each page displays the markup as plain text. A page that omitted the markup would
+  // pass the escaping check without being tested. The regular expression below matches the exempt
+  // pages, which show only names and numbers or keep the markup inside form fields.
   const without = /^(runs|schedules|queues|cluster|\w+\/new|schedules\/\w+\/edit)$/;
   await page.setViewportSize({ width: 360, height: 740 });
   const tooWide = [];

@@ -149,9 +149,9 @@ export async function measurePages(cluster, paths) {
       tabs.push({ path, ...(await open(browser, `${cluster.url}/#/${path}`)) });
     }
     await sleep(1000);
-    // Collect the requests that make up each page's initial load. A page that polls the event feed
-    // has already repeated its request with different "after" values, so keep only the first of
-    // those requests.
+    // Collect the requests that make up each page's initial load. Some pages poll the event feed,
+    // and by now have sent the same request several times with different "after" values. Count only
+    // the first of those requests.
     const loads = tabs.map(
       (t) =>
         new Map(

@@ -17,8 +17,8 @@ const searchCpuBudget = 1 / 400;
 const staleNoticeAfter = 5000;
 
 /**
- * The last refresh time of each slow search whose next refresh is being delayed. The search that
- * was delayed first comes first.
+ * Holds one date for each slow search whose refresh is being delayed: the time of its last refresh.
+ * The dates are in the order in which the searches were delayed.
  */
 const deferredSearches = signal(/** @type {Date[]} */ ([]));
 

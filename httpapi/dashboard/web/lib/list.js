@@ -36,7 +36,7 @@ export function mergePage(s, part, response, { items, key }) {
   const fresh = /** @type {any[]} */ (response[items]);
   const keys = s.rows.map(key);
   const from = part.after === null ? 0 : keys.indexOf(part.after) + 1;
-  if (from === 0 && part.after !== null) return s; // the page's position is unknown, because the row before it has left the list
+  if (from === 0 && part.after !== null) return s; // the row that preceded this page is no longer in the list, so there is no known place to insert the page
   const lastRow = fresh.at(-1);
   const to = lastRow && response.next_cursor ? keys.indexOf(key(lastRow), from) + 1 : 0;
   const known = to > 0;

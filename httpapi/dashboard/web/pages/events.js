@@ -102,8 +102,9 @@ export default function Events({ query }) {
           if (first && n === 1 && fresh.length < 100 && back < maxEvents) return setBack(maxEvents);
           more = Boolean(response.more);
           after = response.next_after || after;
-          // The page keeps only maxEvents events. Each time this loop has loaded that many without
-          // catching up, discard them and skip half of the remaining Raft log entries.
+          // Catch up faster if the page is far behind. The page keeps only maxEvents events. So
+          // each time this loop has loaded that many, discard them and skip half of the remaining
+          // Raft log entries.
           const skips = fresh.length === pageSize && n % (maxEvents / pageSize) === 0;
           if (skips) after = `${Math.ceil((parseInt(after) + (await newest())) / 2)}.0`;
           if (gap && fresh.length) {

@@ -92,7 +92,7 @@ function watchOperation(op, way) {
   });
   const look = async () => {
     const now = await get(path`/v1/operations/${op.id}`).catch(() => null);
-    if (!now) return; // try again on the next change notification
+    if (!now) return; // the request failed; try again on the next change notification
     if (!now.finished_at) {
       const text = `${formatNumber(now.done)} of ${formatCount(now.total, "job")} ${way.done}`;
       return show({ kind: "busy", text, progress: now.progress / 100, action: { label: "Stop", run: stop } });

@@ -117,8 +117,8 @@ function RunDetails({ run, step, reload }) {
 function RunActions({ run, open }) {
   const to = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/runs/${run.id}/` + verb });
   const name = `Run ${run.id}`;
-  // A run that is one iteration of a loop cannot be paused or resumed by itself. The user performs
-  // these actions on the run that contains the loop. Only a top-level run can be retried.
+  // The user cannot pause or resume a single loop iteration, only the run that contains the loop.
+  // Only a top-level run can be retried.
   const isIteration = !!run.loop_step;
   const retryable = !open && run.state !== "completed" && !run.parent;
   return html`<${Actions}

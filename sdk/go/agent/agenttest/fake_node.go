@@ -20,8 +20,8 @@ import (
 type fakeNode struct {
 	jobDispatch   *wire.Dispatch
 	leaseDuration time.Duration
-	// isCall is set if the job is sent as a call. resultReady is closed when the result has arrived
-	// or can no longer arrive.
+	// isCall is true if the node sends jobDispatch as a call (an RPC) instead of as a job.
+	// resultReady is closed when the result has arrived or can no longer arrive.
 	isCall      bool
 	resultReady chan struct{}
 	// ctx is cancelled by the close method. connWG tracks the goroutines that serve connections.
@@ -261,7 +261,7 @@ func (n *fakeNode) handleDisconnect(ws *websocket.Conn) {
 		n.currentConn = nil
 		n.markDisconnected()
 	}
-	if n.isCall && !n.hasResult { // a call's reply cannot arrive on a later connection, so stop waiting for it
+	if n.isCall && !n.hasResult { // a call's reply is lost with its connection, so stop waiting for the reply
 		n.hasResult = true
 		close(n.resultReady)
 	}
@@ -277,8 +277,8 @@ func (n *fakeNode) markDisconnected() {
 	}
 }
 
-// sendCancel cancels the job or call. If drop is set, a job is revoked instead. sendCancel first
-// ends any simulated partition and waits for the agent to connect.
+// sendCancel cancels the job or call. With drop=true, it revokes the job instead of cancelling it.
+// Before sending, it ends any simulated partition and waits for the agent to connect.
 func (n *fakeNode) sendCancel(reason string, drop bool) {
 	select {
 	case <-n.allowConnections():

@@ -27,8 +27,9 @@ type ExecConfig struct {
 	Grace time.Duration
 	// MaxOutput is the maximum number of bytes of output in the result. It applies to stdout and
 	// stderr separately. If the output is longer, the middle is removed. The default is 1 MiB.
-	// Output is also shortened if the result would exceed its size limit. The limit does not apply
-	// to the job's log.
+	//
+	// The output is shortened further if the result as a whole would be too large. MaxOutput does
+	// not limit the job's log.
 	MaxOutput int
 	// Users lists the users that programs may run as. The first entry is the default. The agent
 	// must run as root to start a program as another user.
@@ -142,9 +143,10 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 
 // waitForPreviousAgent waits for the programs of an earlier agent with the same ID to exit.
 func waitForPreviousAgent(a *agent.Agent, pool *supervise.Pool, log *slog.Logger) {
-	// Wait before connecting, so that two attempts of a job do not run at the same time. When this
-	// agent connects, it reports that it has no attempts. The cluster then immediately dispatches
-	// the earlier agent's jobs again. The old programs must have exited by then.
+	// An earlier agent with the same ID may have left programs running on this machine. Wait for
+	// them to exit before connecting. On connecting, this agent reports that it has no attempts, so
+	// the cluster immediately dispatches the earlier agent's jobs again. Without the wait, two
+	// attempts of a job could run at the same time.
 	if !pool.Claim(strings.Join(append(a.Addrs(), a.Namespace(), a.ID()), " "), previousAgentTimeout) {
 		log.Warn("another agent with this ID is still running on this machine, or has left a program running; give each agent a unique ID", "agent", a.ID())
 	}
@@ -152,8 +154,8 @@ func waitForPreviousAgent(a *agent.Agent, pool *supervise.Pool, log *slog.Logger
 
 type execResult struct {
 	ExitCode int `json:"exit_code"`
-	// Stdout is nil if the output was shortened, which is then in StdoutTruncated. A program or
-	// expression that parses stdout therefore fails instead of using incomplete data.
+	// Stdout is nil if the output was truncated. StdoutTruncated then holds the shortened output.
+	// This way, a program or expression that parses stdout fails instead of using incomplete data.
 	Stdout          *string `json:"stdout,omitempty"`
 	StdoutTruncated string  `json:"stdout_truncated,omitempty"`
 	Stderr          string  `json:"stderr"`
@@ -315,9 +317,10 @@ func (h *execHandler) buildResult(ctx context.Context, payload *execPayload, p *
 		h.cfg.Log.Error("a program's supervisor process was killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
 		return nil, &agent.Error{Kind: "supervisor_killed", Message: p.failureMessage(text)}
 	}
-	// Return an error if the program was stopped. A cancelled call also fails if its program had
-	// already exited normally. The caller may have been reading slowly, so it may not have received
-	// all of the output.
+	// Return an error if the program was stopped.
+	//
+	// For a cancelled call, return an error even if the program had already exited normally. A
+	// client that was reading slowly may not have received all of the output.
 	if cause := context.Cause(ctx); p.exitStatus.Stopped || cause != nil && p.job.IsCall() {
 		switch {
 		case errors.Is(cause, errPayloadTimeout):

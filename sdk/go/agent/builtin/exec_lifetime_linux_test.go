@@ -195,9 +195,9 @@ func TestExecAfterAStopReportsNothing(t *testing.T) {
 	_ = p.cmd.Process.Signal(syscall.SIGSTOP)
 	p.waitForProcesses(0)
 	_ = p.cmd.Process.Signal(syscall.SIGCONT)
-	// The program was killed because the lease expired while the agent was suspended. The agent
-	// must not report a result for that job, even if it renews its lease before it notices the
-	// kill. To check this, dispatch a second job and expect its result to be the first to arrive.
+	// The lease expired while the agent was suspended, so the program was killed. The agent must
+	// not report a result for that job, even if it renews its lease before it notices the kill. To
+	// check this, dispatch a second job. The first result to arrive must belong to the second job.
 	for p.dispatchJob("echo", `1`); ; {
 		m := <-p.fromAgent
 		if m.Result != nil && m.Result.Job == 2 {

@@ -73,7 +73,8 @@ func runHelperProcess(part string, args []string) {
 	}
 }
 
-// runHelperAgent runs an agent whose programs have a grace period of one minute.
+// runHelperAgent runs an agent with the exec handler. The handler gives each program one minute to
+// exit before it kills the program.
 func runHelperAgent(url string) {
 	a, err := agent.New(agent.Config{Addrs: []string{url}, ID: "a", Slots: 4, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -99,7 +100,8 @@ func helperProcessPayload(part string, args ...string) string {
 	return string(b)
 }
 
-// decodedExecResult is an execResult in which a missing stdout is empty.
+// decodedExecResult is like execResult, but decodes a missing stdout as an empty string instead of
+// nil.
 type decodedExecResult struct {
 	execResult
 	Stdout string `json:"stdout"`

@@ -157,7 +157,7 @@ func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *filePutPay
 	}
 	r := &FilePutResult{Path: p.Path, Received: min(info.Size(), *p.Size)}
 	if p.Offset > r.Received {
-		return r, nil // this part would leave a gap, so skip it; the client must resume from r.Received
+		return r, nil // this part starts beyond the data received so far, so skip it; the client must resume from r.Received
 	}
 	if _, err := file.WriteAt(p.Data, p.Offset); err != nil {
 		return nil, err

@@ -63,8 +63,8 @@ func jsonFieldNames(t reflect.Type) (names []string) {
 	return names
 }
 
-// decodePayload decodes the job's payload into v. If the payload is raw bytes instead of JSON, the
-// error message shows the "example" argument as a valid payload.
+// decodePayload decodes the job's JSON payload into v. It returns an error if the payload is raw
+// bytes. The error message includes the given example of a valid payload.
 func decodePayload(j *agent.Job[job.JSON], v any, example string) error {
 	if len(j.PayloadBytes) > 0 {
 		return badPayloadError("is raw bytes; it must be an object such as %s", example)

@@ -29,7 +29,7 @@ func TestGauges(t *testing.T) {
 	t.Parallel()
 	g := Gauges()
 	spin := 0
-	for range 100_000_000 { // keep the CPU busy long enough to register, because CPU time is counted in units of 10 ms
+	for range 100_000_000 { // use enough CPU time to be measurable, because it is counted in units of 10 ms
 		spin++
 	}
 	if got := g(); got["cpu"] <= 0 || got["cpu"] > 1 || got["memory"] <= 0 || got["memory"] >= 1 || got["load"] < 0 {

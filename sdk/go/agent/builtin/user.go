@@ -56,9 +56,9 @@ func resolveUser(name, group string, allowed []string) (*processUser, error) {
 	return resolveGroups(u, group, len(allowed) > 0)
 }
 
-// resolveGroups returns a processUser with the user and group IDs of u. If "group" is not empty,
-// that group replaces the user's primary group. The "members" argument makes it an error to name a
-// group that u does not belong to.
+// resolveGroups returns a processUser with the user and group IDs of u. If the "group" argument is
+// not empty, that group replaces the user's primary group. If "members" is true, u must be a member
+// of that group.
 func resolveGroups(u *user.User, group string, members bool) (*processUser, error) {
 	ids, err := u.GroupIds()
 	if err != nil {

@@ -42,9 +42,9 @@ type workerProcess struct {
 	// assignedJob is the job that the process is running, or nil while the process is idle.
 	// jobMessages receives the process's messages about that job.
 	//
-	// jobChanged is closed when assignedJob changes. This tells the callers of leaseDeadline to get
-	// a new deadline, because the time at which the process must be killed depends on the job's
-	// lease.
+	// jobChanged is closed when assignedJob changes. The process must be killed at a deadline that
+	// depends on the job's lease. When the channel closes, the callers of leaseDeadline must
+	// therefore get a new deadline.
 	assignedJob   *agent.RawJob
 	jobMessages   chan workerMessage
 	jobChanged    chan struct{}

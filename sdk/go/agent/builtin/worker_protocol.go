@@ -49,7 +49,7 @@ type workerMessage struct {
 
 	Level      string        `json:"level"`   // used with Log
 	Message    string        `json:"message"` // used with Progress
-	Kind       string        `json:"kind"`    // this and the following fields are used with Error
+	Kind       string        `json:"kind"`    // Kind and the fields below it are used with Error
 	Permanent  bool          `json:"permanent"`
 	RetryAfter *job.Duration `json:"retry_after"`
 }

@@ -157,7 +157,7 @@ func (e *tickEntry) countOutcomeAndPlanRetry(result *wire.Result) (job.Duration,
 	}
 	e.FailureCount++
 	f, filter := result.Error, e.Spec.Retry
-	switch result.Outcome { // match the cluster: cancelled attempts ignore filter.On, and excess snoozes ignore all filters
+	switch result.Outcome { // as in the cluster, a cancelled attempt ignores filter.On, and a snooze over the limit ignores the whole filter
 	case job.OutcomeCancelled.String():
 		filter.On = nil
 	case job.OutcomeSnoozed.String():
@@ -187,7 +187,8 @@ func (r *Runner) supersede(e *tickEntry) {
 }
 
 // finishWithoutRunning finishes a tick whose job is not currently running. If the job never
-// started, the tick records the given action and reason instead of a job.
+// started, it is removed from the tick. The given action and reason then explain why the tick has
+// no job.
 func (r *Runner) finishWithoutRunning(e *tickEntry, action job.TickAction, reason string) {
 	if e.lastAttempt() == nil {
 		e.Tick.Job, e.Tick.Action, e.Tick.Reason = nil, action.String(), reason

@@ -20,8 +20,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// runnerFixture is a Runner with one schedule that fires every minute of simulated time. Ticks are
-// labeled by their minute.
+// runnerFixture is a Runner with one schedule that fires once per minute of simulated time. The
+// tests identify each tick by the minute in which it fires.
 type runnerFixture struct {
 	t           *testing.T
 	cfg         Config
@@ -32,7 +32,8 @@ type runnerFixture struct {
 	// Each attempt takes jobDuration, and the first failuresPerJob attempts of each job fail.
 	jobDuration    time.Duration
 	failuresPerJob int
-	// failure is the result of an attempt that fails. By default, the result has no error.
+	// failure is the result that a failing attempt reports. The default result includes no error
+	// details.
 	failure *wire.Result
 
 	mu                 sync.Mutex
@@ -161,7 +162,9 @@ func TestRunner(t *testing.T) {
 	}
 	wait := func(f *runnerFixture) { f.advancePastMinute(6) }
 	firstTick := func(f *runnerFixture) { f.advancePastMinute(1) }
-	// filters makes the first attempt end with the given outcome, exit code 75 and HTTP status 503.
+	// This helper returns a setup function that sets the retry policy's On and Except lists. The
+	// setup also makes each job's first attempt end with the given outcome, exit code 75 and HTTP
+	// status 503.
 	filters := func(outcome, on, except string) func(*runnerFixture) {
 		return func(f *runnerFixture) {
 			f.failuresPerJob, f.failure = 1, &wire.Result{Outcome: outcome, Error: &wire.Failure{Kind: "busy", ExitCode: new(75), HTTPStatus: 503}}
@@ -171,9 +174,10 @@ func TestRunner(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		setup, play func(*runnerFixture)
-		// executed lists the expected attempts, each as the minute of its tick, such as "1 4 5". A
-		// "+" marks an attempt that received a checkpoint. The reported field summarizes the
-		// expected reports, such as "1 completed, 2-3 missed".
+		// The executed field lists the expected attempts by the minute of their tick, such as "1 4
+		// 5". A "+" marks an attempt that received a checkpoint.
+		//
+		// The reported field summarizes the expected reports, such as "1 completed, 2-3 missed".
 		executed, reported string
 	}{
 		{

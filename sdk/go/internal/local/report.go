@@ -16,8 +16,8 @@ const (
 	minReportBackoff, maxReportBackoff = 2 * time.Second, 30 * time.Second
 )
 
-// tickReport tracks the current or most recent report of ticks to the cluster. At most one report
-// is in flight.
+// tickReport tracks the latest message in which the agent reported ticks to the cluster. At most
+// one such report is in flight at a time.
 type tickReport struct {
 	lastSeq uint64
 	// unackedMessage is the report in flight, or nil.

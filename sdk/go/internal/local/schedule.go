@@ -21,8 +21,8 @@ type storedSchedule struct {
 	// ReceivedAt is when the schedule was first stored in this directory, according to the leader's
 	// clock.
 	//
-	// Ticks planned before this time never fire, and are reported as unknown. The agent may already
-	// have run them and recorded them in an earlier directory that has since been lost.
+	// Ticks planned before this time never fire, and are reported as unknown. The agent may have
+	// lost an earlier directory, so it cannot tell whether it has already run those ticks.
 	ReceivedAt job.Time `json:"adopted,omitzero"`
 	// ResumedAt is when the last pause ended. TimesChangedAt is when the schedule's tick times last
 	// changed.
@@ -129,9 +129,10 @@ func (r *Runner) enqueueTick(s *schedule, t model.Tick) error {
 	return nil
 }
 
-// appendTick adds a tick that is already on disk to the schedule's queue, and advances the cursor
-// to the given time. That time is normally the tick's planned time. If e represents a range of
-// skipped ticks, it is the planned time of the last tick in the range.
+// appendTick adds the tick e to the schedule's queue. The tick must already be on disk.
+//
+// It also advances the cursor to the given time, which is normally e's planned time. If e
+// represents a range of skipped ticks, pass the planned time of the last tick in the range.
 func (s *schedule) appendTick(e *tickEntry, through job.Time) {
 	s.Cursor = max(s.Cursor, through)
 	s.unackedTicks = append(s.unackedTicks, e)
@@ -184,7 +185,7 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
 		if err := r.saveSchedule(&s.storedSchedule); err != nil {
 			return err
 		}
-		if err := r.loadTicks(s); err != nil { // tick files may remain from an earlier copy of this schedule whose own file was corrupt
+		if err := r.loadTicks(s); err != nil { // the agent may have had this schedule before: if the schedule's file was corrupt, its tick files are still on disk
 			return err
 		}
 		r.schedules = append(r.schedules, s)

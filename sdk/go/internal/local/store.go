@@ -113,9 +113,9 @@ func (r *Runner) accountAndUnloadIfFinished(e *tickEntry, size int) {
 
 // removeTicks removes the schedule's first n ticks and deletes their files.
 //
-// The newest tick file also records the schedule's cursor. Before deleting that file, removeTicks
-// therefore saves the cursor in the schedule's file. If the save fails, it keeps the tick file.
-// This is harmless: after a restart, the agent just reports that tick again.
+// The newest tick file also records the schedule's cursor, so removeTicks copies the cursor to the
+// schedule's file before it deletes that tick file. If the copy fails, the tick file is kept. The
+// only consequence is that the agent reports the tick again after a restart.
 func (r *Runner) removeTicks(s *schedule, n int) {
 	for i, e := range s.unackedTicks[:n] {
 		r.tickBytesOnDisk -= e.diskBytes

@@ -77,8 +77,8 @@ export class CallRegistry {
 	 * Cancels the calls in progress after the connection is lost. Fire-and-forget calls are not
 	 * cancelled.
 	 *
-	 * Handlers that keep running can no longer send messages. The next connection reuses the same
-	 * call IDs, so the node could attribute a late message to the wrong call.
+	 * A handler that keeps running is prevented from sending further messages. The next connection
+	 * reuses the same call IDs, so the node could attribute such a message to the wrong call.
 	 */
 	handleDisconnect(): void {
 		for (const call of this.#byID.values()) {

@@ -237,7 +237,7 @@ export class Executor implements AttemptHost {
 		attempt.dispatch = undefined;
 		if (attempt.revoked || !outcome) {
 			this.#removeAttempt(attempt);
-			this.events.requestHeartbeat(); // the cluster may be waiting for this handler to stop
+			this.events.requestHeartbeat(); // send a heartbeat now, because the cluster may be waiting to learn that this handler has stopped
 		} else {
 			attempt.result = encodeResultMessage(attempt, outcome);
 			attempt.sentAt = this.now();

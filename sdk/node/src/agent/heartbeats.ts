@@ -95,10 +95,9 @@ export class Heartbeats {
 	}
 
 	/**
-	 * Detects leases that expired while the process was paused. If the periodic checks have not run
-	 * for ten tick intervals, this method runs the per-attempt checks immediately. The agent calls
-	 * it before handling each message, so that a message cannot renew a lease before its expiry is
-	 * noticed.
+	 * Detects leases that expired while the process was paused. If the periodic check has not run
+	 * for ten tick intervals, this method runs it immediately. The agent calls this method before
+	 * it handles each message. Otherwise, a message could renew a lease that has already expired.
 	 */
 	checkAfterPause(): void {
 		if (this.exec.now() - this.#lastCheckAt > 10 * tickInterval) {
@@ -205,18 +204,18 @@ export class Heartbeats {
 	handleAck(ack: NonNullable<Message["heartbeat_ack"]>): void {
 		const { exec } = this;
 		this.recordMessageNumber(ack.dispatch_seq);
-		exec.revokeAll(ack.drop); // revoke first, so that none of these attempts can start
+		exec.revokeAll(ack.drop); // revoke before renewing the lease, so that a revoked attempt cannot start
 		if (!exec.lease.valid(0, exec.now())) {
-			exec.lastStartAt = exec.now(); // restart the wait for a slot, because no handler could start without a lease
+			exec.lastStartAt = exec.now(); // no handler could start without a lease, so reset the timer that rejects queued attempts
 		}
 		exec.lease.handleAck(ack.seq);
 		exec.fillSlots();
 	}
 
 	/**
-	 * Applies the lease terms and revocations in a welcome message. If it is the first welcome on a
-	 * connection, pass the time at which the hello was sent as `sent`, and the lease is renewed
-	 * from that time. Omit `sent` for a later welcome, such as one from a new leader.
+	 * Applies the lease terms and revocations in a welcome message. For the first welcome on a
+	 * connection, set `sent` to the time of the agent's hello. The renewed lease starts at that
+	 * time. Omit `sent` for a later welcome, such as one from a new leader.
 	 */
 	handleWelcome(w: Welcome, sent?: number): void {
 		const { exec } = this;

@@ -177,9 +177,11 @@ export class LogBuffer {
 	}
 
 	/**
-	 * Marks the sent but unacknowledged lines as unsent, so that they are sent again. It does
-	 * nothing if the buffer has waited less than `after` milliseconds for the next acknowledgment.
-	 * Returns true if any lines were marked.
+	 * Marks the unacknowledged lines as unsent, so that they are sent again. Returns true if it
+	 * marked any lines.
+	 *
+	 * `after` is the minimum time to wait for an acknowledgment, in milliseconds. If that time has
+	 * not passed yet, the method does nothing.
 	 */
 	resend(after = 0): boolean {
 		if (this.#sentCount === 0 || performance.now() - this.#sentAt < after) {

@@ -81,9 +81,9 @@ export class ReconnectBackoff {
 			}
 			this.#rejections = welcomed || !redirected ? 0 : this.#rejections + 1;
 			const others = this.nodes.count - 1;
-			// Try the next node immediately if the session had been stable, or if the node
-			// redirected the agent (TryOtherNodeError). Once all nodes in a row have redirected the
-			// agent without accepting it, back off instead, to avoid a tight loop.
+			// Try the next node immediately if the session was stable, or if the node redirected
+			// the agent (TryOtherNodeError). But if every node in turn has redirected the agent,
+			// back off to avoid a tight loop.
 			if (others > 0 && (stable || (redirected && this.#rejections <= others))) {
 				this.logger.info(`${reason.message}; connecting to another node`);
 				return;

@@ -137,7 +137,7 @@ export class SendQueue {
 		}
 	}
 
-	/** Discards the queued log lines. Their buffers must be detached. */
+	/** Discards the queued log lines. The caller must have detached the attempts' log buffers. */
 	discardLogs(): void {
 		for (const attempt of this.#pendingLogs) {
 			attempt.logBuffer.takeLines(Infinity);
