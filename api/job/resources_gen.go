@@ -213,9 +213,9 @@ type Event struct {
 	Type    EventType `json:"type"`
 	Subject Subject   `json:"subject"`
 
-	// Job is the ID of the job that the event refers to. If the subject is not a job, Job is the
-	// job that the subject created, if any. The fields from JobType through Agent describe that
-	// job.
+	// Job is the ID of the job that the event is about. If the event's subject is something else,
+	// such as a schedule, Job is the job that the subject created, if any. The fields from JobType
+	// through Agent describe the same job.
 	Job     ID     `json:"job,omitempty"`
 	JobType string `json:"job_type,omitempty"`
 	Queue   string `json:"queue,omitempty"`
@@ -263,9 +263,7 @@ type Spec struct {
 	// Timeout is the time limit for each attempt. Zero means no limit.
 	Timeout Duration `json:"timeout,omitempty"`
 	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost.
-	// Zero means the cluster's lease setting, which is 15 seconds by default. The agent's session
-	// also has a lease, and one heartbeat renews all of the agent's jobs. A job's Lease therefore
-	// has no effect if it is shorter than the session's lease.
+	// Zero means the cluster's lease setting, which is 15 seconds by default.
 	Lease Duration `json:"lease,omitempty"`
 	// ExpiresAt is the deadline for starting the first attempt. Zero means no deadline.
 	ExpiresAt Time `json:"expires_at,omitempty,omitzero"`
@@ -287,8 +285,8 @@ type Spec struct {
 	FairnessKey string        `json:"fairness_key,omitempty"`
 	// Requires is a selector for the agents that may run the job. "" selects all agents.
 	Requires string `json:"requires,omitempty"`
-	// Placement is the strategy for choosing among the eligible agents. "" chooses the least
-	// loaded.
+	// Placement is the strategy for choosing among the eligible agents. If it is empty, the least
+	// loaded agent is chosen. See ParsePlacement for the syntax.
 	Placement string `json:"placement,omitempty"`
 	// Unique, Debounce and Collect control whether a submission is merged into an existing job.
 	// DependsOn lists the jobs that must finish first. Each is nil if unused.
@@ -314,9 +312,9 @@ type Job struct {
 	Rev uint64 `json:"revision"`
 	// CreatedAt is when the submission was recorded, by the leader's clock.
 	CreatedAt Time `json:"created_at"`
-	// ReadyAt is the earliest time at which a waiting job may run. Pending jobs with the same
-	// priority are ordered by ReadyAt. While the job waits for other jobs, that time is not known
-	// yet, so ReadyAt is zero.
+	// ReadyAt is the earliest time at which a waiting job may run. It is zero while the job waits
+	// for other jobs, because the time is not known yet. Pending jobs with the same priority are
+	// ordered by ReadyAt.
 	ReadyAt Time `json:"ready_at,omitempty,omitzero"`
 	// StartedAt is when the latest attempt was dispatched.
 	StartedAt Time `json:"started_at,omitempty,omitzero"`
@@ -446,8 +444,8 @@ type Limit struct {
 	Key         string `json:"key"`
 	Description string `json:"description,omitempty"`
 	// Concurrency is the number of units that jobs may use at the same time. A job uses one unit
-	// unless it specifies more. Rate limits the units that starting jobs may use per period. If one
-	// of these fields is unset, the jobs' own setting for that field applies.
+	// unless it specifies more. Rate limits how fast jobs may start, in units per period. If either
+	// field is unset, the value that the jobs specify applies.
 	Concurrency int        `json:"concurrency,omitempty"`
 	Rate        *RateLimit `json:"rate,omitempty"`
 	// Weight is the fair-queue weight of the tenant with this fairness key. Zero means 1.
@@ -577,8 +575,12 @@ type RunSpec struct {
 	// LoopStep is set if the run is one iteration of a loop. It is the ID of the loop step, and the
 	// run executes that step's body once. LoopStep is "" for a run of the whole workflow.
 	LoopStep string `json:"loop_step,omitempty"`
-	// Input is the validated input with defaults applied. For an iteration of foreach, it is the
-	// item. For an iteration of repeat, it is the previous iteration's output, if the body reads it.
+	// Input is the validated input, with defaults applied. Loop iterations use the field
+	// differently:
+	//   - In a foreach iteration, it holds the item.
+	//   - In a repeat iteration, it holds the previous iteration's output, but only if the loop
+	//     body
+	//     reads that output.
 	Input JSON `json:"input,omitempty"`
 	// Parent is the step of another run that started this run, or nil.
 	Parent *StepRef `json:"parent,omitempty"`
@@ -605,8 +607,8 @@ type RunCause struct {
 	Kind string `json:"kind,omitempty"`
 	// Name is the name of the schedule or trigger, or the ID of the step that started the run.
 	Name string `json:"name,omitempty"`
-	// ID identifies the occurrence: the tick's planned time, or the ID of the event, webhook
-	// delivery or originating run.
+	// ID identifies what started the run. For a schedule, it is the tick's planned time. Otherwise,
+	// it is the ID of the event, webhook delivery or originating run.
 	ID string `json:"id,omitempty"`
 }
 
@@ -658,15 +660,16 @@ type RunStep struct {
 	Repetitions int `json:"repetitions,omitempty"`
 	// ConsecutiveFailures is the number of times that the step has failed since it last succeeded.
 	ConsecutiveFailures int `json:"consecutive_failures,omitempty"`
-	// Branch is the number of the branch that the step chose or that won a race, starting at 1. Zero
-	// means all branches.
+	// Branch is the 1-based number of the selected branch. This is the branch that the step chose,
+	// or the winner of a race. Zero means all branches.
 	Branch int `json:"branch,omitempty"`
-	// Catch is the number of the catch entry that handles the step's failure, starting at 1, and
-	// CaughtError is that failure. Catch is zero if no entry was selected.
+	// Catch identifies the catch entry that handles the step's failure. Entries are numbered from
+	// 1, and zero means that none was selected. CaughtError is the failure that the entry handles.
 	Catch       int       `json:"catch,omitempty"`
 	CaughtError *RunError `json:"caught_error,omitempty"`
-	// Outcome is set once a step that has a finally field has finished everything else. It is the
-	// state in which the step ends, unless its finally steps turn a completion into a failure.
+	// Outcome is used only for a step that has "finally" steps. While those run, it holds the state
+	// in which the step's main work ended. The step then ends in this state, except that a failed
+	// "finally" step turns a completion into a failure.
 	Outcome RunStepState `json:"outcome,omitempty,omitzero"`
 	// Stopping is the state in which the step will finish after being asked to stop. It is zero if
 	// the step was not asked to stop.
@@ -678,8 +681,9 @@ type RunStep struct {
 	Until  Time      `json:"until,omitempty,omitzero"`
 	Output JSON      `json:"output,omitempty"`
 	Error  *RunError `json:"error,omitempty"`
-	// OutputOmitted is true if the output is too large to include in the run. Expressions can still
-	// read an output of up to 4 MiB. The step's job or child run has the full value.
+	// OutputOmitted is true if the output is too large to store in the run. The full value is in
+	// the step's job or child run. Expressions can still read an omitted output if it is at most 4
+	// MiB.
 	OutputOmitted bool `json:"output_omitted,omitempty"`
 	// Signal is the name of the signal that a wait step waits for.
 	Signal string `json:"signal,omitempty"`
@@ -774,8 +778,9 @@ type ScheduleSpec struct {
 
 // Schedule submits a job or starts a workflow run at recurring times.
 type Schedule struct {
-	// ID comes from the same sequence as job IDs. A deleted schedule may have had the same name as
-	// this schedule. Any jobs from the deleted schedule have IDs lower than this ID.
+	// ID identifies the schedule and comes from the same sequence as job IDs. A job with a lower ID
+	// is therefore older than this schedule. If such a job names this schedule, it belongs to a
+	// deleted schedule that had the same name.
 	ID ID `json:"id"`
 	// Namespace is the namespace of the schedule and its jobs. It is "" for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
@@ -805,8 +810,8 @@ type Schedule struct {
 
 	// Next is the planned time of the next tick, or zero if there is none.
 	Next Time `json:"next_at,omitempty,omitzero"`
-	// Queued is the planned time of the tick that is waiting for unfinished jobs, or zero if no
-	// tick is waiting.
+	// Queued is the planned time of a tick that is waiting for the schedule's earlier jobs or runs
+	// to finish. It is zero if no tick is waiting.
 	Queued Time `json:"queued,omitempty,omitzero"`
 	// Open is the number of the schedule's unfinished jobs or runs. OpenJobs lists up to
 	// MaxOpenJobs of the most recent ones, oldest first.
@@ -828,8 +833,7 @@ type Tick struct {
 	Seq int64 `json:"seq"`
 	// Planned is the planned time of the tick, or of the first tick if the entry covers several.
 	Planned Time `json:"planned_at"`
-	// Through is the planned time of the last tick if the entry covers several. Otherwise it is
-	// zero.
+	// Through is set if the entry covers several ticks. It is the planned time of the last one.
 	Through Time `json:"through,omitempty,omitzero"`
 	// Count is the number of ticks. CountIsLowerBound is set if not all of them were counted.
 	Count             int  `json:"count"`
@@ -856,8 +860,8 @@ type Twin struct {
 	// reported.
 	Desired  TwinState `json:"desired"`
 	Reported TwinState `json:"reported"`
-	// ObservedVersion is the latest version of Desired that the agent had received at the time of
-	// its last report. It is zero if there is no such version.
+	// ObservedVersion is the latest version of Desired that the agent had received when it last
+	// reported. It is zero if the agent had received none.
 	ObservedVersion uint64 `json:"observed_version,omitempty"`
 	// Error describes why the agent could not apply the version in ObservedVersion. It is "" if the
 	// agent reported no error.

@@ -17,7 +17,7 @@ export interface components {
             on_complete?: components["schemas"]["ScheduleTemplate"];
             /** @description A job to submit if the batch finishes and not every job has completed. */
             on_failure?: components["schemas"]["ScheduleTemplate"];
-            /** @description A callback job to submit once every job in the batch has completed, even if failed jobs had to be retried first. The callback's delay and expires_in fields count from the time it is submitted. */
+            /** @description A callback job to submit once every job in the batch has completed. This includes jobs that failed and then completed after a retry. The callback's delay and expires_in durations start when the callback is submitted. */
             on_success?: components["schemas"]["ScheduleTemplate"];
             /** @description Keep the batch open so that you can add jobs later. An open batch does not finish until you call POST /v1/batches/{id}/close. */
             open?: boolean;
@@ -63,11 +63,11 @@ export interface components {
         Concurrency: {
             /** @description Jobs with the same key share the concurrency limit. */
             key?: string;
-            /** @description A CEL expression that computes the key field when the request is received, such as "tenant:" + payload.tenant. It can use type, queue, priority, payload, tags and metadata. The stored job has only the computed key. */
+            /** @description A CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is evaluated when the request is received. It can use the variables type, queue, priority, payload, tags and metadata. The job stores the computed key, not the expression. */
             key_from?: string;
             /**
              * Format: int64
-             * @description The maximum number of units in use at the same time. A limit declared for the key takes precedence, and lets you omit this field.
+             * @description The maximum number of units in use at the same time. If a concurrency limit is declared for the key, the declared limit takes precedence and you can omit this field.
              */
             limit?: number;
             /**
@@ -109,16 +109,16 @@ export interface components {
         Rate: {
             /**
              * Format: int64
-             * @description The number of units that jobs can consume in a single burst after an idle period. By default, starts are spread evenly.
+             * @description The number of units that jobs can consume in a single burst after an idle period. By default, jobs start at evenly spaced intervals.
              */
             burst?: number;
             /** @description Jobs with the same key share the rate limit. */
             key?: string;
-            /** @description A CEL expression that computes the key field when the request is received, such as "tenant:" + payload.tenant. It can use type, queue, priority, payload, tags and metadata. The stored job has only the computed key. */
+            /** @description A CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is evaluated when the request is received. It can use the variables type, queue, priority, payload, tags and metadata. The job stores the computed key, not the expression. */
             key_from?: string;
             /**
              * Format: int64
-             * @description The number of units that starting jobs can consume in each period. A rate declared for the key takes precedence, and lets you omit this field.
+             * @description The number of units available in each period. A job consumes its units when it starts. If a rate limit is declared for the key, the declared limit takes precedence and you can omit this field.
              */
             n?: number;
             /**
@@ -164,7 +164,7 @@ export interface components {
             multiplier?: number;
             /** @description Disables the random jitter of ±25%. */
             no_jitter?: boolean;
-            /** @description Retry only the errors that match one of these patterns: an error kind such as timeout, an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. The default is all errors. A lost attempt is retried regardless of this field. */
+            /** @description Retry only the errors that match one of these patterns: an error kind such as timeout, a string of the form "kind: message", an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. In a kind or message, * matches any text. The default is all errors. A lost attempt is retried regardless of this field. */
             on?: string[];
         };
         ScheduleDefinition: {
@@ -197,7 +197,7 @@ export interface components {
              */
             jitter?: Duration;
             /**
-             * @description How to handle a tick while earlier jobs of the schedule are unfinished. allow (the default) submits another job, skip skips the tick, queue_one lets one tick wait for the jobs to finish, and cancel_running cancels the jobs and then fires.
+             * @description How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires.
              * @enum {string}
              */
             overlap?: "allow" | "skip" | "queue_one" | "cancel_running";
@@ -246,7 +246,7 @@ export interface components {
             lease?: Duration;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. With 1, the job runs at most once. Defaults to 5.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. Defaults to 5.
              */
             max_attempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -312,7 +312,7 @@ export interface components {
             concurrency?: components["schemas"]["Concurrency"][];
             /** @description An identifier of your choice that links related jobs. */
             correlation_id?: string;
-            /** @description Delays the job until no submission with the same debounce key has arrived for the duration in debounce.wait. Only the last submission runs. */
+            /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /**
              * @description How long from now until the job may run. Use it instead of run_at.
@@ -348,7 +348,7 @@ export interface components {
             lease?: Duration;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. With 1, the job runs at most once. Defaults to 5.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. Defaults to 5.
              */
             max_attempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -409,7 +409,7 @@ export interface components {
             unique?: true | components["schemas"]["UniquePolicy"];
         };
         UniquePolicy: {
-            /** @description The fields that must match, in addition to the type, for two jobs to be duplicates: payload (the default), queue, tags, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
+            /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
             by?: string[];
             /**
              * @description How to handle a duplicate submission. With 'return' (the default), the existing job is returned. With 'reject', the response is 409 with the code not_unique and the existing job's ID. With 'replace', the existing job is updated if it is still waiting. If that job has already been dispatched, 'replace' creates a new job that runs afterward.
@@ -417,7 +417,7 @@ export interface components {
              */
             on_conflict?: "return" | "reject" | "replace";
             /**
-             * @description How long after its submission the job blocks duplicates, regardless of its state. The job is retained for at least this long. Use it instead of the states field.
+             * @description How long the job blocks duplicates, counted from its submission and regardless of its state. The job is retained for at least this long. Use this field instead of the states field.
              * @example 1h30m
              */
             period?: Duration;

@@ -32,7 +32,7 @@ export interface components {
             name: string;
             namespace?: string;
             node?: string;
-            /** @description The job types for which another connected agent has a newer handler version. */
+            /** @description The job types whose handler is outdated on this agent. A handler is outdated if another connected agent has a newer version. */
             outdated_types?: components["schemas"]["OutdatedType"][];
             pending_stop?: components["schemas"]["PendingStop"];
             queues: string[];
@@ -64,7 +64,7 @@ export interface components {
             window: number;
         };
         AgentLoad: {
-            /** @description Explains why the agent receives fewer jobs than it has slots. Omitted unless dispatch is backing off. */
+            /** @description Why the agent receives too few jobs to fill its slots. Present only while dispatch to the agent is backing off. */
             backoff?: components["schemas"]["AgentBackoff"];
             /** @description Whether the agent is connected to a node. */
             connected: boolean;
@@ -156,7 +156,7 @@ export interface components {
              * @description The submission's zero-based position in the request.
              */
             index: number;
-            /** @description The job. Present if the request had the header Prefer: return=representation, unless the jobs are too large. */
+            /** @description The job. Present only if the request had the header 'Prefer: return=representation'. Omitted if the jobs are too large to return. */
             job?: components["schemas"]["Job"];
             /** @description The error, if the submission was rejected. */
             problem?: components["schemas"]["Problem"];
@@ -302,11 +302,11 @@ export interface components {
         Concurrency: {
             /** @description Jobs with the same key share the concurrency limit. */
             key?: string;
-            /** @description A CEL expression that computes the key field when the request is received, such as "tenant:" + payload.tenant. It can use type, queue, priority, payload, tags and metadata. The stored job has only the computed key. */
+            /** @description A CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is evaluated when the request is received. It can use the variables type, queue, priority, payload, tags and metadata. The job stores the computed key, not the expression. */
             key_from?: string;
             /**
              * Format: int64
-             * @description The maximum number of units in use at the same time. A limit declared for the key takes precedence, and lets you omit this field.
+             * @description The maximum number of units in use at the same time. If a concurrency limit is declared for the key, the declared limit takes precedence and you can omit this field.
              */
             limit?: number;
             /**
@@ -533,7 +533,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description Delays the job until no submission with the same debounce key has arrived for the duration in debounce.wait. Only the last submission runs. */
+            /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /** @description Makes the job wait for other jobs to finish. You can pass just a list of job IDs. */
             depends_on?: components["schemas"]["Dependencies"];
@@ -584,7 +584,7 @@ export interface components {
             lost: number;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. With 1, the job runs at most once.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once.
              */
             max_attempts: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -833,16 +833,16 @@ export interface components {
         Rate: {
             /**
              * Format: int64
-             * @description The number of units that jobs can consume in a single burst after an idle period. By default, starts are spread evenly.
+             * @description The number of units that jobs can consume in a single burst after an idle period. By default, jobs start at evenly spaced intervals.
              */
             burst?: number;
             /** @description Jobs with the same key share the rate limit. */
             key?: string;
-            /** @description A CEL expression that computes the key field when the request is received, such as "tenant:" + payload.tenant. It can use type, queue, priority, payload, tags and metadata. The stored job has only the computed key. */
+            /** @description A CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is evaluated when the request is received. It can use the variables type, queue, priority, payload, tags and metadata. The job stores the computed key, not the expression. */
             key_from?: string;
             /**
              * Format: int64
-             * @description The number of units that starting jobs can consume in each period. A rate declared for the key takes precedence, and lets you omit this field.
+             * @description The number of units available in each period. A job consumes its units when it starts. If a rate limit is declared for the key, the declared limit takes precedence and you can omit this field.
              */
             n?: number;
             /**
@@ -888,7 +888,7 @@ export interface components {
             multiplier?: number;
             /** @description Disables the random jitter of ±25%. */
             no_jitter?: boolean;
-            /** @description Retry only the errors that match one of these patterns: an error kind such as timeout, an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. The default is all errors. A lost attempt is retried regardless of this field. */
+            /** @description Retry only the errors that match one of these patterns: an error kind such as timeout, a string of the form "kind: message", an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. In a kind or message, * matches any text. The default is all errors. A lost attempt is retried regardless of this field. */
             on?: string[];
         };
         Schedule: {
@@ -1114,7 +1114,7 @@ export interface components {
             concurrency?: components["schemas"]["Concurrency"][];
             /** @description An identifier of your choice that links related jobs. */
             correlation_id?: string;
-            /** @description Delays the job until no submission with the same debounce key has arrived for the duration in debounce.wait. Only the last submission runs. */
+            /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /**
              * @description How long after its tick the job may run.
@@ -1147,7 +1147,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. With 1, the job runs at most once.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once.
              */
             max_attempts: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -1226,7 +1226,7 @@ export interface components {
             unknown?: number;
         };
         UniquePolicy: {
-            /** @description The fields that must match, in addition to the type, for two jobs to be duplicates: payload (the default), queue, tags, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
+            /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
             by?: string[];
             /**
              * @description How to handle a duplicate submission. With 'return' (the default), the existing job is returned. With 'reject', the response is 409 with the code not_unique and the existing job's ID. With 'replace', the existing job is updated if it is still waiting. If that job has already been dispatched, 'replace' creates a new job that runs afterward.
@@ -1234,7 +1234,7 @@ export interface components {
              */
             on_conflict?: "return" | "reject" | "replace";
             /**
-             * @description How long after its submission the job blocks duplicates, regardless of its state. The job is retained for at least this long. Use it instead of the states field.
+             * @description How long the job blocks duplicates, counted from its submission and regardless of its state. The job is retained for at least this long. Use this field instead of the states field.
              * @example 1h30m
              */
             period?: string;

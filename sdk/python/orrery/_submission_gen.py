@@ -30,13 +30,13 @@ class Concurrency(TypedDict, total=False):
     """Jobs with the same key share the concurrency limit."""
 
     key_from: str
-    """A CEL expression that computes the key field when the request is received, such as
-    "tenant:" + payload.tenant. It can use type, queue, priority, payload, tags and metadata.
-    The stored job has only the computed key.
+    """A CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is
+    evaluated when the request is received. It can use the variables type, queue, priority,
+    payload, tags and metadata. The job stores the computed key, not the expression.
     """
     limit: int
-    """The maximum number of units in use at the same time. A limit declared for the key takes
-    precedence, and lets you omit this field.
+    """The maximum number of units in use at the same time. If a concurrency limit is declared
+    for the key, the declared limit takes precedence and you can omit this field.
     """
     units: int
     """The number of units that the job uses. Defaults to 1."""
@@ -75,19 +75,20 @@ class Dependencies(TypedDict, total=False):
 class Rate(TypedDict, total=False):
     burst: int
     """The number of units that jobs can consume in a single burst after an idle period. By
-    default, starts are spread evenly.
+    default, jobs start at evenly spaced intervals.
     """
     key: str
     """Jobs with the same key share the rate limit."""
 
     key_from: str
-    """A CEL expression that computes the key field when the request is received, such as
-    "tenant:" + payload.tenant. It can use type, queue, priority, payload, tags and metadata.
-    The stored job has only the computed key.
+    """A CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is
+    evaluated when the request is received. It can use the variables type, queue, priority,
+    payload, tags and metadata. The job stores the computed key, not the expression.
     """
     n: int
-    """The number of units that starting jobs can consume in each period. A rate declared for
-    the key takes precedence, and lets you omit this field.
+    """The number of units available in each period. A job consumes its units when it starts. If
+    a rate limit is declared for the key, the declared limit takes precedence and you can
+    omit this field.
     """
     per: timedelta | str
     """The length of the period."""
@@ -123,17 +124,18 @@ class RetryPolicy(_RetryPolicyKeywords, total=False):
     """Disables the random jitter of ±25%."""
 
     on: Sequence[str]
-    """Retry only the errors that match one of these patterns: an error kind such as timeout, an
-    exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. The default is
-    all errors. A lost attempt is retried regardless of this field.
+    """Retry only the errors that match one of these patterns: an error kind such as timeout, a
+    string of the form "kind: message", an exit code such as exit:75, or an HTTP status such
+    as http:429 or http:5xx. In a kind or message, * matches any text. The default is all
+    errors. A lost attempt is retried regardless of this field.
     """
 
 
 class UniquePolicy(TypedDict, total=False):
     by: Sequence[str]
-    """The fields that must match, in addition to the type, for two jobs to be duplicates:
-    payload (the default), queue, tags, or JSON pointers into the payload such as
-    /customer/id. To compare jobs by type alone, specify 'type'.
+    """The fields to compare. Two jobs are duplicates if they have the same type and all of
+    these fields match. You can list payload (the default), queue, tags, or JSON pointers
+    into the payload such as /customer/id. To compare jobs by type alone, specify 'type'.
     """
     on_conflict: Literal["return", "reject", "replace"]
     """How to handle a duplicate submission. With 'return' (the default), the existing job is
@@ -142,8 +144,9 @@ class UniquePolicy(TypedDict, total=False):
     has already been dispatched, 'replace' creates a new job that runs afterward.
     """
     period: timedelta | str
-    """How long after its submission the job blocks duplicates, regardless of its state. The job
-    is retained for at least this long. Use it instead of the states field.
+    """How long the job blocks duplicates, counted from its submission and regardless of its
+    state. The job is retained for at least this long. Use this field instead of the states
+    field.
     """
     states: Sequence[Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"]]
     """The states in which the job blocks duplicates. The default is all unfinished states. A
@@ -168,8 +171,9 @@ class SubmissionOptions:
     """An identifier of your choice that links related jobs."""
 
     debounce: DebouncePolicy | None = None
-    """Delays the job until no submission with the same debounce key has arrived for the
-    duration in debounce.wait. Only the last submission runs.
+    """Delays the job until submissions with the same debounce key stop arriving. Each
+    submission restarts the delay, which is set by debounce.wait. Only the last submission
+    runs.
     """
     delay: Duration | str | None = None
     """How long from now until the job may run. Use it instead of run_at."""
@@ -201,8 +205,8 @@ class SubmissionOptions:
     the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
     """
     max_attempts: int | None = None
-    """The maximum number of attempts that may fail or time out. With 1, the job runs at most
-    once. Defaults to 5.
+    """The maximum number of attempts that may fail or time out. If you set this field to 1, the
+    job runs at most once. Defaults to 5.
     """
     metadata: Mapping[str, str] | None = None
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""

@@ -30,7 +30,7 @@ export interface components {
             name: string;
             namespace?: string;
             node?: string;
-            /** @description The job types for which another connected agent has a newer handler version. */
+            /** @description The job types whose handler is outdated on this agent. A handler is outdated if another connected agent has a newer version. */
             outdated_types?: components["schemas"]["OutdatedType"][];
             pending_stop?: components["schemas"]["PendingStop"];
             queues: string[];
@@ -89,7 +89,7 @@ export interface components {
             node?: string;
         };
         AgentGroup: {
-            /** @description The first agents of the group, ordered by ID. All groups together list at most 1,000 agents. */
+            /** @description The group's agents, ordered by ID. The list may be truncated, because a response includes at most 1,000 agents across all groups. */
             agents: components["schemas"]["AgentValue"][];
             /**
              * Format: int64
@@ -98,7 +98,7 @@ export interface components {
             count: number;
             /**
              * Format: double
-             * @description The mean of the value field (a gauge reading or slot utilization) across the group's agents. Agents with no value are ignored.
+             * @description The mean gauge reading of the group's agents, or their mean slot utilization if no gauge was requested. Agents with no value are ignored.
              */
             mean: number;
             /** @description The label or attribute value that the group's agents share. Empty for the group of agents that lack the label or attribute. */
@@ -118,7 +118,7 @@ export interface components {
             labels: string[];
             /**
              * Format: double
-             * @description The highest number in any agent's value field (a gauge reading or slot utilization), or 0 if none is positive.
+             * @description The highest gauge reading of any agent, or the highest slot utilization if no gauge was requested. It is 0 if no agent has a positive value.
              */
             max: number;
             /**
@@ -144,7 +144,7 @@ export interface components {
             next_cursor?: string;
         };
         AgentLoad: {
-            /** @description Explains why the agent receives fewer jobs than it has slots. Omitted unless dispatch is backing off. */
+            /** @description Why the agent receives too few jobs to fill its slots. Present only while dispatch to the agent is backing off. */
             backoff?: components["schemas"]["AgentBackoff"];
             /** @description Whether the agent is connected to a node. */
             connected: boolean;
@@ -458,7 +458,7 @@ export interface components {
             on_complete?: components["schemas"]["ScheduleTemplate"];
             /** @description A job to submit if the batch finishes and not every job has completed. */
             on_failure?: components["schemas"]["ScheduleTemplate"];
-            /** @description A callback job to submit once every job in the batch has completed, even if failed jobs had to be retried first. The callback's delay and expires_in fields count from the time it is submitted. */
+            /** @description A callback job to submit once every job in the batch has completed. This includes jobs that failed and then completed after a retry. The callback's delay and expires_in durations start when the callback is submitted. */
             on_success?: components["schemas"]["ScheduleTemplate"];
             /** @description Keep the batch open so that you can add jobs later. An open batch does not finish until you call POST /v1/batches/{id}/close. */
             open?: boolean;
@@ -497,7 +497,7 @@ export interface components {
              * @description The submission's zero-based position in the request.
              */
             index: number;
-            /** @description The job. Present if the request had the header Prefer: return=representation, unless the jobs are too large. */
+            /** @description The job. Present only if the request had the header 'Prefer: return=representation'. Omitted if the jobs are too large to return. */
             job?: components["schemas"]["Job"];
             /** @description The error, if the submission was rejected. */
             problem?: components["schemas"]["Problem"];
@@ -643,12 +643,12 @@ export interface components {
             };
             /**
              * Format: int64
-             * @description The log index up to which the summary is complete.
+             * @description The Raft log index that the summary has reached. The summary is complete up to this index.
              */
             index: number;
             /** @description The ID of the leader. Empty while there is no leader. */
             leader: string;
-            /** @description The resource kinds whose lists in the changed field are incomplete. */
+            /** @description The resource kinds for which the 'changed' field lists only some of the changed resources. */
             partial?: string[];
         };
         Checkpoint: {
@@ -760,11 +760,11 @@ export interface components {
         Concurrency: {
             /** @description Jobs with the same key share the concurrency limit. */
             key?: string;
-            /** @description A CEL expression that computes the key field when the request is received, such as "tenant:" + payload.tenant. It can use type, queue, priority, payload, tags and metadata. The stored job has only the computed key. */
+            /** @description A CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is evaluated when the request is received. It can use the variables type, queue, priority, payload, tags and metadata. The job stores the computed key, not the expression. */
             key_from?: string;
             /**
              * Format: int64
-             * @description The maximum number of units in use at the same time. A limit declared for the key takes precedence, and lets you omit this field.
+             * @description The maximum number of units in use at the same time. If a concurrency limit is declared for the key, the declared limit takes precedence and you can omit this field.
              */
             limit?: number;
             /**
@@ -881,7 +881,7 @@ export interface components {
              * @description The number of dead letters that matched.
              */
             matched: number;
-            /** @description The bulk operation that processes the jobs in the background when many jobs match. In that case, the changed field is 0 and the ids field is empty. */
+            /** @description The bulk operation that processes the jobs in the background. Present only if many jobs match. When it is present, the changed field is 0 and the ids field is empty. */
             operation?: components["schemas"]["Operation"];
         };
         DeadLetters: {
@@ -937,7 +937,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. With 1, the job runs at most once.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once.
              */
             max_attempts?: number;
             /** @description How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. */
@@ -1016,7 +1016,7 @@ export interface components {
              */
             delay?: string;
             /**
-             * @description An error kind such as timeout, or a pattern in which * matches any text. The value is compared with the error's kind and with the string "kind: message".
+             * @description An error pattern, as in a retry policy: a kind such as timeout, a string of the form "kind: message", an exit code such as exit:75, or an HTTP status such as http:5xx. In a kind or message, * matches any text.
              * @example smtp: 4*
              */
             match: string;
@@ -1073,7 +1073,7 @@ export interface components {
         };
         EventList: {
             events: components["schemas"]["Event"][];
-            /** @description True if the page is full, so more events may follow. A page is full when it reaches the limit parameter, or when the data of its custom events reaches 1 MiB. */
+            /** @description True if the page is full, so more events may follow. A page is full when it contains the maximum number of events (the limit parameter) or 1 MiB of custom event data. */
             more?: boolean;
             /**
              * @description Pass this value as the after parameter to get the next page.
@@ -1180,7 +1180,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description Delays the job until no submission with the same debounce key has arrived for the duration in debounce.wait. Only the last submission runs. */
+            /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /** @description Makes the job wait for other jobs to finish. You can pass just a list of job IDs. */
             depends_on?: components["schemas"]["Dependencies"];
@@ -1231,7 +1231,7 @@ export interface components {
             lost: number;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. With 1, the job runs at most once.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once.
              */
             max_attempts: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -1385,7 +1385,7 @@ export interface components {
              * @description The number of the attempt that logged the lines, or 0 if the job has no attempts yet.
              */
             attempt: number;
-            /** @description A summary of the log lines that are missing from this page. Its lines and bytes fields are totals for all gaps, and its after field locates the first gap. To find each gap, look for log lines that have a dropped_lines field. */
+            /** @description A summary of the log lines that are missing from this page. The gap.lines and gap.bytes fields are totals for all gaps, and gap.after is the position of the first gap. To find each gap, look for log lines that have a dropped_lines field. */
             gap?: components["schemas"]["LogGap"];
             /** Format: int64 */
             job: number;
@@ -1393,7 +1393,7 @@ export interface components {
             lines: components["schemas"]["LogLine"][];
             /**
              * Format: int64
-             * @description Set if there are more lines. Pass it as the after parameter, together with the attempt parameter, to get the next page.
+             * @description Present if there are more lines. To get the next page, pass this value as the 'after' parameter, and also set the 'attempt' parameter.
              */
             next_after?: number;
             /**
@@ -1485,7 +1485,7 @@ export interface components {
             updated_by?: string;
         };
         JobTypeDefinition: {
-            /** @description Default values for fields that a submission of this type omits. */
+            /** @description Default values for jobs of this type. A default applies when a submission omits the field. */
             defaults?: components["schemas"]["TypeDefaults"];
             /** @description A human-readable description. */
             description?: string;
@@ -1543,12 +1543,12 @@ export interface components {
         KeyUsage: {
             /**
              * Format: int64
-             * @description The effective concurrency limit: the declared limit, or otherwise the limit set by the newest jobs.
+             * @description The effective concurrency limit. This is the limit declared for the key. If no limit is declared, it is the limit that the newest jobs specify.
              */
             concurrency?: number;
             /** @description The concurrency, rate or fairness key. */
             key: string;
-            /** @description The effective rate limit: the declared rate, or otherwise the rate set by the newest jobs. */
+            /** @description The effective rate limit. This is the rate declared for the key. If no rate is declared, it is the rate that the newest jobs specify. */
             rate?: components["schemas"]["RateLimit"];
             /**
              * Format: int64
@@ -1576,7 +1576,7 @@ export interface components {
              * @description The maximum number of units that running jobs with this key can use at the same time. Each job uses one unit by default.
              */
             concurrency?: number;
-            /** @description True if this exact key or pattern was declared. Otherwise the key is listed because jobs use it. */
+            /** @description True if a limit was declared for this exact key or pattern. False if the key is listed only because jobs use it. */
             declared: boolean;
             /** @description A human-readable description. */
             description?: string;
@@ -1601,7 +1601,7 @@ export interface components {
             updated_at?: string;
             /** @description The name of the token used to declare or last change the limit. */
             updated_by?: string;
-            /** @description The key's current usage, as reported by the leader. Absent for a pattern, for a key that no job currently uses, and while there is no leader. */
+            /** @description The key's current usage, as reported by the leader. Absent if the key is a pattern, if no job currently uses the key, or if the cluster has no leader. */
             usage?: components["schemas"]["KeyUsage"];
             /**
              * Format: int64
@@ -1620,12 +1620,12 @@ export interface components {
         LimitRequest: {
             /**
              * Format: int64
-             * @description The maximum number of units that jobs with this key may use at the same time. A job uses one unit by default. If omitted, the limit set on the jobs applies.
+             * @description The maximum number of units that jobs with this key may use at the same time. A job uses one unit by default. If you omit this field, the limit that the jobs were submitted with applies.
              */
             concurrency?: number;
             /** @description A human-readable description. */
             description?: string;
-            /** @description The maximum rate at which jobs with this key may start, measured in units. A job uses one unit by default. If omitted, the rate set on the jobs applies. */
+            /** @description The maximum rate at which jobs with this key may start, in units per period. A job uses one unit by default. If you omit this field, the rate limit that the jobs were submitted with applies. */
             rate?: components["schemas"]["RateLimit"];
             /**
              * Format: int64
@@ -1714,11 +1714,11 @@ export interface components {
              * @description The index of the last log entry that the node has applied.
              */
             applied: number;
-            /** @description Misconfigured nodes that this node has seen in the last two minutes: nodes that use the same cluster key but belong to another cluster, duplicate node IDs, and members unknown to the leader. Each entry includes the fix. */
+            /** @description Misconfigured nodes that this node has seen in the last two minutes. A node is listed if it has the same cluster key but belongs to another cluster, if it duplicates a node ID, or if it is a member that the leader has no record of. Each entry includes the fix. */
             conflicts?: string[];
             /** @description A description of a problem with the node's disk. Omitted if there is no known problem. */
             disk_problem?: string;
-            /** @description A description of a data mismatch between this node and another node, with the log index and each node's checksum. Present only while no majority of nodes confirms either copy of the data. */
+            /** @description A description of a data mismatch between this node and another node, with the log index and each node's checksum. Present only while the mismatch is unresolved, which means that neither node's data matches a majority of the nodes. */
             divergence?: string;
             /** @description Whether the node is moving its agents to other nodes and rejecting new agents. */
             draining?: boolean;
@@ -1778,12 +1778,12 @@ export interface components {
              */
             failed: number;
             /**
-             * @description The longest time from becoming ready to being dispatched, for jobs dispatched in this minute.
+             * @description The longest wait of any job dispatched in this minute. A job's wait starts when it becomes ready and ends when it is dispatched.
              * @example 1h30m
              */
             max_wait?: string;
             /**
-             * @description The mean time from becoming ready to being dispatched, for jobs dispatched in this minute.
+             * @description The mean wait of the jobs dispatched in this minute. A job's wait starts when it becomes ready and ends when it is dispatched.
              * @example 1h30m
              */
             mean_wait?: string;
@@ -1954,7 +1954,7 @@ export interface components {
             id: number;
             /**
              * Format: int64
-             * @description The highest job ID when the operation started. Newer jobs are not affected.
+             * @description The highest job ID at the time the operation started. The operation ignores jobs with a higher ID.
              */
             max_job_id: number;
             /** @description The namespace of the operation's jobs. Omitted for the default namespace. */
@@ -2087,7 +2087,7 @@ export interface components {
             agents: components["schemas"]["AgentTotals"];
             /** @description Up to 100 problems that need an operator's attention. */
             attention: components["schemas"]["AttentionItem"][];
-            /** @description Statistics for each minute of the last hour that this node has observed. The last entry is the current, incomplete minute. */
+            /** @description Per-minute statistics for the last hour. Only the minutes that this node has observed are included. The last entry is the current, incomplete minute. */
             minutes: components["schemas"]["MinuteStats"][];
         };
         PauseRequest: {
@@ -2301,7 +2301,7 @@ export interface components {
             namespace?: string;
             /**
              * Format: date-time
-             * @description When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long lists, because one request looks up at most 200 of these times.
+             * @description When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long lists, because a request looks up this timestamp for at most 200 entries.
              * @example 2027-01-31T08:00:00.000Z
              */
             oldest_waiting_at?: string;
@@ -2340,16 +2340,16 @@ export interface components {
         Rate: {
             /**
              * Format: int64
-             * @description The number of units that jobs can consume in a single burst after an idle period. By default, starts are spread evenly.
+             * @description The number of units that jobs can consume in a single burst after an idle period. By default, jobs start at evenly spaced intervals.
              */
             burst?: number;
             /** @description Jobs with the same key share the rate limit. */
             key?: string;
-            /** @description A CEL expression that computes the key field when the request is received, such as "tenant:" + payload.tenant. It can use type, queue, priority, payload, tags and metadata. The stored job has only the computed key. */
+            /** @description A CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is evaluated when the request is received. It can use the variables type, queue, priority, payload, tags and metadata. The job stores the computed key, not the expression. */
             key_from?: string;
             /**
              * Format: int64
-             * @description The number of units that starting jobs can consume in each period. A rate declared for the key takes precedence, and lets you omit this field.
+             * @description The number of units available in each period. A job consumes its units when it starts. If a rate limit is declared for the key, the declared limit takes precedence and you can omit this field.
              */
             n?: number;
             /**
@@ -2371,12 +2371,12 @@ export interface components {
         RateLimit: {
             /**
              * Format: int64
-             * @description The number of units that jobs can consume in a single burst after an idle period. By default, starts are spread evenly.
+             * @description The number of units that jobs can consume in a single burst after an idle period. By default, jobs start at evenly spaced intervals.
              */
             burst?: number;
             /**
              * Format: int64
-             * @description The number of units that starting jobs can consume in each period.
+             * @description The number of units available in each period. A job consumes its units when it starts.
              */
             n: number;
             /**
@@ -2436,7 +2436,7 @@ export interface components {
             queue?: string;
         };
         RemoveRequest: {
-            /** @description Remove the node even if too few of the other nodes are reachable to form a quorum. The removal takes effect once enough of them are reachable. */
+            /** @description Remove the node even if the remaining nodes cannot form a quorum right now. The removal takes effect once enough nodes are reachable. */
             force?: boolean;
             /**
              * @description The ID of the node to remove.
@@ -2498,13 +2498,13 @@ export interface components {
             multiplier?: number;
             /** @description Disables the random jitter of ±25%. */
             no_jitter?: boolean;
-            /** @description Retry only the errors that match one of these patterns: an error kind such as timeout, an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. The default is all errors. A lost attempt is retried regardless of this field. */
+            /** @description Retry only the errors that match one of these patterns: an error kind such as timeout, a string of the form "kind: message", an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. In a kind or message, * matches any text. The default is all errors. A lost attempt is retried regardless of this field. */
             on?: string[];
         };
         RetryRunRequest: {
             /** @description The ID of a step to run again even if it completed, together with all steps that follow it. */
             from?: string;
-            /** @description A replacement for the run's input. Completed steps keep their results. The input cannot change once the run has passed an approval step. */
+            /** @description A replacement for the run's input. Completed steps keep their results. The input cannot change if the workflow contains an approval step or a workflow step. */
             input?: unknown;
         };
         Run: {
@@ -2563,7 +2563,7 @@ export interface components {
             parent?: components["schemas"]["StepRef"];
             /**
              * Format: date-time
-             * @description The time at which the run was paused. Omitted unless it is paused. A pending run stays in the state pending while it is paused.
+             * @description The time at which the run was paused. Omitted unless it is paused. A pending run that is paused keeps the state pending until it gets its concurrency slot.
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_at?: string;
@@ -2578,7 +2578,7 @@ export interface components {
             retention?: string;
             /** Format: int64 */
             retries?: number;
-            /** @description The schedule that started the run. Runs and jobs that the run's steps start inherit this field and tick. */
+            /** @description The schedule that started the run. The run's child runs and jobs inherit the `schedule` and `tick` fields. */
             schedule?: string;
             /** @description Signals that the run has received but no step has consumed yet. */
             signals?: components["schemas"]["Signal"][];
@@ -2716,14 +2716,14 @@ export interface components {
             tags?: string[];
             /**
              * Format: int64
-             * @description The workflow version to run. The default is the latest version. An older version returns 409 old_version_not_allowed, unless the latest definition sets allow_old_versions.
+             * @description The workflow version to run. The default is the latest version. You can run an older version only if the latest definition sets allow_old_versions. Otherwise the request returns 409 old_version_not_allowed.
              */
             version?: number;
         };
         RunStep: {
             /**
              * Format: int64
-             * @description The number of the branch that the step chose or that won its race, starting at 1.
+             * @description The number of the selected branch, starting at 1. In a race, this is the winning branch.
              */
             branch?: number;
             /**
@@ -2752,6 +2752,11 @@ export interface components {
              * @description The ID of the job that executes the step.
              */
             job?: number;
+            /**
+             * @description The step's result before its `finally` steps ran. The step stays in the running state until its `finally` steps have finished.
+             * @enum {string}
+             */
+            outcome?: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
             /** @description The step's output. */
             output?: unknown;
             /** @description True if the output is too large to include in the run. The step's job or child run has the full value. */
@@ -2967,7 +2972,7 @@ export interface components {
              */
             jitter?: string;
             /**
-             * @description How to handle a tick while earlier jobs of the schedule are unfinished. allow (the default) submits another job, skip skips the tick, queue_one lets one tick wait for the jobs to finish, and cancel_running cancels the jobs and then fires.
+             * @description How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires.
              * @enum {string}
              */
             overlap?: "allow" | "skip" | "queue_one" | "cancel_running";
@@ -3045,7 +3050,7 @@ export interface components {
             /** @description The name that the schedule will have. Hashed (H) expressions and jitter depend on it. */
             name?: string;
             /**
-             * @description How to handle a tick while earlier jobs of the schedule are unfinished. allow (the default) submits another job, skip skips the tick, queue_one lets one tick wait for the jobs to finish, and cancel_running cancels the jobs and then fires.
+             * @description How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires.
              * @enum {string}
              */
             overlap?: "allow" | "skip" | "queue_one" | "cancel_running";
@@ -3094,7 +3099,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. With 1, the job runs at most once. Defaults to 5.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. Defaults to 5.
              */
             max_attempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -3175,7 +3180,7 @@ export interface components {
         Settings: {
             /**
              * Format: int64
-             * @description A number that increases with each change, or 0 if no setting was ever changed. The response's ETag header starts with this number.
+             * @description The revision of the settings. It starts at 0 and increases with each change. The response's ETag header starts with this number.
              */
             revision: number;
             /** @description All settings, ordered by name. */
@@ -3234,7 +3239,7 @@ export interface components {
             concurrency?: components["schemas"]["Concurrency"][];
             /** @description An identifier of your choice that links related jobs. */
             correlation_id?: string;
-            /** @description Delays the job until no submission with the same debounce key has arrived for the duration in debounce.wait. Only the last submission runs. */
+            /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /** @description Makes the job wait for other jobs to finish. You can pass just a list of job IDs. */
             depends_on?: components["schemas"]["Dependencies"];
@@ -3255,7 +3260,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. With 1, the job runs at most once.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once.
              */
             max_attempts: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -3338,7 +3343,7 @@ export interface components {
             failed_last_minute: number;
             /**
              * Format: date-time
-             * @description When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long lists, because one request looks up at most 200 of these times.
+             * @description When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long lists, because a request looks up this timestamp for at most 200 entries.
              * @example 2027-01-31T08:00:00.000Z
              */
             oldest_waiting_at?: string;
@@ -3356,7 +3361,7 @@ export interface components {
             types: components["schemas"]["TypeStats"][];
             /**
              * Format: int64
-             * @description The number of jobs that are included in the top-level counts field but not in the per-type statistics. These jobs predate per-type counting, or belong to types beyond the first 20,000.
+             * @description The number of jobs that are included in the top-level counts field but not in the per-type statistics. Either these jobs were created before Orrery counted jobs by type, or their types are over the limit of 20,000 counted types.
              */
             uncounted?: number;
         };
@@ -3431,7 +3436,7 @@ export interface components {
             concurrency?: components["schemas"]["Concurrency"][];
             /** @description An identifier of your choice that links related jobs. */
             correlation_id?: string;
-            /** @description Delays the job until no submission with the same debounce key has arrived for the duration in debounce.wait. Only the last submission runs. */
+            /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /**
              * @description How long from now until the job may run. Use it instead of run_at.
@@ -3467,7 +3472,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. With 1, the job runs at most once. Defaults to 5.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. Defaults to 5.
              */
             max_attempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -3588,7 +3593,7 @@ export interface components {
             concurrency?: components["schemas"]["Concurrency"][];
             /** @description An identifier of your choice that links related jobs. */
             correlation_id?: string;
-            /** @description Delays the job until no submission with the same debounce key has arrived for the duration in debounce.wait. Only the last submission runs. */
+            /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /**
              * @description How long after its tick the job may run.
@@ -3621,7 +3626,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. With 1, the job runs at most once.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once.
              */
             max_attempts: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -3685,7 +3690,7 @@ export interface components {
              * @description The number of the tenant's jobs that are ready to run.
              */
             waiting: number;
-            /** @description Whether more jobs are waiting than were counted. */
+            /** @description True if counting stopped early, so more jobs may be waiting than the `waiting` field reports. */
             waiting_is_lower_bound?: boolean;
             /**
              * Format: int64
@@ -3709,7 +3714,7 @@ export interface components {
         };
         Tick: {
             /**
-             * @description The outcome: fired (on time), caught_up (fired late), missed (too late for the catch-up policy), skipped or queued (by the overlap policy), paused, changed (due when the schedule's times were edited), manual or backfilled. A queued tick gets a second entry when it fires.
+             * @description The outcome: fired (on time), caught_up (fired late), missed (too late for the catch-up policy), skipped or queued (by the overlap policy), paused, changed (the schedule's times were edited before the due tick fired), manual or backfilled. A queued tick gets a second entry when it fires.
              * @enum {string}
              */
             action: "fired" | "caught_up" | "missed" | "skipped" | "queued" | "paused" | "changed" | "manual" | "backfilled" | "unknown";
@@ -3811,7 +3816,7 @@ export interface components {
             desired: components["schemas"]["TwinState"];
             /** @description A JSON merge patch that would make the reported state match the desired state. Absent if the reported state already matches. */
             difference?: unknown;
-            /** @description Why the agent could not apply the desired state that observed_version identifies. Omitted if there was no error. */
+            /** @description Why the agent could not apply its desired state (the version in the observed_version field). Omitted if there was no error. */
             error?: string;
             /** @description The agent's namespace. Omitted for the default namespace. */
             namespace?: string;
@@ -3859,7 +3864,7 @@ export interface components {
             error?: string;
             /**
              * Format: int64
-             * @description The desired state version that the agent had received at the time of its last report.
+             * @description The version of the desired state that the agent had when it last reported its own state.
              */
             observed_version?: number;
             /**
@@ -3916,14 +3921,14 @@ export interface components {
             failed_last_minute: number;
             /**
              * Format: date-time
-             * @description When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long lists, because one request looks up at most 200 of these times.
+             * @description When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long lists, because a request looks up this timestamp for at most 200 entries.
              * @example 2027-01-31T08:00:00.000Z
              */
             oldest_waiting_at?: string;
             type: string;
         };
         UniquePolicy: {
-            /** @description The fields that must match, in addition to the type, for two jobs to be duplicates: payload (the default), queue, tags, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
+            /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
             by?: string[];
             /**
              * @description How to handle a duplicate submission. With 'return' (the default), the existing job is returned. With 'reject', the response is 409 with the code not_unique and the existing job's ID. With 'replace', the existing job is updated if it is still waiting. If that job has already been dispatched, 'replace' creates a new job that runs afterward.
@@ -3931,7 +3936,7 @@ export interface components {
              */
             on_conflict?: "return" | "reject" | "replace";
             /**
-             * @description How long after its submission the job blocks duplicates, regardless of its state. The job is retained for at least this long. Use it instead of the states field.
+             * @description How long the job blocks duplicates, counted from its submission and regardless of its state. The job is retained for at least this long. Use this field instead of the states field.
              * @example 1h30m
              */
             period?: string;
@@ -3939,7 +3944,7 @@ export interface components {
             states?: ("scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired")[];
         };
         Verification: {
-            /** @description Rows that are intact but fail a validation check. They do not affect the equal field, backups or restores. Absent if there are none. */
+            /** @description Rows that are intact but fail a validation check. These rows do not affect backups, restores or the `equal` field. Omitted if there are no such rows. */
             anomalies?: components["schemas"]["AnomalyReport"];
             /** @description Whether all nodes that responded have identical data. */
             equal: boolean;
@@ -3958,7 +3963,7 @@ export interface components {
             index: number;
             /** @description The nodes that did not respond. */
             missing?: string[];
-            /** @description The nodes that differ from a majority of the voters. Each quarantines its database and fetches the state from the leader. */
+            /** @description The nodes whose data differs from the data on a majority of the voters. Each of these nodes quarantines its database and downloads a new copy from the leader. */
             resyncing?: string[];
         };
         Vote: {
@@ -3995,7 +4000,7 @@ export interface components {
             message?: string;
             /**
              * Format: int64
-             * @description The ID of the run to send the vote or signal to. For an approval inside a loop, this is the iteration.
+             * @description The ID of the run to send the vote or signal to. For an approval inside a loop, this is the ID of the run that executes the iteration.
              */
             run: number;
             /** @description The name of the signal. Omitted if the step is waiting for approval. */
@@ -4133,7 +4138,7 @@ export interface components {
             approval?: components["schemas"]["Approval"];
             /** @description The branch of the parent step that contains this step. */
             branch?: string;
-            /** @description Whether the step runs at the end, regardless of the run's outcome. */
+            /** @description Whether the step is in a `finally` list, either directly or nested inside another step. The list can belong to the workflow or to a step. You cannot retry a run from a step in a `finally` list. */
             finally?: boolean;
             /** @description Whether the step has a compensation that rolls it back. */
             has_compensation?: boolean;
@@ -4181,7 +4186,7 @@ export interface components {
             namespace?: string;
             /**
              * Format: int64
-             * @description The version number. Versions start at 1 and skip ahead after a restore or recovery.
+             * @description The version number. Versions start at 1. After a restore or recovery, some version numbers are skipped.
              */
             version: number;
         };
