@@ -384,7 +384,7 @@ type commandFilter struct {
 	// cleanupBytesUsed counts the bytes of the cleanup commands accepted while disk space is low.
 	// It is nil at other times. See chargeCleanupAllowance.
 	cleanupBytesUsed *atomic.Int64
-	// limitPayloadSize is set while clients may attach only small payloads to existing jobs and runs.
+	// limitPayloadSize is true if large payloads for existing jobs and runs must be rejected.
 	limitPayloadSize bool
 	// fromLeaderService is true for commands that a leader service generated.
 	fromLeaderService bool

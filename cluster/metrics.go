@@ -37,7 +37,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			"Nodes whose state differed from the majority's in the latest verification."),
 		backupsRestored: metric.Counter(reg, "orrery_cluster_restores_total", "Backups that this node has restored as the leader."),
 		throttled: metric.Gauge(reg, "orrery_cluster_throttled",
-			"1 while this node is the leader and rejects new jobs because a follower or its own write queue is behind."),
+			"1 while this node is the leader and rejects new jobs because a follower is lagging or the leader's write queue is too long."),
 		rejectedCommands: metric.Counter(reg, "orrery_cluster_rejected_submissions_total",
 			"Commands that this node rejected as the leader because of overload, low memory or low disk space."),
 	}

@@ -76,11 +76,12 @@ func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, f
 	return op.decideRetry(att, outcome, failure, att.retryPolicy.Allows(failure), retryAfter)
 }
 
-// finishAfterInterruption is like finishAfterFailure, but for an attempt whose handler returned no
-// error. For example, the agent may have been lost or shut down.
+// finishAfterInterruption is like finishAfterFailure, but for an attempt that was stopped from
+// outside its handler. Either the agent reported the attempt as cancelled, or the attempt timed out
+// and the agent did not stop it. For lost attempts, see finishAsLost.
 //
-// It ignores the job's retry.on filter, which may list only errors that the handler returns. With
-// such a filter, losing a single agent would fail the job permanently.
+// It applies retry.except but ignores retry.on. Otherwise, if retry.on listed only the handler's
+// own errors, a single interruption would fail the job permanently.
 func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.Finish {
 	filter := job.Retry{Except: att.retryPolicy.Except}
 	return op.decideRetry(att, outcome, failure, filter.Allows(failure), retryAfter)

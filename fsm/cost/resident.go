@@ -50,10 +50,13 @@ func (e *Estimator) CheckTriggerMemory(it *command.Item) *job.Error {
 		WithHint("move this workflow's steps to a child workflow, delete other workflows with event triggers, or raise --memory on all nodes")
 }
 
-// GrowsResidentMemory reports whether a command would increase the memory used by resident rows,
-// which are the rows that always stay in memory. It returns true if the command creates a resident
-// row, or if it could enlarge one without bound. Jobs are not resident, so submitting or editing a
-// job counts only if it creates a queue.
+// GrowsResidentMemory reports whether a command counts against the memory limit for resident rows,
+// which are the rows that always stay in memory. In general, a command counts if it creates a
+// resident row or could enlarge one without bound. However, the default queue never counts, and a
+// new agent counts only if agentMemoryFull returns true.
+//
+// Jobs are not resident, so submitting or editing a job counts only if it creates a queue. A bulk
+// operation also counts if it carries a new payload.
 func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	if e == nil {
 		return false

@@ -32,7 +32,7 @@ var (
 
 const (
 	// heapBytesPerSlot determines the size of the semaphores. Each semaphore gets one slot per 512
-	// MiB of heap.
+	// MiB of heap, but at least one slot and at most maxSlots.
 	heapBytesPerSlot = 512 << 20
 	// maxSlots is the number of concurrent operations per semaphore on a node with a large heap.
 	maxSlots = 16

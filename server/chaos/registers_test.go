@@ -92,14 +92,14 @@ type response struct {
 	err      error
 }
 
-// The succeeded method and the two methods after it classify a request's outcome:
-//   - It succeeded.
-//   - It conflicted, meaning that the state machine rejected it.
-//   - It was certainly not applied.
-//
-// If all three return false, the outcome is unknown.
-func (r response) succeeded() bool  { return r.err == nil && r.status/100 == 2 }
+// succeeded reports whether the request was applied.
+func (r response) succeeded() bool { return r.err == nil && r.status/100 == 2 }
+
+// conflicted reports whether the state machine rejected the request.
 func (r response) conflicted() bool { return r.err == nil && r.status == http.StatusConflict }
+
+// notApplied reports whether the request certainly had no effect. If succeeded, conflicted and
+// notApplied all return false, the outcome is unknown.
 func (r response) notApplied() bool {
 	if r.err != nil {
 		return errors.Is(r.err, syscall.ECONNREFUSED)

@@ -145,9 +145,8 @@ func (l *fakeRaftLog) checkNoIDOrRevisionReuse(m *fsm.Machine, index uint64) {
 		}
 	}
 	for id, rev := range seen {
-		// Check that the job's revision has not decreased. Skip jobs whose row this entry did not
-		// change. After a restore, such a row still has its revision from the backup, which may be
-		// lower than the highest revision seen.
+		// Check that the job's revision has not decreased. Check only the jobs that this entry
+		// changed, because a restore can leave other jobs with a lower revision from the backup.
 		if j, err := m.Job(context.Background(), id); err == nil && slices.Contains(j.EventIndexes, index) && rev < l.highestRevisionByJob[id] {
 			l.failTest("entry %d gives job %d revision %d after %d", index, id, rev, l.highestRevisionByJob[id])
 		}

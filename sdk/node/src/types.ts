@@ -113,8 +113,8 @@ export interface CallPart {
 }
 
 /**
- * One item in the stream that `Client.watch` returns. Each item has exactly one field set, plus an
- * optional `attempt` field.
+ * One item in the stream that `Client.watch` returns. Apart from the optional `attempt`, exactly
+ * one of the fields below is set.
  */
 export interface JobPart {
 	attempt?: number;
