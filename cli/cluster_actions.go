@@ -42,6 +42,9 @@ A lost node still counts toward the quorum size, so remove it before another nod
 			if err != nil {
 				return err
 			}
+			if len(cl.Servers) == 0 { // the response came from the removed node, which no longer lists any members
+				return a.out.PrintResult(cl, "%s was removed from the cluster\n", m.ID)
+			}
 			return a.out.PrintResult(cl, "%s was removed from the cluster; %s left\n", m.ID, textutil.Plural(len(cl.Servers), "node"))
 		}),
 	}

@@ -169,6 +169,15 @@ if a majority of the nodes is permanently lost, see ` + "`orrery cluster recover
 	}
 }
 
+func TestClusterRemoveThroughTheRemovedNode(t *testing.T) {
+	f := newFixture(t)
+	f.stubResponse("GET /v1/cluster", 200, threeNodeClusterJSON)
+	f.stubResponse("POST /v1/cluster/remove", 200, `{"node":"n-one","state":"stopped"}`)
+	if code, out, errs := f.runCLI("cluster", "remove", "n-one", "--yes"); code != 0 || out != "n-one was removed from the cluster\n" {
+		t.Errorf("got exit code %d and output:\n%s%s", code, out, errs)
+	}
+}
+
 func TestClusterAdminCommands(t *testing.T) {
 	f := newFixture(t)
 	f.stubResponse("GET /v1/cluster", 200, threeNodeClusterJSON)
