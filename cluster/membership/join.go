@@ -101,7 +101,7 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 			m.log.InfoContext(ctx, "added a node as a non-voter; it will be promoted when it has caught up", obs.PeerNode(j.ID), obs.Addr(j.Address))
 		}
 	}
-	return JoinReply{LeaderID: m.cfg.ID, ClusterID: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(r, h, s)}, nil
+	return JoinReply{LeaderID: m.cfg.ID, ClusterID: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(Servers(r), h, s)}, nil
 }
 
 // checkDuplicateID rejects a join request from a second process that uses the ID of a running
@@ -133,23 +133,26 @@ func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequ
 //
 // This rule protects the quorum during a rolling replacement, in which an operator may stop the
 // next node as soon as s has finished joining.
-func (m *Manager) joinPendingReason(r *raft.Raft, h *peerHealth, s api.Server) string {
+func (m *Manager) joinPendingReason(servers []api.Server, h *peerHealth, s api.Server) string {
 	if !s.Voter {
 		return reasonNotVoter
 	}
 	changed, _ := m.cfg.Machine.Configuration()
 	followers := h.followers(0)
 	voters, healthy, problem := 0, 0, ""
-	for _, v := range Servers(r) {
+	for _, v := range servers {
 		if !v.Voter {
 			continue
 		}
 		voters++
 		i := slices.IndexFunc(followers, func(f Follower) bool { return f.ID == v.ID })
+		alive := i >= 0 && followers[i].Alive
 		switch {
 		case v.ID == m.cfg.ID:
 			healthy++
-		case i < 0 || !followers[i].Alive:
+		case !alive && v.ID == s.ID: // s sent this request, so it is running
+			problem = cmp.Or(problem, "the leader has not received this node's status yet")
+		case !alive:
 			problem = fmt.Sprintf("voter %s is not responding, so the cluster cannot tolerate another failure; start it, or run `orrery cluster remove %s` if this node replaces it", v.ID, v.ID)
 		case followers[i].LastReport.LastLogIndex < changed:
 			problem = cmp.Or(problem, fmt.Sprintf("voter %s has not received the membership change yet", v.ID))

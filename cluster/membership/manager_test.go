@@ -1,11 +1,28 @@
 package membership
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 )
+
+type machineWithoutConfiguration struct{ Machine }
+
+func (machineWithoutConfiguration) Configuration() (uint64, []byte) { return 0, nil }
+
+// A restarted node can send a join request before the leader has polled it again.
+func TestJoiningNodeIsNotAdvisedToRemoveItself(t *testing.T) {
+	m := New(Config{ID: "leader", Machine: machineWithoutConfiguration{}})
+	leader, old, joining := api.Server{ID: "leader", Voter: true}, api.Server{ID: "old", Voter: true}, api.Server{ID: "new", Voter: true}
+	if got := m.joinPendingReason([]api.Server{leader, old, joining}, newPeerHealth(), joining); !strings.Contains(got, "cluster remove old") {
+		t.Errorf("got reason %q, want advice to remove the old node", got)
+	}
+	if got := m.joinPendingReason([]api.Server{leader, joining}, newPeerHealth(), joining); got == "" || strings.Contains(got, "cluster remove") {
+		t.Errorf("got reason %q, want a reason that advises no removal", got)
+	}
+}
 
 // TestMemberState checks the precedence of member states.
 func TestMemberState(t *testing.T) {
