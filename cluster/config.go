@@ -119,6 +119,8 @@ type Config struct {
 	// WasMember reports whether this node has ever seen the given node as a cluster member; see
 	// [membership.Config].
 	WasMember func(id string) bool
+	// SaveMembers records the current members for WasMember. It may be nil.
+	SaveMembers func(ctx context.Context)
 	// CheckSplitBrain returns an error if this node may be leading a second cluster alongside the
 	// real one. New nodes cannot join while it returns an error; see [membership.Config].
 	CheckSplitBrain func() error

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -23,6 +24,9 @@ type (
 
 // ErrRemoved is returned by Run and New on a node that was removed from its cluster.
 var ErrRemoved = membership.ErrRemoved
+
+var errRemoveWithoutLeader = job.ErrNotLeader.WithHint("a removal needs a quorum, even with --force; start the stopped nodes and try again; " +
+	"in a two-node cluster, both nodes must be running; if a majority of the nodes is permanently lost, see `orrery cluster recover --help`")
 
 // listMembersTimeout is how long Members waits for the leader before it falls back to the local
 // view.
@@ -73,6 +77,9 @@ func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.J
 //     then takes effect only when a quorum is reachable again.
 func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 	_, err := callLeaderJSON[struct{}](ctx, n, membership.MethodRemove, membership.RemoveRequest{ID: id, Force: force})
+	if errors.Is(err, job.ErrNotLeader) {
+		return errRemoveWithoutLeader
+	}
 	if err != nil {
 		return err
 	}

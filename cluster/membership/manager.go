@@ -83,6 +83,9 @@ type Config struct {
 	// WasMember reports whether this node has ever seen the given node ID in the member list. A nil
 	// function is treated as returning true.
 	WasMember func(id string) bool
+	// SaveMembers records the current members for WasMember. The leader calls it before each
+	// removal, so that even a short-lived member is recorded. It may be nil.
+	SaveMembers func(ctx context.Context)
 	// CheckSplitBrain returns an error if this node may be leading a second cluster alongside the
 	// real cluster. While it returns an error, the leader rejects join requests from new nodes. It
 	// may be nil.

@@ -128,6 +128,9 @@ func quorumSize(voters int) int { return voters/2 + 1 }
 // removeServer removes another server from the configuration and notifies it. The caller must hold
 // the lock from lockConfigChanges.
 func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, h *peerHealth, id string) error {
+	if m.cfg.SaveMembers != nil {
+		m.cfg.SaveMembers(ctx)
+	}
 	alive := h.alive(id)
 	if err := configChangeError(r.RemoveServer(raft.ServerID(id), 0, configChangeTimeout).Error()); err != nil {
 		return err

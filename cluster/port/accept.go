@@ -92,6 +92,7 @@ func (p *Port) replyToHello(w *tcpConn, conn *tls.Conn, l *protocolListener, h h
 		return
 	}
 	p.reportIfClone(h)
+	local.MemberAtIndex = p.cfg.MemberAtIndex(h.NodeID)
 	var cause error
 	peer := PeerMismatch{NodeID: h.NodeID, Address: h.Address, ClusterID: h.ClusterID}
 	if h.WantNodeID != local.NodeID {
@@ -136,7 +137,7 @@ func (p *Port) localHello() hello {
 // node's cluster, allowsPeer returns the result of Config.AllowPeer. It returns true in every other
 // case, including when this node has no cluster ID yet.
 func (p *Port) allowsPeer(local, peer hello) bool {
-	return local.ClusterID == "" || peer.ClusterID != local.ClusterID || peer.NodeID == local.NodeID || p.cfg.AllowPeer(peer.NodeID, peer.Address)
+	return local.ClusterID == "" || peer.ClusterID != local.ClusterID || peer.NodeID == local.NodeID || p.cfg.AllowPeer(peer.NodeID, peer.Address, peer.MemberAtIndex)
 }
 
 // reportIfClone calls Config.OnClone if peer is another process with this node's ID.

@@ -44,8 +44,11 @@ type Config struct {
 	OnPeerMismatch func(PeerMismatch)
 	// AllowPeer decides whether to keep a connection to another node of this node's cluster. It is
 	// called for inbound and outbound connections, and must not block. If it is nil, all such nodes
-	// are allowed.
-	AllowPeer func(node, address string) bool
+	// are allowed. memberAtIndex is the result of the other node's MemberAtIndex for this node.
+	AllowPeer func(node, address string, memberAtIndex uint64) bool
+	// MemberAtIndex returns this node's applied log index if it lists the given node as a member,
+	// and zero otherwise. It must not block. A nil function is treated as returning zero.
+	MemberAtIndex func(node string) uint64
 	// OnClone is called when this node has contact with another process that has the same node ID.
 	// The "older" parameter is true if the other process started before this process. OnClone must
 	// not block. It may be nil.
@@ -93,7 +96,10 @@ func (cfg Config) withDefaults() (Config, error) {
 		cfg.ClusterID = func() string { return "" }
 	}
 	if cfg.AllowPeer == nil {
-		cfg.AllowPeer = func(_, _ string) bool { return true }
+		cfg.AllowPeer = func(string, string, uint64) bool { return true }
+	}
+	if cfg.MemberAtIndex == nil {
+		cfg.MemberAtIndex = func(string) uint64 { return 0 }
 	}
 	if cfg.OnClone == nil {
 		cfg.OnClone = func(string, bool) {}

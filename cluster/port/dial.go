@@ -154,7 +154,7 @@ func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wan
 	// which got a new ID when its disk was replaced. The hello lets that machine find its former
 	// cluster.
 	local := p.localHello()
-	local.WantNodeID = wantNode
+	local.WantNodeID, local.MemberAtIndex = wantNode, p.cfg.MemberAtIndex(identity.NodeID)
 	if err := writeHello(conn, local); err != nil {
 		return nil, p.handshakeError(addr, identity.NodeID, err)
 	}
@@ -181,7 +181,7 @@ func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wan
 	case !p.allowsPeer(local, h):
 		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is not a known member of this cluster", identity.NodeID, addr)
 	case h.RejectReason == rejectStopping:
-		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is stopping", identity.NodeID, addr)
+		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is stopping, or has no record of this node; see `orrery cluster status` on that node", identity.NodeID, addr)
 	case h.RejectReason != "":
 		return nil, dialError(addr, ErrBusy, nil, "node %s at %s is not accepting more connections (%s)", identity.NodeID, addr, h.RejectReason)
 	}

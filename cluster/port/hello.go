@@ -35,6 +35,8 @@ type hello struct {
 	StartedUnixNano int64 `json:"started,omitempty"`
 	// WantNodeID is the node ID that the dialer expects to reach; empty means any node.
 	WantNodeID string `json:"want,omitempty"`
+	// MemberAtIndex is the result of the sender's Config.MemberAtIndex for the recipient.
+	MemberAtIndex uint64 `json:"member_at,omitempty"`
 	// RejectReason is set if the sender rejects the connection. It is a constant such as
 	// rejectWrongNode, or the result of incompatibleRejectReason.
 	RejectReason string `json:"refused,omitempty"`

@@ -148,6 +148,13 @@ func (d *Dir) HasSeenMember(node string) bool {
 	return slices.Contains(d.identity.SeenMemberIDs, node)
 }
 
+// HasSeenAnyMember reports whether any other node has ever been recorded as a member.
+func (d *Dir) HasSeenAnyMember() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.identity.SeenMemberIDs) > 0
+}
+
 // saveIdentity replaces node.json atomically. If the write fails, the next call to SetClusterID
 // tries to write the file again.
 func (d *Dir) saveIdentity() error {

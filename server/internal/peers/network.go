@@ -64,6 +64,7 @@ type Machine interface {
 type Node interface {
 	Members(ctx context.Context) ([]api.Member, error)
 	Status() cluster.Status
+	IsLeader() bool
 	Handlers() map[string]cluster.Handler
 }
 
@@ -111,6 +112,7 @@ func (n *Network) open() (err error) {
 		ClusterID:            n.storedOrPendingClusterID,
 		Keyring:              n.keyring,
 		AllowPeer:            n.admitPeerUnlessDataOutdated,
+		MemberAtIndex:        n.memberAtIndex,
 		OnClone:              n.onClone,
 		OnPeerMismatch:       n.onPeerMismatch,
 		MaxPendingHandshakes: cfg.MaxHandshakes,
@@ -286,7 +288,7 @@ func (n *Network) Close() {
 func (n *Network) ConfigureRaftNode(cfg *cluster.Config) {
 	cfg.Transport, cfg.SnapshotProgress = n.raftTransport, n.raftTransport.SnapshotProgress
 	cfg.Bootstrap, cfg.SeedNodeIDs = n.bootstrapper.Run, n.bootstrapper.SeedNodeIDs
-	cfg.WasMember, cfg.CheckSplitBrain = n.cfg.DataDir.HasSeenMember, n.CheckSplitBrain
+	cfg.WasMember, cfg.SaveMembers, cfg.CheckSplitBrain = n.cfg.DataDir.HasSeenMember, n.SaveMembersOrWarn, n.CheckSplitBrain
 	cfg.Peers, cfg.RaftAddress, cfg.Conflicts = n.linkMesh, n.clusterPort.AdvertisedAddress(), n.identityConflictTracker
 }
 

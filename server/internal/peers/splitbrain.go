@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/remedy"
@@ -83,13 +84,15 @@ func (n *Network) onClone(address string, older bool) {
 // admitPeerUnlessDataOutdated reports whether to keep a connection to a peer from the same cluster.
 //
 // It rejects the peer if this node's Raft configuration lists only this node, and this node has
-// never seen the peer as a member. That can happen only if the data directory is a copy from before
-// the peer joined, so this node has to stop.
+// never seen the peer as a member. There are two explanations for such a peer:
+//   - The peer was removed without this node's knowledge, for example before this node joined.
+//   - This data directory is a copy from before the peer joined. The copy's log entries could not
+//     be distinguished from those of the real cluster, so this node has to stop.
 //
-// If the node kept running, it would lead a one-node cluster and reject the real members as if they
-// had been removed. It would also write log entries that Raft could not distinguish from the real
-// cluster's entries.
-func (n *Network) admitPeerUnlessDataOutdated(node, address string) bool {
+// This node stops only if the peer still lists it as a member at a log index after the one at which
+// this node became the only member. A removed node cannot have applied such an entry. In every
+// other case, this node reports a conflict and keeps running.
+func (n *Network) admitPeerUnlessDataOutdated(node, address string, memberAtIndex uint64) bool {
 	if n.cfg.DataDir.HasSeenMember(node) {
 		return true
 	}
@@ -101,8 +104,24 @@ func (n *Network) admitPeerUnlessDataOutdated(node, address string) bool {
 	if len(servers) > 1 || servers[0].ID != n.localNodeID {
 		return true
 	}
-	n.recordSplitBrain(datadir.SplitBrain{NodeID: node, Address: address, ClusterID: n.storedOrPendingClusterID(), OutdatedCopy: true})
+	if !n.raftNode.IsLeader() {
+		return false // the stored configuration may be behind the log; decide when the peer reconnects
+	}
+	if aloneSince, _ := n.cfg.Machine.Configuration(); memberAtIndex > aloneSince {
+		n.recordSplitBrain(datadir.SplitBrain{NodeID: node, Address: address, ClusterID: n.storedOrPendingClusterID(), OutdatedCopy: true})
+	} else {
+		n.identityConflictTracker.RecordUnknownMember(node, address)
+	}
 	return false
+}
+
+// memberAtIndex implements port.Config.MemberAtIndex.
+func (n *Network) memberAtIndex(node string) uint64 {
+	status := n.raftNode.Status()
+	if _, member := membership.FindServer(status.Servers, node); !member {
+		return 0
+	}
+	return status.AppliedIndex
 }
 
 // bootstrapDelayReason returns why this node may not bootstrap a cluster yet, or "" if it may. The
@@ -158,12 +177,12 @@ func (n *Network) CheckSecondCluster() error {
 //   - The node was started without --cluster.
 //   - The other cluster was unreachable when the node started.
 //
-// Nothing is recorded if this node's cluster has several members. Such a cluster may have been
-// rebuilt on the addresses of an old cluster, and a leftover node of the old cluster must not stop
-// it.
+// Nothing is recorded if this node's cluster has ever had several members. Such a cluster may have
+// been rebuilt on the addresses of an old cluster, and a leftover node of the old cluster must not
+// stop it.
 func (n *Network) detectSecondCluster() {
 	peer, ok := n.addressClaim.recentClaimant()
-	if !ok {
+	if !ok || n.cfg.DataDir.HasSeenAnyMember() {
 		return
 	}
 	if ownClusterID := n.storedOrPendingClusterID(); ownClusterID == "" || ownClusterID == peer.ClusterID {
