@@ -87,7 +87,7 @@ func TestRecoveredInit(t *testing.T) {
 	}
 }
 
-func TestRecoveryAndRestoreRecordFormerClusters(t *testing.T) {
+func TestRecoveryAndRestoreRecordOriginOfAttempts(t *testing.T) {
 	source := newHarnessWithLatestSchema(t)
 	source.mustApply(&command.Init{ClusterID: "first"})
 	source.mustApply(&command.Init{ClusterID: "recovered", PreviousClusterID: "first", AfterRecovery: true})
@@ -97,10 +97,21 @@ func TestRecoveryAndRestoreRecordFormerClusters(t *testing.T) {
 	}
 	h := newHarnessWithLatestSchema(t)
 	h.mustApply(&command.Init{ClusterID: "target"})
-	if _, err := h.machine.InstallSnapshot(t.Context(), source.writeBackupFile(), SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
-		t.Fatal(err)
+	restore := func(from *harness, index uint64) *model.SettingsRow {
+		t.Helper()
+		if _, err := h.machine.InstallSnapshot(t.Context(), from.writeBackupFile(), SnapshotMarker{Index: index, Term: 1, Configuration: []byte("conf")}); err != nil {
+			t.Fatal(err)
+		}
+		return h.machine.Settings()
 	}
-	if got := h.machine.Settings().FormerClusterIDs; !slices.Equal(got, []string{"first", "recovered"}) {
-		t.Errorf("after the restore: got former clusters %q, want first and recovered", got)
+	if got := restore(h, 500); got.ForeignRestoreIndex != 0 {
+		t.Errorf("after restoring the cluster's own backup: got foreign restore index %d, want 0", got.ForeignRestoreIndex)
+	}
+	if got := restore(source, 1000); got.ForeignRestoreIndex != 1000 || len(got.FormerClusterIDs) > 0 {
+		t.Errorf("after restoring another cluster's backup: got %+v, want foreign restore index 1000 and no former clusters", got)
+	}
+	// This backup has the cluster's own ID, but still contains the other cluster's attempts.
+	if got := restore(h, 2000); got.ForeignRestoreIndex != 1000 {
+		t.Errorf("after restoring a later backup: got foreign restore index %d, want 1000", got.ForeignRestoreIndex)
 	}
 }

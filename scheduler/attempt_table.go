@@ -18,6 +18,9 @@ type attemptTable struct {
 	// attempt's lastHeldListID equals this value, the attempt is in the list that is being
 	// processed.
 	currentHeldListID uint64
+	// foreignRestoreIndex is a copy of model.SettingsRow.ForeignRestoreIndex. It is constant after
+	// loading, because a restore ends the term.
+	foreignRestoreIndex uint64
 
 	timers      *timerq.Queue
 	readyGroups *readyGroups
@@ -104,13 +107,24 @@ func (tb *attemptTable) releaseConstraints(att *attempt) {
 }
 
 // findOwnedByAgent returns the attempt with the given job ID and fence. It returns nil if there is
-// no such attempt, or if the attempt belongs to another agent.
+// no such attempt, or if the attempt belongs to another agent or came from another cluster.
 func (tb *attemptTable) findOwnedByAgent(a *agent, id job.ID, fence job.Fence) *attempt {
+	if tb.predatesForeignRestore(fence) {
+		return nil
+	}
 	att := tb.byJobID[id]
 	if att == nil || att.fence != fence || att.agent != a {
 		return nil
 	}
 	return att
+}
+
+// predatesForeignRestore reports whether fence was issued before another cluster's backup was
+// restored into this cluster. Both clusters may have issued that token for the same job ID and
+// agent, so a report that carries it must not be applied to the stored attempt. An unfinished
+// attempt with such a token ends like any other attempt that its agent does not hold.
+func (tb *attemptTable) predatesForeignRestore(fence job.Fence) bool {
+	return uint64(fence) < tb.foreignRestoreIndex
 }
 
 // markDispatchAcked records that the agent has received the dispatch.

@@ -20,7 +20,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		if row := t.agents.unannouncedRows[model.Key(env.Agent)]; row != nil && row.Session == env.Session && !row.Status.Offline() {
 			return // the heartbeat arrived before the session was announced to this new leader
 		}
-		fx.closeSession(env, &wire.Error{Code: "unknown_session", Message: "the leader has no record of this session; reconnect"})
+		fx.closeSession(env, unknownSessionError())
 		return
 	}
 	t.sequencer.skipPastSeenSeq(a, hb.HighestDispatchSeq)

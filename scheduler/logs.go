@@ -86,7 +86,7 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 			return // the agent resends the lines if it still has them
 		}
 		recent := false
-		if err == nil {
+		if err == nil && !t.attempts.predatesForeignRestore(m.Fence) {
 			i := slices.IndexFunc(row.Attempts, func(attempt job.Attempt) bool { return attempt.Fence == m.Fence && attempt.Agent == a.id })
 			if i >= 0 && row.Attempts[i].FinishedAt == 0 {
 				return // the stored attempt is still unfinished; send no acknowledgment, so that the agent resends the lines

@@ -188,6 +188,19 @@ func TestDispatchLostInTransit(t *testing.T) {
 		})
 	})
 
+	t.Run("a reannounced session is not reported as replaced by a closed session", func(t *testing.T) {
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("x", 1)
+			a.disconnect()
+			live := &fakeAgent{harness: h, id: "x", hello: a.hello, sessionID: "live", welcomed: true}
+			h.sessions["live"] = live
+			live.sendEnvelope(wire.Envelope{OpenSessionHello: &live.hello, Reannounced: true})
+			if live.closeErr == nil || live.closeErr.Code != "unknown_session" {
+				t.Errorf("the session closed with %+v, want unknown_session", live.closeErr)
+			}
+		})
+	})
+
 	t.Run("an attempt missing from an outdated hello is not lost until a heartbeat confirms it", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)

@@ -113,6 +113,9 @@ func (t *leaderTerm) ackResultFromStoredJob(duplicate duplicateResult, fx *defer
 var errAttemptActive = errors.New("the attempt has not finished")
 
 func (t *leaderTerm) resultMatchesStoredJob(ctx context.Context, duplicate duplicateResult) (accepted bool, reason string, err error) {
+	if t.attempts.predatesForeignRestore(duplicate.result.Fence) {
+		return false, job.ErrStaleFence.Message, nil
+	}
 	row, err := t.scheduler.machine.Job(ctx, duplicate.result.Job)
 	switch {
 	case errors.Is(err, job.ErrJobNotFound):

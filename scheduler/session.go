@@ -67,9 +67,14 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		a.lease.resetForNewAgent(t.settings.Lease.Duration(), now)
 	}
 	if env.Reannounced && a.sessionID != "" && a.sessionID != env.Session {
-		// The agent has already replaced this session with a newer one, so the announced list of
-		// attempts is out of date.
-		fx.closeSession(env, sessionReplacedError())
+		// The agent may have replaced this session, so the announced list of attempts may be out of
+		// date. Report a replacement only if the other session is open. A session that is only
+		// stored can be the older one, for example if it came from a backup.
+		if a.connected {
+			fx.closeSession(env, sessionReplacedError())
+		} else {
+			fx.closeSession(env, unknownSessionError())
+		}
 		return
 	}
 	if a.connected && a.sessionID != env.Session {
@@ -132,7 +137,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 
 // checkAgentCluster rejects an agent whose previous session was with an unrelated cluster. That
 // cluster may have issued the same job IDs and fencing tokens as this one. A cluster counts as
-// related if this cluster was restored or recovered from its data.
+// related if this cluster was recovered from its data.
 func (t *leaderTerm) checkAgentCluster(env wire.Envelope) *wire.Error {
 	machine, id := t.scheduler.machine, env.OpenSessionHello.ClusterID
 	if id == "" || id == machine.ClusterID() {
@@ -226,6 +231,11 @@ func (t *leaderTerm) replaceSession(a *agent, env *wire.Envelope, now time.Durat
 func sessionReplacedError() *wire.Error {
 	return &wire.Error{Code: "replaced", Message: "this connection was replaced by a newer connection with the same agent ID; " +
 		"if another process uses this ID, give each process a unique ID"}
+}
+
+// unknownSessionError returns the error for closing a session that the leader has no record of.
+func unknownSessionError() *wire.Error {
+	return &wire.Error{Code: "unknown_session", Message: "the leader has no record of this session; reconnect"}
 }
 
 func agentRowFromHello(env wire.Envelope) model.Agent {

@@ -180,6 +180,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 	t.feedCursor.logIndex = last.Index
 	t.setSettings(m.Settings())
 	t.holdDispatchAfterRestore(m.Settings())
+	t.attempts.foreignRestoreIndex = m.Settings().ForeignRestoreIndex
 	if t.scheduler.cfg.DiskCritical != nil {
 		t.gates.installDiskGate()
 		t.pollDiskSpace(t.clock.now())

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/recovery"
 )
 
@@ -85,6 +87,14 @@ func TestSecondClusterLastsUntilRecovery(t *testing.T) {
 	wiped.waitForConflict("has started a new cluster")
 	wiped.waitForResponse("/v1/agents/connect", "second_cluster")
 	wiped.waitForJob(j.ID)
+	backup := filepath.Join(t.TempDir(), "backup.db")
+	if _, err := wiped.client.Backup(timeoutContext(t), backup, nil); err != nil {
+		t.Fatal(err)
+	}
+	_, err = wiped.client.Restore(timeoutContext(t), backup, client.RestoreOptions{})
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "second_cluster" {
+		t.Errorf("Restore() = %v, want second_cluster", err)
+	}
 
 	wiped.stop()
 	recoverDataDir(t, wiped.dataDir)

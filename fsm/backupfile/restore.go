@@ -75,7 +75,9 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 			own := row.EffectiveSettings().LongestLease
 			if sourceClusterID != to.ClusterID { // the backup is from another cluster, whose agents may still be running its jobs
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
-				row.AddFormerClusterID(sourceClusterID)
+				// The two clusters may have issued the same job IDs and fencing tokens, so no agent may
+				// claim the backup's attempts or bring attempts from the backup's clusters.
+				row.ForeignRestoreIndex, row.FormerClusterIDs = to.Index, nil
 			}
 			if to.LongestLease > own { // the cluster's agents may hold longer leases than the backup's settings allow for
 				row.LongestLease = to.LongestLease

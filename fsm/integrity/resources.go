@@ -180,7 +180,7 @@ func (c *checker) checkSettings(ctx context.Context, v *dbView) error {
 		switch corruption := r.Validate(); {
 		case corruption != "":
 			return fmt.Errorf("the settings have %s", corruption)
-		case name != record.SettingsKey || max(r.Rev, r.RestoreIndex) > c.lastLogIndex:
+		case name != record.SettingsKey || max(r.Rev, r.RestoreIndex, r.ForeignRestoreIndex) > c.lastLogIndex:
 			return fmt.Errorf("the settings row has an unexpected name or log index (name %.40q, revision %d)", name, r.Rev)
 		}
 		if problem := r.DescribeOutOfRange(); problem != "" {

@@ -32,9 +32,12 @@ type SettingsRow struct {
 	// attempts, because the restore discarded it.
 	RestoredAt          job.Time     `msg:"ra,omitempty"`
 	RestoreHoldDuration job.Duration `msg:"sf,omitempty"`
-	// FormerClusterIDs identifies the clusters whose data this cluster inherited through a restore
-	// or recovery, oldest first. Agents may keep the attempts that those clusters dispatched.
+	// FormerClusterIDs identifies the clusters whose data this cluster inherited through recoveries,
+	// oldest first. Agents may keep the attempts that those clusters dispatched.
 	FormerClusterIDs []string `msg:"fc,omitempty"`
+	// ForeignRestoreIndex is the log index of the last restore of another cluster's backup, or
+	// zero. Stored attempts with a lower fencing token were dispatched by another cluster.
+	ForeignRestoreIndex uint64 `msg:"fr,omitempty"`
 	// Overrides are the settings that do not use their default, sorted by name.
 	Overrides []SettingValue `msg:"v,omitempty"`
 }

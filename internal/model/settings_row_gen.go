@@ -72,8 +72,8 @@ func (z SettingValue) Msgsize() (s int) {
 func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.UpdatedAt == 0 {
 		zb0001Len--
@@ -103,9 +103,13 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if len(z.Overrides) == 0 {
+	if z.ForeignRestoreIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if len(z.Overrides) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -154,6 +158,11 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "fr"
+			o = append(o, 0xa2, 0x66, 0x72)
+			o = msgp.AppendUint64(o, z.ForeignRestoreIndex)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Overrides)))
@@ -266,6 +275,12 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "fr":
+			z.ForeignRestoreIndex, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ForeignRestoreIndex")
+				return
+			}
 		case "v":
 			var zb0007 uint32
 			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -332,7 +347,7 @@ func (z *SettingsRow) Msgsize() (s int) {
 	for za0001 := range z.FormerClusterIDs {
 		s += msgp.StringPrefixSize + len(z.FormerClusterIDs[za0001])
 	}
-	s += 2 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Overrides {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.Overrides[za0002].Name) + 2 + msgp.Int64Size
 	}

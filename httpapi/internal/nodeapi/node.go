@@ -156,7 +156,9 @@ func (h *Handler) CheckRouteAvailable(rt *rest.Route) error {
 	if rt.ServedWithoutCluster {
 		return nil
 	}
-	if err := h.checkHasDatabase(); err != nil || rt.Method == http.MethodGet || rt.Tag == "cluster" {
+	// A node that rejects writes still serves the cluster routes, except for a restore.
+	administrative := rt.Tag == "cluster" && rt.Path != "/v1/cluster/restore"
+	if err := h.checkHasDatabase(); err != nil || rt.Method == http.MethodGet || administrative {
 		return err
 	}
 	return h.checkWritable()

@@ -303,6 +303,9 @@ func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *model.Job, nu
 	if opts.Fence, opts.AttemptEnded = at.Fence, at.FinishedAt != 0; at.Fence == 0 {
 		return // the attempt has been dropped from the job's history
 	}
+	if uint64(at.Fence) < h.Machine.Settings().ForeignRestoreIndex {
+		return // the attempt ran in another cluster, so buffered output with its token is not its own
+	}
 	for retries := 0; ctx.Err() == nil; {
 		if a, err := h.Machine.Agent(model.KeyOf(j.Namespace, at.Agent)); err == nil && a.Node != "" && (!opts.AttemptEnded || at.FinishedAt != 0) {
 			at.Node = a.Node
