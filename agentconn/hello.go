@@ -77,7 +77,7 @@ func describeHelloError(h *wire.Hello) string {
 		}
 	}
 	if n := helloIdentityBytes(h); n > maxHelloIdentityBytes {
-		return fmt.Sprintf("the fields id, name, group, labels, capabilities and queues total %d bytes; the limit is %d; "+
+		return fmt.Sprintf("id, name, group, labels, capabilities and queues total %d bytes; the limit is %d; "+
 			"use fewer or shorter values", n, maxHelloIdentityBytes)
 	}
 	if !isValidVersion(h.AgentVersion) || !isValidVersion(h.SDKVersion) {
@@ -87,7 +87,7 @@ func describeHelloError(h *wire.Hello) string {
 		return fmt.Sprintf("cluster must be at most %d printable bytes", maxVersionBytes)
 	}
 	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
-		return "each entry in the held and outbox fields must include a job ID and a fencing token"
+		return "held and hello.outbox must include a job ID and a fencing token in each entry"
 	}
 	return ""
 }

@@ -93,7 +93,7 @@ func parseRetention(args []string) (none api.RetentionPolicy, err error) {
 		case err != nil:
 			return none, exit.Usagef("%s", err)
 		case d == 0:
-			return none, exit.Usagef("retention %q must be greater than zero; use \"none\" to remove this policy and inherit the default retention", output.CollapseAndTruncate(text, 40))
+			return none, exit.Usagef("retention %q must be greater than zero; use \"none\" to remove this policy so that a less specific policy applies", output.CollapseAndTruncate(text, 40))
 		case !one && len(args) > 1:
 			return none, exit.Usagef("%q applies to all finished jobs and cannot be combined with other values; use STATE=DURATION to set a duration for each state", output.CollapseAndTruncate(arg, 40))
 		case !one:

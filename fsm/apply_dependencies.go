@@ -439,7 +439,7 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 					"finished jobs are deleted after their retention period"))
 		case j.Relations != nil && len(j.Relations.Dependents)+len(j.Relations.DependentsAwaitingRetry) >= job.MaxDependents:
 			return reject(job.Errorf(job.Overloaded, "too_many_dependents", "the limit of %d dependents has been reached for job %d", job.MaxDependents, id).
-				WithHint("add one intermediate job that depends on this job, and make the other jobs depend on the intermediate job"))
+				WithHint("add one intermediate job that depends on that job, and make the other jobs depend on the intermediate job"))
 		}
 	}
 	return nil

@@ -154,7 +154,7 @@ func TestExplainJobRelations(t *testing.T) {
 	first, dead := a.submitJob(), a.createDeadLetter()
 	check(explain(fmt.Sprintf(`{"type":"echo","depends_on":[%d]}`, first)), false, "the job is waiting for job 1, which is pending", "/v1/jobs/1/explain")
 	e := explain(fmt.Sprintf(`{"type":"echo","depends_on":{"jobs":[%d],"on_failure":"wait"}}`, dead))
-	check(e, true, "the job is waiting for job 2, which finished with state failed and must complete", "POST /v1/jobs/2/retry")
+	check(e, true, "the job is waiting for job 2, which finished with state failed; that job must be retried and complete successfully", "POST /v1/jobs/2/retry")
 	// Retry the failed dependency, as the explanation suggests. Completing it unblocks the waiting
 	// job.
 	a.post("/v1/jobs/2/retry", "").wantStatus(http.StatusOK)

@@ -128,7 +128,7 @@ func (s durableState) promise(p Proposal) (durableState, error) {
 	case promised.ProposerID != p.ProposerID:
 		return s, fmt.Errorf("it has promised to form a cluster with %s, proposed by %s", promised, promised.ProposerID)
 	case promised.SequenceNumber > p.SequenceNumber:
-		return s, errors.New("it has already accepted a newer proposal from the same node")
+		return s, errors.New("it has already promised to accept a newer proposal from the same node")
 	}
 	s.PromisedProposal = &p
 	return s, nil
