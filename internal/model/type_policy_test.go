@@ -8,8 +8,11 @@ import (
 
 func TestErrorPolicies(t *testing.T) {
 	s := job.TypeSpec{ErrorRules: []job.ErrorPolicy{
-		{Match: "smtp: 4*", Action: job.ErrorSnooze}, {Match: "smtp", Action: job.ErrorFail}, {Match: "*quota*", Action: job.ErrorRetry, Delay: job.Hour},
-		{Match: "http:5xx", Action: job.ErrorSnooze}, {Match: "exit:2", Action: job.ErrorFail},
+		{Match: "smtp: 4*", Action: job.ErrorSnooze},
+		{Match: "smtp", Action: job.ErrorFail},
+		{Match: "*quota*", Action: job.ErrorRetry, Delay: job.Hour},
+		{Match: "http:5xx", Action: job.ErrorSnooze},
+		{Match: "exit:2", Action: job.ErrorFail},
 	}}
 	for _, tt := range []struct {
 		failure job.Failure

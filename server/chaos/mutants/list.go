@@ -242,7 +242,7 @@ func (d *Definitions) since(name model.Key) job.ID {
 	{
 		name: "loop-signal", removedSafeguard: "a signal does not reach a step inside a loop",
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
-		sourceEdits: []sourceEdit{{"internal/workflow/signals.go", "if ev.def.isLoopBody() {\n\t\tev.send(ev.rootView()", "if false {\n\t\tev.send(ev.rootView()"}},
+		sourceEdits: []sourceEdit{{"internal/workflow/signals.go", "if ev.def.isLoopBody() {\n\t\tev.returnUnusedSignals()", "if false {\n\t\tev.returnUnusedSignals()"}},
 	},
 	{
 		name: "loop-approval", removedSafeguard: "an approval does not reach a step inside a loop",
