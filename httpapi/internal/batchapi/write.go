@@ -194,10 +194,10 @@ func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte,
 	states := map[job.ID]job.State{}
 	for _, s := range submits {
 		if h.SubmitHandler.ResolveDependencies(ctx, r, rest.FieldPath{}, s, states) != nil {
-			break // ignore the error; the state machine checks the dependencies again and reports a missing one
+			break
 		}
 	}
-	return c, nil
+	return c, nil //nolint:nilerr // the state machine checks the dependencies again and reports a missing one
 }
 
 // decodeCallbackTemplate decodes the job template of a batch callback and runs the admission checks

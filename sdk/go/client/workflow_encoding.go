@@ -100,7 +100,7 @@ func definitionValue(v reflect.Value) (any, error) {
 		return definitionValue(v.Elem())
 	case reflect.Struct:
 		o := definitionObject{}
-		if repeat, ok := v.Interface().(RepeatDefinition); ok && repeat.Unlimited {
+		if repeat, ok := reflect.TypeAssert[RepeatDefinition](v); ok && repeat.Unlimited {
 			o["max"] = "unlimited"
 		}
 		return o, o.addStruct(v)
