@@ -568,7 +568,9 @@ class Client:
                 if response is not None:
                     response.close()
             if response is not None and time.monotonic() - started >= 1:
-                backoff = Backoff()  # reset the backoff: the stream worked for at least a second, so a proxy probably closed it
+                backoff = (
+                    Backoff()
+                )  # reset the backoff: the stream worked for at least a second, so a proxy probably closed it
             await backoff.wait_or_raise(error)
 
 
