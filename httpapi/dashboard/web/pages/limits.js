@@ -29,7 +29,8 @@ export async function editLimit(limit) {
     : {
         key: {
           type: "string",
-          description: "The limit key that jobs specify. To match every key that starts with a prefix, enter the prefix followed by *.",
+          description:
+            "The limit key that jobs specify. To match every key that starts with a prefix, enter the prefix followed by *.",
           examples: ["database", "tenant-*"],
         },
         ...body.properties,
