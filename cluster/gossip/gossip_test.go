@@ -76,7 +76,10 @@ func TestNodesFindEachOther(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		// Wait in both directions. memberlist accepts a join before it has added itself to its
+		// member list, so the reply that n-a received may not mention n-b.
 		b.awaitAlive("n-a")
+		a.awaitAlive("n-b")
 		if err := a.Join(t.Context(), "127.0.0.1:1", "nonsense"); err == nil ||
 			!strings.Contains(err.Error(), "127.0.0.1:1: ") || !strings.Contains(err.Error(), "nonsense: ") {
 			t.Errorf("Join = %v", err)
