@@ -59,8 +59,8 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 
 func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
-	// Enable the filter's check for event triggers as well. Passing that check must not exempt a
-	// command from being rejected when memory is full.
+	// Enable the filter's check for event triggers as well. When memory is full, the filter must
+	// still reject a command that passes that check.
 	f := commandFilter{newWorkRejection: errMemoryFull, machineIfHasTriggers: &machinetest.Machine{}}
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{

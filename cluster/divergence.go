@@ -195,11 +195,11 @@ func (d *divergenceDetector) run(ctx context.Context) {
 		case majority == "" && !c.unanimous():
 			disputed = c.Index
 			if disputes++; disputes >= noMajorityRoundsBeforeAlarm {
-				d.raiseAlarm(&d.digestAlarm, "apply results differ "+c.String())
+				d.raiseAlarm(&d.digestAlarm, "the results of applying the log differ "+c.String())
 			}
 		case majority == "" || c.Index < disputed && majority == c.ChecksumByNode[d.cfg.ID]: // inconclusive: either too few voters responded, or this node agrees with the majority at an index before the disputed one
 		case majority != c.ChecksumByNode[d.cfg.ID]:
-			d.stopForResync("apply results differ " + c.String())
+			d.stopForResync("the results of applying the log differ " + c.String())
 		default:
 			disputes = 0
 			d.clearAlarm(&d.digestAlarm)

@@ -354,7 +354,8 @@ func (a *logGenerator) batchCommand() command.Command {
 	return c
 }
 
-// scheduleCommand returns a command for one of a few schedules, usually based on its current state.
+// scheduleCommand returns a command for one of a few schedules. The command usually depends on that
+// schedule's current state.
 func (a *logGenerator) scheduleCommand() command.Command {
 	name := fmt.Sprint("schedule-", a.rng.IntN(4))
 	s, err := a.modelHarness.machine.Schedule(model.Key(name))

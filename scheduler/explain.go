@@ -265,7 +265,7 @@ func (ex *waitExplainer) explainPlacement(row *model.Job, a *agent) string {
 		return fmt.Sprintf("no free agent reports the gauge %s (placement %s)", p.Argument, p)
 	case model.Spread:
 		v, _ := a.registration.Label(p.Argument)
-		return fmt.Sprintf("the agents whose label %s is %q run the fewest jobs of this kind (placement %s)", p.Argument, v, p)
+		return fmt.Sprintf("the fewest jobs of this kind are running on the agents whose label %s is %q (placement %s)", p.Argument, v, p)
 	case model.Sticky:
 		if ex.placement.stickyAgentID(row) == a.id {
 			return "it owns " + describeStickyKey(row.Placement)

@@ -39,7 +39,7 @@ func (t *leaderTerm) removeAgentIfGone(a *agent) {
 	}
 }
 
-// isNewAgent reports whether the state machine has no record of an agent with this key. The answer
+// isNewAgent reports whether the state machine has no record of an agent with this key. This
 // matters after the lease setting is reduced: a known agent may still hold an older, longer lease,
 // but a new agent cannot.
 func (t *leaderTerm) isNewAgent(key model.Key) bool {

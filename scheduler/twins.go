@@ -48,7 +48,7 @@ func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
 // heartbeat.
 //
 // It waits for a second heartbeat before it resends. When the first heartbeat arrives, the
-// acknowledgment may still be on its way.
+// acknowledgment may still be in flight.
 func (t *leaderTerm) resendTwin(a *agent, fx *deferredEffects) {
 	switch {
 	case a.twinSync.sentVersion == a.twinSync.ackedVersion:

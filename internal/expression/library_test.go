@@ -172,6 +172,7 @@ func TestEdgeCases(t *testing.T) {
 		"[quote(''), quote([])]":            `["''",""]`,
 		"timestamp(0).getHours('Local')":    `error: "Local" is not a known time zone`,
 		"timestamp(0).formatTime('%Q')":     "error: formatTime() does not support %Q",
+
 		"timestamp(0).formatTime('1 %H', '+02:00')":                             `"1 02"`,
 		"parseTime('v1 2027', 'v1 %Y')":                                         "error: parseTime() cannot use the literal text",
 		"timestamp(0).addDate(9000, 0, 0)":                                      "error: the year 10970 is out of range",

@@ -150,11 +150,9 @@ func (v *runView) rootView() *runView {
 type scope struct {
 	*runView
 	// step is the step that contains the expression, or nil.
-	//
-	// The "now" field is the time that an expression gets when it calls now(). It is zero where
-	// that function is not available.
 	step *step
-	now  job.Time
+	// now is the result of now() in the expression. It is zero if the expression cannot call now().
+	now job.Time
 	// inOwnLoop is set if the scope belongs to one item or repetition of the step itself. In that
 	// case, loopIndex is the 0-based index of the item or repetition. Otherwise, variables such as
 	// "index" come from the enclosing loops.

@@ -35,7 +35,7 @@ type callWorkload struct {
 type callRecord struct {
 	token string
 	// targetAgentID is the ID of the agent to call. It is empty for a broadcast, and for a call
-	// that any agent may answer.
+	// that any agent may handle.
 	targetAgentID string
 	broadcast     bool
 	opts          client.CallOptions

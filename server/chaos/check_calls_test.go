@@ -83,8 +83,8 @@ func (r *callRecord) executionProblems(e *callExecutions, live map[int]bool) (pr
 	return problems
 }
 
-// answerProblems checks the replies and streamed parts that the caller received. It describes each
-// one that is inconsistent with the call or with what the agents executed.
+// answerProblems checks the replies and streamed parts that the caller received. It reports any
+// reply or part that contradicts the call or the agents' record of executions.
 func (r *callRecord) answerProblems(e *callExecutions) (problems []string) {
 	parts := map[string]int{}
 	for _, p := range r.receivedParts {

@@ -209,7 +209,7 @@ func TestCheckTicksNearClockJump(t *testing.T) {
 }
 
 // After a clock is set back, a schedule's first tick after a resume can have an earlier timestamp
-// than the resume event. The event uses the Raft log's time, which stands still until the clock
+// than the resume event. The event uses the Raft log's time, which does not advance until the clock
 // catches up. The schedule resumes from the wall clock time, which is earlier.
 func TestCheckTicksResumedAfterClockJump(t *testing.T) {
 	events := eventsFromScript(t, "s", "fired 1, pause, paused 2, at 20, resume, fired 3")

@@ -95,7 +95,7 @@ func (p *execPayload) validate() error {
 	}
 	for name := range p.Files {
 		if escapesDir(name) {
-			return badPayloadError("has the path %q in files, which is not inside the program's working directory", name)
+			return badPayloadError("has a files entry with the path %q, which is not inside the program's working directory", name)
 		}
 	}
 	for _, name := range p.Outputs {

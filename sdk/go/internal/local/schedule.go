@@ -22,7 +22,7 @@ type storedSchedule struct {
 	// clock.
 	//
 	// Ticks planned before this time never fire, and are reported as unknown. The agent may have
-	// lost an earlier directory, so it cannot tell whether it has already run those ticks.
+	// lost an earlier directory, and with it the record of which of those ticks it ran.
 	ReceivedAt job.Time `json:"adopted,omitzero"`
 	// ResumedAt is when the last pause ended. TimesChangedAt is when the schedule's tick times last
 	// changed.
