@@ -71,7 +71,7 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 	}
 	if info.Diverged && !opts.AllowDiverged {
 		return 0, job.Errorf(job.Invalid, "backup_diverged", "the backup may contain incorrect data, because its node reported diverged replicas when it was created").
-			WithHint("use another backup; if you know that the node's data was correct, or if you have no other backup, restore with --allow-diverged (allow_diverged=true in the API)")
+			WithHint("use another backup if you have one; to restore this one anyway, pass --allow-diverged (allow_diverged=true in the API)")
 	}
 	if !n.lifecycle.tryBeginInflightCall() {
 		return 0, job.ErrClosed

@@ -161,8 +161,8 @@ type RunSpec struct {
 	// steps start inherit both fields.
 	Schedule string   `json:"schedule,omitempty" msg:"sn,omitempty"`
 	Tick     job.Time `json:"tick,omitempty,omitzero" msg:"tk,omitempty"`
-	// ScheduledAt replaces Tick in the descendants of a run whose schedule was triggered manually. It
-	// is the time at which that run started. It is zero in all other runs.
+	// ScheduledAt is set only if an ancestor of this run was started by triggering a schedule
+	// manually. Such a run has no Tick, so ScheduledAt holds the ancestor's start time instead.
 	ScheduledAt job.Time `json:"-" msg:"sa,omitempty"`
 	// ConcurrencyKey groups the runs that share the workflow's concurrency limit. It is "" if the
 	// run has no key.

@@ -345,7 +345,7 @@ export class Executor implements AttemptHost {
 	/**
 	 * Revokes and removes all attempts, because the agent is moving to an unrelated cluster. That
 	 * cluster may issue the same job IDs and fencing tokens. A handler that is still running keeps
-	 * its slot until it returns. The agent must be disconnected.
+	 * its slot until it returns. Call this only while the agent is disconnected.
 	 */
 	abandonAttempts(): void {
 		const attempts = [...this.allAttempts()];
