@@ -17,6 +17,7 @@
 // the same transition.
 //
 //   - parse.go, parse_step.go, dependencies.go and source.go parse and validate definitions.
+//   - race_waits.go rejects races whose result would depend on how deeply a wait is nested.
 //   - step_*.go parse and start each kind of step.
 //   - expression.go, template.go, variable.go and scope.go compile and evaluate expressions.
 //   - advance.go computes a transition, and evaluator.go holds its state.

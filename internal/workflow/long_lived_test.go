@@ -20,7 +20,12 @@ type longRun struct {
 
 func startLongRun(t *testing.T, fields string) *longRun {
 	t.Helper()
-	d, problems := workflow.Parse([]byte("{workflow: w, "+fields+"}"), workflow.Options{})
+	return startLongRunWith(t, fields, workflow.Options{})
+}
+
+func startLongRunWith(t *testing.T, fields string, o workflow.Options) *longRun {
+	t.Helper()
+	d, problems := workflow.Parse([]byte("{workflow: w, "+fields+"}"), o)
 	if d == nil {
 		t.Fatal(problems)
 	}

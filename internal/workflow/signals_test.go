@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
@@ -50,12 +51,14 @@ func TestSignalRaceIsTheSameAtEveryDepth(t *testing.T) {
 		"the losing wait in a loop": {branches: "x: [{foreach: [1], steps: [{foreach: [1], steps: [{wait: a}]}]}], y: [{wait: b}]", late: "b1 a1", want: `{"y":"b1"}`, left: "a1"},
 	} {
 		for nesting, format := range nestings {
-			if name == "the losing wait in a loop" && nesting != "top" {
+			// Only a definition that is already stored can have that race.
+			options := workflow.Options{AlreadyStored: name == "the losing wait in a loop"}
+			if options.AlreadyStored && nesting != "top" {
 				continue // the race must be in the run that holds the signals
 			}
 			t.Run(name+"/"+nesting, func(t *testing.T) {
 				race := fmt.Sprintf(format, "{mode: race, parallel: {"+tt.branches+"}}")
-				r := startLongRun(t, "steps: [{delay: 1s}, {id: result, steps: ["+race+"]}, {set: '${{ steps.result.output }}', id: copy}, {wait: never}]")
+				r := startLongRunWith(t, "steps: [{delay: 1s}, {id: result, steps: ["+race+"]}, {set: '${{ steps.result.output }}', id: copy}, {wait: never}]", options)
 				r.Execute = func(workflowtest.Work) workflowtest.Outcome {
 					t.Error("a job of a losing branch started")
 					return workflowtest.Outcome{}

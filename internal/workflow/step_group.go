@@ -66,8 +66,9 @@ func (p *parser) readGroup(s *step, n, v *yaml.Node, path string) stepHandler {
 }
 
 func (p *parser) readParallel(s *step, n, v *yaml.Node, path string) stepHandler {
-	if mode := mappingValue(n, "mode"); mode != nil {
-		s.isRace = p.readEnum(mode, joinPath(path, "mode"), "mode", "all", "race") == 1
+	mode, modePath := mappingValue(n, "mode"), joinPath(path, "mode")
+	if mode != nil {
+		s.isRace = p.readEnum(mode, modePath, "mode", "all", "race") == 1
 	}
 	path = joinPath(path, "parallel")
 	if v.Kind != yaml.MappingNode || len(v.Content) == 0 {
@@ -87,6 +88,9 @@ func (p *parser) readParallel(s *step, n, v *yaml.Node, path string) stepHandler
 		lists, nodes = append(lists, b), append(nodes, v.Content[i+1])
 	}
 	p.attachBranches(s, lists, nodes)
+	if s.isRace {
+		p.checkRaceWaits(s, mode, modePath)
+	}
 	return &groupStep{}
 }
 

@@ -8,6 +8,7 @@
 //   - program.go, expr.go: the syntax tree, and the behavior of the simulated jobs
 //   - render.go: converts a program to workflow definitions for the engine
 //   - generate.go, generate_step.go: generate random programs
+//   - race_rules.go: the races that are invalid, and that the generator avoids
 //   - scheduler.go: virtual time, and the order of simultaneous events
 //   - run.go, steps.go, loops.go, rollback.go, retry.go: the interpreter
 //   - trace.go: searches for an order of simultaneous events that reproduces a trace

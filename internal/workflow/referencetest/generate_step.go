@@ -166,6 +166,9 @@ func (g *generator) lists(w *Workflow, s *Step, at site) {
 		at.deepen = deepen && i == deepest
 		s.Lists = append(s.Lists, g.list(w, at))
 	}
+	if isInvalidRace(s) {
+		s.Kind = "parallel"
+	}
 	if s.Kind == "steps" && !g.untimed && !at.inChild && at.depth < Depth && g.chance(15) {
 		s.Lists[0] = append(s.Lists[0], g.signalRace(at)...)
 	}

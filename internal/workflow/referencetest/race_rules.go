@@ -1,0 +1,47 @@
+package referencetest
+
+import "slices"
+
+// isInvalidRace reports whether s is a race that validation must reject. The rules are in the
+// section "Waits in a race" of the document. Generated programs wait only for signals.
+func isInvalidRace(s *Step) bool {
+	if s.Kind != "race" || len(s.Lists) < 2 {
+		return false
+	}
+	waiting, looped := 0, false
+	for _, list := range s.Lists {
+		if endsWithRetriedWait(list, false) {
+			return true
+		}
+		if hasWait(list) {
+			waiting++
+		}
+		looped = looped || slices.ContainsFunc(allSteps(list), func(s *Step) bool { return s.isolated() && hasWait(s.Lists...) })
+	}
+	return looped && waiting > 1
+}
+
+func hasWait(lists ...[]*Step) bool {
+	return slices.ContainsFunc(allSteps(lists...), func(s *Step) bool { return s.Kind == "wait" })
+}
+
+// endsWithRetriedWait reports whether a wait in a retried group can be the last work of a list.
+// retried is set if the list itself is in a retried group.
+func endsWithRetriedWait(list []*Step, retried bool) bool {
+	var needed []string
+	for i := range list {
+		needed = append(needed, needs(list, i)...)
+	}
+	last := slices.DeleteFunc(slices.Clone(list), func(s *Step) bool { return slices.Contains(needed, s.ID) })
+	if len(last) != 1 || last[0].Finally != nil {
+		return false
+	}
+	switch s := last[0]; {
+	case s.Kind == "wait" && retried, slices.ContainsFunc(s.Catch, func(h *Handler) bool { return endsWithRetriedWait(h.Steps, retried) }):
+		return true
+	case s.Foreach != nil, s.Repeat != nil, s.Kind == "parallel" && len(s.Lists) > 1:
+		return false
+	default:
+		return slices.ContainsFunc(s.Lists, func(list []*Step) bool { return endsWithRetriedWait(list, retried || s.Retry != nil) })
+	}
+}

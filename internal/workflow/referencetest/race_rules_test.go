@@ -1,0 +1,33 @@
+package referencetest
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+// TestEngineRejectsInvalidRaces turns the parallel steps of random programs into races, one at a
+// time. The engine must reject exactly those that the document calls invalid.
+func TestEngineRejectsInvalidRaces(t *testing.T) {
+	counts := make(map[bool]int)
+	for seed := range uint64(1000) {
+		w := Generate(seed).Workflow
+		steps := allSteps(w.Steps, w.Finally)
+		for _, s := range steps {
+			if s.Kind != "parallel" || !hasWait(s.Lists...) {
+				continue
+			}
+			s.Kind = "race"
+			invalid := slices.ContainsFunc(steps, isInvalidRace)
+			if d, problems := workflowtest.Parse([]byte(w.YAML()), workflowtest.Options{}); (d == nil) != invalid {
+				t.Fatalf("seed %d, step %s: got the problems %+v, want invalid = %t\n%s", seed, s.ID, problems, invalid, w.YAML())
+			}
+			s.Kind = "parallel"
+			counts[invalid]++
+		}
+	}
+	if counts[true] < 20 || counts[false] < 20 {
+		t.Errorf("checked %d invalid and %d valid races, want at least 20 of each", counts[true], counts[false])
+	}
+}
