@@ -107,7 +107,7 @@ func (s *Server) confirmLeadership(ctx context.Context, term uint64) error {
 // s.httpAPI, which does not exist yet when this function runs. The service's callbacks are
 // therefore closures that read s.httpAPI only when they are called.
 func (s *Server) newRunService() (*runs.Service, error) {
-	sender, err := notify.NewSender(s.cfg.NotifyAllow, s.socketLimits.MaxNotifyRequests)
+	sender, err := notify.NewSender(s.cfg.NotifyAllow)
 	if err != nil {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}
@@ -120,7 +120,8 @@ func (s *Server) newRunService() (*runs.Service, error) {
 		CallAgent: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.httpAPI.ExecuteCallStep(ctx, namespace, c)
 		},
-		SendNotification: sender.Send,
+		SendNotification:  sender.Send,
+		MaxNotifyRequests: s.socketLimits.MaxNotifyRequests,
 	})), nil
 }
 

@@ -60,7 +60,7 @@ func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.ConditionCacheBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.LoopListCacheBytes = memoryShareBytes(b, 64, 2, 64)
 	cfg.MaxConcurrentActions = memoryShareBytes(b, 16, 8, 1024) / runs.BytesPerAction
-	cfg.ActionPayloadPool = memory.NewPool("step_payloads", b.ClampedShare(32, 4*mib, 128*mib))
+	cfg.MaxActionPayloadBytes = memoryShareBytes(b, 32, 4, 128)
 	return cfg
 }
 

@@ -17,6 +17,8 @@ import (
 //   - It sends an HTTP request.
 //   - It waits for an event.
 //   - It watches the target agents of a step that creates one job per agent.
+//
+// EngineActions evaluates no templates; see RenderAction.
 func (d *Definition) EngineActions(r *model.Run, w Env) []Action {
 	return newRunView(d, r, w).engineActions()
 }
@@ -24,11 +26,6 @@ func (d *Definition) EngineActions(r *model.Run, w Env) []Action {
 func (v *runView) engineActions() (actions []Action) {
 	if !v.def.hasEngineActions || v.status.State.Ended() {
 		return nil
-	}
-	if v.transitionBudget == nil {
-		// Allow maxActionCost for evaluating the templates, and the same amount again for reading
-		// the rows that they refer to.
-		v.transitionBudget = budget.WithLimit(2 * maxActionCost)
 	}
 	// On return, release the view's caches and budget. An Event action points to the view for as
 	// long as its step waits, so the caches and budget would otherwise stay in memory.
@@ -41,33 +38,74 @@ func (v *runView) engineActions() (actions []Action) {
 			continue
 		}
 		action := Action{Step: s.id, Attempt: st.AttemptID}
-		var evalErr *evalError
 		switch a := s.handler.(type) {
 		case *jobStep:
 			if st.Loop != nil && s.loop.perAgent && !v.isPaused() {
-				action.AgentTargets = &AgentTargets{AgentIDsJSON: v.state(cmp.Or(s.compensatedStep, s)).Loop.Targets, UnreachableAfter: s.loop.unreachableAfter}
+				action.Kind = WatchAction
 			}
 		case *callStep:
 			if st.State == job.StepRunning {
-				action.Call, evalErr = a.buildCall(v.attemptScope(s, st.StartedAt))
+				action.Kind = CallAction
 			}
 		case *notifyStep:
 			if st.State == job.StepRunning {
-				action.Notify, evalErr = a.buildRequest(v.attemptScope(s, st.StartedAt))
+				action.Kind = NotifyAction
 			}
 		case *waitStep:
 			if a.event != nil {
-				action.Event = &Event{Types: a.event.Types, condition: a.event.condition, waitingStep: s, waitingRun: v}
+				action.Kind, action.Event = EventAction, &Event{Types: a.event.Types, condition: a.event.condition, waitingStep: s, waitingRun: v}
 			}
 		}
-		if evalErr != nil {
-			action.EvalError = evalErr.runError(s, "")
-		}
-		if action.EvalError != nil || action.Call != nil || action.Notify != nil || action.Event != nil || action.AgentTargets != nil {
+		if action.Kind != 0 {
 			actions = append(actions, action)
 		}
 	}
 	return actions
+}
+
+// RenderAction returns the data of the Action that has the given Step and Attempt. It returns nil
+// if that attempt has ended, or if the action is an EventAction.
+//
+// It may be called long after the step started. The templates still have the same values, because
+// they can read only finished steps, and now() and uuid() derive from the stored state. The only
+// exceptions are run.state and run.error, which are always current.
+func (d *Definition) RenderAction(r *model.Run, w Env, stepID string, attempt int) *RenderedAction {
+	v, s := newRunView(d, r, w), d.ownStep(stepID)
+	if s == nil || r.State.Ended() {
+		return nil
+	}
+	st := v.state(s)
+	if st == nil || st.AttemptID != attempt || st.State.Ended() || st.InHandler() {
+		return nil
+	}
+	// Allow maxActionCost for evaluating the templates, and the same amount again for reading the
+	// rows that they refer to.
+	v.transitionBudget = budget.WithLimit(2 * maxActionCost)
+	var rendered RenderedAction
+	var evalErr *evalError
+	switch a := s.handler.(type) {
+	case *jobStep:
+		if st.Loop == nil {
+			return nil
+		}
+		rendered.AgentTargets = &AgentTargets{AgentIDsJSON: v.state(cmp.Or(s.compensatedStep, s)).Loop.Targets, UnreachableAfter: s.loop.unreachableAfter}
+	case *callStep:
+		if st.State != job.StepRunning { // the attempt has ended, and the step waits for the next one
+			return nil
+		}
+		rendered.Call, evalErr = a.buildCall(v.attemptScope(s, st.StartedAt))
+	case *notifyStep:
+		if st.State != job.StepRunning {
+			return nil
+		}
+		rendered.Notify, evalErr = a.buildRequest(v.attemptScope(s, st.StartedAt))
+	default:
+		return nil
+	}
+	if evalErr != nil {
+		rendered.Error = evalErr.runError(s, "")
+	}
+	return &rendered
 }
 
 // Graph returns all steps, including nested steps, in definition order.

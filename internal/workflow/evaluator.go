@@ -70,9 +70,6 @@ func (ev *evaluator) finishTransition() *Transition {
 			t.ChangedSteps = append(t.ChangedSteps, model.RunStep{ID: s.id}) // a row with only an ID clears the step
 		}
 	}
-	// Start a new work budget, because the actions have their own limit; see maxActionCost.
-	ev.transitionBudget, ev.largeWork = inlineBudget(ev.env), nil
-	ev.parent, ev.latestIterations = nil, nil
 	t.Actions = ev.engineActions()
 	t.Status.NeedsLeader = len(t.Actions) > 0
 	return t

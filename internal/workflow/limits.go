@@ -36,8 +36,7 @@ const (
 	// maxPlanCost limits the work of computing one plan.
 	maxPlanCost = 3_000_000
 	// maxActionCost limits the total work of evaluating the templates in a definition's "call" and
-	// "notify" steps. Each template gets an equal share of the limit, because EngineActions may
-	// evaluate all of them after every transition.
+	// "notify" steps. Each template gets an equal share of the limit.
 	maxActionCost = 3_000_000
 )
 
@@ -65,9 +64,9 @@ const (
 // expensive expressions, such as the proposer.
 type InlineEnv interface {
 	Env
-	// InlineBudget returns the work budget that Advance and EngineActions share for all expressions
-	// and schemas. If it returns nil, the usual limits apply. If the budget runs out, the caller
-	// must discard the results of both functions.
+	// InlineBudget returns the work budget that Advance uses for all expressions and schemas. If
+	// it returns nil, the usual limits apply. If the budget runs out, the caller must discard the
+	// transition.
 	InlineBudget() *budget.Budget
 }
 

@@ -16,6 +16,10 @@ const defaultCallTimeout = 30 * job.Second
 // steps, because the leader holds the replies of thousands of calls in memory.
 const MaxCallOutputBytes = 256 << 10
 
+// maxNotifyHeaderBytes limits the total size of a notify step's URL and headers. Without it, each
+// header could be as large as the body.
+const maxNotifyHeaderBytes = 64 << 10
+
 // callStep is a step that calls an agent.
 type callStep struct {
 	handlerType, payload, agentSelector *template
@@ -23,7 +27,7 @@ type callStep struct {
 }
 
 // The start method only checks that the step's templates can be evaluated; it does not call the
-// agent. Later, the leader gets the call from EngineActions and sends it to the agent.
+// agent. Later, the leader gets the call from RenderAction and sends it to the agent.
 func (s *callStep) start(_ *evaluator, _ *step, sc *scope, _ *model.RunStep) *evalError {
 	_, evalErr := s.buildCall(sc)
 	return evalErr
@@ -99,10 +103,15 @@ func (s *notifyStep) buildRequest(sc *scope) (*NotifyRequest, *evalError) {
 		}
 	}
 	headers := make(map[string]string, len(s.headers))
+	size := len(r.URL)
 	for _, h := range s.headers {
 		if headers[h.name], evalErr = h.value.renderText(sc); evalErr != nil {
 			return nil, evalErr
 		}
+		size += len(h.name) + len(headers[h.name])
+	}
+	if size > maxNotifyHeaderBytes {
+		return nil, evalErrorf("the URL and headers total %d bytes, but the limit is %d KiB; send large values in the body", size, maxNotifyHeaderBytes>>10)
 	}
 	r.Headers = job.LabelsOf(headers)
 	return r, nil

@@ -132,16 +132,31 @@ type Action struct {
 	// executed it. The current leader therefore fails that attempt with the error kind "unknown"
 	// instead of executing it.
 	Attempt int
-	// At most one of these fields is set.
+	Kind    ActionKind
+	// Event is the filter of an EventAction. For the other kinds, Definition.RenderAction returns
+	// the data that the action needs.
+	Event *Event
+}
+
+// ActionKind is the type of an Action.
+type ActionKind uint8
+
+// The kinds of actions.
+const (
+	CallAction   ActionKind = iota + 1 // calls an agent
+	NotifyAction                       // sends an HTTP request
+	EventAction                        // waits for an event
+	WatchAction                        // watches the target agents of a step; see AgentTargets
+)
+
+// RenderedAction is the data of an Action, which can be large. Exactly one field is set.
+type RenderedAction struct {
 	Call         *Call
 	Notify       *NotifyRequest
-	Event        *Event
 	AgentTargets *AgentTargets
-	// EvalError is set if the templates of the agent call or HTTP request failed to evaluate. The
-	// templates evaluated successfully when the step started, but EngineActions evaluates them
-	// again each time it runs. If the call or request is already in flight, the error is ignored.
-	// Otherwise, the step fails with this error.
-	EvalError *job.RunError
+	// Error is set if the step's templates failed to evaluate, although they evaluated successfully
+	// when the step started. The step fails with this error.
+	Error *job.RunError
 }
 
 // AgentTargets is an action that tells the leader to watch the agents that a step runs on. The step

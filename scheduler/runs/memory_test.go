@@ -13,7 +13,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -156,29 +155,32 @@ func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
 }
 
 func TestStepPayloadsInFlightAreLimited(t *testing.T) {
-	source := "{workflow: w, steps: [{call: t, with: " + strings.Repeat("a", 2*poolExemptPayloadBytes) + "}]}"
-	runTestInBothModes(t, source, func(h *harness) {
-		pool, reply := memory.NewPool("", poolExemptPayloadBytes), make(chan struct{})
-		h.stopTerm()
-		h.configure = func(c *Config) {
-			c.ActionPayloadPool = pool
-			c.CallAgent = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
-				<-reply
-				return nil, nil
-			}
+	large := `{"n":1,"text":"` + strings.Repeat("a", 2*exemptPayloadBytes) + `"}`
+	runTestInBothModes(t, requestLoop(requestSteps["call"]), func(h *harness) {
+		server := h.restartWithSlowServer(100, func(c *Config) { c.MaxActionPayloadBytes = exemptPayloadBytes })
+		first, second := h.startRun(large), h.startRun(large)
+		h.wantStateSoon(second, job.RunRunning)
+		if n := server.requests.Load(); n != 1 {
+			h.t.Errorf("%d calls are in flight, want 1", n)
 		}
-		h.startTerm()
-		synctest.Wait()
-		first := h.startRun("{}")
-		synctest.Wait()
-		second := h.startRun("{}")
-		synctest.Wait()
-		close(reply)
-		h.executeJobsAndWantOutcome(first, job.RunCompleted, "")
-		h.executeJobsAndWantOutcome(second, job.RunFailed, "--memory")
-		if pool.UsedBytes() != 0 {
-			h.t.Errorf("%d bytes were not released", pool.UsedBytes())
+		h.wantStateSoon(h.startRun(`{"n":1,"text":"fast"}`), job.RunCompleted) // small payloads are exempt
+		close(server.reply)
+		h.wantStateSoon(first, job.RunCompleted)
+		h.wantStateSoon(second, job.RunCompleted)
+		h.wantNoActions()
+	})
+}
+
+func TestNotifyRequestsInFlightAreLimited(t *testing.T) {
+	runTestInBothModes(t, requestLoop(requestSteps["notify"]), func(h *harness) {
+		server := h.restartWithSlowServer(100, func(c *Config) { c.MaxNotifyRequests = 1 })
+		id := h.startRun(`{"n":5,"text":"slow"}`)
+		h.wantStateSoon(id, job.RunRunning)
+		if n := server.requests.Load(); n != 1 {
+			h.t.Errorf("%d requests are in flight, want 1", n)
 		}
+		close(server.reply)
+		h.wantStateSoon(id, job.RunCompleted)
 	})
 }
 
@@ -207,8 +209,8 @@ func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
 		}
 		close(reply)
 		h.executeJobsAndWantOutcome(ids[0], job.RunCompleted, "")
-		h.executeJobsAndWantOutcome(ids[30], job.RunCompleted, "") // this run's call was queued
-		h.executeJobsAndWantOutcome(ids[39], job.RunFailed, "1 are in flight and 32 are waiting")
+		h.executeJobsAndWantOutcome(ids[24], job.RunCompleted, "")                // this run's call was queued
+		h.executeJobsAndWantOutcome(ids[25], job.RunFailed, "waiting to be sent") // a namespace may use 24 of the 32 queue entries
 		h.executeJobsAndWantOutcome(h.startRun("{}"), job.RunCompleted, "")
 	})
 }

@@ -128,7 +128,7 @@ func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {
 		t.Fatal(problems)
 	}
 	r := &model.Run{RunStatus: model.RunStatus{State: job.RunRunning}, Steps: []model.RunStep{{ID: "ask", State: job.StepRunning}}}
-	if actions := d.EngineActions(r, &runEnv{run: r}); len(actions) != 1 || actions[0].EvalError == nil {
-		t.Errorf("actions = %+v, want one action with an evaluation error", actions)
+	if action := d.RenderAction(r, &runEnv{run: r}, "ask", 0); action == nil || action.Error == nil {
+		t.Errorf("action = %+v, want an evaluation error", action)
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
@@ -50,12 +49,16 @@ type Config struct {
 	//   - ConditionCacheBytes is for the conditions of waiting steps.
 	//   - LoopListCacheBytes is for the item lists of loops.
 	MaxTriggerBytes, ConditionCacheBytes, LoopListCacheBytes int
-	// ActionPayloadPool limits the total memory used by the payloads of call and notify steps in
-	// flight. Nil means no limit.
-	ActionPayloadPool *memory.Pool
-	// MaxConcurrentActions limits the number of call and notify steps in flight. Further steps
-	// wait. The default is 16,384.
+	// MaxActionPayloadBytes limits the total size of the payloads in flight. It applies separately
+	// to call steps, notify steps and the agent lists of steps that run on many agents. Further
+	// steps wait. The default is 32 MiB.
+	MaxActionPayloadBytes int
+	// MaxConcurrentActions limits the number of steps in flight, separately for the same three
+	// kinds. Further steps wait. The default is 16,384.
 	MaxConcurrentActions int
+	// MaxNotifyRequests is an additional limit on the number of notify steps in flight. The default
+	// is MaxConcurrentActions.
+	MaxNotifyRequests int
 	// Log is the service's logger. If it is nil, nothing is logged.
 	Log *slog.Logger
 	// Registerer registers the service's metrics. It may be nil.
@@ -82,6 +85,8 @@ func New(cfg Config) *Service {
 	cfg.ConditionCacheBytes = cmp.Or(cfg.ConditionCacheBytes, defaultCacheBytes)
 	cfg.LoopListCacheBytes = cmp.Or(cfg.LoopListCacheBytes, defaultCacheBytes)
 	cfg.MaxConcurrentActions = cmp.Or(cfg.MaxConcurrentActions, 1<<14)
+	cfg.MaxNotifyRequests = cmp.Or(cfg.MaxNotifyRequests, cfg.MaxConcurrentActions)
+	cfg.MaxActionPayloadBytes = cmp.Or(cfg.MaxActionPayloadBytes, 32<<20)
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}
@@ -115,7 +120,7 @@ const numShards = 4
 
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &leaderTerm{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(), eventWaits: newWaitRegistry(s.Machine.Feed().LastEvent())}
+	t := &leaderTerm{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config), eventWaits: newWaitRegistry(s.Machine.Feed().LastEvent())}
 	// Subscribe to the feed before reading any rows, so that no change is missed in between.
 	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {

@@ -9,7 +9,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // targetAgentCheckInterval is how often the leader checks that the target agents of a step are
@@ -21,16 +23,16 @@ const targetAgentCheckInterval = 5 * time.Second
 // other agent may execute the job, so the step would otherwise never finish.
 //
 // The offline time is tracked only in memory, so a new leader counts from zero again.
-func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction) {
+func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction, targets *workflow.AgentTargets) {
 	var agents []string
-	if err := json.Unmarshal(a.spec.AgentTargets.AgentIDsJSON, &agents); err != nil {
-		t.log.ErrorContext(ctx, "failed to decode the target agents of a step", obs.RunID(a.runRef.ID), obs.Err(err))
+	if err := json.Unmarshal(targets.AgentIDsJSON, &agents); err != nil {
+		t.log.ErrorContext(ctx, "failed to decode the target agents of a step", obs.RunID(a.run), obs.Err(err))
 		return
 	}
-	after := a.spec.AgentTargets.UnreachableAfter
+	after := targets.UnreachableAfter
 	offlineSince := make([]time.Time, len(agents))
 	for ctxutil.Sleep(ctx, targetAgentCheckInterval) {
-		e := &runEnv{term: t, ctx: ctx, run: a.runRef}
+		e := &runEnv{term: t, ctx: ctx, run: &model.Run{ID: a.run, Namespace: a.namespace}}
 		ready := make(map[string]bool)
 		for _, id := range e.ConnectedAgentIDs("") {
 			ready[id] = true
@@ -43,9 +45,9 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction) {
 			case offlineSince[i].IsZero():
 				offlineSince[i] = time.Now()
 			case time.Since(offlineSince[i]) >= after.Duration():
-				if j := e.pendingJobOfItem(a.spec.Step, int64(i+1)); j != 0 {
+				if j := e.pendingJobOfItem(a.step, int64(i+1)); j != 0 {
 					reason := fmt.Sprintf("agent %s has been unreachable for %s", id, after)
-					items = append(items, command.Item{Namespace: a.runRef.Namespace, Command: &command.Cancel{Job: j, Reason: reason}})
+					items = append(items, command.Item{Namespace: a.namespace, Command: &command.Cancel{Job: j, Reason: reason}})
 				}
 			}
 		}
@@ -54,7 +56,7 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction) {
 			e.recordFirstErr(err)
 		}
 		if e.firstErr != nil && ctx.Err() == nil {
-			t.log.ErrorContext(ctx, "failed to cancel the jobs of unreachable agents", obs.RunID(a.runRef.ID), obs.Err(e.firstErr))
+			t.log.ErrorContext(ctx, "failed to cancel the jobs of unreachable agents", obs.RunID(a.run), obs.Err(e.firstErr))
 		}
 	}
 }

@@ -477,24 +477,33 @@ func (r *simulatedRun) notifyParent() {
 func (r *simulatedRun) performActions(actions []workflow.Action) {
 	for i := range actions {
 		a := &actions[i]
-		w := Work{Step: a.Step}
 		switch {
-		case r.performedActions[a.Attempt]:
-			continue
-		case a.Call != nil:
-			w.Kind, w.Type, w.Payload = "call", a.Call.Type, a.Call.Payload
-		case a.Notify != nil:
-			w.Kind, w.Type, w.Payload = "notify", a.Notify.URL, a.Notify.Body
-		case a.Event != nil:
+		case r.performedActions[a.Attempt], a.Kind == workflow.WatchAction:
+		case a.Kind == workflow.EventAction:
 			r.deliverEvent(a)
-			continue
 		default:
-			continue
+			r.sendRequest(a)
 		}
-		r.performedActions[a.Attempt] = true
-		r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{At: r.sim.Now(), Run: r.runRow.ID, Step: a.Step})
-		r.executeWork(w, model.RunMessage{Step: a.Step, AttemptID: a.Attempt})
 	}
+}
+
+// sendRequest simulates the call or HTTP request of a step.
+func (r *simulatedRun) sendRequest(a *workflow.Action) {
+	r.performedActions[a.Attempt] = true
+	w := Work{Step: a.Step}
+	switch rendered := r.definition.RenderAction(r.runRow, r, a.Step, a.Attempt); {
+	case rendered == nil:
+		return
+	case rendered.Error != nil:
+		r.sim.Send(r.runRow.ID, model.RunMessage{Kind: model.RunStepEnded, Step: a.Step, AttemptID: a.Attempt, State: job.StepFailed, Error: rendered.Error})
+		return
+	case rendered.Call != nil:
+		w.Kind, w.Type, w.Payload = "call", rendered.Call.Type, rendered.Call.Payload
+	default:
+		w.Kind, w.Type, w.Payload = "notify", rendered.Notify.URL, rendered.Notify.Body
+	}
+	r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{At: r.sim.Now(), Run: r.runRow.ID, Step: a.Step})
+	r.executeWork(w, model.RunMessage{Step: a.Step, AttemptID: a.Attempt})
 }
 
 // deliverEvent sends the first matching event in the feed to a waiting step, if there is one.

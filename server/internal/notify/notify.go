@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -23,30 +22,21 @@ const maxResponseHeaderBytes = 64 << 10
 // Sender sends the HTTP requests of notify steps. It is safe for concurrent use.
 type Sender struct {
 	restrictedDialer *net.Dialer
-	inflightSem      chan struct{}
 }
 
 // NewSender returns a Sender that connects only to public addresses and to the addresses and
-// networks in the allow list. The limit parameter is the maximum number of requests in flight.
-func NewSender(allow []string, limit int) (*Sender, error) {
+// networks in the allow list.
+func NewSender(allow []string) (*Sender, error) {
 	dialer, err := builtin.PublicDialer(allow)
 	if err != nil {
 		return nil, err
 	}
-	return &Sender{restrictedDialer: dialer, inflightSem: make(chan struct{}, limit)}, nil
+	return &Sender{restrictedDialer: dialer}, nil
 }
 
-// Send sends one request and returns the step's output. If the maximum number of requests is
-// already in flight, Send waits for a free slot for up to the step's timeout. That wait does not
-// count against the timeout of the request itself.
+// Send sends one request and returns the step's output. The caller must limit the number of
+// requests in flight.
 func (s *Sender) Send(ctx context.Context, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
-	if !acquireSlot(ctx, s.inflightSem, n.Timeout.Duration()) {
-		return nil, &job.RunError{
-			Kind:    "memory_full",
-			Message: fmt.Sprintf("the request was not sent because %d other notify requests were in flight; retry the step, or raise --memory and the limit on open files", cap(s.inflightSem)),
-		}
-	}
-	defer func() { <-s.inflightSem }()
 	ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
 	defer cancel()
 	output, err := roundTrip(ctx, newSingleUseClient(ctx, s.restrictedDialer.DialContext), n)
@@ -80,18 +70,6 @@ func newSingleUseClient(ctx context.Context, dial func(context.Context, string, 
 		// Do not follow redirects. The request may contain secrets, so it must go only to the URL
 		// in the workflow definition.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-}
-
-// acquireSlot reports whether it acquired a slot of the semaphore within timeout.
-func acquireSlot(ctx context.Context, slots chan<- struct{}, timeout time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	select {
-	case slots <- struct{}{}:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

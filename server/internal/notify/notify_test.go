@@ -30,7 +30,7 @@ func TestNotify(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	sender, err := NewSender([]string{strings.TrimPrefix(s.URL, "http://")}, 1)
+	sender, err := NewSender([]string{strings.TrimPrefix(s.URL, "http://")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,45 +44,15 @@ func TestNotify(t *testing.T) {
 			t.Errorf("%s: %+v", path, failed)
 		}
 	}
-	strict, err := NewSender(nil, 1)
+	strict, err := NewSender(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, failed := strict.Send(t.Context(), n); failed == nil || failed.Kind != "unreachable" {
 		t.Errorf("an address that is not public was reached: %+v", failed)
 	}
-	if _, err := NewSender([]string{"nowhere"}, 1); err == nil {
+	if _, err := NewSender([]string{"nowhere"}); err == nil {
 		t.Error("NewSender accepted an invalid address")
-	}
-}
-
-func TestNotifyLimitsRequestsInFlight(t *testing.T) {
-	arrived, finish := make(chan struct{}, 3), make(chan struct{})
-	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-		arrived <- struct{}{}
-		<-finish
-	}))
-	defer s.Close()
-	sender, err := NewSender([]string{strings.TrimPrefix(s.URL, "http://")}, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	results := make(chan *job.RunError, 2)
-	request := func(timeout job.Duration) *job.RunError {
-		_, failed := sender.Send(t.Context(), &workflow.NotifyRequest{URL: s.URL, Method: "GET", Timeout: timeout})
-		return failed
-	}
-	go func() { results <- request(job.Minute) }()
-	<-arrived
-	go func() { results <- request(job.Minute) }()
-	if failed := request(job.Second / 20); failed == nil || failed.Kind != "memory_full" || len(arrived) > 0 {
-		t.Errorf("request over the limit: %+v, and %d more requests were sent", failed, len(arrived))
-	}
-	close(finish)
-	for range 2 {
-		if failed := <-results; failed != nil {
-			t.Errorf("request with a long timeout: %+v", failed)
-		}
 	}
 }
 
@@ -93,7 +63,7 @@ func TestNotifyClosesAStalledHandshake(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	sender, err := NewSender([]string{l.Addr().String()}, 1)
+	sender, err := NewSender([]string{l.Addr().String()})
 	if err != nil {
 		t.Fatal(err)
 	}
