@@ -74,6 +74,13 @@ func (c *commandChecker) checkScript(script string) {
 	c.spend(1 + len(script)/4)
 	s := scriptScanner{commandChecker: c, rest: script}
 	s.scanCommands(false)
+	// A shell removes line continuations before it reads tokens, so one can split a name such as
+	// eval or an operator such as $((. The first scan is still needed, because a comment ends at
+	// the newline even after a backslash.
+	if joined := strings.ReplaceAll(script, "\\\n", ""); joined != script {
+		s = scriptScanner{commandChecker: c, rest: joined}
+		s.scanCommands(false)
+	}
 }
 
 // programPattern extracts a program's name from a name such as python3.12 or cmd.exe.

@@ -172,7 +172,7 @@ func (m *payloadMarker) report(index int) {
 	e := m.expressions[index]
 	m.parser.errorAt(e, 0, 0, "the value of %s would be executed as part of a script, which allows command injection; "+
 		`pass it in env and read the variable, as in "$NAME"; in a POSIX shell script, you can also use quote() outside `+
-		"quotes, backticks, comments, here-documents and nested scripts; "+
+		"quotes, backticks, comments, here-documents, arithmetic, variable names and nested scripts; "+
 		"if you trust the value, set %s: true on the step",
 		e.shortText(), allowShellField)
 }

@@ -60,12 +60,16 @@ func TestShellExpressionsWithQuote(t *testing.T) {
 		"echo ${a:-@Q}", "echo $((@Q))", "echo $'@Q'", "eval echo @Q", "ssh host echo @Q", "sudo sh -c @Q", "sh <<< @Q",
 		"echo @Q | sh",
 		"BASH_ENV=@Q bash a.sh", "export BASH_ENV=@Q",
+		"let n=@Q", "a[@Q]=1", "a[1 + @Q]=1", "a=([@Q]=1)", "a[@Q]+=1", "printf -v @Q %s a", "printf -v@Q a", "unset @Q",
+		"declare -i n=@Q", "local -rn n=@Q", "declare @Q=1", "[[ -v @Q ]]", "[[ a && -v @Q ]]", "test ! -v @Q",
+		"ev\\\nal @Q", "echo $\\\n@Q", "echo $\\\n((@Q))", "cat <\\\n<E\n@Q\nE", "[[ @Q -e\\\nq 1 ]]", "# a \\\neval @Q",
 		"[[ @Q -eq 1 ]]", `echo "$(case a in a) echo "@Q";; esac)"`, "echo ${{ quote(input.ref) + input.ref }}",
 	} {
 		checkShellCommands(t, true, "sh,-c,"+script)
 	}
 	for _, script := range []string{
 		"A=${{ quote(string(input.n)) }} ls",
+		"a[0]=@Q", "curl -d a[@Q]=1", "printf -v a %s @Q", "local -r a=@Q", "[ -f @Q ]", "grep -v @Q", "ls \\\n  @Q &&\\\nls @Q",
 		"echo @Q | cat; sh", `echo "it's" a#b --ref=@Q`, `echo "$(basename @Q)"`, "# it's\nA=@Q ls ${B} $((1+2)) @Q", "cat <<E\n'\nE\necho @Q",
 	} {
 		checkShellCommands(t, false, "sh,-c,"+script)

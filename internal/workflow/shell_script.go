@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -204,7 +205,41 @@ var (
 	arithmeticTests = []string{"-eq", "-ne", "-lt", "-le", "-gt", "-ge"}
 	// commandPrefixes are words that can precede the name of a command.
 	commandPrefixes = []string{"!", "{", "if", "then", "elif", "else", "while", "until", "do", "builtin", "command"}
+	// subscriptPattern matches the start of an assignment to an array element. If the subscript
+	// contains a space, the word ends before the closing bracket.
+	subscriptPattern = regexp.MustCompile(`(?s)^\w*\[.*\]\+?=|^\w+\[[^\]]*$`)
 )
+
+// rejectVariableNames rejects expressions in the arguments that a builtin reads as variable names.
+// Bash evaluates the subscript in a name such as a[$(id)].
+func (s *scriptScanner) rejectVariableNames(words []string) {
+	name, args := words[0], words[1:]
+	switch {
+	case name == "unset":
+		s.reject(args...)
+	case name == "declare", name == "typeset", name == "local":
+		evaluatesValues := false
+		for _, arg := range args {
+			if strings.HasPrefix(arg, "-") && strings.ContainsAny(arg, "inaA") { // an integer, a reference or an array
+				evaluatesValues = true
+			}
+			if !evaluatesValues {
+				arg, _, _ = strings.Cut(arg, "=")
+			}
+			s.reject(arg)
+		}
+	case name == "printf" && len(args) > 1 && args[0] == "-v":
+		s.reject(args[1])
+	case name == "printf" && len(args) > 0 && strings.HasPrefix(args[0], "-v"):
+		s.reject(args[0])
+	case name == "test", name == "[", name == "[[", name == "-v": // -v starts a command after && or || inside [[ ]]
+		for i, word := range words[1:] {
+			if words[i] == "-v" {
+				s.reject(word)
+			}
+		}
+	}
+}
 
 // checkScriptCommand checks one command of a script. Some commands, such as eval, run their
 // arguments as code. Using quote() does not make such an argument safe, because the shell removes
@@ -212,13 +247,15 @@ var (
 func (s *scriptScanner) checkScriptCommand(words, piped []string) {
 	for len(words) > 0 && (slices.Contains(commandPrefixes, words[0]) || strings.Contains(words[0], "=")) {
 		s.rejectCodeAssignments(words[:1])
+		s.reject(subscriptPattern.FindString(words[0]))
 		words = words[1:]
 	}
 	if len(words) == 0 {
 		return
 	}
+	s.rejectVariableNames(words)
 	isArithmetic := slices.ContainsFunc(words, func(w string) bool { return slices.Contains(arithmeticTests, w) })
-	if slices.Contains(evaluatingBuiltins, words[0]) || isArithmetic && words[0] != "[" && words[0] != "test" {
+	if slices.Contains(evaluatingBuiltins, words[0]) || isArithmetic && words[0] != "[" && words[0] != "test" || subscriptPattern.MatchString(words[0]) {
 		s.reject(words...)
 		return
 	}
