@@ -258,3 +258,19 @@ func TestEveryWriteAcceptsRequestID(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryPostHonorsOrRejectsIdempotencyKey(t *testing.T) {
+	t.Parallel()
+	honoring := []string{"submitJob", "explainSubmission", "startRun", "planRun", "receiveWebhook"}
+	a := newTestAPI(t)
+	for _, rt := range a.routes {
+		if rt.Method != http.MethodPost {
+			continue
+		}
+		r := a.post(rest.FillPathParams(rt.Path, "/1/1/1/1/1/1/1"), `{}`, "Idempotency-Key", "k")
+		rejected := strings.Contains(string(r.body), "is not supported by "+rt.MuxPattern())
+		if rejected == slices.Contains(honoring, rt.OperationID) {
+			t.Errorf("%s: rejected = %t; the response is %s", rt.MuxPattern(), rejected, r.body)
+		}
+	}
+}

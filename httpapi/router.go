@@ -85,7 +85,7 @@ func (a *API) serveHTTP2WithinBudget(response *rest.Response, r *http.Request) {
 
 // registerRoutes adds routes to the mux. It wraps each handler in these steps:
 //   - Authorize the request, and check that the route is available on this node.
-//   - Parse the query.
+//   - Parse the query, and reject an Idempotency-Key header that the route would ignore.
 //   - If the route is namespaced, resolve the namespace.
 //   - If the route returns a list, reserve memory for the response.
 func (a *API) registerRoutes(routes []rest.Route) {
@@ -107,6 +107,9 @@ func (a *API) registerRoutes(routes []rest.Route) {
 				response.IfNoneMatch = r.Header["If-None-Match"]
 			}
 			q, err := rest.ParseQuery(r.URL.RawQuery, names)
+			if err == nil {
+				err = rt.CheckIdempotencyKey(r)
+			}
 			if err == nil && rt.Namespaced {
 				response.Namespace, err = a.resolveNamespace(r.Context(), r, q)
 				q.Namespace = response.Namespace

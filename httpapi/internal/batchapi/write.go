@@ -110,9 +110,6 @@ func (h *Handler) createBatch(response *rest.Response, r *http.Request, q *rest.
 	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}
-	if r.Header.Get("Idempotency-Key") != "" {
-		return rest.InvalidHeader("Idempotency-Key", "applies only to single jobs; send Orrery-Request-Id to make creating a batch idempotent")
-	}
 	b, err := response.ReadJSONBody(r, rest.MaxAtomicBodyBytes, rest.MediaJSON)
 	if err != nil {
 		return err

@@ -33,9 +33,6 @@ func (h *Handler) emitRoute() rest.Route {
 }
 
 func (h *Handler) emitEvent(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	if r.Header.Get("Idempotency-Key") != "" { // reject the header; if it were ignored, a client that relied on it would emit duplicates
-		return rest.InvalidHeader("Idempotency-Key", "is not supported for events; send the key in the "+rest.RequestIDHeader+" header instead")
-	}
 	if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
 		return err
 	}

@@ -22,9 +22,6 @@ func (re *Response) ReadReasonBody(r *http.Request) (reason string, err error) {
 // ReadSignalPayload returns the request body as the payload of a signal. If there is no body, it
 // returns JSON null.
 func (re *Response) ReadSignalPayload(r *http.Request) (job.JSON, error) {
-	if r.Header.Get("Idempotency-Key") != "" { // if the header were ignored, a client that relied on it would send duplicates
-		return nil, InvalidHeader("Idempotency-Key", "is not supported for signals; send the key in the "+RequestIDHeader+" header instead")
-	}
 	if r.ContentLength == 0 {
 		return job.JSON("null"), nil
 	}

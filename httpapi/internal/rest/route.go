@@ -24,7 +24,8 @@ type Route struct {
 	// field for you. The exception is a Resource with Clusterwide set. There, you must set the
 	// field on each route that needs a namespace.
 	Namespaced bool
-	// Params lists the query and header parameters. Other query parameters are rejected.
+	// Params lists the query and header parameters. Other query parameters are rejected, and so is
+	// an unlisted Idempotency-Key header in a POST request.
 	Params []Param
 	// RequestBodyType is the type of the request body, or nil. RequestMediaTypes lists its media types and defaults to
 	// application/json.
@@ -93,6 +94,25 @@ func (rt *Route) QueryParamNames() []string {
 		}
 	}
 	return names
+}
+
+// CheckIdempotencyKey rejects a POST request that has an Idempotency-Key header, unless the route
+// lists that header in Params. If the header were ignored, a client that relied on it would create
+// duplicates.
+func (rt *Route) CheckIdempotencyKey(r *http.Request) error {
+	const header = "Idempotency-Key"
+	if rt.Method != http.MethodPost || r.Header.Get(header) == "" || rt.hasParam(header) {
+		return nil
+	}
+	fix := "remove the header"
+	if rt.hasParam(RequestIDHeader) {
+		fix = "to make the request safe to repeat, send the key in the " + RequestIDHeader + " header instead"
+	}
+	return InvalidHeader(header, "is not supported by "+rt.MuxPattern()+"; "+fix)
+}
+
+func (rt *Route) hasParam(name string) bool {
+	return slices.ContainsFunc(rt.Params, func(p Param) bool { return p.Name == name })
 }
 
 // ReservesListMemory reports whether the router reserves ListMemoryBytes before it calls the

@@ -66,9 +66,6 @@ func (h *Handler) SubmitBulk(response *rest.Response, r *http.Request, q *rest.Q
 	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}
-	if r.Header.Get("Idempotency-Key") != "" {
-		return rest.InvalidHeader("Idempotency-Key", "applies only to single jobs; set idempotency_key on each job, or send Orrery-Request-Id")
-	}
 	media, err := rest.CheckContentType(r, rest.MediaJSON, rest.MediaNDJSON)
 	if err != nil {
 		return err
