@@ -48,4 +48,5 @@ type BatchExplanation struct {
 	Stuck       bool           `json:"stuck" doc:"True if the batch cannot finish without intervention."`
 	Reasons     []string       `json:"reasons" doc:"Sentences that explain why the batch is unfinished, or how it finished."`
 	Suggestions []string       `json:"suggestions" doc:"Suggested actions, one sentence each. Empty if no action is needed."`
+	Warnings    []string       `json:"warnings,omitempty" doc:"The reasons that an operator caused, even if they end automatically: a paused queue, type or limit, or cordons on all eligible agents."`
 }

@@ -46,6 +46,7 @@ type Explanation struct {
 	Stuck       bool      `json:"stuck" doc:"True if the job cannot make progress until an operator intervenes or a suitable agent connects."`
 	Reasons     []string  `json:"reasons" doc:"Sentences that explain why the job is not running, or how it finished."`
 	Suggestions []string  `json:"suggestions" doc:"Suggested actions, one sentence each. Empty if no action is needed."`
+	Warnings    []string  `json:"warnings,omitempty" doc:"The reasons that an operator caused, even if they end automatically: a paused queue, type or limit, or cordons on all eligible agents."`
 }
 
 // JobEvents lists the events of one job.

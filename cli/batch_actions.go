@@ -144,7 +144,7 @@ func (a *app) warnStuckBatch(ctx context.Context, c *client.Client, b *api.Batch
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if e, err := c.ExplainBatch(ctx, b.ID); err == nil {
-		a.warnWhyBlocked(e.Stuck, e.Reasons)
+		a.warnWhyBlocked(e.Stuck, e.Reasons, e.Warnings)
 	}
 }
 

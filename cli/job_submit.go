@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -177,22 +176,18 @@ func (a *app) warnStuckJob(ctx context.Context, c *client.Client, j *job.Job) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if e, err := c.Explain(ctx, j.ID); err == nil {
-		a.warnWhyBlocked(e.Stuck, e.Reasons)
+		a.warnWhyBlocked(e.Stuck, e.Reasons, e.Warnings)
 	}
 }
 
-// warnWhyBlocked prints the reasons why a job or batch is waiting, as warnings. By default, it
-// prints only the reasons that describe a pause. It prints the full list in two cases: the stuck
-// argument is true, or every reason is about a cordoned agent.
-func (a *app) warnWhyBlocked(stuck bool, reasons []string) {
-	// Reasons are plain text, so cordons and pauses are recognized by substring. The substrings
-	// below must match the wording of the scheduler's explanations.
-	cordoned := func(reason string) bool { return strings.Contains(reason, " cordoned since ") }
-	stuck = stuck || len(reasons) > 0 && !slices.ContainsFunc(reasons, func(reason string) bool { return !cordoned(reason) })
-	for _, reason := range reasons {
-		if stuck || strings.Contains(reason, " paused since ") {
-			a.out.StderrPrintf("warning: %s\n", output.Sanitize(reason))
-		}
+// warnWhyBlocked prints the warnings from the explanation of a job or batch. If it is stuck,
+// warnWhyBlocked prints all reasons instead.
+func (a *app) warnWhyBlocked(stuck bool, reasons, warnings []string) {
+	if stuck {
+		warnings = reasons
+	}
+	for _, warning := range warnings {
+		a.out.StderrPrintf("warning: %s\n", output.Sanitize(warning))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler"
 )
@@ -68,4 +69,18 @@ func TestExplain(t *testing.T) {
 		t.Errorf("%+v", e)
 	}
 	a.get("/v1/jobs/999/explain").wantProblem(http.StatusNotFound, "job_not_found")
+}
+
+func TestExplanationWarnsAboutPausesAndCordons(t *testing.T) {
+	t.Parallel()
+	paused := scheduler.Reason{Kind: scheduler.TypePaused, Text: "p", Until: 1}
+	cordoned := scheduler.Reason{Kind: scheduler.AgentCordoned, Text: "c", Until: 1}
+	busy := scheduler.Reason{Kind: scheduler.AgentBusy, Text: "b"}
+	for want, reasons := range map[string][]scheduler.Reason{"p": {paused, busy}, "c c": {cordoned, cordoned}, "": {cordoned, busy}} {
+		var e jobapi.Explainer
+		e.ExplainPending(&model.Job{Spec: new(model.Spec)}, reasons, nil)
+		if got := strings.Join(e.Warnings, " "); got != want {
+			t.Errorf("warnings for %v = %q, want %q", reasons, got, want)
+		}
+	}
 }

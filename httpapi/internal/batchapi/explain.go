@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -94,7 +95,10 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, e *batchExplainer,
 	one := &jobapi.Explainer{}
 	h.JobHandler.ExplainJobState(ctx, one, jobs[0], job.TimeOf(time.Now()))
 	for _, reason := range one.Reasons {
-		e.addReason("job %d in the batch is waiting: %s", jobs[0].ID, reason)
+		text := fmt.Sprintf("job %d in the batch is waiting: %s", jobs[0].ID, reason)
+		if e.Reasons = append(e.Reasons, text); slices.Contains(one.Warnings, reason) {
+			e.Warnings = append(e.Warnings, text)
+		}
 	}
 	e.Suggestions = append(e.Suggestions, one.Suggestions...)
 	e.Stuck = e.Stuck || one.Stuck && b.Jobs[job.Dispatched]+b.Jobs[job.Running] == 0

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -198,6 +199,7 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.Reason, err
 		e.AddReason("an agent has a free slot, and the job is about to be dispatched")
 		return
 	}
+	e.Warnings = operatorWarnings(reasons)
 	start, wait := false, false
 	for _, r := range reasons {
 		e.AddReason("%s", r.Text)
@@ -242,4 +244,16 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.Reason, err
 	case !e.Stuck && len(e.Suggestions) == 0:
 		e.addNextStep("the job will start when a slot is free and the jobs ahead of it have started; add slots or agents to shorten the wait")
 	}
+}
+
+// operatorWarnings returns the text of the reasons that describe a pause. It returns all reasons if
+// they all describe cordoned agents.
+func operatorWarnings(reasons []scheduler.Reason) (warnings []string) {
+	allCordoned := !slices.ContainsFunc(reasons, func(r scheduler.Reason) bool { return r.Kind != scheduler.AgentCordoned })
+	for _, r := range reasons {
+		if allCordoned || r.Kind == scheduler.QueuePaused || r.Kind == scheduler.TypePaused || r.Kind == scheduler.KeyPaused {
+			warnings = append(warnings, r.Text)
+		}
+	}
+	return warnings
 }
