@@ -70,7 +70,7 @@ func (a *app) registerCompletions(root *cobra.Command) {
 		"batch rm": {-1, completeBatches(job.BatchSucceeded, job.BatchFailed, job.BatchCancelled)},
 		"run show": {1, completeRuns()}, "run items": {1, completeRuns()}, "run rm": {-1, completeRuns(job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut)},
 		"run retry":  {1, completeRuns(job.RunFailed, job.RunCancelled, job.RunTimedOut)},
-		"run resume": {-1, completeRuns(job.RunPaused)}, "run pause": {-1, completeOpenRuns}, "run cancel": {-1, completeOpenRuns},
+		"run resume": {-1, completeRuns(job.RunPaused)}, "run pause": {-1, completeOpenRuns}, "run cancel": {-1, completeOpenRuns}, "run terminate": {-1, completeOpenRuns},
 		"run watch": {1, completeOpenRuns}, "run explain": {1, completeRuns()}, "run signal": {1, completeOpenRuns}, "run approve": {1, completeOpenRuns}, "run reject": {1, completeOpenRuns},
 		"workflow run": {1, completeWorkflows}, "workflow show": {1, completeWorkflows}, "workflow graph": {1, completeWorkflows}, "workflow versions": {1, completeWorkflows}, "workflow diff": {1, completeWorkflows}, "workflow rm": {-1, completeWorkflows},
 		"job pause": {-1, completeJobs(job.Scheduled, job.Pending)}, "job resume": {-1, completeJobs(job.Scheduled)},

@@ -31,6 +31,7 @@ var requestToCommandRules = []struct {
 	{regexp.MustCompile(`POST /v1/agents/(\S+)/(uncordon|shutdown)`), "orrery agents $2 $1"},
 	{regexp.MustCompile(`GET /v1/agents`), "orrery agents"},
 	{regexp.MustCompile(`GET /v1/runs/(\d+)/explain`), "orrery run explain $1"},
+	{regexp.MustCompile(`POST /v1/runs/(\d+)/terminate`), "orrery run terminate $1"},
 	{regexp.MustCompile(`GET /v1/batches`), "orrery batch ls"},
 	{regexp.MustCompile(`GET /v1/(job|queue|type|schedule|operation|limit|workflow)s`), "orrery $1 ls"},
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -112,6 +113,9 @@ func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 		cause = strings.TrimSpace(r.Cause.Kind + " " + r.Cause.Name + " " + r.Cause.ID)
 	}
 	if r.Error != nil {
+		if strings.Contains(r.Error.Message, ": "+reason) { // the error of a cancelled retry repeats the reason
+			reason = ""
+		}
 		reason = strings.TrimPrefix(strings.TrimSuffix(reason, "; ")+"; ", "; ") + runErrorText(r.Error)
 	}
 	if err := a.out.PrintFields(
@@ -237,6 +241,9 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 	}
 	if r.Parent != nil {
 		return e.WithHint(fmt.Sprintf("this run is a child run; see its parent with `orrery run show %d`", r.Parent.Run))
+	}
+	if r.Error != nil && r.Error.Kind == model.TerminatedErrorKind && r.Error.Step == "" {
+		return e.WithHint("a terminated run cannot be retried; start a new run")
 	}
 	if isRolledBack(r) {
 		return e.WithHint("its steps were rolled back, so it cannot be retried; start a new run with the same input")

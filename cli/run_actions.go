@@ -27,6 +27,10 @@ func (a *app) newRunActionCmds() []*cobra.Command {
 			_, err := c.CancelRun(ctx, id, reason)
 			return err
 		}),
+		a.newRunActionCmd("terminate ID...", "End runs immediately, without compensations or finally steps", "is being terminated", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
+			_, err := c.TerminateRun(ctx, id, reason)
+			return err
+		}),
 		a.newRunActionCmd("rm ID...", "Delete finished runs and their child runs", "deleted", func(ctx context.Context, c *client.Client, id job.ID, _ string) error {
 			return c.DeleteRun(ctx, id)
 		}),
@@ -59,7 +63,7 @@ func (a *app) newRunActionCmd(use, short, done string, do func(ctx context.Conte
 			return nil
 		},
 	}
-	if name := cmd.Name(); name == "pause" || name == "cancel" {
+	if name := cmd.Name(); name == "pause" || name == "cancel" || name == "terminate" {
 		cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record on the run")
 	}
 	return cmd
@@ -90,8 +94,12 @@ even if they completed.`,
 				}
 				req.Input = job.JSON(raw)
 			}
-			if _, err := c.RetryRun(ctx, id, req); err != nil {
+			r, err := c.RetryRun(ctx, id, req)
+			if err != nil {
 				return err
+			}
+			if r.State == job.RunCancelled && r.Error != nil { // a run that is cancelled while it executes has no error
+				return exit.Failuref("repeat the command when the run's concurrency key has a free slot", "the retry of run %d did not start: %s", id, r.Reason)
 			}
 			if watch {
 				return a.watchRun(ctx, c, id)

@@ -229,7 +229,7 @@ func (a *entryApplier) checkWorkflowExists(namespace string, spec *model.RunSpec
 // appendToInbox appends a message to the inbox of a run. It does nothing if the run was deleted.
 func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string) error {
 	old, err := a.findRun(id)
-	if err != nil || old == nil || isRedundantMessage(old.Inbox, m.Kind) {
+	if err != nil || old == nil || isRedundantMessage(old.Inbox, m) {
 		return err
 	}
 	next := new(*old)
@@ -262,13 +262,16 @@ func shortenMessage(m model.RunMessage) *model.RunMessage {
 //
 // A repeat is not redundant if the run may have resumed in between. For example, a new pause is
 // redundant if the inbox holds [pause], but not if it holds [pause, resume].
-func isRedundantMessage(inbox []model.RunMessage, kind model.RunMessageKind) bool {
-	if kind != model.RunCancel && kind != model.RunPause {
+func isRedundantMessage(inbox []model.RunMessage, m *model.RunMessage) bool {
+	if m.Kind != model.RunCancel && m.Kind != model.RunPause {
 		return false
 	}
 	for i := range slices.Backward(inbox) {
 		switch inbox[i].Kind {
-		case kind:
+		case m.Kind:
+			if m.Terminate && !inbox[i].Terminate || m.Kind == model.RunPause && m.Run != inbox[i].Run {
+				continue // a termination does more than a cancellation, and a user's pause outlasts the parent's
+			}
 			return true
 		case model.RunResume, model.RunRetry, model.RunCompensate, model.RunAdmit:
 			return false
@@ -321,6 +324,10 @@ func (a *entryApplier) sendRunMessage(c *command.TellRun, r *command.Result) err
 		if err := a.checkParentNotPaused(old); err != nil {
 			return err
 		}
+	}
+	if c.Message.Kind == model.RunRetry && c.Message.Payload != nil && (!old.ClientView().State.Ended() || old.State == job.RunCompleted) {
+		return reject(job.Errorf(job.Conflict, "wrong_state", "another request has already retried run %d, so the new input was not applied", old.ID).
+			WithHint("cancel the run and retry it again, or start a new run"))
 	}
 	if countsTowardInboxLimit(c.Message.Kind) && inboxFull(old.Inbox, len(c.Message.Payload)) {
 		return reject(job.Errorf(job.Overloaded, "run_busy", "run %d has too many unprocessed messages", old.ID).

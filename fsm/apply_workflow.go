@@ -95,7 +95,7 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	}
 	if n := old.Runs.Open() + old.OpenChildRunCount; n > 0 {
 		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s has %s", c.Name, textutil.Plural(n, "unfinished run")).
-			WithHint("cancel each unfinished run or wait until it finishes; the count includes runs that were started as children of other runs"))
+			WithHint("cancel each unfinished run or wait until it finishes; the count includes runs that were started as children of other runs; terminate a run whose compensations or finally steps do not finish"))
 	}
 	if n := old.RetainingRunCount; n > 0 {
 		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s ran as a child of %s that may still need this workflow's definition for a rollback", c.Name, textutil.Plural(n, "run")).

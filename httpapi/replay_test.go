@@ -92,6 +92,7 @@ func runReplayCases() []replayCase {
 		{operation: "pauseRun", request: `POST /v1/runs/5/pause`, between: cancelRun5},
 		{operation: "resumeRun", before: `POST /v1/runs/5/pause`, request: `POST /v1/runs/5/resume`},
 		{operation: "cancelRun", request: cancelRun5},
+		{operation: "terminateRun", request: `POST /v1/runs/5/terminate`},
 		{operation: "cancelRun", request: cancelRun5, between: `DELETE /v1/runs/5`, deleted: true},
 		{operation: "retryRun", before: cancelRun5, request: `POST /v1/runs/5/retry`},
 		{operation: "signalRun", before: `POST /v1/runs/5/steps/review/approve`, request: `POST /v1/runs/5/signals/go`},

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/internal/model"
@@ -42,4 +44,18 @@ func TestDeeplyNestedValuesCannotEnterARun(t *testing.T) {
 	a.post("/v1/runs/1/retry", `{"input":`+deep+`}`).wantProblem(400, "too_deep")
 	a.post("/v1/runs/1/signals/s", deep).wantProblem(400, "too_deep")
 	a.post("/v1/runs/1/signals/s", "1", "Idempotency-Key", "k").wantProblem(400, "invalid_header")
+}
+
+func TestResponseToADroppedRetryExplainsWhy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newReplayAPI(t)
+		a.sendAll(`PUT /v1/workflows/d {"workflow":"d","concurrency":{"limit":1,"when_full":"drop"},"steps":[{"wait":"go"}]} ; ` +
+			`POST /v1/workflows/d/runs ; POST /v1/runs/7/cancel ; POST /v1/workflows/d/runs`)
+		var run api.Run
+		a.sendLine(`POST /v1/runs/7/retry`).wantStatus(200).decode(&run)
+		if run.State != job.RunCancelled || run.Error == nil || !strings.HasPrefix(run.Reason, "dropped because run 8 is active") {
+			t.Errorf("status = %+v, want a retry that was dropped because of run 8", run.RunStatus)
+		}
+	})
 }

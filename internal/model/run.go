@@ -103,6 +103,9 @@ type RetainedWorkflow struct {
 // CompensationFailedErrorKind is the error kind of a run in which a compensation failed.
 const CompensationFailedErrorKind = "compensation_failed"
 
+// TerminatedErrorKind is the error kind of a run that was terminated. The error names no step.
+const TerminatedErrorKind = "terminated"
+
 // UndeletableWorkflows returns the workflows that must not be deleted, because r may need them for
 // a rollback. A run may need them while it is unfinished. It may also need them after a
 // compensation has failed, because a retry would repeat that compensation. In all other cases, or
@@ -227,6 +230,8 @@ type RunStatus struct {
 	PausedBy string   `json:"paused_by,omitempty" msg:"pb,omitempty"`
 	// PausedByParent is set while the run is paused because its parent is.
 	PausedByParent bool `json:"-" msg:"pp,omitempty"`
+	// PausedByUser is set while a user has paused this run itself. That pause outlasts the parent's.
+	PausedByUser bool `json:"-" msg:"pu,omitempty"`
 	// ResumeState is the state to which a paused run returns.
 	ResumeState job.RunState `json:"-" msg:"rs,omitempty"`
 	// StopLevel is set if the run was asked to stop, or has timed out. StopReason explains why.
@@ -558,6 +563,9 @@ type RunMessage struct {
 	Text    string        `msg:"t,omitempty"`
 	Approve bool          `msg:"y,omitempty"`
 	Error   *job.RunError `msg:"e,omitempty"`
+	// Terminate is set in a RunCancel message that ends the run immediately, without compensations
+	// or finally steps.
+	Terminate bool `msg:"tm,omitempty"`
 	// JobSteps lists the durable steps of the finished job, or is nil if there are none.
 	JobSteps *job.Steps `msg:"in,omitempty"`
 	// SpilledPayloadRow is nonzero if Payload is stored in a separate row. See

@@ -1568,8 +1568,8 @@ func (z *RunItem) Msgsize() (s int) {
 func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.By == "" {
 		zb0001Len--
@@ -1631,13 +1631,17 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.JobSteps == nil {
+	if z.Terminate == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.SpilledPayloadRow == 0 {
+	if z.JobSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000
+	}
+	if z.SpilledPayloadRow == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1759,6 +1763,11 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+			// string "tm"
+			o = append(o, 0xa2, 0x74, 0x6d)
+			o = msgp.AppendBool(o, z.Terminate)
+		}
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			if z.JobSteps == nil {
@@ -1771,7 +1780,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			o = msgp.AppendInt64(o, z.SpilledPayloadRow)
@@ -1979,6 +1988,12 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "tm":
+			z.Terminate, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Terminate")
+				return
+			}
 		case "in":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -2028,7 +2043,7 @@ func (z *RunMessage) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3
+	s += 3 + msgp.BoolSize + 3
 	if z.JobSteps == nil {
 		s += msgp.NilSize
 	} else {
@@ -2547,8 +2562,8 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(31)
-	var zb0001Mask uint32 /* 31 bits */
+	zb0001Len := uint32(32)
+	var zb0001Mask uint32 /* 32 bits */
 	_ = zb0001Mask
 	if z.StateVersion == 0 {
 		zb0001Len--
@@ -2606,69 +2621,73 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.ResumeState == 0 {
+	if z.PausedByUser == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.StopLevel == 0 {
+	if z.ResumeState == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.StopReason == "" {
+	if z.StopLevel == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Reason == "" {
+	if z.StopReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.LastSequence == 0 {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.NeedsLeader == false {
+	if z.LastSequence == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if len(z.Signals) == 0 {
+	if z.NeedsLeader == false {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.LastSignalAt == 0 {
+	if len(z.Signals) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.SignalSync == 0 {
+	if z.LastSignalAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if len(z.Input) == 0 {
+	if z.SignalSync == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.Retries == 0 {
+	if len(z.Input) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.QueuedRetry == nil {
+	if z.Retries == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.CompensationRequested == false {
+	if z.QueuedRetry == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.OutcomeBeforeRollback == 0 {
+	if z.CompensationRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.ErrorBeforeRollback == nil {
+	if z.OutcomeBeforeRollback == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if len(z.Seed) == 0 {
+	if z.ErrorBeforeRollback == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
+	}
+	if len(z.Seed) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2782,36 +2801,41 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.PausedByParent)
 		}
 		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+			// string "pu"
+			o = append(o, 0xa2, 0x70, 0x75)
+			o = msgp.AppendBool(o, z.PausedByUser)
+		}
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "rs"
 			o = append(o, 0xa2, 0x72, 0x73)
 			o = msgp.AppendUint8(o, uint8(z.ResumeState))
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			o = msgp.AppendUint8(o, uint8(z.StopLevel))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "sr"
 			o = append(o, 0xa2, 0x73, 0x72)
 			o = msgp.AppendString(o, z.StopReason)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "en"
 			o = append(o, 0xa2, 0x65, 0x6e)
 			o = msgp.AppendInt(o, z.LastSequence)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "ac"
 			o = append(o, 0xa2, 0x61, 0x63)
 			o = msgp.AppendBool(o, z.NeedsLeader)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "sg"
 			o = append(o, 0xa2, 0x73, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
@@ -2823,27 +2847,27 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "ls"
 			o = append(o, 0xa2, 0x6c, 0x73)
 			o = msgp.AppendInt64(o, int64(z.LastSignalAt))
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "sy"
 			o = append(o, 0xa2, 0x73, 0x79)
 			o = msgp.AppendInt(o, z.SignalSync)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "ip"
 			o = append(o, 0xa2, 0x69, 0x70)
 			o = msgp.AppendBytes(o, []byte(z.Input))
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendInt(o, z.Retries)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRetry == nil {
@@ -2856,17 +2880,17 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "ud"
 			o = append(o, 0xa2, 0x75, 0x64)
 			o = msgp.AppendBool(o, z.CompensationRequested)
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.OutcomeBeforeRollback))
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "be"
 			o = append(o, 0xa2, 0x62, 0x65)
 			if z.ErrorBeforeRollback == nil {
@@ -2879,7 +2903,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -3083,6 +3107,12 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "PausedByParent")
 				return
 			}
+		case "pu":
+			z.PausedByUser, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PausedByUser")
+				return
+			}
 		case "rs":
 			{
 				var zb0012 uint8
@@ -3260,7 +3290,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.StopReason) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.StopReason) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Signals {
 		s += z.Signals[za0001].Msgsize()
 	}

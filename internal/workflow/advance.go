@@ -215,7 +215,8 @@ func (ev *evaluator) advanceFinallySteps() {
 func (ev *evaluator) endRun(state job.RunState) {
 	status := ev.status
 	status.State, status.Outcome, status.FinishedAt, status.Deadline = state, state, ev.now, 0
-	status.PausedAt, status.PausedBy, status.PausedByParent, status.StopLevel, status.StopReason = 0, "", false, 0, ""
+	status.PausedAt, status.PausedBy, status.StopLevel, status.StopReason = 0, "", 0, ""
+	status.PausedByParent, status.PausedByUser = false, false
 	status.Flags = status.Flags&^(model.HasUncompensatedWork|model.RolledBack) | ev.rollbackFlags()
 	// An unsuccessful run keeps its signals for a retry, and a loop iteration returns them.
 	if state == job.RunCompleted && !ev.def.isLoopBody() {

@@ -31,7 +31,7 @@ func (ev *evaluator) handleMessage(m *model.RunMessage) {
 	case model.RunPause:
 		ev.pause(m)
 	case model.RunResume:
-		ev.resume()
+		ev.handleResume(m)
 	case model.RunCancel:
 		ev.cancel(m)
 	case model.RunDrain:
@@ -60,9 +60,24 @@ func (ev *evaluator) pause(m *model.RunMessage) {
 	if status.State.Ended() {
 		return
 	}
-	if status.PausedByParent = status.PausedByParent || m.Run != 0; !ev.isPaused() {
+	if m.Run != 0 {
+		status.PausedByParent = true
+	} else {
+		status.PausedByUser = true
+	}
+	if !ev.isPaused() {
 		status.PausedAt, status.PausedBy, status.Reason = ev.now, m.By, cmp.Or(status.Reason, m.Text)
 	}
+}
+
+// handleResume resumes the run. If the parent sent m, a pause that a user requested for this run
+// stays in effect.
+func (ev *evaluator) handleResume(m *model.RunMessage) {
+	if m.Run != 0 && ev.status.PausedByUser {
+		ev.status.PausedByParent = false
+		return
+	}
+	ev.resume()
 }
 
 // resume ends a pause. It postpones the run's deadline and its steps' timers by the length of the
@@ -73,7 +88,8 @@ func (ev *evaluator) resume() {
 	}
 	status := ev.status
 	length := ev.now.Sub(status.PausedAt)
-	status.Deadline, status.PausedAt, status.PausedBy, status.PausedByParent = status.Deadline.Add(length), 0, "", false
+	status.Deadline, status.PausedAt, status.PausedBy = status.Deadline.Add(length), 0, ""
+	status.PausedByParent, status.PausedByUser = false, false
 	if status.StopLevel == 0 && status.Outcome != job.RunCancelled { // keep Reason if it describes a cancellation
 		status.Reason = ""
 	}
@@ -103,15 +119,16 @@ func (ev *evaluator) forwardPause() {
 	}
 }
 
-// cancel cancels a run. Compensation and "finally" steps still run, and cannot be cancelled.
+// cancel cancels a run. Compensation and "finally" steps still run, and cannot be cancelled. The
+// leader handles a termination itself, without the engine.
 func (ev *evaluator) cancel(m *model.RunMessage) {
 	status := ev.status
-	if !status.PausedByParent {
+	if status.PausedByUser = false; !status.PausedByParent {
 		ev.resume()
 	}
 	switch {
 	case status.State == job.RunPending:
-		ev.dequeueRetry()
+		ev.cancelQueuedRetry(m)
 		status.Reason = m.Text
 		ev.endRun(job.RunCancelled)
 	case ev.def.isLoopBody():

@@ -3,6 +3,7 @@ package workflow
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -25,6 +26,9 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 	case job.RunPending:
 		if r.QueuedRetry != nil {
 			addLine("The run was retried, and the retry is queued.")
+			if r.QueuedRetry.Input != nil {
+				addLine("The retry has a new input, which is discarded if the retry is cancelled before it starts.")
+			}
 		}
 		addLine("The run is waiting for other runs with the concurrency key %q to finish. The workflow's concurrency limit is %d.", r.ConcurrencyKey, max(d.concurrencyLimit(), 1))
 		if r.PausedAt != 0 {
@@ -43,6 +47,9 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 		addLine("The run finished in the state %s.", r.State)
 		if e := r.Error; e != nil {
 			addLine("%s%s", formatStepPrefix(e.Step, e.Item), e.Message)
+			if r.State == job.RunCancelled && e.Kind == model.CompensationFailedErrorKind { // see cancelQueuedRetry
+				addLine("Its retry was cancelled before it started%s.", describeActor("", r.Reason))
+			}
 		}
 		if r.Parent == nil && d.CheckRetry(r, new(model.RunMessage)) == nil {
 			lines = append(lines, d.retryAdvice(r))
@@ -61,7 +68,17 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 	if r.Deadline > 0 && r.State != job.RunPaused {
 		addLine("The run times out at %s.", r.Deadline)
 	}
+	if r.Parent == nil && isCleaningUp(r) {
+		addLine("Cancelling the run does not stop compensations or finally steps. To end it without them, use `orrery run terminate %d`.", r.ID)
+	}
 	return lines
+}
+
+// isCleaningUp reports whether r is executing compensations or finally steps.
+func isCleaningUp(r *model.Run) bool {
+	phase := cmp.Or(r.ResumeState, r.State)
+	return phase == job.RunCompensating || phase == job.RunFinishing ||
+		slices.ContainsFunc(r.Steps, func(st model.RunStep) bool { return st.Outcome != 0 && !st.State.Ended() })
 }
 
 // retryAdvice returns a sentence that explains how to retry the finished run r.

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -56,6 +57,21 @@ func (ev *evaluator) dequeueRetry() *model.RunMessage {
 	return &model.RunMessage{Kind: model.RunRetry, Step: q.From, Payload: q.Input}
 }
 
+// cancelQueuedRetry discards the queued retry, if any, because of the cancellation m. It replaces
+// the run's earlier error with one that explains why the retry did not start. The exception is a
+// failed compensation, which still needs attention and keeps child workflows from being deleted.
+func (ev *evaluator) cancelQueuedRetry(m *model.RunMessage) {
+	retry, status := ev.dequeueRetry(), ev.status
+	if retry == nil || status.Error != nil && status.Error.Kind == model.CompensationFailedErrorKind {
+		return
+	}
+	text := fmt.Sprintf("the retry of run %d was cancelled before it started%s", ev.run.ID, describeActor("", m.Text))
+	if retry.Payload != nil {
+		text += "; the retry's new input was discarded, so send it again with the next retry"
+	}
+	status.Error = &job.RunError{Kind: job.StepCancelled.String(), Message: text}
+}
+
 // admit starts a pending run, or its queued retry.
 func (ev *evaluator) admit() {
 	if ev.status.State != job.RunPending {
@@ -77,6 +93,10 @@ func (ev *evaluator) reopenRun(phase job.RunState) {
 // rollback, it reopens only the failed compensations.
 func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	status := ev.status
+	if e := status.Error; e != nil && e.Kind == model.TerminatedErrorKind && e.Step == "" {
+		return job.Errorf(job.Conflict, "terminated", "run %d cannot be retried, because it was terminated without recording the results of its running steps", ev.run.ID).
+			WithHint("start a new run")
+	}
 	status.Retries++
 	changesInput := m.Payload != nil && !m.Payload.Equal(ev.effectiveInput())
 	if ev.hasStartedRollback() {

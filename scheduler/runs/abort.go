@@ -3,6 +3,7 @@ package runs
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -18,6 +19,7 @@ const (
 
 var (
 	errTransitionPanicked = errors.New("internal error while computing the run's next step; the leader's log has the details")
+	errTerminated         = errors.New("the run was terminated, so any remaining compensations and finally steps did not run")
 	errTransitionTooLarge = job.Errorf(job.TooLarge, "transition_too_large",
 		"the run would record more than %d MiB in a single update; store large values elsewhere and pass references", maxTransitionBytes>>20)
 )
@@ -75,7 +77,7 @@ func (t *leaderTerm) buildAbortTransition(ctx context.Context, r *model.Run, cau
 	if s := &c.Transition.Status; !s.State.Ended() || r.HasMessage(model.RunCompensate) || r.HasMessage(model.RunRetry) {
 		s.State, s.Outcome, s.FinishedAt, s.Error = job.RunFailed, job.RunFailed, e.now, runErrorForAbort(cause)
 		s.NeedsLeader, s.WakeAt, s.Deadline, s.PausedAt, s.PausedBy, s.Signals, s.Output = false, 0, 0, 0, "", nil, nil
-		s.PausedByParent, s.ResumeState, s.StopLevel, s.StopReason, s.Flags = false, 0, 0, "", s.Flags&^model.SucceededEarly
+		s.PausedByParent, s.PausedByUser, s.ResumeState, s.StopLevel, s.StopReason, s.Flags = false, false, 0, 0, "", s.Flags&^model.SucceededEarly
 		s.QueuedRetry, c.Transition.RunEnded = nil, true
 		for i := range r.Steps {
 			if !r.Steps[i].State.Ended() {
@@ -89,9 +91,40 @@ func (t *leaderTerm) buildAbortTransition(ctx context.Context, r *model.Run, cau
 	return &transition{runBefore: r, runAfter: model.ApplyTransition(r, &c.Transition), command: c, isAbort: true}, nil
 }
 
+// terminationRequest returns the first message in r's inbox that terminates the run, or nil.
+func terminationRequest(r *model.Run) *model.RunMessage {
+	if i := slices.IndexFunc(r.Inbox, func(m model.RunMessage) bool { return m.Terminate }); i >= 0 {
+		return &r.Inbox[i]
+	}
+	return nil
+}
+
+// buildTerminationTransition returns a transition that ends r as cancelled because of the request m.
+// It is an abort that also terminates the child runs, so that they skip their cleanup too.
+func (t *leaderTerm) buildTerminationTransition(ctx context.Context, r *model.Run, m *model.RunMessage) (*transition, error) {
+	x, err := t.buildAbortTransition(ctx, r, errTerminated)
+	if err != nil || !x.command.Transition.RunEnded {
+		return x, err
+	}
+	c := x.command
+	for i := range c.MessagesToRuns {
+		c.MessagesToRuns[i].Message.Terminate = true
+	}
+	s := &c.Transition.Status
+	s.State, s.Outcome, s.Reason = job.RunCancelled, job.RunCancelled, m.Text
+	if r.Error != nil {
+		s.Error.Message += "; its earlier error was: " + r.Error.Message
+		s.Error = workflow.TruncateError(s.Error)
+	}
+	x.runAfter = model.ApplyTransition(r, &c.Transition)
+	return x, nil
+}
+
 func runErrorForAbort(cause error) *job.RunError {
 	e := &job.RunError{Kind: "internal", Message: cause.Error()}
 	switch {
+	case errors.Is(cause, errTerminated):
+		e.Kind = model.TerminatedErrorKind
 	case isDefinitionError(cause):
 		e.Kind = "definition"
 	case isIncompatibleRunError(cause):

@@ -55,6 +55,34 @@ func TestChildOfPausedParentCannotBeResumed(t *testing.T) {
 	})
 }
 
+func TestChildsOwnPauseOutlastsTheParents(t *testing.T) {
+	for _, childFirst := range []bool{true, false} {
+		runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: other}]}", false, func(h *harness) {
+			h.setWorkflow("other", "steps: [{delay: 1h}]")
+			id := h.startRun("{}")
+			synctest.Wait()
+			send := func(run job.ID, kind model.RunMessageKind) {
+				h.sendRunMessage(run, kind, "")
+				synctest.Wait()
+			}
+			child := h.getRun(id).Step("a").Run
+			if childFirst {
+				send(child, model.RunPause)
+			}
+			send(id, model.RunPause)
+			if !childFirst {
+				send(child, model.RunPause)
+			}
+			send(id, model.RunResume)
+			h.executeJobsAndWantOutcome(child, job.RunPaused, "")
+
+			send(id, model.RunPause)
+			send(id, model.RunCancel) // a cancellation ends both pauses
+			h.executeJobsAndWantOutcome(id, job.RunCancelled, "")
+		})
+	}
+}
+
 func TestChildWithAnAncestorsConcurrencyKey(t *testing.T) {
 	const self = `{if: "${{ input.n == 0 }}", workflow: w, with: {n: 1}`
 	for name, tt := range map[string]struct {

@@ -221,9 +221,10 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: model.RunMessage{Kind: kind, Text: text}}})
 	}
 	running, queued := 0, false
+	var active job.ID // a run that holds a slot; open[0] may be a queued retry
 	for _, r := range open {
 		if !awaitsConcurrencySlot(r) {
-			running++
+			running, active = running+1, cmp.Or(active, r.ID)
 		}
 	}
 	for i, r := range open {
@@ -240,11 +241,11 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 		case !waits:
 		case running < limit && !queued:
 			send(r, model.RunAdmit, "")
-			running++
+			running, active = running+1, cmp.Or(active, r.ID)
 		case whenFull == job.KeepNewest && i < len(open)-1:
 			send(r, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", open[len(open)-1].ID))
 		case whenFull == job.DropWhenFull:
-			send(r, model.RunCancel, fmt.Sprintf("dropped because run %d is active with the same concurrency key", open[0].ID))
+			send(r, model.RunCancel, fmt.Sprintf("dropped because run %d is active with the same concurrency key", cmp.Or(active, open[0].ID)))
 		default:
 			queued = true // this run has to wait, so later runs must wait too, even if their workflow version has a higher limit
 		}

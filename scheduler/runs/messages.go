@@ -15,11 +15,14 @@ import (
 //
 // RouteMessage may modify m. For example, it applies default values to the new input of a retry.
 func (d *Definitions) RouteMessage(ctx context.Context, r *model.Run, m *model.RunMessage) (job.ID, error) {
+	if r.Parent != nil && m.Terminate {
+		return 0, d.childRunError(ctx, r, "terminated", "terminate run %d instead")
+	}
 	if r.LoopStep != "" && m.Kind != model.RunVote && m.Kind != model.RunCancel {
 		return 0, d.iterationError(ctx, r, m.Kind)
 	}
 	if r.Parent != nil && m.Kind == model.RunRetry {
-		return 0, d.childRetryError(ctx, r)
+		return 0, d.childRunError(ctx, r, "retried", "retry run %d instead, or start a new run of workflow "+r.Workflow)
 	}
 	if m.Kind != model.RunVote {
 		return r.ID, d.validateMessage(ctx, r, m)
@@ -52,18 +55,18 @@ func (d *Definitions) iterationError(ctx context.Context, r *model.Run, kind mod
 		WithHint("send the request to run %d instead", owner.ID)
 }
 
-// childRetryError returns the error for an attempt to retry the child run r directly. Only the
-// parent run may retry a child, because the parent has already recorded the child's result. If the
-// child ran again on its own, a rollback of the parent would miss the child's new work.
-func (d *Definitions) childRetryError(ctx context.Context, r *model.Run) (err error) {
+// childRunError returns the error for an attempt to retry or terminate the child run r directly.
+// In both cases, a rollback of the parent would miss some of the child's work. hintFormat takes the
+// ID of the top-level run.
+func (d *Definitions) childRunError(ctx context.Context, r *model.Run, action, hintFormat string) (err error) {
 	top := r
 	for top.Parent != nil {
 		if top, err = d.machine.WorkflowRun(ctx, top.Parent.Run); err != nil {
 			return err
 		}
 	}
-	return job.Errorf(job.Conflict, "run_is_child", "run %d cannot be retried directly, because it is part of run %d", r.ID, top.ID).
-		WithHint("retry run %d instead, or start a new run of workflow %s", top.ID, r.Workflow)
+	return job.Errorf(job.Conflict, "run_is_child", "run %d cannot be %s directly, because it is part of run %d", r.ID, action, top.ID).
+		WithHint(hintFormat, top.ID)
 }
 
 func wrongState(r *model.Run, problem, hint string) error {

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -108,5 +109,62 @@ func TestManyQueuedRetriesRespectTheLimit(t *testing.T) {
 		if runs := h.Machine.Workflow("w").Runs; runs[job.RunRunning] != 1 || int(runs[job.RunPending]) != len(failed) {
 			h.t.Errorf("run counts = %v, want 1 running and %d pending", runs, len(failed))
 		}
+	})
+}
+
+func TestDroppedRetryReportsWhy(t *testing.T) {
+	const source = "{workflow: w, input: {n: {type: integer}}, concurrency: {limit: 1, when_full: drop}, steps: [{job: one}]}"
+	runTestOnce(t, source, false, func(h *harness) {
+		id := h.startFailedRun()
+		holder := h.startRun("{}")
+		synctest.Wait()
+		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(`{"n":2}`)}})
+		synctest.Wait()
+		h.executeJobsAndWantOutcome(id, job.RunCancelled, fmt.Sprintf("the retry of run %d was cancelled before it started: "+
+			"dropped because run %d is active with the same concurrency key; the retry's new input was discarded", id, holder))
+		h.retryRun(id)
+		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+	})
+}
+
+func TestDroppedRetryOfChildIsReportedByParent(t *testing.T) {
+	runTestOnce(t, "{workflow: w, concurrency: {limit: 1, when_full: drop}, steps: [{job: one}]}", false, func(h *harness) {
+		h.setWorkflow("parent", "steps: [{workflow: w}]")
+		spec, err := h.definitions.NewRunSpec(h.t.Context(), "", "parent", 0, job.JSON("{}"))
+		if err != nil {
+			h.t.Fatal(err)
+		}
+		h.failingJobTypes["one"] = true
+		parent := h.MustApply(&command.StartRun{Spec: *spec})[0].Job
+		h.executeJobsAndWantOutcome(parent, job.RunFailed, "")
+		holder := h.startRun("{}")
+		synctest.Wait()
+		h.retryRun(parent)
+		synctest.Wait()
+		h.executeJobsAndWantOutcome(parent, job.RunFailed, fmt.Sprintf("dropped because run %d is active", holder))
+	})
+}
+
+func TestPendingRetryShowsItsInput(t *testing.T) {
+	runTestOnce(t, "{workflow: w, input: {n: {type: integer}}, concurrency: {limit: 1}, steps: [{job: one}]}", false, func(h *harness) {
+		id := h.startFailedRun()
+		h.startRun("{}")
+		synctest.Wait()
+		retry := func(input string) *command.TellRun {
+			return &command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(input)}}
+		}
+		check := func() {
+			h.t.Helper()
+			h.proposeAndWantRejected(retry(`{"n":3}`), "wrong_state")
+			if got := h.getRun(id).ClientView().EffectiveInput(); string(got) != `{"n":2}` {
+				h.t.Errorf("input = %s, want the input of the retry", got)
+			}
+		}
+		h.stopTerm()
+		h.MustApply(retry(`{"n":2}`))
+		check() // the retry is in the inbox
+		h.startTerm()
+		synctest.Wait()
+		check() // the retry is queued
 	})
 }

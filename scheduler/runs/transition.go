@@ -120,7 +120,7 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 // reportTransitionFailures looks in a committed transition for failures that matter to operators.
 // It logs them and counts them in metrics.
 func (t *leaderTerm) reportTransitionFailures(ctx context.Context, x *transition) {
-	if x.isAbort && x.command.Transition.RunEnded {
+	if x.isAbort && x.command.Transition.RunEnded && x.runAfter.Error.Kind != model.TerminatedErrorKind {
 		t.metrics.abortedRuns.Inc()
 		level := slog.LevelError
 		if x.runBefore.State.Ended() && x.runAfter.Error.Kind == "definition" {
@@ -153,7 +153,7 @@ type transition struct {
 	runAfter      *model.Run // state after the transition; the jobs and runs that it creates have no IDs yet
 	leaderActions []workflow.Action
 	command       *command.AdvanceRun
-	// isAbort is set if the transition fails the run because of a permanent error.
+	// isAbort is set if the transition ends the run because of a permanent error or a termination.
 	isAbort bool
 	// isMinimalStop is set if minimalStopTransition built the transition. Such a transition is
 	// proposed even when disk space is low. It waits for space only if the disk is full and the
@@ -196,6 +196,9 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 			return nil, t.syncCommittedRun(ctx, r, now)
 		}
 		return nil, nil //nolint:nilnil // there is nothing to do
+	}
+	if m := terminationRequest(r); m != nil {
+		return t.buildTerminationTransition(ctx, r, m)
 	}
 	loopCache := t.loopListCache.take(id)
 	e := &runEnv{term: t, ctx: ctx, loopCache: loopCache, run: r, now: now, diskLevel: level}

@@ -49,9 +49,20 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			`$ORRERY/v1/runs/42/pause --json '{"reason":"wrong night"}'`),
 		newRoute(model.RunResume, "resume", "resumeRun", "Resume a paused run", "Returns 409 (parent_paused) if the run's parent is paused. "+iterationNote, `-X POST $ORRERY/v1/runs/42/resume`),
 		newRoute(model.RunCancel, "cancel", "cancelRun", "Cancel a run", "Requests cancellation of the run's active steps. The run then compensates its completed steps, "+
-			"if the workflow is defined to do so, and executes its finally steps. Compensations and finally steps cannot be cancelled. "+
+			"if the workflow is defined to do so, and executes its finally steps. Compensations and finally steps cannot be cancelled; to skip them, terminate the run. "+
 			"Cancelling a run ends its pause. A run that has already failed still ends as failed.",
 			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
+		{
+			Method: http.MethodPost, Path: "/v1/runs/{id}/terminate", OperationID: "terminateRun", Tag: "runs", Permission: access.Operate,
+			Summary: "Terminate a run",
+			Description: "Ends the run and its child runs immediately as cancelled, and requests cancellation of their jobs. " +
+				"The remaining compensations and finally steps do not run, and the run cannot be retried. " +
+				"Returns 409 (run_is_child) if the run has a parent. Terminate the top-level run instead.",
+			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
+			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses,
+			CurlExample: `$ORRERY/v1/runs/42/terminate --json '{"reason":"cleanup is stuck"}'`,
+			Handle:      h.terminateRun,
+		},
 		{
 			Method: http.MethodPost, Path: "/v1/runs/{id}/retry", OperationID: "retryRun", Tag: "runs", Permission: access.Submit,
 			Summary: "Retry a run",
@@ -59,6 +70,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 				"unless you set the `from` field to restart at or before a completed step. If the run has been rolled back, a retry repeats only the compensations that failed. " +
 				"Returns 409 (run_is_child) if the run has a parent. Retry the top-level run instead. " +
 				"The run is pending until the retry starts, for example while its concurrency key is full. " +
+				"If the workflow's concurrency policy drops the retry, the run ends as cancelled, and its reason field explains why. " +
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +
 				"Returns 409 (input_fixed) if the request changes the input and the workflow contains an approval step or a workflow step. " + iterationNote,
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
@@ -101,6 +113,14 @@ func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.
 			return h.sendRunMessage(response, r, m)
 		},
 	}
+}
+
+func (h *Handler) terminateRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	reason, err := response.ReadReasonBody(r)
+	if err != nil {
+		return err
+	}
+	return h.sendRunMessage(response, r, &model.RunMessage{Kind: model.RunCancel, Terminate: true, Text: reason})
 }
 
 func (h *Handler) retryRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -179,7 +199,16 @@ func (h *Handler) routeRunMessage(ctx context.Context, r *rest.Response, id job.
 }
 
 // awaitEmptyInbox waits briefly for the leader to process the messages in a workflow run's inbox.
-// It then returns the run.
+// If the concurrency policy may drop a queued retry, it also waits for that decision. It then
+// returns the run.
 func (h *Handler) awaitEmptyInbox(ctx context.Context, r *rest.Response, id job.ID) (*model.Run, error) {
-	return backend.AwaitRow(ctx, h.Backend, r, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(run *model.Run) (bool, error) { return len(run.Inbox) == 0, nil })
+	return backend.AwaitRow(ctx, h.Backend, r, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(run *model.Run) (bool, error) {
+		return len(run.Inbox) == 0 && (run.QueuedRetry == nil || !h.dropsWhenFull(ctx, run)), nil
+	})
+}
+
+// dropsWhenFull reports whether the run's workflow has the concurrency policy "when_full: drop".
+func (h *Handler) dropsWhenFull(ctx context.Context, run *model.Run) bool {
+	d, err := h.Definitions.ForRun(ctx, run)
+	return err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.DropWhenFull
 }

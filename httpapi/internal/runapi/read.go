@@ -22,7 +22,8 @@ import (
 // RunView converts a workflow run to its API form. If a retry replaced the run's input, the result
 // shows the most recent input.
 func RunView(r *model.Run) *api.Run {
-	view := &api.Run{Run: *r.ClientView().Public()}
+	r = r.ClientView()
+	view := &api.Run{Run: *r.Public()}
 	view.RunSpec.Input = r.EffectiveInput()
 	return view
 }

@@ -225,9 +225,10 @@ func (h *Handler) deleteRun(response *rest.Response, r *http.Request, _ *rest.Qu
 		}
 		if run.State.Ended() && run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0 {
 			return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d because it triggered %s", id, textutil.Plural(run.ChainTotals.OpenRuns, "unfinished run")).
-				WithHint("cancel each unfinished run or wait until it finishes")
+				WithHint("cancel each unfinished run or wait until it finishes; terminate a run whose compensations or finally steps do not finish")
 		}
-		return job.Errorf(job.Conflict, "run_not_ended", "cannot delete run %d because it is %s", id, run.State).WithHint("wait for it to finish, or cancel it first")
+		return job.Errorf(job.Conflict, "run_not_ended", "cannot delete run %d because it is %s", id, run.State).
+			WithHint("wait for it to finish, or cancel it first; if its compensations or finally steps do not finish, use POST /v1/runs/%d/terminate", id)
 	}
 	response.WriteHeader(http.StatusNoContent)
 	return nil

@@ -439,9 +439,9 @@ func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, workflow mo
 		}
 	}
 	if len(names) == 1 {
-		return e.WithHint("cancel %s or wait until it finishes", names[0])
+		return e.WithHint("cancel %s or wait until it finishes; terminate a run whose compensations or finally steps do not finish", names[0])
 	}
-	return e.WithHint("cancel them or wait until they finish; they include %s", strings.Join(names, ", "))
+	return e.WithHint("cancel them or wait until they finish; they include %s; terminate a run whose compensations or finally steps do not finish", strings.Join(names, ", "))
 }
 
 // proposeWorkflowChange proposes c and converts a failed precondition to a 412 error. The last

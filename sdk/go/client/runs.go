@@ -85,6 +85,13 @@ func (c *Client) CancelRun(ctx context.Context, id job.ID, reason string) (*api.
 	return c.runAction(ctx, id, "cancel", api.ReasonRequest{Reason: reason})
 }
 
+// TerminateRun ends a top-level run and its child runs immediately, and cancels their jobs. Unlike
+// [Client.CancelRun], it skips the remaining compensations and finally steps. The run ends as
+// cancelled and cannot be retried.
+func (c *Client) TerminateRun(ctx context.Context, id job.ID, reason string) (*api.Run, error) {
+	return c.runAction(ctx, id, "terminate", api.ReasonRequest{Reason: reason})
+}
+
 // RetryRun continues an unsuccessful run from the point where it failed. Completed steps keep their
 // results and do not run again. If req.From is set, that step and the steps that follow it run
 // again even if they completed. If req.Input is not nil, it replaces the run's input.

@@ -120,7 +120,8 @@ function RunActions({ run, open }) {
   // The user cannot pause or resume a single loop iteration, only the run that contains the loop.
   // Only a top-level run can be retried.
   const isIteration = !!run.loop_step;
-  const retryable = !open && run.state !== "completed" && !run.parent;
+  const terminated = run.error?.kind === "terminated" && !run.error.step;
+  const retryable = !open && run.state !== "completed" && !run.parent && !terminated;
   return html`<${Actions}
     of=${[
       open &&
@@ -178,6 +179,18 @@ function RunActions({ run, open }) {
           done: `Cancellation requested for run ${run.id}`,
           confirm:
             "Running steps will be cancelled. Completed steps will be rolled back if the workflow is configured to compensate them.",
+        },
+      open &&
+        !run.parent &&
+        run.outcome !== undefined && {
+          label: "Terminate",
+          needs: "operate",
+          danger: true,
+          reason: true,
+          call: to("terminate"),
+          cli: ["run", "terminate", run.id],
+          done: `${name} terminated`,
+          confirm: "The run ends immediately and cannot be retried. Its remaining compensations and finally steps will not run.",
         },
       !open && {
         label: "Delete",
