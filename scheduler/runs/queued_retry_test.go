@@ -113,7 +113,7 @@ func TestManyQueuedRetriesRespectTheLimit(t *testing.T) {
 }
 
 func TestDroppedRetryReportsWhy(t *testing.T) {
-	const source = "{workflow: w, input: {n: {type: integer}}, concurrency: {limit: 1, when_full: drop}, steps: [{job: one}]}"
+	const source = "{workflow: w, input: {n: {type: integer, default: 1}}, concurrency: {limit: 1, when_full: drop}, steps: [{job: one}]}"
 	runTestOnce(t, source, false, func(h *harness) {
 		id := h.startFailedRun()
 		holder := h.startRun("{}")
@@ -146,7 +146,7 @@ func TestDroppedRetryOfChildIsReportedByParent(t *testing.T) {
 }
 
 func TestPendingRetryShowsItsInput(t *testing.T) {
-	runTestOnce(t, "{workflow: w, input: {n: {type: integer}}, concurrency: {limit: 1}, steps: [{job: one}]}", false, func(h *harness) {
+	runTestOnce(t, "{workflow: w, input: {n: {type: integer, default: 1}}, concurrency: {limit: 1}, steps: [{job: one}]}", false, func(h *harness) {
 		id := h.startFailedRun()
 		h.startRun("{}")
 		synctest.Wait()

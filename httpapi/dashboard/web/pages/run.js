@@ -190,7 +190,8 @@ function RunActions({ run, open }) {
           call: to("terminate"),
           cli: ["run", "terminate", run.id],
           done: `${name} terminated`,
-          confirm: "The run ends immediately and cannot be retried. Its remaining compensations and finally steps will not run.",
+          confirm:
+            "The run ends immediately and cannot be retried. Its remaining compensations and finally steps will not run.",
         },
       !open && {
         label: "Delete",
