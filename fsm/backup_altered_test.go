@@ -198,6 +198,7 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "key points to the wrong job", want: rejected, query: "UPDATE keys SET job = 1 WHERE key = 'k1'"},
 		{name: "key is a blob", want: rejected, query: "UPDATE keys SET key = CAST(key AS BLOB) WHERE key = 'k1'"},
 		{name: "extra key", want: rejected, query: "INSERT INTO keys (key, job) VALUES ('more', 1)"},
+		{name: "schema row holds a blob", want: rejected, query: "PRAGMA writable_schema = ON; UPDATE sqlite_schema SET type = CAST(type AS BLOB) WHERE name = 'backup'"},
 		{name: "missing first row of the type counts", want: harmless, query: "DELETE FROM type_counts WHERE queue = ''"},
 		{name: "missing job", want: reported, query: "DELETE FROM jobs WHERE id = (SELECT max(id) FROM jobs)"},
 		{name: "missing segment", want: reported, query: "DELETE FROM segments"},

@@ -86,7 +86,11 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 	if err := database.CheckWALMatches(path); err != nil {
 		return SnapshotMarker{}, err
 	}
-	restoring := at.Index > 0 && database.IsBackup(ctx, path)
+	isBackup, err := database.IsBackup(ctx, path)
+	if database.IsOpenError(err) { // checkSnapshotFile diagnoses a file that can be opened but not read
+		return SnapshotMarker{}, database.ExplainError(path, err)
+	}
+	restoring := at.Index > 0 && isBackup
 	if restoring {
 		if err := m.backupToSnapshot(ctx, path, at); err != nil {
 			return SnapshotMarker{}, err

@@ -220,10 +220,10 @@ func (d *DB) initOrCheckSchema(ctx context.Context, list []schema.Migration) (in
 		return 0, schema.NewSchemaTooNewError(version, schema.LastVersionOf(list))
 	}
 	detail, err := CheckSchemaObjects(ctx, d.writerConn, list)
-	switch {
-	case err != nil || detail == "":
+	if err != nil || detail == "" {
 		return version, err
-	case IsBackup(ctx, d.Path):
+	}
+	if isBackup, _ := IsBackup(ctx, d.Path); isBackup { // after an error, report the schema mismatch
 		return 0, errBackupAsDatabase(d.Path)
 	}
 	return 0, DamagedError(d.Path, detail)

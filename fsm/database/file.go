@@ -66,15 +66,16 @@ func RunFileChecks(ctx context.Context, path string, checks ...func(context.Cont
 	return nil
 }
 
-// IsBackup reports whether a file is a backup rather than a node's database or a snapshot.
-func IsBackup(ctx context.Context, path string) bool {
+// IsBackup reports whether a file is a backup rather than a node's database or a snapshot. It
+// returns an error if it cannot read the file's schema.
+func IsBackup(ctx context.Context, path string) (marked bool, err error) {
 	db, err := OpenImmutable(path)
 	if err != nil {
-		return false
+		return false, err
 	}
 	defer db.Close()
-	var marked int
-	return db.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'backup'").Scan(&marked) == nil && marked == 1
+	err = db.QueryRowContext(ctx, "SELECT count(*) = 1 FROM sqlite_schema WHERE type = 'table' AND name = 'backup'").Scan(&marked)
+	return marked, err
 }
 
 // SyncPath fsyncs a file or directory.

@@ -16,7 +16,10 @@ import (
 // schemaObject is a row of sqlite_schema, such as a table or an index. Its SQL text is normalized.
 type schemaObject struct{ Kind, Name, table, sql string }
 
-const sqlListSchemaObjects = "SELECT type, name, tbl_name, coalesce(sql, '') FROM sqlite_schema ORDER BY type, name"
+// sqlListSchemaObjects reports the kind "malformed object" if a row holds a blob instead of text.
+// SQLite accepts such a row, and Go scans it like text, but SQL comparisons no longer match it.
+const sqlListSchemaObjects = `SELECT iif('blob' IN (typeof(type), typeof(name), typeof(tbl_name), typeof(sql)), 'malformed object', type),
+	name, tbl_name, coalesce(sql, '') FROM sqlite_schema ORDER BY type, name`
 
 func readSchemaObjects(ctx context.Context, q Queryer) (list []schemaObject, err error) {
 	rows, err := q.QueryContext(ctx, sqlListSchemaObjects)
