@@ -416,6 +416,10 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 		if got == 0 || got == 100 {
 			t.Errorf("got %d of 100 dispatches, want some but not all", got)
 		}
+		// The writer frees a batch's space after the agent may have read it. Exchange one more
+		// message, which belongs to a later batch.
+		f.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 10}})
+		a.mustReadFrame(t)
 		// The queue is empty again, so new dispatches must fit. Each one frees its space when it is
 		// written.
 		for range 10 {
