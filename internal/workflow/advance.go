@@ -59,17 +59,21 @@ func (ev *evaluator) consumeInbox() {
 	// not allowed for a pending or finished run, because the last message in the inbox may be the
 	// one that starts or reopens the run.
 	mayYield := ev.run.State != job.RunPending && !ev.run.State.Ended()
-	settled := false
+	settled, raceHasEvent := false, false
 	for i := range ev.run.Inbox {
-		if i > 0 && mayYield && ev.transitionBudget.Used() >= yieldAfterCost {
+		m := &ev.run.Inbox[i]
+		// The waits of a race receive one event per transition. The steps that follow a wait can
+		// then finish its branch before a newer event finishes another branch.
+		isRaceEvent := ev.isEventForRace(m)
+		if i > 0 && mayYield && (ev.transitionBudget.Used() >= yieldAfterCost || isRaceEvent && raceHasEvent) {
 			ev.transition.ConsumedMessageCount, ev.needsNextTransition = i, true
 			return
 		}
+		raceHasEvent = raceHasEvent || isRaceEvent
 		// Before handling the first "cancelled" result, fire the timers and work out which steps
 		// must stop. This matters after a failover. Suppose that a step timed out and the previous
 		// leader cancelled its jobs, but never committed the transition that records the timeout.
 		// Unless the timer fires first, the jobs appear to have been cancelled by a user.
-		m := &ev.run.Inbox[i]
 		if !settled && m.State == job.StepCancelled {
 			ev.fireTimers()
 			ev.settle()

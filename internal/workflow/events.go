@@ -119,6 +119,21 @@ func (ev *evaluator) skipEventsBeforeWait(s *step) {
 	}
 }
 
+// isEventForRace reports whether m carries an event for a step that is waiting inside a race.
+func (ev *evaluator) isEventForRace(m *model.RunMessage) bool {
+	if m.Kind != model.RunEvent {
+		return false
+	}
+	s := ev.def.ownStep(m.Step)
+	if s == nil || !ev.isWaiting(s) {
+		return false
+	}
+	for s != nil && !s.isRace {
+		s = s.parentGroup
+	}
+	return s != nil
+}
+
 // handleEvent ends a step that is waiting for an event. m carries either the first matching event
 // or an error from evaluating the step's event filter.
 func (ev *evaluator) handleEvent(m *model.RunMessage) {

@@ -1,6 +1,7 @@
 package workflow_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -20,5 +21,30 @@ func TestSearchAfterTimeoutStartsWithTheTimedOutWait(t *testing.T) {
 	sim.RunEvents(100)
 	if r := sim.Run(id); string(r.Output) != `"during"` {
 		t.Errorf("the run is %s with output %s and error %+v, want the event during the first wait", r.State, r.Output, r.Error)
+	}
+}
+
+func TestOlderEventWinsRace(t *testing.T) {
+	t.Parallel()
+	const a, b = "{wait: {event: {type: e.a}}}", "{wait: {event: {type: e.b}}}"
+	for name, branches := range map[string]string{
+		"only waits":            "a: [" + a + "], b: [" + b + "]",
+		"a step after the wait": "a: [" + a + "], b: [" + b + ", {set: 1}]",
+		"nested groups":         "a: [" + a + "], b: [{steps: [{steps: [" + b + "]}, {log: b}]}, {set: 1}]",
+	} {
+		source := `{workflow: w, steps: [{emit: {type: e.b}}, {emit: {type: e.a}}, {emit: {type: e.b}}, {emit: {type: e.a}},
+			{foreach: [1], steps: [{repeat: {until: "${{ index == 3 }}", delay: 0s}, steps: [
+				{id: race, mode: race, parallel: {` + branches + `, idle: [{delay: 1s}]}},
+				{job: record, with: "${{ steps.race.output.map(k, k)[0] }}"}]}]}]}`
+		var winners []string
+		sim := &workflowtest.Simulator{Execute: func(w workflowtest.Work) workflowtest.Outcome {
+			winners = append(winners, string(w.Payload))
+			return workflowtest.Outcome{}
+		}}
+		sim.Start(mustParse(t, source), nil)
+		sim.RunEvents(1000)
+		if got, want := strings.Join(winners, " "), `"b" "a" "b" "a"`; got != want {
+			t.Errorf("%s: the winners are %s, want %s", name, got, want)
+		}
 	}
 }

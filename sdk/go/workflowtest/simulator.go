@@ -475,15 +475,24 @@ func (r *simulatedRun) notifyParent() {
 // performActions simulates the calls and HTTP requests that the leader would send, and delivers the
 // events that steps are waiting for.
 func (r *simulatedRun) performActions(actions []workflow.Action) {
+	var matches []eventMatch
 	for i := range actions {
 		a := &actions[i]
 		switch {
 		case r.performedActions[a.Attempt], a.Kind == workflow.WatchAction:
 		case a.Kind == workflow.EventAction:
-			r.deliverEvent(a)
+			if match, ok := r.findEvent(a); ok {
+				r.performedActions[a.Attempt] = true
+				matches = append(matches, match)
+			}
 		default:
 			r.sendRequest(a)
 		}
+	}
+	// Like the leader, deliver the events in the order of the feed.
+	slices.SortStableFunc(matches, func(a, b eventMatch) int { return a.position - b.position })
+	for _, match := range matches {
+		r.sim.Send(r.runRow.ID, match.message)
 	}
 }
 
@@ -506,15 +515,22 @@ func (r *simulatedRun) sendRequest(a *workflow.Action) {
 	r.executeWork(w, model.RunMessage{Step: a.Step, AttemptID: a.Attempt})
 }
 
-// deliverEvent sends the first matching event in the feed to a waiting step, if there is one.
-func (r *simulatedRun) deliverEvent(a *workflow.Action) {
-	for _, e := range r.sim.events[r.runRow.Step(a.Step).EventCursor.Index:] {
+// eventMatch is the message for a waiting step, and the position of its event in the feed.
+type eventMatch struct {
+	position int
+	message  model.RunMessage
+}
+
+// findEvent returns the first event in the feed that a waiting step matches, if there is one.
+func (r *simulatedRun) findEvent(a *workflow.Action) (match eventMatch, ok bool) {
+	unread := r.sim.events[r.runRow.Step(a.Step).EventCursor.Index:]
+	for i, e := range unread {
 		if matched, matchErr := a.Event.Matches(e, nil); matched || matchErr != nil {
-			r.performedActions[a.Attempt] = true
-			r.sim.Send(r.runRow.ID, model.RunMessage{Kind: model.RunEvent, Step: a.Step, AttemptID: a.Attempt, Payload: e, Error: matchErr})
-			return
+			m := model.RunMessage{Kind: model.RunEvent, Step: a.Step, AttemptID: a.Attempt, Payload: e, Error: matchErr}
+			return eventMatch{len(r.sim.events) - len(unread) + i, m}, true
 		}
 	}
+	return match, false
 }
 
 // PublishEvent adds an event to the simulated feed, and delivers it to the steps that wait for it.
