@@ -133,7 +133,7 @@ type TwinSummary struct {
 	DesiredVersion  uint64   `json:"desired_version,omitempty" doc:"The version of the desired state. Absent if no desired state is set."`
 	ReportedVersion uint64   `json:"reported_version,omitempty" doc:"The version of the reported state. Absent if the agent has not reported a state."`
 	ObservedVersion uint64   `json:"observed_version,omitempty" doc:"The version of the desired state that the agent had when it last reported its own state."`
-	Differs         bool     `json:"differs" doc:"True if the reported state does not match all of the desired state."`
+	Differs         bool     `json:"differs" doc:"True if the reported state does not match all of the desired state, or is unconfirmed after a restore or recovery."`
 	Error           string   `json:"error,omitempty" doc:"The reason why the agent could not apply the desired state."`
 	UpdatedAt       job.Time `json:"updated_at" doc:"When the desired or reported state last changed."`
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
+const unconfirmedTwinNote = "the agent has not confirmed its state since the last restore or recovery"
+
 func newTwinCmd(a *app) *cobra.Command {
 	cmd := asCommandGroup(&cobra.Command{
 		Use:     "twin",
@@ -74,6 +76,9 @@ func (a *app) showTwin(t *api.Twin, now time.Time) error {
 	as := "yes"
 	if t.Difference != nil {
 		as = "no"
+		if t.Unconfirmed {
+			as = "no, because " + unconfirmedTwinNote
+		}
 	}
 	observed := ""
 	if t.ObservedVersion != 0 {
@@ -231,6 +236,8 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 			case t.Difference == nil:
 				a.out.StderrPrintf("agent %s matches its desired state\n", t.Agent)
 				return nil
+			case t.Unconfirmed:
+				a.out.StderrPrintf("all desired fields are listed, because %s\n", unconfirmedTwinNote)
 			}
 			diff := a.out.NewTable("FIELD", "REPORTED", "DESIRED")
 			addTwinDiffRows(diff, "", t.Reported.State, t.Difference)

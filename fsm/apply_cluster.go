@@ -1,10 +1,13 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // initCluster sets the ID of a cluster that is new or has just been recovered.
@@ -55,6 +58,7 @@ func (a *entryApplier) requestVerification(*command.Verify) error {
 func (a *entryApplier) rebaseAfterRecovery(formerClusterID string) {
 	a.lastIssuedID = max(a.lastIssuedID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
 	a.feedTrimmedIndex = a.index
+	a.rebaseAgentVersions()
 	if a.schemaVersion < schema.VersionSettings {
 		return
 	}
@@ -66,4 +70,24 @@ func (a *entryApplier) rebaseAfterRecovery(formerClusterID string) {
 	next.RestoredAt, next.RestoreHoldDuration = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
 	a.tables.Settings.Put(record.SettingsKey, next)
 	a.activeSettings = next.EffectiveSettings()
+}
+
+// rebaseAgentVersions raises the versions of twins and local schedules to this entry's log index.
+// Agents may hold later versions that were lost, so each agent must receive and confirm the
+// surviving ones again.
+func (a *entryApplier) rebaseAgentVersions() {
+	var twins []*model.Twin
+	a.tables.Twins.Each(func(_ model.Key, t *model.Twin) { twins = append(twins, new(*t)) })
+	slices.SortFunc(twins, func(x, y *model.Twin) int { return x.Key().Compare(y.Key()) })
+	for _, next := range twins {
+		model.RebaseTwin(next, a.index)
+		a.tables.Twins.Put(next.Key(), next)
+	}
+	for _, old := range slices.Collect(a.tables.Schedules.RowsFrom("")) {
+		if old.Agent != "" {
+			next := new(*old)
+			next.Rev = a.index
+			a.tables.Schedules.Put(next.Key(), next)
+		}
+	}
 }

@@ -69,7 +69,10 @@ func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model
 	if !same {
 		*side = job.TwinState{Version: a.index, State: state, UpdatedAt: a.now, UpdatedBy: a.actor}
 	}
-	if c.SeenDesiredVersion != 0 && c.SeenDesiredVersion <= a.index { // ignore a version from the future; a valid version is the index of an applied log entry
+	if next.Unconfirmed && a.confirmsReportedState(c, next) {
+		same, next.Unconfirmed = false, false
+	}
+	if a.isValidTwinVersion(c.SeenDesiredVersion) {
 		same = same && next.ObservedVersion == c.SeenDesiredVersion && next.Error == c.Error
 		next.ObservedVersion, next.Error = c.SeenDesiredVersion, c.Error
 	}
@@ -77,6 +80,26 @@ func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model
 		return nil, nil //nolint:nilnil // nil means that the twin is unchanged
 	}
 	return next, nil
+}
+
+// isValidTwinVersion reports whether the cluster can have issued a version since its last restore
+// or recovery. An earlier version may refer to a desired state that was lost.
+func (a *entryApplier) isValidTwinVersion(version uint64) bool {
+	return version != 0 && version >= a.activeSettings.RestoreIndex && version <= a.index
+}
+
+// confirmsReportedState reports whether c shows that t's reported state is current again after a
+// restore or recovery.
+func (a *entryApplier) confirmsReportedState(c *command.ChangeTwin, t *model.Twin) bool {
+	switch {
+	case c.Side != model.TwinReported || c.Error != "":
+		return false
+	case c.SeenDesiredVersion != 0:
+		return a.isValidTwinVersion(c.SeenDesiredVersion)
+	}
+	// A patch without a version may be unrelated to the desired state, such as a sensor reading. It
+	// counts only if the agent has never reported a version, as is the case for reports over HTTP.
+	return c.Replace || t.ObservedVersion == 0
 }
 
 func (a *entryApplier) deleteTwin(c *command.DeleteTwin) error {

@@ -866,11 +866,20 @@ type Twin struct {
 	// Error describes why the agent could not apply the version in ObservedVersion. It is "" if the
 	// agent reported no error.
 	Error string `json:"error,omitempty"`
+	// Unconfirmed is true after a restore or recovery, until the agent has confirmed its reported
+	// state. The agent may have changed its state in the part of the history that was lost.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
 // Difference returns the changes that would make the reported state match the desired state, as a
-// JSON merge patch. It returns nil if no changes are needed.
-func (t *Twin) Difference() JSON { return t.Reported.State.Difference(t.Desired.State) }
+// JSON merge patch. It returns nil if no changes are needed. While the reported state is
+// unconfirmed, the patch contains every desired field.
+func (t *Twin) Difference() JSON {
+	if t.Unconfirmed && len(t.Reported.State) > 0 {
+		return JSON("{}").Difference(t.Desired.State)
+	}
+	return t.Reported.State.Difference(t.Desired.State)
+}
 
 // Workflow describes a workflow across all its versions. New runs use the newest version by
 // default.

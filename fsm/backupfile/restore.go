@@ -71,13 +71,17 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 		if err != nil {
 			return err
 		}
-		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, to.SchemaVersion, func(row *model.SettingsRow) {
+		foreign := sourceClusterID != to.ClusterID
+		return errors.Join(clearDigest(ctx, tx), rebaseRows(ctx, tx, to.Index, foreign), editSettings(ctx, tx, to.SchemaVersion, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
-			if sourceClusterID != to.ClusterID { // the backup is from another cluster, whose agents may still be running its jobs
+			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
 				// The two clusters may have issued the same job IDs and fencing tokens, so no agent may
 				// claim the backup's attempts or bring attempts from the backup's clusters.
 				row.ForeignRestoreIndex, row.FormerClusterIDs = to.Index, nil
+				if row.Rev != 0 {
+					row.Rev = to.Index // see rebaseRows
+				}
 			}
 			if to.LongestLease > own { // the cluster's agents may hold longer leases than the backup's settings allow for
 				row.LongestLease = to.LongestLease

@@ -693,6 +693,7 @@ func (r *Twin) publicValue() job.Twin {
 		Reported:        r.Reported,
 		ObservedVersion: r.ObservedVersion,
 		Error:           r.Error,
+		Unconfirmed:     r.Unconfirmed,
 	}
 }
 

@@ -25,6 +25,9 @@ type Twin struct {
 	// Error describes why the agent could not apply the version in ObservedVersion. It is "" if the
 	// agent reported no error.
 	Error string `json:"error,omitempty" msg:"e,omitempty"`
+	// Unconfirmed is true after a restore or recovery, until the agent has confirmed its reported
+	// state. The agent may have changed its state in the part of the history that was lost.
+	Unconfirmed bool `json:"unconfirmed,omitempty" msg:"u,omitempty"`
 }
 
 // TwinSide selects the desired or the reported state of a twin.
@@ -56,7 +59,13 @@ func (t *Twin) Side(s TwinSide) *job.TwinState {
 }
 
 // Difference returns the changes that would make the reported state match the desired state, as a
-// JSON merge patch. It returns nil if no changes are needed.
+// JSON merge patch. It returns nil if no changes are needed. While the reported state is
+// unconfirmed, the patch contains every desired field.
 //
 //apigen:public
-func (t *Twin) Difference() job.JSON { return t.Reported.State.Difference(t.Desired.State) }
+func (t *Twin) Difference() job.JSON {
+	if t.Unconfirmed && len(t.Reported.State) > 0 {
+		return job.JSON("{}").Difference(t.Desired.State)
+	}
+	return t.Reported.State.Difference(t.Desired.State)
+}

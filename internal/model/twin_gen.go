@@ -10,8 +10,8 @@ import (
 func (z *Twin) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -24,6 +24,10 @@ func (z *Twin) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Error == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.Unconfirmed == false {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -61,6 +65,11 @@ func (z *Twin) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			o = msgp.AppendString(o, z.Error)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendBool(o, z.Unconfirmed)
 		}
 	}
 	return
@@ -120,6 +129,12 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Error")
 				return
 			}
+		case "u":
+			z.Unconfirmed, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Unconfirmed")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -134,6 +149,6 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Twin) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + z.Desired.Msgsize() + 2 + z.Reported.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Error)
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + z.Desired.Msgsize() + 2 + z.Reported.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Error) + 2 + msgp.BoolSize
 	return
 }

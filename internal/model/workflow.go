@@ -41,6 +41,9 @@ type Workflow struct {
 	// is zero unless the definition has event triggers. The leader keeps such definitions in
 	// memory.
 	TriggerMemoryBytes int `json:"-" msg:"tb,omitempty"`
+	// VersionLogIndex is the log index at which the latest version was stored, if a restore has
+	// raised Rev since then. It is zero while Rev is that index.
+	VersionLogIndex uint64 `json:"-" msg:"vi,omitempty"`
 	// TriggerCursor marks how far the event feed has been checked against the workflow's triggers.
 	// All events at or before this log index have been checked.
 	TriggerCursor uint64 `json:"-" msg:"se,omitempty"`

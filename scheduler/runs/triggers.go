@@ -104,14 +104,15 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 // result is at least that version's log index. A new trigger therefore does not fire for events
 // that predate it.
 func (t *leaderTerm) triggerStartIndex(ctx context.Context, w *model.Workflow, of *workflow.Trigger) uint64 {
-	if w.TriggerCursor >= w.Rev {
+	storedAt := cmp.Or(w.VersionLogIndex, w.Rev)
+	if w.TriggerCursor >= storedAt {
 		return w.TriggerCursor
 	}
 	before, err := t.Definitions.Get(ctx, w.Key(), w.VersionBefore(w.Version))
 	if err == nil && slices.ContainsFunc(before.Triggers, func(trigger workflow.Trigger) bool { return trigger.Name == of.Name && trigger.Event != nil }) {
 		return w.TriggerCursor
 	}
-	return w.Rev
+	return storedAt
 }
 
 // triggerLoop starts runs for the events that match triggers, until ctx is done.

@@ -89,9 +89,12 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 		h.MustApply(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
 
 		// Back up and restore twice, with no leader in between. The events that the triggers have
-		// not processed yet must survive both restores.
+		// not processed yet must survive both restores. The second backup is from another cluster,
+		// so its restore raises the workflow's revision.
 		h.Restore(h.Backup())
-		h.Restore(h.Backup())
+		foreign := h.Backup()
+		h.MustApply(&command.Init{ClusterID: "other", PreviousClusterID: h.Machine.ClusterID()})
+		h.Restore(foreign)
 		if _, err := h.Machine.Feed().Subscribe(job.EventID{}).Next(h.t.Context()); !feed.IsTrimmed(err) {
 			h.t.Errorf("reading events from before the restore: error = %v, want a trimmed-feed error", err)
 		}

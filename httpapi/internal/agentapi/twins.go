@@ -44,6 +44,8 @@ func (h *Handler) TwinResource() rest.Resource {
 				"reported":         "The state that the agent last reported.",
 				"observed_version": "The desired-state version that the agent had when it sent its last report.",
 				"error":            "Why the agent could not apply its desired state (the version in the observed_version field). Omitted if there was no error.",
+				"unconfirmed": "True after a restore or recovery, until the agent has confirmed its reported state. " +
+					"Until then, the difference contains every desired field.",
 			},
 			"TwinState": {
 				"version": "Increases with every change and is never reused. Send it in If-Match to make an update conditional. " +

@@ -1,0 +1,143 @@
+package fsm
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+const testCounterBase = 1 << 42
+
+// restoreAtCounterBase restores a backup of h into a cluster with the given ID.
+func restoreAtCounterBase(t *testing.T, h *harness, clusterID string) *harness {
+	t.Helper()
+	target := newHarnessWithLatestSchema(t)
+	target.mustApply(&command.Init{ClusterID: clusterID})
+	if _, err := target.machine.InstallSnapshot(t.Context(), h.writeBackupFile(), SnapshotMarker{Index: testCounterBase, Term: 1, Configuration: []byte("conf")}); err != nil {
+		t.Fatal(err)
+	}
+	target.lastIndex = testCounterBase
+	return target
+}
+
+// afterHistoryLoss runs check after each kind of restore or recovery of the state that setup creates.
+func afterHistoryLoss(t *testing.T, setup func(*harness), check func(*testing.T, *harness)) {
+	for name, lose := range map[string]func(*testing.T, *harness) *harness{
+		"own backup":     func(t *testing.T, h *harness) *harness { return restoreAtCounterBase(t, h, "source") },
+		"foreign backup": func(t *testing.T, h *harness) *harness { return restoreAtCounterBase(t, h, "other") },
+		"recovery": func(_ *testing.T, h *harness) *harness {
+			h.lastIndex = testCounterBase - 1
+			h.mustApply(&command.Init{ClusterID: "new", PreviousClusterID: "source", AfterRecovery: true})
+			h.reopen()
+			return h
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHarnessWithLatestSchema(t)
+			h.mustApply(&command.Init{ClusterID: "source"})
+			setup(h)
+			check(t, lose(t, h))
+		})
+	}
+}
+
+func twinReport(agent model.Key, patch string, version uint64) *command.ChangeTwin {
+	return &command.ChangeTwin{Agents: []model.Key{agent}, Side: model.TwinReported, Patch: job.JSON(patch), SeenDesiredVersion: version}
+}
+
+func TestTwinMustBeConfirmedAfterHistoryLoss(t *testing.T) {
+	const state = `{"mode":1}`
+	afterHistoryLoss(t, func(h *harness) {
+		h.mustApply(&command.ChangeTwin{Agents: []model.Key{"agent", "replaced", "script"}, Patch: job.JSON(state)})
+		version := h.lastIndex
+		h.mustApply(twinReport("agent", state, version))
+		h.mustApply(twinReport("replaced", state, version))
+		h.mustApply(twinReport("script", state, 0))
+		h.mustApply(twinReport("sensor", state, 0))
+	}, func(t *testing.T, h *harness) {
+		twin := h.machine.Twin("agent")
+		if twin.Desired.Version != testCounterBase || twin.Reported.Version != testCounterBase || string(twin.Reported.State) != state {
+			t.Errorf("got twin %+v, want the same documents at version %d", twin, testCounterBase)
+		}
+		if sensor := h.machine.Twin("sensor"); sensor.Desired.Version != 0 || sensor.Difference() != nil {
+			t.Errorf("got twin %+v with difference %s, want no desired state and no difference", sensor, sensor.Difference())
+		}
+		old := twin.ObservedVersion
+		h.mustReject(&command.ChangeTwin{Agents: []model.Key{"agent"}, Patch: job.JSON(state), Precondition: command.Condition{ExpectedRev: old}}, "revision_conflict")
+
+		failed, replace := twinReport("agent", `{}`, testCounterBase), twinReport("replaced", state, 0)
+		failed.Error, replace.Replace = "stuck", true
+		for _, step := range []struct {
+			name       string
+			report     *command.ChangeTwin
+			observed   uint64
+			difference string
+		}{
+			{"a late report of a lost version", twinReport("agent", state, old+100), old, state},
+			{"an unrelated report", twinReport("agent", `{"temperature":20}`, 0), old, state},
+			{"a failure", failed, testCounterBase, state},
+			{"a confirmation", twinReport("agent", `{}`, testCounterBase), testCounterBase, ""},
+			{"a complete report", replace, old, ""},
+			{"a report from an agent that never sends versions", twinReport("script", state, 0), 0, ""},
+		} {
+			h.mustApply(step.report)
+			if got := h.machine.Twin(step.report.Agents[0]); got.ObservedVersion != step.observed || string(got.Difference()) != step.difference {
+				t.Errorf("after %s: got observed version %d and difference %q, want %d and %q", step.name, got.ObservedVersion, got.Difference(), step.observed, step.difference)
+			}
+		}
+	})
+}
+
+func dailySchedule(name, agent string) *command.SetSchedule {
+	c := &command.SetSchedule{Name: name, TickCursor: 10, Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
+	c.Spec.Template.Type = "t"
+	model.NormalizeScheduleSpec(&c.Spec)
+	return c
+}
+
+func TestLocalScheduleMustBeConfirmedAfterHistoryLoss(t *testing.T) {
+	afterHistoryLoss(t, func(h *harness) { h.mustApply(dailySchedule("s", "edge")) }, func(t *testing.T, h *harness) {
+		for _, rev := range []uint64{100, testCounterBase} { // revision 100 was lost
+			h.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: h.scheduleRow("s").ID, Agent: "edge", AgentRev: rev})
+			if s := h.scheduleRow("s"); (s.AgentRev == s.Rev) != (rev == testCounterBase) {
+				t.Errorf("after the agent reported revision %d: got agent revision %d and revision %d", rev, s.AgentRev, s.Rev)
+			}
+		}
+	})
+}
+
+func TestForeignRestoreRaisesRevisions(t *testing.T) {
+	t.Parallel()
+	source := newHarnessWithLatestSchema(t)
+	source.mustApply(&command.Init{ClusterID: "source"})
+	source.mustApply(dailySchedule("s", ""))
+	source.mustApply(&command.SetType{Name: "t"})
+	source.mustApply(&command.SetLimit{Limit: model.Limit{Key: "k", Concurrency: 1}})
+	source.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "lease", Value: int64(job.Minute)}}})
+	source.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("first")})
+	storedAt := source.lastIndex
+	revisions := func(h *harness) map[string]uint64 {
+		limit, _ := h.machine.Limit("k")
+		return map[string]uint64{
+			"schedule": h.scheduleRow("s").Rev, "type": h.machine.Type("t").Rev, "limit": limit.Rev,
+			"settings": h.machine.Settings().Rev, "workflow": h.machine.Workflow("w").Rev,
+		}
+	}
+	h := restoreAtCounterBase(t, source, "other")
+	own, foreign := revisions(restoreAtCounterBase(t, source, "source")), revisions(h)
+	for name, before := range revisions(source) {
+		if own[name] != before || foreign[name] != testCounterBase {
+			t.Errorf("%s: got revision %d in the same cluster and %d in another, want %d and %d", name, own[name], foreign[name], before, testCounterBase)
+		}
+	}
+	if got := h.machine.Workflow("w").VersionLogIndex; got != storedAt {
+		t.Errorf("got version log index %d, want %d", got, storedAt)
+	}
+	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("second")})
+	if got := h.machine.Workflow("w").VersionLogIndex; got != 0 {
+		t.Errorf("after a new version: got version log index %d, want 0", got)
+	}
+}
