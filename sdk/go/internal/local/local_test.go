@@ -217,6 +217,24 @@ func TestRunner(t *testing.T) {
 			setup: func(f *runnerFixture) { f.failuresPerJob, f.scheduleRow.Template.MaxAttempts = 9, 2 }, play: func(f *runnerFixture) { f.advancePastMinute(1) },
 			executed: "1 1+", reported: "1 failed failed",
 		},
+		{
+			name: "rejected ticks count as unreported when the schedule is removed",
+			play: func(f *runnerFixture) {
+				var log strings.Builder
+				f.advancePastMinute(2)
+				f.killRunner()
+				f.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+				f.startRunner()
+				synctest.Wait()
+				f.deliverToRunner(wire.Message{TicksAck: &wire.TicksAck{ReportSeq: f.lastReport.ReportSeq, RejectionReason: "another cluster"}})
+				f.deliverToRunner(wire.Message{Schedules: new(wire.Schedules)})
+				f.lastReport = nil
+				if !strings.Contains(log.String(), "unreported_ticks=2") {
+					f.t.Errorf("the log does not report 2 unreported ticks:\n%s", &log)
+				}
+			},
+			executed: "1 2",
+		},
 		{name: "retry.on matches the exit code", setup: filters("failed", "exit:75", ""), play: firstTick, executed: "1 1+", reported: "1 failed completed"},
 		{name: "retry.on does not match", setup: filters("failed", "timeout exit:1", ""), play: firstTick, executed: "1", reported: "1 failed"},
 		{name: "retry.except does not match", setup: filters("failed", "", "http:4xx"), play: firstTick, executed: "1 1+", reported: "1 failed completed"},

@@ -94,7 +94,8 @@ func (r *Runner) handleAck(ack *wire.TicksAck) {
 		return
 	}
 	r.currentReport.unackedMessage = nil
-	if ack.RejectionReason != "" {
+	if ack.RejectionReason != "" && len(m.Ticks) > 0 {
+		s.rejectedTicks += len(m.Ticks)
 		r.cfg.Log.Warn("the cluster rejected ticks of a local schedule", "schedule", m.ScheduleName, "count", len(m.Ticks), "reason", ack.RejectionReason)
 	}
 	if !s.removed {

@@ -39,6 +39,8 @@ type schedule struct {
 	unackedTicks, unfinishedTicks []*tickEntry
 	// ackedRevision is the schedule revision in the last acknowledged report.
 	ackedRevision uint64
+	// rejectedTicks counts the ticks that the cluster has rejected since the process started.
+	rejectedTicks int
 	removed       bool
 }
 

@@ -126,9 +126,10 @@ func (r *Runner) removeTicks(s *schedule, n int) {
 	s.unackedTicks = slices.Delete(s.unackedTicks, 0, n)
 }
 
-// removeSchedule deletes a schedule that the cluster no longer has. Running attempts continue.
+// removeSchedule deletes a schedule that the cluster no longer has. Running attempts continue. The
+// log message counts every tick that the cluster has not recorded, including rejected ones.
 func (r *Runner) removeSchedule(s *schedule) {
-	r.cfg.Log.Warn("local schedule removed", "schedule", s.Row.Name, "unreported_ticks", len(s.unackedTicks))
+	r.cfg.Log.Warn("local schedule removed", "schedule", s.Row.Name, "unreported_ticks", len(s.unackedTicks)+s.rejectedTicks)
 	s.removed = true
 	// Delete the schedule's file first, and delete the tick files only if that succeeds. If the
 	// schedule stayed on disk without its tick files, those ticks would fire again after a restart.
