@@ -319,10 +319,11 @@ func (p *Proposer) finishEntry(e *inflightEntry, results []command.Result, err e
 	p.freeEntries <- e
 }
 
-// Drain waits until no entries are in flight. It returns false if ctx is cancelled first.
+// Drain waits until no entries are in flight, including an entry that is about to be passed to
+// Raft. It returns false if ctx is cancelled first.
 func (p *Proposer) Drain(ctx context.Context) bool {
 	for {
-		if p.InFlightEntryCount() == 0 {
+		if !p.queue.hasUnfinishedEntries() {
 			return true
 		}
 		select {

@@ -299,6 +299,14 @@ func (q *callQueue) entryDone() {
 	}
 }
 
+// hasUnfinishedEntries reports whether nextEntry has filled an entry for which entryDone has not
+// been called yet.
+func (q *callQueue) hasUnfinishedEntries() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.inflightEntryCount > 0
+}
+
 // deliverResults passes the results or error of a log entry to the caller that proposed the items
 // in p. A caller's items can be split into parts that go into different entries. The call finishes
 // when its last part has been delivered.
