@@ -99,6 +99,8 @@ func (a *app) warnBackupAnomalies(n int) {
 	}
 }
 
+const schedulesPausedText = "all schedules are paused; list them with `orrery schedule ls` and resume each with `orrery schedule resume NAME`\n"
+
 func newRestoreCmd(a *app) *cobra.Command {
 	var yes bool
 	var opts client.RestoreOptions
@@ -114,7 +116,12 @@ All changes made after the backup are lost:
   - Schedules fire again for the times since the backup, according to their catch-up
     policies. Use --pause-schedules to prevent that, then review and resume each schedule.
 
-To restore into a new cluster, start the cluster empty and run this command.`,
+If the cluster is lost, do not start an empty one. Rebuild it with
+"orrery cluster recover --from-backup" instead.
+
+A cluster that has already issued IDs rejects the backup of an unrelated cluster, because the
+same ID would then name two different jobs. Use --allow-id-reuse to restore it anyway, for
+example to refresh a staging copy. Stop that cluster's clients first.`,
 		Example: `  orrery restore orrery-2027-01-31.db
   orrery backup before.db && orrery restore orrery-2027-01-31.db --pause-schedules`,
 		Args: requireArgCount(1, 1, "the name of a backup file"),
@@ -125,6 +132,7 @@ To restore into a new cluster, start the cluster empty and run this command.`,
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&opts.PauseSchedules, "pause-schedules", false, "pause all restored schedules")
 	cmd.Flags().BoolVar(&opts.AllowDiverged, "allow-diverged", false, "restore the backup even if the node that created it reported diverged replicas at the time")
+	cmd.Flags().BoolVar(&opts.AllowIDReuse, "allow-id-reuse", false, "restore another cluster's backup even if IDs that this cluster has issued will then name different jobs")
 	return cmd
 }
 
@@ -168,7 +176,7 @@ func (a *app) restoreBackup(ctx context.Context, c *client.Client, path string, 
 	}
 	a.out.Printf("restored cluster %s from %s in %s\n", cl.ClusterID, path, output.FormatElapsed(time.Since(start)))
 	if opts.PauseSchedules {
-		a.out.Printf("all schedules are paused; list them with `orrery schedule ls` and resume each with `orrery schedule resume NAME`\n")
+		a.out.Printf(schedulesPausedText)
 	}
 	a.warnBackupAnomalies(cl.Anomalies)
 	return nil

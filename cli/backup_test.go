@@ -43,13 +43,16 @@ func TestRestoreAllowDiverged(t *testing.T) {
 		t.Fatal(errs)
 	}
 	code, _, errs := f.runCLI("restore", path, "--yes")
-	if code == 0 || !strings.Contains(errs, "diverged replicas") || !strings.Contains(errs, "restore with --allow-diverged") {
+	if code == 0 || !strings.Contains(errs, "diverged replicas") || !strings.Contains(errs, "pass --allow-diverged") {
 		t.Fatalf("got exit code %d, want a rejection that names the flag:\n%s", code, errs)
 	}
 	if code, _, errs := f.runCLI("job", "show", "1"); code != 0 {
 		t.Fatalf("the rejected restore removed the job: %s", errs)
 	}
-	if code, _, errs := f.runCLI("restore", path, "--yes", "--allow-diverged"); code != 0 {
+	if code, _, errs := f.runCLI("restore", path, "--yes", "--allow-diverged"); code == 0 || !strings.Contains(errs, "pass --allow-id-reuse") {
+		t.Fatalf("got exit code %d, want a rejection because the backup is from another cluster:\n%s", code, errs)
+	}
+	if code, _, errs := f.runCLI("restore", path, "--yes", "--allow-diverged", "--allow-id-reuse"); code != 0 {
 		t.Fatalf("got exit code %d with --allow-diverged:\n%s", code, errs)
 	}
 	if code, out, _ := f.runCLI("job", "show", "1"); code == 0 {
@@ -57,6 +60,18 @@ func TestRestoreAllowDiverged(t *testing.T) {
 	}
 	if code, _, errs := f.runCLI("job", "submit", "echo"); code != 0 {
 		t.Errorf("submit after the restore: %s", errs)
+	}
+}
+
+func TestRebuildAllowDiverged(t *testing.T) {
+	f, path := newFixture(t), filepath.Join(t.TempDir(), "backup.db")
+	writeDivergedBackup(t, path)
+	args := []string{"cluster", "recover", "--data", t.TempDir(), "--from-backup", path, "--yes"}
+	if code, _, errs := f.runCLI(args...); code == 0 || !strings.Contains(errs, "pass --allow-diverged") {
+		t.Fatalf("got exit code %d, want a rejection that names the flag:\n%s", code, errs)
+	}
+	if code, _, errs := f.runCLI(append(args, "--allow-diverged")...); code != 0 {
+		t.Fatalf("got exit code %d with --allow-diverged:\n%s", code, errs)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cluster/membership"
+	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/server/recovery"
 	"github.com/spf13/cobra"
 )
@@ -20,8 +21,8 @@ func newClusterRecoverCmd(a *app) *cobra.Command {
 	var yes bool
 	var logs logFlags
 	cmd := &cobra.Command{
-		Use:   "recover --data DIR",
-		Short: "Recover a cluster from one node's data after losing quorum or the Raft log",
+		Use:   "recover --data DIR [--from-backup FILE]",
+		Short: "Recover a cluster from one node's data or from a backup",
 		Long: `Create a new cluster from the data directory of one stopped node. Use this command when a
 majority of the nodes is permanently lost, or when no node can start because its log is
 missing or damaged. It also works for a single node and for "orrery dev". On a node that
@@ -41,24 +42,39 @@ renamed to NAME.aside-N in the data directory.
      The command also lists rescue files (orrery-rescue-*), which nodes save when
      they lose their files. Check every machine, and rank these files in the same
      way. If one from this incident is more recent than every node, do not recover.
-     Start a new cluster and run "orrery restore" with that file. The command
-     refuses to recover a node if it finds a more recent file on the same machine.
+     Rebuild the cluster from that file, as described below. The command refuses
+     to recover a node if it finds a more recent file on the same machine.
   3  Run this command on that node, as the user that runs the node. Then start the
      node as before.
   4  When it is ready and has your data, move the data directories of the other
-     nodes aside and start them with --join.`,
+     nodes aside and start them with --join.
+
+If no node has a usable database, rebuild the cluster from a backup or rescue file. All
+changes made after the backup are lost. Clients and agents can keep running.
+
+  1  Stop all nodes, and move their data directories aside.
+  2  Run this command with --from-backup for one node, as the user that runs the node.
+  3  Start that node with its usual flags, and wait until it is ready.
+  4  Start the other nodes with empty data directories and --join.`,
 		Example: `  orrery cluster recover --data /var/lib/orrery --dry-run
-  orrery cluster recover --data /var/lib/orrery`,
+  orrery cluster recover --data /var/lib/orrery
+  orrery cluster recover --data /var/lib/orrery --from-backup orrery.db --pause-schedules`,
 		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cfg.Backup == "" && (cmd.Flags().Changed("from-backup") || cfg.PauseSchedules || cfg.AllowDiverged) {
+				return exit.Usagef("no backup was specified; pass one with --from-backup FILE, which --pause-schedules and --allow-diverged require")
+			}
 			cfg.Log = logs.logger(a.out.Stderr)
 			cfg.Version = version()
 			return a.recoverCluster(cmd, cfg, yes)
 		},
 	}
 	cmd.Flags().StringVar(&cfg.Data, "data", "", "data `directory` of the stopped node")
+	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "", "rebuild the cluster from this backup or rescue `file`; the data directory must be empty")
+	cmd.Flags().BoolVar(&cfg.PauseSchedules, "pause-schedules", false, "with --from-backup, pause all schedules")
+	cmd.Flags().BoolVar(&cfg.AllowDiverged, "allow-diverged", false, "with --from-backup, accept the backup even if the node that created it reported diverged replicas at the time")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
-	cmd.Flags().BoolVar(&cfg.DryRun, "dry-run", false, "show how recent this node's data is and what may be missing, without changing any file")
+	cmd.Flags().BoolVar(&cfg.DryRun, "dry-run", false, "show how recent the node's data or the backup is and what may be missing, without changing any file")
 	_ = cmd.MarkFlagDirname("data")
 	logs.register(cmd, "warn")
 	return cmd
@@ -69,12 +85,18 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	rescueFiles := recovery.FindRescueFiles(cfg.Data)
 	r, err := recovery.Open(ctx, cfg)
 	if err != nil {
-		if len(rescueFiles) > 0 {
+		if e, ok := errors.AsType[*job.Error](err); ok && e.Hint != "" {
+			return exit.Failuref(e.Hint, "%s", e.Message)
+		}
+		if len(rescueFiles) > 0 && cfg.Backup == "" {
 			return exit.Failuref(strings.TrimSpace(rescueFilesText(rescueFiles)), "%s", err)
 		}
 		return exit.Failuref("", "%s", err)
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
+	if r.Backup != nil {
+		a.warnBackupAnomalies(r.Backup.Anomalies.Count)
+	}
 	rescueFiles = slices.DeleteFunc(rescueFiles, func(f recovery.RescueFile) bool { return r.Cluster != "" && f.ClusterID != r.Cluster })
 	switch {
 	case cfg.DryRun && a.out.JSONMode:
@@ -91,14 +113,18 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	if err := r.CheckRescueFiles(); err != nil {
 		return exit.Failuref("", "%s", err)
 	}
+	question, retryHint := "Recover the cluster from this node?", "no data was lost; it is safe to run the command again"
+	if r.Backup != nil {
+		question, retryHint = "Rebuild the cluster from this backup?", "the backup is unchanged; move the data directory aside and run the command again"
+	}
 	if !yes {
-		if err := a.confirm(ctx, "Recover the cluster from this node?"); err != nil {
+		if err := a.confirm(ctx, question); err != nil {
 			return err
 		}
 	}
 	done, err := r.Run(ctx)
 	if err != nil {
-		return exit.Failuref("no data was lost; it is safe to run the command again", "%s", err)
+		return exit.Failuref(retryHint, "%s", err)
 	}
 	if a.out.JSONMode {
 		return a.out.PrintJSON(map[string]any{
@@ -114,11 +140,22 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	if len(done.RemovedServers) > 0 {
 		a.out.Printf("when it is ready and has your data, move the data directories of the other nodes aside and start them with --join\n")
 	}
+	if r.Backup != nil {
+		a.out.Printf("when it is ready and has your data, start any other nodes with empty data directories and --join\n")
+	}
+	if cfg.PauseSchedules {
+		a.out.Printf(schedulesPausedText)
+	}
 	return nil
 }
 
 // recoveryText describes how recent the node's data is and what may be missing.
 func recoveryText(r *recovery.Recovery) string {
+	if r.Backup != nil {
+		return fmt.Sprintf("The backup of cluster %s is valid. It was created at %s and has data up to term %d, index %d.\n", r.Cluster, localTimeText(r.Backup.CreatedAt), r.LastUsableTerm, r.LastUsableIndex) +
+			"All later changes will be lost: jobs may be missing, and finished jobs and schedule ticks may run again.\n" +
+			"The cluster's former nodes must never start again with their old data.\n"
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n", r.Node, r.Cluster, r.LastUsableTerm, r.LastUsableIndex)
 	if r.LastCommandTime != 0 {
@@ -159,7 +196,7 @@ func rescueFilesText(files []recovery.RescueFile) string {
 	}
 	b.WriteString("Ignore files from earlier incidents or other clusters.\n")
 	b.WriteString("The most recent copy has the highest term, then the highest index.\n")
-	b.WriteString("If a rescue file is more recent than every node, do not recover. Start a new cluster and run `orrery restore` with that file.\n")
+	b.WriteString("If a rescue file is more recent than every node, rebuild the cluster from that file: " + remedy.RebuildSteps + ".\n")
 	return b.String()
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -62,16 +63,16 @@ func (n *Node) Backup(ctx context.Context, path string) (backupfile.Info, error)
 // not reused, and the cluster keeps its ID. Requests that arrive during the restore wait until it
 // has finished.
 //
-// A *job.Error of kind Invalid means that the file was rejected. If the error is
-// job.ErrOutcomeUnknown, the backup was restored either on every node or on none.
+// A *job.Error of kind Invalid means that the file was rejected. For the code "backup_unrelated",
+// see RestoreOptions.AllowIDReuse. If the error is job.ErrOutcomeUnknown, the backup was restored
+// either on every node or on none.
 func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
 	info, err := backupfile.Check(ctx, path)
 	if err != nil {
 		return 0, err
 	}
-	if info.Diverged && !opts.AllowDiverged {
-		return 0, job.Errorf(job.Invalid, "backup_diverged", "the backup may contain incorrect data, because its node reported diverged replicas when it was created").
-			WithHint("use another backup if you have one; to restore this one anyway, pass --allow-diverged (allow_diverged=true in the API)")
+	if err := info.CheckNotDiverged(); err != nil && !opts.AllowDiverged {
+		return 0, err
 	}
 	if !n.lifecycle.tryBeginInflightCall() {
 		return 0, job.ErrClosed
@@ -122,6 +123,8 @@ type RestoreOptions struct {
 	PauseSchedules bool `json:"pause_schedules,omitempty"`
 	// AllowDiverged accepts a backup that was created during a divergence alarm.
 	AllowDiverged bool `json:"-"`
+	// AllowIDReuse accepts the backup of an unrelated cluster even if this cluster has issued IDs.
+	AllowIDReuse bool `json:"allow_id_reuse,omitempty"`
 	// MayMoveFile allows Restore to move and modify the file instead of copying it, which saves
 	// disk space. If the file still exists after Restore returns, the caller is responsible for
 	// removing it.
@@ -132,6 +135,7 @@ type RestoreOptions struct {
 type restoreRequest struct {
 	path       string // a file in the snapshot directory; runRestoreRequest deletes it
 	backupInfo backupfile.Info
+	opts       RestoreOptions
 	done       chan error // capacity 1
 }
 
@@ -139,6 +143,11 @@ type restoreRequest struct {
 // anomalies in the backup. It runs on the leader.
 func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
 	info, err := backupfile.Check(ctx, path)
+	if err == nil {
+		// Check early, so that a rejection usually does not restart the leader's services.
+		// runRestoreRequest checks again.
+		err = re.checkIDReuse(info, opts)
+	}
 	if err == nil {
 		err = re.checkDiskSpaceOnAllNodes(info.SizeBytes)
 	}
@@ -149,10 +158,13 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts Resto
 		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)
 		integrity.LogAnomalies(ctx, re.log, info.Anomalies)
 	}
+	if err == nil {
+		err = re.cfg.failpoint("validated")
+	}
 	if err != nil {
 		return 0, errors.Join(err, os.Remove(path))
 	}
-	req := &restoreRequest{path: path, backupInfo: info, done: make(chan error, 1)}
+	req := &restoreRequest{path: path, backupInfo: info, opts: opts, done: make(chan error, 1)}
 	select {
 	case re.requests <- req:
 	case <-ctx.Done():
@@ -170,6 +182,19 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts Resto
 	}
 }
 
+// checkIDReuse rejects the backup of an unrelated cluster if this cluster has issued IDs. Both
+// clusters count from 1, so a client could mistake one of the backup's jobs for its own. A former
+// cluster is related, because the recovery moved this cluster's counters past its IDs.
+func (re *restorer) checkIDReuse(info backupfile.Info, opts RestoreOptions) error {
+	m := re.cfg.Machine
+	if opts.AllowIDReuse || m.LastID() == 0 || info.ClusterID == m.ClusterID() || slices.Contains(m.Settings().FormerClusterIDs, info.ClusterID) {
+		return nil
+	}
+	return job.Errorf(job.Conflict, "backup_unrelated", "the backup is from cluster %s, but this is cluster %s, which has already issued IDs; "+
+		"after the restore, the same ID could name a different job, and a client could receive another job's result", info.ClusterID, m.ClusterID()).
+		WithHint("if no client still uses this cluster's IDs, for example on a staging copy, pass --allow-id-reuse (allow_id_reuse=true in the API)")
+}
+
 // runRestoreRequest replaces the cluster's state with the backup. The caller must stop the leader's
 // services first.
 //
@@ -178,7 +203,12 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts Resto
 func (re *restorer) runRestoreRequest(ctx context.Context, r *raft.Raft, req *restoreRequest) error {
 	var f *os.File
 	err := error(job.ErrNotLeader)
-	if re.node.leaderLoop.awaitBarrier(ctx, r) {
+	// The proposer already rejects new commands. After its last entry and the barrier have been
+	// applied, no further ID can be issued before the restore.
+	if re.node.proposer.Drain(ctx) && re.node.leaderLoop.awaitBarrier(ctx, r) {
+		err = re.checkIDReuse(req.backupInfo, req.opts)
+	}
+	if err == nil {
 		err = re.cfg.failpoint("restore")
 	}
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/remedy"
 )
 
 // During a restore, the leader replaces its own state before the followers receive the backup. If a
@@ -45,7 +46,7 @@ func (re *restorer) checkDiskSpaceOnAllNodes(size int64) error {
 		return nil
 	}
 	return job.Errorf(job.Unavailable, "disk_full", "nothing was restored, because there is no disk space for another copy of the %d MiB backup: %s", disk.CeilMiB(size), strings.Join(full, ", ")).
-		WithHint("add disk space on these nodes, or restore into a new, empty cluster in which each disk has room for two copies of the backup plus --disk-reserve")
+		WithHint("add disk space on these nodes, or rebuild the cluster on disks that have room for two copies of the backup plus --disk-reserve: " + remedy.RebuildSteps)
 }
 
 // The leader abandons a restore if the followers make no progress for too long. The limit is

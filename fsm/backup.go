@@ -93,13 +93,14 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 	if err != nil {
 		return err
 	}
-	hold = max(hold, m.Settings().RestoreHoldRemaining(now))
+	settings := m.Settings()
+	hold = max(hold, settings.RestoreHoldRemaining(now))
 	m.liveStore.ApplyMu.Lock()
 	s := m.state
 	target := backupfile.RestoreTarget{
 		Index: at.Index, Term: at.Term, ConfigurationIndex: at.ConfigurationIndex, Configuration: at.Configuration,
 		ClusterID: s.clusterID, SchemaVersion: s.schemaVersion, LastID: s.lastIssuedID, LastLogChunkID: s.lastLogChunkID, LastEntryTime: s.lastEntryTime,
-		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHoldDuration: hold,
+		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHoldDuration: hold, FormerClusterIDs: settings.FormerClusterIDs,
 	}
 	m.liveStore.ApplyMu.Unlock()
 	return backupfile.ToSnapshot(ctx, path, target)

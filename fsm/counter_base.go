@@ -43,7 +43,7 @@ const (
 func NextCounterBase(known uint64, now time.Time) (uint64, error) {
 	if known > maxRestorableID {
 		return 0, job.Errorf(job.Invalid, "ids_exhausted", "the state has reached ID or log index %d, which leaves too few IDs to continue; "+
-			"restore an earlier backup into a new cluster", known)
+			"rebuild the cluster from an earlier backup with `orrery cluster recover --from-backup`", known)
 	}
 	ticks := uint64(now.UnixMilli()-counterBaseEpochMillis) * counterBasePerMilli //nolint:gosec // a time before the epoch wraps to above maxClockCounterBase
 	if ticks > max(known, minCounterBaseJump) && ticks <= maxClockCounterBase {

@@ -32,36 +32,51 @@ func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anom
 		return anomalies, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(workDir)) }()
-	dir, err := database.CreateFirstGeneration(workDir)
-	if err != nil {
+	if err := CreateDatabaseFromBackup(ctx, workDir, path, info); err != nil {
 		return anomalies, err
 	}
-	if err := backupfile.CopyWithoutTrailer(ctx, path, dir.DatabasePath()); err != nil {
-		return anomalies, err
-	}
-	found, err := restoreAndExercise(ctx, workDir, &dir, info)
+	found, err := restoreAndExercise(ctx, workDir, info)
 	switch {
 	case err == nil && found.HasCorrections():
 		return found.AnomalyReport, backupfile.EditInTx(ctx, path, func(tx *sql.Tx) error { return found.ApplyCorrections(ctx, tx) })
 	case err == nil:
 		return found.AnomalyReport, nil
-	case ctx.Err() != nil:
-		return anomalies, context.Cause(ctx)
 	}
-	return anomalies, job.Errorf(job.Invalid, "backup_unusable", "the backup failed a test restore (%v); use a different backup", err)
+	return anomalies, errUnusableBackup(ctx, err)
 }
 
-// restoreAndExercise performs the dry run, using workDir as a temporary data directory. The caller
-// must already have copied the backup into the given database generation, which is the first one in
+// CreateDatabaseFromBackup creates a database in dir from the backup at path, which must have
+// passed backupfile.Check. The database is positioned at the index after the backup's, and has no
+// Raft membership. Its counters have not been advanced (see NextCounterBase), so it must not serve
+// clients before a recovery.
+func CreateDatabaseFromBackup(ctx context.Context, dir, path string, info backupfile.Info) error {
+	gen, err := database.CreateFirstGeneration(dir)
+	if err != nil {
+		return err
+	}
+	file := gen.DatabasePath()
+	if err := backupfile.CopyWithoutTrailer(ctx, path, file); err != nil {
+		return err
+	}
+	if err := backupfile.ConvertToStandalone(ctx, file, info.AppliedIndex+1, info.AppliedTerm); err != nil {
+		return errUnusableBackup(ctx, err)
+	}
+	if err := database.AssignNewStamp(ctx, file); err != nil {
+		return err
+	}
+	return gen.MakeCurrent()
+}
+
+func errUnusableBackup(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return job.Errorf(job.Invalid, "backup_unusable", "the backup failed a test restore (%v); use a different backup", err)
+}
+
+// restoreAndExercise performs the dry run on the database that CreateDatabaseFromBackup created in
 // workDir.
-func restoreAndExercise(ctx context.Context, workDir string, dir *database.Generation, info backupfile.Info) (found *integrity.Findings, err error) {
-	at := info.AppliedIndex + 1
-	if err := backupfile.ConvertToStandalone(ctx, dir.DatabasePath(), at, info.AppliedTerm); err != nil {
-		return nil, err
-	}
-	if err := errors.Join(database.AssignNewStamp(ctx, dir.DatabasePath()), dir.MakeCurrent()); err != nil {
-		return nil, err
-	}
+func restoreAndExercise(ctx context.Context, workDir string, info backupfile.Info) (found *integrity.Findings, err error) {
 	m, err := Open(ctx, Config{Dir: workDir, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
@@ -77,7 +92,7 @@ func restoreAndExercise(ctx context.Context, workDir string, dir *database.Gener
 		cancel()
 		err = errors.Join(err, <-done)
 	}()
-	return found, m.runSmokeTest(ctx, at, info.AppliedTerm)
+	return found, m.runSmokeTest(ctx, info.AppliedIndex+1, info.AppliedTerm)
 }
 
 // smokeTestQueue is the queue for the test job that DryRunRestore submits. The name is deliberately

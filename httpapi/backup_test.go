@@ -169,6 +169,12 @@ func TestRestore(t *testing.T) {
 	if c.restoreOptions.AllowDiverged {
 		t.Error("a diverged backup is allowed by default")
 	}
+	if c.restoreOptions.AllowIDReuse {
+		t.Error("ID reuse is allowed by default")
+	}
+	if post(target + "&allow_id_reuse=true").wantStatus(200); !c.restoreOptions.AllowIDReuse {
+		t.Error("allow_id_reuse was ignored")
+	}
 	if post(target + "&allow_diverged=true").wantStatus(200); !c.restoreOptions.AllowDiverged {
 		t.Error("allow_diverged was ignored")
 	}

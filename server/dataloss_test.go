@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/processtest"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/recovery"
 )
 
 // TestNodeStopsWhenItLosesFiles checks that a running node stops with an error when it loses its
@@ -70,7 +70,7 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 			case <-time.After(testTimeout):
 				t.Fatal("the node is still running")
 			}
-			backup := regexp.MustCompile("`orrery restore (.+)`").FindStringSubmatch(node.stderr.String())
+			backup := regexp.MustCompile("`orrery cluster recover --data (.+) --from-backup (.+)`").FindStringSubmatch(node.stderr.String())
 			if node.ExitErr == nil || backup == nil || !strings.Contains(node.stderr.String(), "can no longer keep its data: "+data) {
 				t.Fatalf("exit: %v\n%s", node.ExitErr, node.stderr)
 			}
@@ -78,12 +78,12 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 			if err := os.Rename(data, data+".aside"); err != nil && !errors.Is(err, syscall.ENOENT) {
 				t.Fatal(err)
 			}
-			startChild(t, "node", env...)
-			if _, err := cl.Restore(timeoutContext(t), backup[1], client.RestoreOptions{}); err != nil {
+			if err := runRecovery(t.Context(), recovery.Config{Data: backup[1], Backup: backup[2]}); err != nil {
 				t.Fatal(err)
 			}
+			startChild(t, "node", env...)
 			if j, err := cl.Get(timeoutContext(t), before.ID); err != nil || j.Type != "before" {
-				t.Errorf("after the restore: %+v, %v", j, err)
+				t.Errorf("after the rebuild: %+v, %v", j, err)
 			}
 		})
 	}

@@ -352,7 +352,7 @@ func provokeLostDatabasesWithLaggingNode(in *incident) string {
 }
 
 var suggestRestoreRescued = suggestion{
-	"The most recent copy has the highest term, then the highest index. .* start a new cluster and run `orrery restore` with the most recent rescue file",
+	"The most recent copy has the highest term, then the highest index. .* rebuild the cluster from the most recent rescue file: " + rebuildStepsPattern,
 	func(in *incident, match []string) {
 		rescued := regexp.MustCompile(`has term (\d+), index (\d+) and was saved to (\S+\.db)`)
 		m := rescued.FindStringSubmatch(in.nodes[0].stderr.String())
@@ -367,7 +367,6 @@ func restoreMostRecentRescueFile(in *incident, _ []string) {
 	in.stop(in.nodes...)
 	var best recovery.RescueFile
 	for _, n := range in.nodes {
-		in.moveAside(n.dataDir)
 		for _, f := range recovery.FindRescueFiles(n.dataDir) {
 			if filepath.Dir(filepath.Dir(f.Path)) != filepath.Dir(n.dataDir) {
 				continue // this rescue file belongs to another test's cluster
@@ -377,8 +376,7 @@ func restoreMostRecentRescueFile(in *incident, _ []string) {
 			}
 		}
 	}
-	in.start(in.nodes...)
-	in.must(in.restoreBackupFile(best.Path))
+	in.rebuild(best.Path)
 }
 
 // provokeDamagedRow damages a job's row in the first node's database, restarts the node and

@@ -184,14 +184,22 @@ func (in *incident) rejoin(n, healthy *testNode) {
 	in.awaitVoters(n)
 }
 
-func (in *incident) restoreOntoEmptyNodes([]string) {
+// rebuildFromLatestBackup rebuilds the cluster from the backup in the first node's old directory.
+func (in *incident) rebuildFromLatestBackup([]string) {
 	in.t.Helper()
+	in.rebuild(filepath.Join(in.nodes[0].dataDir+".old", incidentBackupPath))
+}
+
+// rebuild follows remedy.RebuildSteps. Every node keeps its flags.
+func (in *incident) rebuild(backup string) {
+	in.t.Helper()
+	in.stop(in.nodes...)
 	for _, n := range in.nodes {
 		in.moveAside(n.dataDir)
 	}
-	in.start(in.nodes...)
-	_, err := in.nodes[0].client.Restore(timeoutContext(in.t), filepath.Join(in.nodes[0].dataDir+".old", incidentBackupPath), client.RestoreOptions{})
-	in.must(err)
+	in.must(runRecovery(in.t.Context(), recovery.Config{Data: in.nodes[0].dataDir, Backup: backup}))
+	in.start(in.nodes[0])
+	in.start(in.nodes[1:]...)
 }
 
 // recoverDirNamedInAdvice recovers the data directory whose path appears in the error's advice.

@@ -126,11 +126,16 @@ func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
 	replace(lagging)
 	check("recovered")
 
+	rebuilt := cluster.addNodes(1)[0]
+	must(nil, runRecovery(ctx, recovery.Config{Data: rebuilt.dataDir, Backup: backup}))
+	replace(rebuilt, bootstrapExpectEnvFor(1))
+	check("rebuilt")
+
 	for _, stage := range []string{"new_cluster", "second_new_cluster"} {
 		replace(cluster.addNodes(1)[0], bootstrapExpectEnvFor(1))
 		must(node.client.Restore(ctx, backup, client.RestoreOptions{}))
 		check(stage)
 	}
-	must(node.client.Restore(ctx, backup, client.RestoreOptions{}))
+	must(node.client.Restore(ctx, backup, client.RestoreOptions{AllowIDReuse: true}))
 	check("same_cluster")
 }

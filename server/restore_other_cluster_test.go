@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,7 +15,8 @@ import (
 
 // TestRestoredAttemptIsNotClaimedInAnotherCluster runs a job with the same ID, fencing token and
 // agent ID in two clusters, and restores the first cluster's backup into the second cluster. The
-// agent's attempt must not be mistaken for the restored attempt.
+// restore must require AllowIDReuse, and the agent's attempt must not be mistaken for the restored
+// attempt.
 func TestRestoredAttemptIsNotClaimedInAnotherCluster(t *testing.T) {
 	t.Parallel()
 	c, dir := newTestCluster(t), t.TempDir()
@@ -61,7 +63,14 @@ func TestRestoredAttemptIsNotClaimedInAnotherCluster(t *testing.T) {
 		second, agent, other = runInNewCluster(release)
 	}
 
-	must(second.client.Restore(timeoutContext(t), backup, client.RestoreOptions{}))
+	_, err := second.client.Restore(timeoutContext(t), backup, client.RestoreOptions{})
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "backup_unrelated" || !strings.Contains(e.Error(), "--allow-id-reuse") {
+		t.Fatalf("Restore() = %v, want backup_unrelated and the name of the override", err)
+	}
+	if j, err := second.client.Get(timeoutContext(t), other.ID); err != nil || j.State != job.Running || !strings.Contains(string(j.Payload), release) {
+		t.Fatalf("after the rejected restore: got %+v, %v; want the cluster's own job", j, err)
+	}
+	must(second.client.Restore(timeoutContext(t), backup, client.RestoreOptions{AllowIDReuse: true}))
 	must(nil, os.WriteFile(release, nil, 0o600))
 	j := waitFor(second, original.ID, "the restored attempt ends", func(j *job.Job) bool { return j.State != job.Running })
 	if j.State != job.Failed || j.Error == nil || j.Error.Kind != "lost" {

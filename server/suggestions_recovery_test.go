@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/recovery"
 )
 
@@ -30,23 +31,62 @@ func TestSuggestionsForRecovery(t *testing.T) {
 		},
 		{
 			"newer rescue file, restored", 3, true, provokeRecoveryBehindRescueFile, staleNode,
-			suggestion{"start a new cluster and run `orrery restore` with the most recent rescue file", restoreMostRecentRescueFile},
+			suggestion{"rebuild the cluster from the most recent rescue file: " + rebuildStepsPattern, restoreMostRecentRescueFile},
 		},
 		{"IDs exhausted", 1, true, func(in *incident) string {
 			in.stop(in.nodes...)
 			in.queryStoppedDatabase(in.nodes[0].dataDir, "UPDATE meta SET last_id = (1 << 48) - 1")
 			return fmt.Sprint(recoverDir(in.t.Context(), in.nodes[0].dataDir))
-		}, "too few IDs", suggestion{`restore an earlier backup into a new cluster`, (*incident).restoreOntoEmptyNodes}},
+		}, "too few IDs", suggestion{"rebuild the cluster from an earlier backup with `orrery cluster recover --from-backup`", (*incident).rebuildFromLatestBackup}},
+		{"rebuild in a directory with data", 1, false, func(in *incident) string {
+			in.stop(in.nodes...)
+			dir := in.nodes[0].dataDir
+			defer in.checkTreeUnchanged(dir, hashTree(in.t, dir))
+			return fmt.Sprint(runRecovery(in.t.Context(), recovery.Config{Data: dir, Backup: filepath.Join(dir, incidentBackupPath)}))
+		}, "needs an empty data directory", suggestion{`move the directory aside .* and run the command again`, (*incident).rebuildFromLatestBackup}},
+		{"rebuild interrupted before the installation", 1, false, provokeInterruptedRebuild(false), "did not finish", suggestion{
+			"run `orrery cluster recover --data (\\S+) --from-backup FILE` again", func(in *incident, m []string) {
+				in.must(runRecovery(in.t.Context(), recovery.Config{Data: m[1], Backup: filepath.Join(m[1]+".old", incidentBackupPath)}))
+				in.start(in.nodes...)
+			},
+		}},
+		{"rebuild interrupted after the installation", 1, false, provokeInterruptedRebuild(true), "no node.json", suggestRecoverAnyNode},
+		{"rebuild from a backup that is older than a rescue file", 1, true, func(in *incident) string {
+			in.submit(in.nodes[0])
+			provokeMovedLogDir(in)
+			dir := in.nodes[0].dataDir
+			in.must(os.Rename(dir, dir+".lost"))
+			return fmt.Sprint(runRecovery(in.t.Context(), recovery.Config{Data: dir, Backup: filepath.Join(dir+".lost", incidentBackupPath)}))
+		}, "is more recent than the backup", suggestion{`pass the most recent rescue file to --from-backup`, restoreMostRecentRescueFile}},
 	})
 }
 
 func recoverDir(ctx context.Context, dir string) error {
-	r, err := recovery.Open(ctx, recovery.Config{Data: dir})
+	return runRecovery(ctx, recovery.Config{Data: dir})
+}
+
+func runRecovery(ctx context.Context, cfg recovery.Config) error {
+	r, err := recovery.Open(ctx, cfg)
 	if err != nil {
 		return err
 	}
 	_, err = r.Run(ctx)
 	return errors.Join(err, r.Close())
+}
+
+// provokeInterruptedRebuild leaves the files that a crash would leave just before or just after a
+// rebuild installs the database, and returns the node's startup error.
+func provokeInterruptedRebuild(installed bool) func(*incident) string {
+	return damageAllNodes(func(in *incident, dir string) {
+		in.moveAside(dir)
+		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: dir + ".crashed", Backup: filepath.Join(dir+".old", incidentBackupPath)})
+		in.must(err)
+		in.runCommand("cp", "-a", dir+".crashed", dir)
+		in.must(r.Close())
+		if installed {
+			in.must(os.Rename(filepath.Join(dir, datadir.RebuildDir), filepath.Join(dir, datadir.DatabaseDir)))
+		}
+	})
 }
 
 // runChildRecovery recovers a data directory as another user.

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/server/internal/datadir"
+	"github.com/orrery-io/orrery/server/recovery"
 )
 
 const stateDatabasePath = "db/gen-1/state.db"
@@ -164,10 +165,10 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{"log moved at run time, put back", 1, true, provokeMovedLogDir, "can no longer keep its data", suggestUndoAndRestart(`put them back or mount the volume, and start the node again`)},
 		{
 			"log moved at run time, rescued database restored", 1, true, provokeMovedLogDir, "can no longer keep its data",
-			suggestion{"move the rest of the directory aside, start the node, and run `orrery restore (\\S+)`", func(in *incident, m []string) {
+			suggestion{"move the rest of the directory aside, run `orrery cluster recover --data (\\S+) --from-backup (\\S+)`, and then start the node", func(in *incident, m []string) {
 				in.moveAside(in.nodes[0].dataDir)
+				in.must(runRecovery(in.t.Context(), recovery.Config{Data: m[1], Backup: m[2]}))
 				in.start(in.nodes[0])
-				in.must(in.restoreBackupFile(m[1]))
 			}},
 		},
 		{
@@ -184,7 +185,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 		},
 		{
 			"database moved at run time on a majority, the other node lagging", 3, true, provokeLostDatabasesWithLaggingNode, "no usable database",
-			suggestion{`if this incident left rescue files \(.*\), restore a rescue file instead: choose the one with the highest term, then the highest index`, restoreMostRecentRescueFile},
+			suggestion{`if this incident left rescue files \(.*\), use a rescue file instead: choose the one with the highest term, then the highest index`, restoreMostRecentRescueFile},
 		},
 		{
 			"log moved at run time, one other node left", 3, true, provokeMovedLogDir, "can no longer keep its data",
@@ -201,7 +202,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 			return provokeMovedLogDir(in)
 		}, "the open database could not be saved", suggestion{`use another node's data or a backup`, func(in *incident, m []string) {
 			in.envOverrides = nil
-			in.restoreOntoEmptyNodes(m)
+			in.rebuildFromLatestBackup(m)
 		}}},
 		{"row damaged at run time", 3, true, provokeDamagedRow, "this node's database is damaged", suggestRestartWithEnv(`restart the node to fetch a new copy from the leader`)},
 		{"single node, row damaged at run time", 1, true, provokeDamagedRow, "no other node to fetch it from", suggestion{`restore a backup`, func(in *incident, _ []string) {
@@ -246,12 +247,13 @@ func TestSuggestionsForStorage(t *testing.T) {
 				return err == nil, fmt.Sprint(err)
 			})
 		}}},
-		{"restore with a small disk on a follower, new cluster", 3, true, provokeRestoreOntoSmallFollower, "no disk space for another copy", suggestion{`restore into a new, empty cluster`, func(in *incident, _ []string) {
+		{"restore with a small disk on a follower, new cluster", 3, true, provokeRestoreOntoSmallFollower, "no disk space for another copy", suggestion{"rebuild the cluster on disks that have room .*: " + rebuildStepsPattern, func(in *incident, _ []string) {
 			backup := in.nodes[1].dataDir + ".db"
 			in.stop(in.nodes...)
 			in.nodes = newTestCluster(in.t).addNodes(3)
-			in.start(in.nodes...)
-			in.must(in.restoreBackupFile(backup))
+			in.must(runRecovery(in.t.Context(), recovery.Config{Data: in.nodes[0].dataDir, Backup: backup}))
+			in.start(in.nodes[0])
+			in.start(in.nodes[1:]...)
 		}}},
 		{"restore a backup that contradicts itself", 1, true, provokeInconsistentBackup, "failed a test restore", goodBackup(`use a different backup`)},
 		{"restore a truncated backup", 1, true, provokeBadBackup(func(b []byte) []byte { return b[:len(b)/2] }), "is truncated", goodBackup("use a file created by `orrery backup`")},

@@ -2,6 +2,7 @@ package server
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -20,6 +21,10 @@ type suggestion struct {
 	followAdvice  func(in *incident, match []string)
 }
 
+// rebuildStepsPattern matches the steps that incident.rebuild performs.
+const rebuildStepsPattern = "stop all nodes, move their data directories aside, run `orrery cluster recover --data DIR --from-backup FILE` for one node, " +
+	"and start that node before the others"
+
 var (
 	suggestRecoverStandalone = suggestion{"run `orrery cluster recover --data (\\S+)` to (?:continue from the database|replay them)", (*incident).recoverDirNamedInAdvice}
 	suggestRecoverAnyNode    = suggestion{"otherwise keep the directory, which may be the last copy: stop all nodes and run `orrery cluster recover --data \\S+` " +
@@ -30,8 +35,10 @@ var (
 		`if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join`,
 		func(in *incident, _ []string) { in.rejoin(in.nodes[0], in.nodes[1]) },
 	}
-	suggestRestoreBackup = suggestion{"move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
-		`\(automatic backups are in backups/ in the old directories\)`, (*incident).restoreOntoEmptyNodes}
+	suggestRestoreBackup = suggestion{
+		`rebuild the cluster from the latest backup \(automatic backups are in backups/ in the data directories\): ` + rebuildStepsPattern,
+		(*incident).rebuildFromLatestBackup,
+	}
 	suggestWriteCurrentFile = suggestion{`write the text (gen-\d+) into the file (\S+) and try again`, func(in *incident, m []string) {
 		writeFile(in.t, m[2], m[1])
 		in.start(in.nodes...)
@@ -194,7 +201,13 @@ func TestSuggestions(t *testing.T) {
 			in.nodes[0].dataDir += "-new"
 			defer func() { in.nodes[0].dataDir = strings.TrimSuffix(in.nodes[0].dataDir, "-new") }()
 			return in.startExpectingError(in.nodes[0], joinAddrsEnv+"=", bootstrapExpectEnv+"=")
-		}, "no other node to contact", suggestion{`start a new cluster with --bootstrap-expect 3 and --join on each of its first three nodes`, (*incident).restoreOntoEmptyNodes}},
+		}, "no other node to contact", suggestion{`start a new cluster with --bootstrap-expect 3 and --join on each of its first three nodes`, func(in *incident, _ []string) {
+			for _, n := range in.nodes {
+				in.moveAside(n.dataDir)
+			}
+			in.start(in.nodes...)
+			in.must(in.restoreBackupFile(filepath.Join(in.nodes[0].dataDir+".old", incidentBackupPath)))
+		}}},
 		{
 			"member started without --cluster", 3, true, provokeMissingClusterFlag, "belongs to a cluster with",
 			suggestion{`start it with --cluster`, func(in *incident, _ []string) { in.start(in.nodes...) }},

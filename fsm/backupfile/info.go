@@ -35,6 +35,15 @@ type Info struct {
 	Anomalies job.AnomalyReport
 }
 
+// CheckNotDiverged returns an error with the code "backup_diverged" if i.Diverged is set.
+func (i Info) CheckNotDiverged() error {
+	if !i.Diverged {
+		return nil
+	}
+	return job.Errorf(job.Invalid, "backup_diverged", "the backup may contain incorrect data, because its node reported diverged replicas when it was created").
+		WithHint("use another backup if you have one; to restore this one anyway, pass --allow-diverged (allow_diverged=true in the API)")
+}
+
 // Check verifies that a file is an intact backup with a schema version that this build supports,
 // and returns its Info. It reads the whole file and does not modify it.
 func Check(ctx context.Context, path string) (Info, error) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -42,6 +43,8 @@ type RestoreTarget struct {
 
 	ClusterID     string
 	SchemaVersion int
+	// FormerClusterIDs is the cluster's model.SettingsRow.FormerClusterIDs.
+	FormerClusterIDs []string
 	// LastID, LastLogChunkID and LastEntryTime are the current values of the cluster's counters.
 	// The restore must not set the counters below these values.
 	LastID         job.ID
@@ -81,6 +84,9 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 				row.ForeignRestoreIndex, row.FormerClusterIDs = to.Index, nil
 				if row.Rev != 0 {
 					row.Rev = to.Index // see rebaseRows
+				}
+				if slices.Contains(to.FormerClusterIDs, sourceClusterID) { // the cluster still descends from these clusters
+					row.FormerClusterIDs = to.FormerClusterIDs
 				}
 			}
 			if to.LongestLease > own { // the cluster's agents may hold longer leases than the backup's settings allow for

@@ -8,11 +8,18 @@ import (
 // RejoinAdvice explains how to replace a node's data with a copy from its cluster.
 const RejoinAdvice = "if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join"
 
-// RestoreAdvice explains how to restore a backup, which is the last resort when no node has a
-// usable database.
-const RestoreAdvice = "move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
-	"(automatic backups are in backups/ in the old directories); " +
-	"if this incident left rescue files (" + rescueFileLocation + "), restore a rescue file instead: choose the one with the highest term, then the highest index"
+// RebuildSteps explains how to rebuild a cluster from a backup or rescue file. The preceding text
+// must say which file to use.
+//
+// Never advise starting an empty cluster and restoring into it. Until the restore, that cluster
+// would issue IDs that clients already hold for other jobs.
+const RebuildSteps = "stop all nodes, move their data directories aside, run `orrery cluster recover --data DIR --from-backup FILE` for one node, " +
+	"and start that node before the others"
+
+// RestoreAdvice explains how to rebuild a cluster from a backup, which is the last resort when no
+// node has a usable database.
+const RestoreAdvice = "rebuild the cluster from the latest backup (automatic backups are in backups/ in the data directories): " + RebuildSteps + "; " +
+	"if this incident left rescue files (" + rescueFileLocation + "), use a rescue file instead: choose the one with the highest term, then the highest index"
 
 const rescueFileLocation = "orrery-rescue-* next to a data directory or in the temporary directory"
 
@@ -22,7 +29,7 @@ const rescueFileLocation = "orrery-rescue-* next to a data directory or in the t
 // The Raft term is compared before the log index, because a former leader can have a high index
 // from entries that were never committed.
 const CompareCopiesAdvice = "the most recent copy has the highest term, then the highest index; " +
-	"if that copy is a rescue file from this incident (" + rescueFileLocation + "), start a new cluster and run `orrery restore` with that file instead"
+	"if that copy is a rescue file from this incident (" + rescueFileLocation + "), rebuild the cluster from that file instead: " + RebuildSteps
 
 // AwaitingDatabaseAdvice is the advice for a node that has lost its database and is waiting for a
 // copy from the leader.
@@ -35,10 +42,19 @@ const LostDatabaseAdvice = RejoinAdvice + "; if no node has an intact database, 
 
 // RecoverCommand returns the recovery command for a data directory, in backquotes.
 func RecoverCommand(dataDir string) string {
-	if strings.ContainsAny(dataDir, " \t'\"&;()") {
-		dataDir = strconv.Quote(dataDir)
+	return "`orrery cluster recover --data " + quotePath(dataDir) + "`"
+}
+
+// RebuildCommand returns the command that rebuilds a data directory from a backup, in backquotes.
+func RebuildCommand(dataDir, backup string) string {
+	return "`orrery cluster recover --data " + quotePath(dataDir) + " --from-backup " + quotePath(backup) + "`"
+}
+
+func quotePath(path string) string {
+	if strings.ContainsAny(path, " \t'\"&;()") {
+		return strconv.Quote(path)
 	}
-	return "`orrery cluster recover --data " + dataDir + "`"
+	return path
 }
 
 // RecoverStandaloneAdvice is the advice for a single node that cannot start although its database is intact.

@@ -5,6 +5,6 @@
 // considers databases and logs that were quarantined. Recovery.Run moves the selected files into
 // place and rewrites the membership with cluster.Recover.
 //
-// All the code is in recovery.go. The tests are in the server package, because they start the
-// recovered node.
+// With Config.Backup, the database comes from a backup instead (rebuild.go). The rest of the code
+// is in recovery.go. The tests are in the server package, because they start the recovered node.
 package recovery

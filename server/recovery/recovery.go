@@ -13,8 +13,10 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
@@ -22,6 +24,13 @@ import (
 type Config struct {
 	// Data is the node's data directory. The node must be stopped.
 	Data string
+	// Backup is the path of a backup or rescue file. If it is set, the cluster is rebuilt from that
+	// file, and Data must be empty or missing.
+	Backup string
+	// PauseSchedules pauses all schedules in Backup.
+	PauseSchedules bool
+	// AllowDiverged accepts a Backup that was created during a divergence alarm.
+	AllowDiverged bool
 	// DryRun opens the directory for inspection only. No file is changed or created, not even the
 	// lock file, and Run returns an error.
 	DryRun bool
@@ -40,17 +49,25 @@ type Recovery struct {
 	Node, Cluster string
 	// LastCommandTime is the time of the newest command in the database. The log may have newer ones.
 	LastCommandTime job.Time
+	// Backup describes the file in Config.Backup, including its anomalies. It is nil if no file was
+	// specified.
+	Backup *backupfile.Info
 
 	cfg                 Config
 	dataDir             *datadir.Dir
 	machine             *fsm.Machine
 	dbDir, raftLogDir   string // the live directories, or quarantined ones
+	dryRunDir           string // replaces the data directory in a dry run of a rebuild
 	identityFileLost    bool   // node.json is missing or damaged
 	logFromOtherCluster bool   // the database and the log come from different clusters
 }
 
 // Open locks and inspects the data directory. It changes no file except the lock file. The caller
 // must close the result. Its errors are written for the operator.
+//
+// If cfg.Backup is set, Open instead validates the backup and converts a copy of it to a database.
+// That needs disk space for two copies: in the data directory, or in the system's temporary
+// directory for a dry run.
 //
 // Unless cfg.DryRun is set, Open returns an error if the process runs as root and the node's files
 // belong to another user.
@@ -65,6 +82,12 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 			_ = r.Close()
 		}
 	}()
+	if cfg.Backup != "" {
+		if err := r.openBackup(ctx); err != nil {
+			return nil, err
+		}
+		return r, nil
+	}
 	if r.dataDir, r.identityFileLost, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, cfg.DryRun, logstore.OwnerNodeID); err != nil {
 		return nil, err
 	}
@@ -152,16 +175,22 @@ func (r *Recovery) CheckRescueFiles() error {
 		if r.Cluster != "" && f.ClusterID != r.Cluster || !lastUsableLogPosition(r.RecoveryInspection).Before(logstore.Position{Term: f.Term, Index: f.Index}) {
 			continue
 		}
+		if r.Backup != nil {
+			return fmt.Errorf("the rescue file %s (term %d, index %d) is more recent than the backup (term %d, index %d), so a rebuild could lose acknowledged changes; "+
+				"pass the most recent rescue file to --from-backup; to use this backup anyway, first move the rescue file to another directory",
+				f.Path, f.Term, f.Index, r.LastUsableTerm, r.LastUsableIndex)
+		}
 		return fmt.Errorf("the rescue file %s (term %d, index %d) is more recent than this node (term %d, index %d), so a recovery could lose acknowledged changes; "+
-			"recover a node that is at least as recent, or start a new cluster and run `orrery restore` with the most recent rescue file; "+
+			"recover a node that is at least as recent, or rebuild the cluster from the most recent rescue file: "+remedy.RebuildSteps+"; "+
 			"to recover this node anyway, first move the file to another directory", f.Path, f.Term, f.Index, r.LastUsableTerm, r.LastUsableIndex)
 	}
 	return nil
 }
 
 // Run makes the node the only member of a new cluster. Unusable files are moved aside, not deleted.
-// If the recovery is interrupted, call Open and Run again. Run changes nothing if CheckRescueFiles
-// returns an error.
+// If the recovery is interrupted, call Open and Run again. If a rebuild was interrupted after it
+// installed the database, omit Config.Backup. Run changes nothing if CheckRescueFiles returns an
+// error.
 func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
 	if r.cfg.DryRun {
 		return cluster.RecoveryResult{}, errors.New("cannot recover a data directory that was opened for a dry run")
@@ -183,6 +212,9 @@ func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
 	done.MovedAsidePaths = append(moved, done.MovedAsidePaths...)
 	if err != nil {
 		return done, err
+	}
+	if r.Backup != nil {
+		done.LastIndex = r.Backup.AppliedIndex
 	}
 	// Delete the bootstrap record, because it refers to the former cluster. It holds no user data,
 	// so it does not need to be kept.
@@ -213,7 +245,10 @@ func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err 
 	}
 	err = r.closeMachine()
 	live := r.dataDir.EntryPath(datadir.DatabaseDir)
-	if r.dbDir != live {
+	switch {
+	case r.Backup != nil && err == nil:
+		err = r.installBackupDatabase()
+	case r.dbDir != live:
 		replace(datadir.DatabaseDir, r.dbDir)
 	}
 	if err == nil {
@@ -243,8 +278,14 @@ func (r *Recovery) closeMachine() error {
 func (r *Recovery) Close() error {
 	err := r.closeMachine()
 	if r.dataDir != nil {
+		if r.cfg.Backup != "" {
+			err = errors.Join(err, r.dataDir.EmptyRebuildDir())
+		}
 		err = errors.Join(err, r.dataDir.Close())
 		r.dataDir = nil
+	}
+	if r.dryRunDir != "" {
+		err = errors.Join(err, os.RemoveAll(r.dryRunDir))
 	}
 	return err
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -78,6 +79,8 @@ func (h *Handler) backupRoutes() []rest.Route {
 				{Name: "pause_schedules", Kind: "boolean", Doc: "Pause all restored schedules so that they do not catch up on the ticks missed since the backup was created. " +
 					"Resume each schedule when it is safe to do so. Defaults to false."},
 				{Name: "allow_diverged", Kind: "boolean", Doc: "Accept a backup even if the node that created it had detected a data mismatch between nodes. Such a backup may contain incorrect data. Defaults to false."},
+				{Name: "allow_id_reuse", Kind: "boolean", Doc: "Accept the backup of an unrelated cluster even if this cluster has already issued IDs. Those IDs may then name different jobs and runs. " +
+					"Defaults to false, which rejects such a backup with 409 `backup_unrelated`."},
 				digest,
 			},
 			RequestBodyType: reflect.TypeFor[backupFileSchema](), RequestMediaTypes: []string{rest.MediaBinary},
@@ -194,7 +197,10 @@ func formatDigestHeader(sum hash.Hash) string {
 // restoreBackup receives a backup file and replaces the cluster's state with it.
 func (h *Handler) restoreBackup(response *rest.Response, r *http.Request, q *rest.Query) error {
 	confirmed := q.Boolean("confirm", false)
-	opts := cluster.RestoreOptions{PauseSchedules: q.Boolean("pause_schedules", false), AllowDiverged: q.Boolean("allow_diverged", false), MayMoveFile: true}
+	opts := cluster.RestoreOptions{
+		PauseSchedules: q.Boolean("pause_schedules", false), AllowDiverged: q.Boolean("allow_diverged", false),
+		AllowIDReuse: q.Boolean("allow_id_reuse", false), MayMoveFile: true,
+	}
 	if err := q.Err(); err != nil {
 		return err
 	}
@@ -326,7 +332,7 @@ func (h *Handler) copyRestoreBody(response *rest.Response, r *http.Request, to i
 
 const (
 	backupSpaceHint  = "add disk space, or send the request to a node that has more free space; deleting runs and finished jobs makes a backup smaller"
-	restoreSpaceHint = "add disk space, or restore into a new, empty cluster in which each node has free space for twice the backup's size plus the disk reserve"
+	restoreSpaceHint = "add disk space, or rebuild the cluster on disks that have room for twice the backup's size plus the disk reserve: " + remedy.RebuildSteps
 )
 
 func (h *Handler) tempDirOrDefault() string { return cmp.Or(h.TempDir, os.TempDir()) }

@@ -155,6 +155,10 @@ type RestoreOptions struct {
 	// that the nodes' data differed. By default, such a backup is rejected with the code
 	// "backup_diverged".
 	AllowDiverged bool
+	// AllowIDReuse accepts the backup of an unrelated cluster even if this cluster has already
+	// issued IDs. Those IDs may then name different jobs and runs. By default, such a backup is
+	// rejected with the code "backup_unrelated".
+	AllowIDReuse bool
 	// Progress, if not nil, is called as the file is uploaded.
 	Progress ProgressFunc
 }
@@ -181,6 +185,9 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 	}
 	if opts.AllowDiverged {
 		query.Set("allow_diverged", "true")
+	}
+	if opts.AllowIDReuse {
+		query.Set("allow_id_reuse", "true")
 	}
 	r := request{
 		method: http.MethodPost, path: "/v1/cluster/restore", longPollWait: restoreTimeout, query: query,

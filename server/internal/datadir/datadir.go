@@ -26,6 +26,7 @@ const (
 	RaftDir       = "raft"           // the Raft log and votes
 	BackupsDir    = "backups"        // automatic backups
 	ScratchDir    = "scratch"        // temporary files, deleted at startup
+	RebuildDir    = "rebuild.tmp"    // a backup that is being converted; it becomes DatabaseDir
 )
 
 // Dir is an open data directory, locked until Close. It is safe for concurrent use.
@@ -192,14 +193,17 @@ func checkEmptyOrDataDir(path string) error {
 		return nil
 	}
 	for _, e := range entries {
-		switch e.Name() {
-		case "LOCK", "node.json.new", "lost+found":
-		default:
+		if holdsData(e) {
 			return fmt.Errorf("%s is not a data directory and is not empty (it contains %s); "+
 				"set --data DIR to the node's data directory, or to an empty directory for a new node", path, e.Name())
 		}
 	}
 	return nil
+}
+
+// holdsData reports whether an entry keeps a directory from counting as empty.
+func holdsData(e fs.DirEntry) bool {
+	return !slices.Contains([]string{"LOCK", "node.json.new", "lost+found", RebuildDir}, e.Name())
 }
 
 // ResetScratch creates or empties the scratch directory.

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/remedy"
 )
 
 // rescueNameFormat is the format string for naming a rescue directory. A random suffix is appended
@@ -95,10 +97,10 @@ func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, clusterID s
 		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside and let the node join again, provided that a majority of the nodes still have their data. "+
 			"If only a minority still have their data, run `orrery cluster recover` on the node with the most recent data (compare the nodes with --dry-run), unless a rescue file is more recent. "+
 			"The most recent copy has the highest term, then the highest index. "+
-			"If a rescue file is the most recent copy, or if no node has its data, start a new cluster and run `orrery restore` with the most recent rescue file. Do not choose by file time. "+
+			"If a rescue file is the most recent copy, or if no node has its data, rebuild the cluster from the most recent rescue file: "+remedy.RebuildSteps+". Do not choose by file time. "+
 			"This node's rescue file has term %d, index %d and was saved to %s", term, index, path)
 	default:
-		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside, start the node, and run `orrery restore %s`; that backup was just saved from the open database", path)
+		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside, run %s, and then start the node; that backup was just saved from the open database", remedy.RebuildCommand(d.path, path))
 	}
 	return fmt.Errorf("the node stopped because it can no longer keep its data: %w. %s", lost, advice)
 }

@@ -55,6 +55,9 @@ func (d *Dir) loadIdentity() error {
 	case errors.Is(err, fs.ErrNotExist) && hasDatabaseOrLog(d.path):
 		return &identityError{fmt.Sprintf("the data directory %s has a db or raft directory but no node.json", d.path), d.path}
 	case errors.Is(err, fs.ErrNotExist):
+		if err := d.checkNoUnfinishedRebuild(); err != nil {
+			return err
+		}
 		d.identity = nodeIdentity{LayoutVersion: layoutVersion, NodeID: newNodeID(), WriterVersion: d.programVersion}
 		d.isNewNode = true
 		return d.saveIdentity()

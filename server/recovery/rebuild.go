@@ -1,0 +1,132 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/server/internal/datadir"
+)
+
+// A rebuild has three stages. A node refuses to start until the last one has finished, so the
+// backup is never served with its old counters:
+//
+//  1. Open converts the backup to a database in datadir.RebuildDir. A node does not start while
+//     that directory exists.
+//  2. Run renames that directory to datadir.DatabaseDir. A node does not start with a database that
+//     has no Raft log.
+//  3. Run continues as a recovery from a database whose log is missing.
+
+// openBackup validates the backup with the same checks as a restore, and converts a copy of it to a
+// database in datadir.RebuildDir.
+func (r *Recovery) openBackup(ctx context.Context) error {
+	if err := r.lockEmptyDataDir(); err != nil {
+		return err
+	}
+	r.dbDir, r.raftLogDir = r.dataDir.EntryPath(datadir.RebuildDir), r.dataDir.EntryPath(datadir.RaftDir)
+	// Work on a copy, because pausing schedules and correcting counters modify the file.
+	path := filepath.Join(r.dbDir, "backup.db")
+	if err := copyBackup(ctx, r.cfg.Backup, path); err != nil {
+		return err
+	}
+	info, err := r.validateBackup(ctx, path)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(fsm.CreateDatabaseFromBackup(ctx, r.dbDir, path, info), os.Remove(path)); err != nil {
+		return err
+	}
+	r.Backup, r.Node, r.Cluster = &info, r.dataDir.NodeID(), info.ClusterID
+	r.LastUsableTerm, r.LastUsableIndex = info.AppliedTerm, info.AppliedIndex
+	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: r.dbDir, ReadOnly: true, Log: r.cfg.Log}); err != nil {
+		return err
+	}
+	r.LastCommandTime = r.machine.LastEntryTime()
+	return nil
+}
+
+// lockEmptyDataDir locks the data directory. A dry run only checks that directory, and uses a
+// temporary one instead.
+func (r *Recovery) lockEmptyDataDir() (err error) {
+	dir := r.cfg.Data
+	if r.cfg.DryRun {
+		if err := datadir.CheckEmptyForRebuild(dir); err != nil {
+			return err
+		}
+		if r.dryRunDir, err = os.MkdirTemp("", "orrery-rebuild-"); err != nil {
+			return fmt.Errorf("cannot create a temporary directory for the dry run (%w); set TMPDIR to a writable directory", err)
+		}
+		dir = r.dryRunDir
+	}
+	r.dataDir, err = datadir.OpenForRebuild(dir, r.cfg.Version)
+	return err
+}
+
+// copyBackup copies a backup file, after checking that the disk has space for two copies.
+func copyBackup(ctx context.Context, from, to string) error {
+	src, err := os.Open(from)
+	if err != nil {
+		return fmt.Errorf("cannot read the backup %s (%s); check the path and permissions of the --from-backup file", from, database.PathErrorReason(err))
+	}
+	defer src.Close()
+	stat, err := src.Stat()
+	if err != nil {
+		return err
+	}
+	if err := backupfile.CheckFreeSpace(to, 2*stat.Size(), 0); err != nil {
+		return err
+	}
+	dst, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(dst, ctxutil.NewReader(ctx, src))
+	if err = errors.Join(err, dst.Close()); err != nil {
+		return fmt.Errorf("copy the backup %s: %w", from, err)
+	}
+	return nil
+}
+
+// validateBackup checks the backup at path and applies Config.PauseSchedules. It modifies the file.
+func (r *Recovery) validateBackup(ctx context.Context, path string) (backupfile.Info, error) {
+	info, err := backupfile.Check(ctx, path)
+	if err == nil && !r.cfg.AllowDiverged {
+		err = info.CheckNotDiverged()
+	}
+	if err == nil { // reject a backup with too few IDs left now, before it is installed
+		_, err = fsm.NextCounterBase(max(info.AppliedIndex+1, uint64(info.LastID)), time.Now()) //nolint:gosec // IDs are positive
+	}
+	if err == nil && r.cfg.PauseSchedules {
+		_, err = backupfile.PauseSchedules(ctx, path, "restored from a backup")
+	}
+	if err == nil {
+		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)
+		integrity.LogAnomalies(ctx, r.cfg.Log, info.Anomalies)
+	}
+	return info, err
+}
+
+// installBackupDatabase durably makes the converted backup the node's database.
+func (r *Recovery) installBackupDatabase() error {
+	gen, err := database.FindCurrentGeneration(r.dbDir)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(database.SyncPath(gen.DatabasePath()), atomicfs.SyncDir(filepath.Dir(gen.DatabasePath()))); err != nil {
+		return err
+	}
+	if err := os.Rename(r.dbDir, r.dataDir.EntryPath(datadir.DatabaseDir)); err != nil {
+		return err
+	}
+	return atomicfs.SyncDir(r.dataDir.Path())
+}
