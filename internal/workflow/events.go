@@ -111,11 +111,12 @@ func (ev *evaluator) latestEventCursor(lists []branch) (cursor *model.EventCurso
 // step's event cursor to the feed position at which the wait started. Otherwise, a loop around the
 // wait would search an ever longer part of the feed.
 //
-// The cursor must not advance to the current end of the feed. That would skip events that arrived
-// after the wait's deadline.
+// The cursor passes the whole log entry that started the wait, because that entry can hold the
+// events of earlier emit steps. It must not advance to the current end of the feed. That would
+// skip events that arrived after the wait's deadline.
 func (ev *evaluator) skipEventsBeforeWait(s *step) {
 	if st := ev.mutableStep(s); s.waitsForEvent() && st.WaitStartLogIndex > 0 {
-		st.EventCursor = laterCursor(st.EventCursor, &model.EventCursor{Index: st.WaitStartLogIndex - 1, N: math.MaxUint32})
+		st.EventCursor = laterCursor(st.EventCursor, &model.EventCursor{Index: st.WaitStartLogIndex, N: math.MaxUint32})
 	}
 }
 
@@ -125,9 +126,11 @@ func (ev *evaluator) isEventForRace(m *model.RunMessage) bool {
 		return false
 	}
 	s := ev.def.ownStep(m.Step)
-	if s == nil || !ev.isWaiting(s) {
-		return false
-	}
+	return s != nil && ev.isWaiting(s) && s.isInRace()
+}
+
+// isInRace reports whether s is inside a race of its own run or iteration.
+func (s *step) isInRace() bool {
 	for s != nil && !s.isRace {
 		s = s.parentGroup
 	}

@@ -10,17 +10,19 @@ import (
 
 func TestSearchAfterTimeoutStartsWithTheTimedOutWait(t *testing.T) {
 	t.Parallel()
-	const source = `{workflow: w, output: "${{ steps.second.output.data }}", steps: [
-		{emit: {type: a.other, data: before}}, {delay: 1s},
-		{wait: {event: {type: a.late}, timeout: 1m, on_timeout: continue}},
-		{id: second, wait: {event: {type: [a.late, a.other]}}}]}`
-	sim := &workflowtest.Simulator{}
-	id := sim.Start(mustParse(t, source), nil)
-	sim.RunUntil(sim.Now().Add(2 * job.Second))
-	sim.PublishEvent(job.JSON(`{"type":"a.other","data":"during"}`))
-	sim.RunEvents(100)
-	if r := sim.Run(id); string(r.Output) != `"during"` {
-		t.Errorf("the run is %s with output %s and error %+v, want the event during the first wait", r.State, r.Output, r.Error)
+	const emit = "{emit: {type: a.other, data: before}}"
+	for _, first := range []string{emit, emit + ", {delay: 1s}", "{foreach: [1], steps: [" + emit + "]}"} {
+		source := `{workflow: w, output: "${{ steps.second.output.data }}", steps: [` + first + `,
+			{wait: {event: {type: a.late}, timeout: 1m, on_timeout: continue}},
+			{id: second, wait: {event: {type: [a.late, a.other]}}}]}`
+		sim := &workflowtest.Simulator{}
+		id := sim.Start(mustParse(t, source), nil)
+		sim.RunUntil(sim.Now().Add(2 * job.Second))
+		sim.PublishEvent(job.JSON(`{"type":"a.other","data":"during"}`))
+		sim.RunEvents(100)
+		if r := sim.Run(id); string(r.Output) != `"during"` {
+			t.Errorf("after %s: the run is %s with output %s and error %+v, want the event during the first wait", first, r.State, r.Output, r.Error)
+		}
 	}
 }
 
@@ -45,6 +47,20 @@ func TestOlderEventWinsRace(t *testing.T) {
 		sim.RunEvents(1000)
 		if got, want := strings.Join(winners, " "), `"b" "a" "b" "a"`; got != want {
 			t.Errorf("%s: the winners are %s, want %s", name, got, want)
+		}
+	}
+}
+
+func TestStoredSignalWinsRaceAgainstEventAtAnyDepth(t *testing.T) {
+	t.Parallel()
+	const race = `{mode: race, parallel: {event: [{wait: {event: {type: e.a}}}], signal: [{wait: go}]}}`
+	for _, step := range []string{race, "{retry: {max_attempts: 2}, steps: [" + race + "]}"} {
+		sim := &workflowtest.Simulator{}
+		id := sim.Start(mustParse(t, "{workflow: w, steps: [{emit: {type: e.a}}, {delay: 1s}, "+step+"]}"), nil)
+		sim.Send(id, workflowtest.Message{Kind: workflowtest.MessageSignal, Name: "go", Payload: job.JSON("1")})
+		sim.RunEvents(100)
+		if got, want := string(sim.Run(id).Output), `{"signal":1}`; got != want {
+			t.Errorf("%s: the output is %s, want %s", step, got, want)
 		}
 	}
 }

@@ -281,8 +281,10 @@ func (si *Simulator) advance(r *simulatedRun) {
 		r.setItem(t.ChangedItems[i].Step, t.ChangedItems[i].Item, &t.ChangedItems[i])
 	}
 	for _, s := range t.ChangedSteps {
-		if s.WaitStartLogIndex == 0 && s.State == job.StepWaiting {
-			next.Step(s.ID).WaitStartLogIndex = uint64(len(si.events)) + 1 // each simulated event has its own log index
+		// Each simulated event has its own log index, so a wait starts at the index of the last
+		// event up to and including this transition. That index can be zero.
+		if old := row.Step(s.ID); s.State == job.StepWaiting && (old == nil || old.AttemptID != s.AttemptID) {
+			next.Step(s.ID).WaitStartLogIndex = uint64(len(si.events) + len(t.Events))
 		}
 	}
 	r.applyEffects(t)
