@@ -114,7 +114,10 @@ func (s *workflowSample) connect(nodes []*testNode) {
 func (s *workflowSample) add(seed uint64) *sampledProgram {
 	p := &sampledProgram{Program: referencetest.GenerateUntimed(seed), outcomes: make(map[job.ID]referencetest.Outcome)}
 	for _, e := range referencetest.Interpret(p.Program) {
-		p.want = append(p.want, e.Text)
+		// An emitted event is observed through the payloads of the jobs that follow its waits.
+		if !strings.HasPrefix(e.Text, referencetest.EmitPrefix) {
+			p.want = append(p.want, e.Text)
+		}
 	}
 	if slices.Contains(p.want, referencetest.RunEnded("cancelled", "", "")) {
 		return nil

@@ -14,6 +14,7 @@ var (
 	}
 	otherConstructs = []string{
 		"job", "call", "set", "log", "fail", "succeed", "delay", "wait", "wait timeout", "approval", "if",
+		"emit", "event", "event timeout", "event if", "until", "notify", "retry notify", "unlimited", "returns",
 		"foreach job", "repeat job", "repeat call", "retry call", "compensate", "compensate always",
 	}
 )
@@ -27,6 +28,7 @@ func constructs(s *Step) []string {
 		"timeout": s.Timeout > 0 && s.OnTimeout == "", s.Kind + " timeout": s.OnTimeout != "",
 		"compensate": s.Compensate != nil, "compensate always": s.Compensate != nil && s.Compensate.Always,
 		"finally": s.Child != nil && s.Child.Finally != nil, "step finally": s.Finally != nil,
+		"event if": s.Kind == "event" && s.Subject != nil, "unlimited": s.Repeat != nil && s.Repeat.Max == 0, "returns": s.Returns,
 	} {
 		if used {
 			names = append(names, name)
@@ -71,7 +73,7 @@ func (n nesting) add(list []*Step, enclosing ...string) (depth int) {
 
 func TestGeneratorNestsEveryConstructInEveryOther(t *testing.T) {
 	n := nesting{}
-	for seed := range uint64(2000) {
+	for seed := range uint64(10_000) {
 		w := Generate(seed).Workflow
 		if depth := max(n.add(w.Steps), n.add(w.Finally, "finally")); depth != Depth {
 			t.Fatalf("seed %d: got depth %d, want %d", seed, depth, Depth)
@@ -79,7 +81,7 @@ func TestGeneratorNestsEveryConstructInEveryOther(t *testing.T) {
 	}
 	for _, outer := range enclosingConstructs {
 		for _, inner := range slices.Concat(enclosingConstructs, otherConstructs) {
-			invalid := strings.HasSuffix(outer, "finally") && slices.Contains([]string{"succeed", "compensate", "compensate always"}, inner)
+			invalid := strings.HasSuffix(outer, "finally") && slices.Contains([]string{"succeed", "compensate", "compensate always", "unlimited"}, inner)
 			if !invalid && !n[[2]string{outer, inner}] {
 				t.Errorf("no program has %q directly inside %q", inner, outer)
 			}

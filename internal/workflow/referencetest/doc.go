@@ -7,10 +7,24 @@
 //
 //   - program.go, expr.go: the syntax tree, and the behavior of the simulated jobs
 //   - render.go: converts a program to workflow definitions for the engine
-//   - generate.go, generate_step.go: generate random programs
+//   - generate.go, generate_step.go, generate_events.go: generate random programs
 //   - race_rules.go: the races that are invalid, and that the generator avoids
 //   - scheduler.go: virtual time, and the order of simultaneous events
-//   - run.go, steps.go, loops.go, rollback.go, retry.go: the interpreter
+//   - run.go, steps.go, loops.go, events.go, rollback.go, retry.go: the interpreter
+//   - signal_race.go: races between stored signals
 //   - trace.go: searches for an order of simultaneous events that reproduces a trace
 //   - shrink.go: simplifies a failing program
+//
+// The programs do not cover these features, which only the engine's own tests check:
+//
+//   - "agents" loops, and "tolerate" as a percentage
+//   - "workflow" steps with "wait: false", "version" or "returns", and workflows as compensations
+//   - the options of a job, including its retries and timeout, and the workflow's "defaults"
+//   - the timeouts of calls and HTTP requests, and any backoff other than "fixed"
+//   - "until" with a past timestamp, and an unlimited "repeat" without "until"
+//   - approvals with "count", "by" or "form"
+//   - built-in events, an "event.if" that fails, and a feed that has dropped old events
+//   - triggers, schedules and "concurrency"
+//   - terminating a run, and commands that are sent to a job, iteration or child run
+//   - error patterns with wildcards, and all size and chain limits
 package referencetest

@@ -2,6 +2,7 @@ package referencetest_test
 
 import (
 	"cmp"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -34,8 +35,8 @@ const (
 )
 
 // TestEngineAgreesWithReference runs random programs on the engine and on the interpreter. Both
-// must start the same jobs, calls and compensations, with the same payloads and at the same times,
-// and must end the run at the same time with the same result.
+// must start the same jobs, calls and compensations and emit the same events, with the same
+// payloads and at the same times. They must end the run at the same time with the same result.
 func TestEngineAgreesWithReference(t *testing.T) {
 	var next, agreed, discarded, events atomic.Uint64
 	var reports atomic.Int64
@@ -124,6 +125,9 @@ func runOnEngine(p *referencetest.Program) (referencetest.Trace, error) {
 		return simulatedOutcome(p.Perform(payload, performed[payload]))
 	}
 	r.OnTransition = func(_ *workflowtest.Definition, _, after *workflowtest.StoredRun, t *workflowtest.Transition) {
+		for _, e := range t.Events {
+			r.record(referencetest.Emitted(e.Type, referencetest.Canonical(e.Data)))
+		}
 		if t.RunEnded && after.ID == r.id {
 			r.record(referencetest.RunEnded(after.State.String(), cmp.Or(after.Error, &job.RunError{}).Kind, referencetest.Canonical(after.Output)))
 		}
@@ -152,6 +156,14 @@ func input(p string) job.JSON { return fmt.Appendf(nil, `{"p":%q}`, p) }
 
 // send delivers a command if the API would accept it.
 func (r *engineRun) send(c referencetest.Command) {
+	if c.Kind == "event" {
+		event, _ := json.Marshal(job.Event{ //nolint:errchkjson // nothing in an event can fail
+			Time: r.Now(), Type: job.EventType(c.Name), Data: quoted(c.Value),
+			Subject: job.Subject{Kind: job.KindCustom, Namespace: job.DefaultNamespace, Name: c.Subject},
+		})
+		r.PublishEvent(event)
+		return
+	}
 	run := r.StoredRun(r.id)
 	if run.State.Ended() != (c.Kind == "retry") {
 		return

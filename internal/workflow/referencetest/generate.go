@@ -20,8 +20,9 @@ func Generate(seed uint64) *Program {
 }
 
 // GenerateUntimed returns a random program whose jobs and result do not depend on timing, so that
-// it can run on a real cluster. The program has no race steps and no calls. Its timeouts do not
-// compete with other work, and a failure never stops concurrent steps.
+// it can run on a real cluster. The program has no races, calls or HTTP requests. Its timeouts do
+// not compete with other work, and a failure never stops concurrent steps. It emits events only
+// while no other step is running.
 //
 // The program's list of commands starts with signals, which can be sent at any time. The list ends
 // with a retry and a cancellation, which are sent after the run has finished.
@@ -54,6 +55,9 @@ type generator struct {
 	stepPrefix string
 	// names counts the generated steps and workflows.
 	names int
+	// eventPrefix starts the program's event types. It is empty if the program uses no events.
+	// Events are concentrated in some of the programs, where waits and emit steps often interact.
+	eventPrefix string
 }
 
 // site describes the place in a program where a step is being generated.
@@ -100,6 +104,9 @@ func (g *generator) name(prefix string) string {
 }
 
 func (g *generator) program(seed uint64) *Program {
+	if g.chance(40) {
+		g.eventPrefix = fmt.Sprintf("p%d.", seed)
+	}
 	return &Program{Seed: seed, FailPercent: pick(g, 0, 3, 8, 15, 30), Workflow: g.workflow(fmt.Sprintf("w%d-", seed), site{deepen: true})}
 }
 
@@ -188,13 +195,19 @@ func (g *generator) value(label string, at site, more ...*Expr) *Expr {
 	if len(at.variables) > 0 {
 		elements = append(elements, pick(g, at.variables...))
 	}
+	for _, s := range slices.Backward(at.readable) {
+		if s.Kind == "event" { // reveal which event the latest wait received
+			elements = append(elements, outputOrNull(s))
+			break
+		}
+	}
 	for range min(len(at.readable), g.IntN(3)) {
 		// Prefer recent steps.
 		s := at.readable[len(at.readable)-1-g.IntN(1+g.IntN(len(at.readable)))]
 		switch n := g.IntN(5); {
 		case n == 0:
 			elements = append(elements, errorKindOf(s))
-		case n == 1 || slices.Contains([]string{"delay", "log", "fail", "succeed"}, s.Kind) || s.Foreach != nil && s.Catch != nil:
+		case n == 1 || slices.Contains([]string{"delay", "until", "emit", "log", "fail", "succeed"}, s.Kind) || s.Foreach != nil && s.Catch != nil:
 			elements = append(elements, stateOf(s))
 		default:
 			elements = append(elements, outputOrNull(s))
@@ -223,7 +236,9 @@ func (g *generator) condition(at site) *Expr {
 func (g *generator) commands(w *Workflow) (all []Command) {
 	steps := allSteps(w.Steps, w.Finally)
 	for n := range int64(pick(g, 1, 2, 2, 3)) {
-		add := func(at int64, kind, name, value string) { all = append(all, Command{n*phase + at, kind, name, value}) }
+		add := func(at int64, kind, name, value string) {
+			all = append(all, Command{At: n*phase + at, Kind: kind, Name: name, Value: value})
+		}
 		soon := func() int64 { return g.duration(pick[int64](g, 5, 20, 60)) }
 		if n > 0 {
 			retry := g.retry(w)
@@ -242,6 +257,9 @@ func (g *generator) commands(w *Workflow) (all []Command) {
 					add(soon(), pick(g, "approve", "approve", "approve", "reject"), s.ID, g.name("u"))
 				}
 			}
+		}
+		if g.eventPrefix != "" {
+			all = append(all, g.eventCommands(n*phase)...)
 		}
 		for g.chance(25) {
 			at := soon()

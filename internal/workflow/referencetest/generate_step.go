@@ -8,8 +8,8 @@ import (
 // The generator picks from these lists at random. Repeating a kind makes it more likely.
 var (
 	leafKinds = []string{
-		"job", "job", "job", "job", "job", "job", "job", "job", "job", "job", "job", "job", "call", "call",
-		"set", "set", "delay", "delay", "wait", "wait", "approval", "log", "fail", "succeed",
+		"job", "job", "job", "job", "job", "job", "job", "job", "job", "job", "job", "job", "call", "call", "notify",
+		"set", "set", "delay", "delay", "until", "wait", "wait", "approval", "log", "fail", "succeed",
 	}
 	containerKinds = []string{"steps", "steps", "steps", "steps", "switch", "parallel", "race", "workflow", "workflow"}
 	errorPatterns  = []string{"red", "blue", "timeout", "repeat", "rejected", "exit:75", "http:503", "http:5xx", "http:4xx"}
@@ -27,10 +27,10 @@ func (g *generator) step(w *Workflow, s *Step, at site) {
 	inner := g.loop(s, at)
 	inner.depth++
 	g.body(w, s, inner)
-	if s.Repeat != nil && s.Lists != nil && g.chance(30) {
+	if s.Repeat != nil && s.Repeat.Max > 0 && s.Lists != nil && g.chance(30) {
 		s.Repeat.Until = equal(stateOf(pick(g, exposed(s.Lists[0]...)...)), completed)
 	}
-	if slices.Contains([]string{"job", "call", "workflow"}, s.Kind) && !at.inFinally && g.chance(map[bool]int{true: 25, false: 50}[s.Child != nil]) {
+	if slices.Contains([]string{"job", "call", "notify", "workflow"}, s.Kind) && !at.inFinally && g.chance(map[bool]int{true: 25, false: 50}[s.Child != nil]) {
 		g.compensation(s, inner)
 	}
 	if at.deepen = deepHandler; deepHandler || at.depth < Depth && g.chance(12) {
@@ -46,12 +46,15 @@ func (g *generator) step(w *Workflow, s *Step, at site) {
 func (g *generator) kind(at site) string {
 	for {
 		kind := pick(g, leafKinds...)
+		if g.eventPrefix != "" && g.chance(45) {
+			kind = pick(g, "emit", "emit", "event", "event", "event")
+		}
 		if at.depth < Depth && (at.deepen || g.chance(10)) {
 			kind = pick(g, containerKinds...)
 		}
 		switch {
 		case kind == "succeed" && (at.inFinally || g.untimed && at.concurrent || g.chance(40)):
-		case g.untimed && (kind == "race" || kind == "call"):
+		case g.untimed && (kind == "race" || kind == "call" || kind == "notify" || kind == "emit" && at.concurrent):
 		default:
 			return kind
 		}
@@ -62,8 +65,9 @@ func (g *generator) kind(at site) string {
 // generator's context) for generating the step's other fields. That site includes the new loop's
 // variables.
 func (g *generator) loop(s *Step, at site) site {
-	percent := map[string]int{"job": 12, "call": 15, "workflow": 20, "steps": 35}[s.Kind]
+	percent := map[string]int{"job": 12, "call": 15, "notify": 15, "workflow": 20, "steps": 35}[s.Kind]
 	switch n := g.IntN(100); {
+	case s.Kind == "notify":
 	case n < percent && s.Kind != "call":
 		items := make([]*Expr, pick(g, 0, 1, 2, 2, 2, 2, 3, 3, 3))
 		for i := range items {
@@ -79,6 +83,8 @@ func (g *generator) loop(s *Step, at site) site {
 		s.Repeat = &Repeat{Until: equal(indexExpr, pick(g, 0, 1, 1, 1, 2)), Delay: pick(g, 0, g.duration(3)), Max: pick(g, 2, 3, 3), Initial: pick[any](g, nil, "first")}
 		if s.Kind != "steps" && s.Kind != "workflow" && g.chance(50) {
 			s.Repeat.Until = below(ownOutputExpr, "8")
+		} else if !at.inFinally && !g.untimed && g.chance(25) {
+			s.Repeat.Max, s.Repeat.Delay = 0, 1000+s.Repeat.Delay
 		}
 		at = at.with(indexExpr, previousExpr)
 	}
@@ -100,7 +106,9 @@ func (g *generator) patterns(percent int) []string {
 // body adds the fields that depend on the step's kind.
 func (g *generator) body(w *Workflow, s *Step, at site) {
 	switch s.Kind {
-	case "job", "call", "succeed":
+	case "job", "call":
+		s.Value, s.Returns = g.value(s.ID, at), g.chance(8)
+	case "notify", "succeed":
 		s.Value = g.value(s.ID, at)
 	case "set":
 		s.Value = g.value(s.ID, at)
@@ -109,7 +117,11 @@ func (g *generator) body(w *Workflow, s *Step, at site) {
 		}
 	case "fail":
 		s.ErrorKind = pick(g, "red", "blue")
-	case "delay":
+	case "emit":
+		g.emit(s, at)
+	case "event":
+		g.eventWait(s, at)
+	case "delay", "until":
 		s.Delay = g.duration(10)
 	case "wait", "approval":
 		g.wait(s, at)
@@ -171,6 +183,9 @@ func (g *generator) lists(w *Workflow, s *Step, at site) {
 	}
 	if s.Kind == "steps" && !g.untimed && !at.inChild && at.depth < Depth && g.chance(15) {
 		s.Lists[0] = append(s.Lists[0], g.signalRace(at)...)
+	}
+	if s.Kind == "steps" && !g.untimed && g.eventPrefix != "" && at.depth < Depth && g.chance(20) {
+		s.Lists[0] = append(s.Lists[0], g.eventRace(w, at)...)
 	}
 	if g.untimed && s.Kind == "parallel" {
 		for _, nested := range slices.Concat(s.Lists...) {

@@ -4,6 +4,9 @@ import "cmp"
 
 // loop runs all items, repetitions and attempts of a step.
 func (at position) loop(s *Step, rec *record) result {
+	if s.isSlow() {
+		defer at.beginSlowStep()()
+	}
 	switch {
 	case s.Foreach != nil:
 		return at.timed(s, func(at position) result { return at.inner().foreach(s, rec) })
@@ -98,14 +101,15 @@ func (at position) repeat(s *Step, rec *record) result {
 func (at position) attempts(s *Step, rec *record) result {
 	for n := 1; ; n++ {
 		x := rec.current()
+		at.cursor = at.furthest(rec.executions[:len(rec.executions)-1])
 		r := at.timed(s, func(at position) result { return at.execute(s, rec, x) })
-		if !r.failed() || !s.Retry.allows(n, r.err) {
+		if !r.failed() || x.invalidOutput != nil || !s.Retry.allows(n, r.err) {
 			return r
 		}
 		if !at.sleep(s.Retry.Delay) || !at.mayStart() {
 			return stoppedResult
 		}
-		x.superseded = s.Kind != "call" // The attempts of a call count as one execution.
+		x.superseded = !s.isRequest() // The attempts of a call or request count as one execution.
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 )
 
@@ -22,18 +24,21 @@ type Program struct {
 // Input is the value of input.p with which every program starts.
 const Input = "p"
 
-// Command is a request that is sent to the top-level run.
+// Command is a request that is sent to the top-level run, or an event that is published.
 type Command struct {
 	// At is the time since the start of the run.
 	At int64
-	// Kind is signal, approve, reject, pause, resume, cancel or retry. A retry is sent only to a
-	// finished run, and the other commands only to an unfinished one.
+	// Kind is event, signal, approve, reject, pause, resume, cancel or retry. An event is always
+	// published. A retry is sent only to a finished run, and the other commands only to an
+	// unfinished one.
 	Kind string
-	// Name depends on Kind. It is the name of the signal, the step to approve or reject, or the
-	// step to retry from.
+	// Name depends on Kind. It is the event's type, the name of the signal, the step to approve or
+	// reject, or the step to retry from.
 	Name string
-	// Value is the signal's payload, the approver, or a new input.p for a retry.
+	// Value is the event's data, the signal's payload, the approver, or a new input.p for a retry.
 	Value string
+	// Subject is the event's subject.
+	Subject string
 }
 
 // Workflow is a definition. Its input has one string field, p.
@@ -46,7 +51,8 @@ type Workflow struct {
 
 // Step is a step of any kind. The fields correspond to docs/reference/workflow-syntax.md.
 type Step struct {
-	// Kind is the keyword of the step's type. A parallel step in race mode has the kind "race".
+	// Kind is the keyword of the step's type. A parallel step in race mode has the kind "race",
+	// and a wait for an event has the kind "event".
 	ID, Kind string
 	// Needs lists the IDs of the steps that this step depends on. If it is nil, the step depends on
 	// the previous step.
@@ -54,9 +60,15 @@ type Step struct {
 	If    *Expr
 	// Continue is "on_error: continue".
 	Continue bool
-	// Value depends on the step's kind. It is the payload of a job or call, the input.p of a child
-	// workflow, the signal name of a wait, or the value of set or succeed.
+	// Returns is set if the output of a job or call must match validOutput.
+	Returns bool
+	// Value depends on the step's kind. It is the payload of a job, call or request, the input.p of
+	// a child workflow, the signal name of a wait, the data of emit, or the value of set or succeed.
 	Value *Expr
+	// EventTypes and Subject describe the event that the step emits, or the events that it accepts.
+	// Subject is optional.
+	EventTypes []string
+	Subject    *Expr
 	// Lists holds the nested lists of steps. A group has its main steps and its "else" steps. A
 	// switch or parallel step has one list for each branch.
 	Lists [][]*Step
@@ -65,7 +77,9 @@ type Step struct {
 	Cases []*Expr
 	Child *Workflow
 	// ErrorKind is the kind of the error that a fail step raises.
-	ErrorKind      string
+	ErrorKind string
+	// Delay is the duration of a delay step, or the time from the start of an until step to its
+	// timestamp.
 	Delay, Timeout int64
 	OnTimeout      string
 
@@ -77,13 +91,16 @@ type Step struct {
 	Compensate *Compensation
 }
 
+// validOutput matches three quarters of the outputs of jobs and calls.
+var validOutput = regexp.MustCompile("^[^0-3]")
+
 // Foreach holds the fields of a loop over a list.
 type Foreach struct {
 	Items           *Expr
 	Limit, Tolerate int
 }
 
-// Repeat is a step's repeat field.
+// Repeat is a step's repeat field. Max is zero for an unlimited loop.
 type Repeat struct {
 	Until   *Expr
 	Delay   int64
@@ -121,6 +138,13 @@ func needs(list []*Step, i int) []string {
 
 // isolated reports whether each execution of s has its own copy of the nested steps.
 func (s *Step) isolated() bool { return s.Foreach != nil || s.Repeat != nil || s.Retry != nil }
+
+// isRequest reports whether s sends a call or an HTTP request.
+func (s *Step) isRequest() bool { return s.Kind == "call" || s.Kind == "notify" }
+
+// isWait reports whether s waits for a signal, an event or an approval. The timeout of such a step
+// belongs to the wait itself.
+func (s *Step) isWait() bool { return s.Kind == "wait" || s.Kind == "event" || s.Kind == "approval" }
 
 // nested returns the lists directly inside s, including its handlers and its finally steps.
 func (s *Step) nested() [][]*Step {
@@ -192,12 +216,30 @@ func (p *Program) Perform(payload string, n int) Outcome {
 }
 
 // Canonical returns JSON text with sorted keys and without spaces. Empty text counts as null.
+// Events are reduced to their type and data, because their IDs and timestamps vary.
 func Canonical(text []byte) string {
 	var v any
 	if len(text) > 0 && json.Unmarshal(text, &v) != nil {
 		return "invalid JSON: " + string(text)
 	}
+	reduceEvents(v)
 	return encode(v)
+}
+
+func reduceEvents(v any) {
+	switch v := v.(type) {
+	case []any:
+		for _, element := range v {
+			reduceEvents(element)
+		}
+	case map[string]any:
+		if v["subject"] != nil {
+			maps.DeleteFunc(v, func(key string, _ any) bool { return key != "type" && key != "data" })
+		}
+		for _, field := range v {
+			reduceEvents(field)
+		}
+	}
 }
 
 func encode(v any) string {

@@ -3,30 +3,34 @@ package referencetest
 import "slices"
 
 // isInvalidRace reports whether s is a race that validation must reject. The rules are in the
-// section "Waits in a race" of the document. Generated programs wait only for signals.
+// section "Waits in a race" of the document.
 func isInvalidRace(s *Step) bool {
 	if s.Kind != "race" || len(s.Lists) < 2 {
 		return false
 	}
+	return hasCompetingWaits(s, "wait") || hasCompetingWaits(s, "event") ||
+		slices.ContainsFunc(s.Lists, func(list []*Step) bool { return endsWithRetriedWait(list, false) })
+}
+
+// hasCompetingWaits reports whether a wait of the given kind in a loop or retried group competes
+// with a wait of the same kind in another branch.
+func hasCompetingWaits(race *Step, kind string) bool {
 	waiting, looped := 0, false
-	for _, list := range s.Lists {
-		if endsWithRetriedWait(list, false) {
-			return true
-		}
-		if hasWait(list) {
+	for _, list := range race.Lists {
+		if hasKind(kind, list) {
 			waiting++
 		}
-		looped = looped || slices.ContainsFunc(allSteps(list), func(s *Step) bool { return s.isolated() && hasWait(s.Lists...) })
+		looped = looped || slices.ContainsFunc(allSteps(list), func(s *Step) bool { return s.isolated() && hasKind(kind, s.Lists...) })
 	}
 	return looped && waiting > 1
 }
 
-func hasWait(lists ...[]*Step) bool {
-	return slices.ContainsFunc(allSteps(lists...), func(s *Step) bool { return s.Kind == "wait" })
+func hasKind(kind string, lists ...[]*Step) bool {
+	return slices.ContainsFunc(allSteps(lists...), func(s *Step) bool { return s.Kind == kind })
 }
 
-// endsWithRetriedWait reports whether a wait in a retried group can be the last work of a list.
-// retried is set if the list itself is in a retried group.
+// endsWithRetriedWait reports whether a signal wait in a retried group can be the last work of a
+// list. retried is set if the list itself is in a retried group.
 func endsWithRetriedWait(list []*Step, retried bool) bool {
 	var needed []string
 	for i := range list {

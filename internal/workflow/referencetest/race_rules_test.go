@@ -10,12 +10,12 @@ import (
 // TestEngineRejectsInvalidRaces turns the parallel steps of random programs into races, one at a
 // time. The engine must reject exactly those that the document calls invalid.
 func TestEngineRejectsInvalidRaces(t *testing.T) {
-	counts := make(map[bool]int)
+	counts, eventRaces := make(map[bool]int), 0
 	for seed := range uint64(1000) {
 		w := Generate(seed).Workflow
 		steps := allSteps(w.Steps, w.Finally)
 		for _, s := range steps {
-			if s.Kind != "parallel" || !hasWait(s.Lists...) {
+			if s.Kind != "parallel" || !hasKind("wait", s.Lists...) && !hasKind("event", s.Lists...) {
 				continue
 			}
 			s.Kind = "race"
@@ -23,11 +23,14 @@ func TestEngineRejectsInvalidRaces(t *testing.T) {
 			if d, problems := workflowtest.Parse([]byte(w.YAML()), workflowtest.Options{}); (d == nil) != invalid {
 				t.Fatalf("seed %d, step %s: got the problems %+v, want invalid = %t\n%s", seed, s.ID, problems, invalid, w.YAML())
 			}
-			s.Kind = "parallel"
+			if s.Kind = "parallel"; hasCompetingWaits(s, "event") {
+				eventRaces++
+			}
 			counts[invalid]++
 		}
 	}
-	if counts[true] < 20 || counts[false] < 20 {
-		t.Errorf("checked %d invalid and %d valid races, want at least 20 of each", counts[true], counts[false])
+	if counts[true] < 20 || counts[false] < 20 || eventRaces < 10 {
+		t.Errorf("checked %d invalid and %d valid races, want at least 20 of each; %d had competing event waits, want at least 10",
+			counts[true], counts[false], eventRaces)
 	}
 }

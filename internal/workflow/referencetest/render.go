@@ -72,6 +72,19 @@ func renderKind(o object, s *Step) {
 	switch s.Kind {
 	case "job", "call":
 		o.with(s.Kind, "work").with("with", template(s.Value))
+	case "notify":
+		o["notify"] = object{"url": "https://example.com/work", "body": template(s.Value)}
+	case "emit":
+		o["emit"] = object{"type": s.EventTypes[0], "data": template(s.Value)}.with("subject", template(s.Subject))
+	case "event":
+		event := object{"type": s.EventTypes}
+		if s.Subject != nil {
+			event["if"] = "${{ event.subject.name == " + s.Subject.cel + " }}"
+		}
+		timed = object{"event": event}
+		o["wait"] = timed
+	case "until":
+		o["until"] = "${{ now() + duration('" + duration(s.Delay) + "') }}"
 	case "workflow":
 		o.with("workflow", s.Child.Name).with("with", object{"p": template(s.Value)})
 	case "set", "succeed":
@@ -118,11 +131,14 @@ func renderModifiers(o object, s *Step) {
 	if s.Continue {
 		o["on_error"] = "continue"
 	}
+	if s.Returns {
+		o["returns"] = object{"type": "string", "pattern": validOutput.String()}
+	}
 	if f := s.Foreach; f != nil {
 		o.with("foreach", template(f.Items)).with("limit", f.Limit).with("tolerate", f.Tolerate)
 	}
 	if r := s.Repeat; r != nil {
-		o["repeat"] = object{"until": template(r.Until), "delay": duration(r.Delay), "max": r.Max}.with("initial", r.Initial)
+		o["repeat"] = object{"until": template(r.Until), "delay": duration(r.Delay), "max": "unlimited"}.with("max", r.Max).with("initial", r.Initial)
 	}
 	if r := s.Retry; r != nil {
 		o["retry"] = object{"max_attempts": r.Attempts, "backoff": "fixed", "initial": duration(r.Delay)}.with("on", r.On).with("except", r.Except)

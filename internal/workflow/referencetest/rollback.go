@@ -5,7 +5,7 @@ import "slices"
 // ownCompensation reports whether a rollback runs the "compensate" field of step s for the
 // execution x.
 func (x *execution) ownCompensation(s *Step) bool {
-	return s.Compensate != nil && (x.state == completed || s.Compensate.Always && x.started)
+	return s.Compensate != nil && (x.state == completed || x.invalidOutput != nil || s.Compensate.Always && x.started)
 }
 
 // nested returns the frame that holds the steps inside x, or nil. These are the steps of its child
@@ -82,6 +82,8 @@ func (x *execution) rollBack(s *Step) bool {
 		return x.nested().rollBack()
 	}
 	at := x.at
-	at.output = x.output
+	if at.output = x.output; x.invalidOutput != nil {
+		at.output = x.invalidOutput
+	}
 	return at.work(s, s.Compensate.With, func() bool { return false }).state == completed
 }

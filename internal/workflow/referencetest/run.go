@@ -45,6 +45,7 @@ type interpreter struct {
 	scheduler
 	program *Program
 	trace   Trace
+	feed    []feedEvent
 	// performed counts the jobs and calls by payload.
 	performed map[string]int
 	// endedExecutions counts the executions that have ended. The count is used to set
@@ -71,6 +72,8 @@ type run struct {
 	// have succeeded.
 	rollbackStarted, rolledBack bool
 	signals                     []Command
+	// feedAtStart is the length of the feed when the run first started.
+	feedAtStart int
 	// waiting holds the wait and approval steps, longest waiting first.
 	waiting []*waiter
 }
@@ -93,6 +96,8 @@ func interpret(p *Program, o order) (Trace, []int64) {
 		for _, c := range p.Commands {
 			in.await(in.after(c.At-in.now, false))
 			switch {
+			case c.Kind == "event":
+				in.feed = append(in.feed, feedEvent{c.Name, c.Subject, c.Value})
 			case !finished():
 				r.receive(c)
 			case c.Kind == "retry" && r.reopen(c):
@@ -159,7 +164,7 @@ func (r *run) interrupt(with result) {
 // execute runs the main steps, the rollback and the finally steps. When a run is retried after its
 // rollback has started, execute only continues the rollback.
 func (r *run) execute() {
-	at := position{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure}
+	at := position{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure, cursor: r.feedAtStart}
 	if r.decided.state == "" {
 		r.mainSteps(at)
 	}
@@ -173,6 +178,7 @@ func (r *run) execute() {
 		}
 	}
 	if !onlyCompensations {
+		at.cursor = at.reached(r.workflow.Steps)
 		at.frame, at.onFailure = &frame{parent: r.frame}, "finally"
 		if cleanup := at.list(r.workflow.Finally); cleanup.failed() && r.result.state == completed {
 			r.result = cleanup
@@ -204,13 +210,16 @@ func (r *run) mainSteps(at position) {
 // child executes a step that runs another workflow. It starts or resumes the child run and returns
 // the step's result.
 func (at position) child(s *Step, x *execution) result {
-	if x.child == nil || x.child.rolledBack {
+	isNew := x.child == nil || x.child.rolledBack
+	if isNew {
 		x.child = at.newRun(s.Child, s.Value.eval(at).(string))
 	} else {
 		x.child.reset()
 	}
 	x.started = true
-	at.yield()
+	if at.yield(); isNew {
+		x.child.feedAtStart = len(at.feed)
+	}
 	defer at.watch(at.scope.cancelled, func() {
 		at.yield()
 		x.child.interrupt(stoppedResult)
@@ -227,8 +236,8 @@ func (at position) child(s *Step, x *execution) result {
 
 // work performs a job, call or compensation. It gives up as soon as abandon returns true.
 func (at position) work(s *Step, payload *Expr, abandon func() bool) result {
-	if s.Kind == "call" {
-		// A call is sent some time after its step has started.
+	if s.isRequest() {
+		// A call or request is sent some time after its step has started.
 		sent := at.spawn(at.yield)
 		if at.await(func() bool { return sent() || abandon() }); abandon() {
 			return stoppedResult

@@ -37,6 +37,8 @@ type task struct {
 	// depth is the number of the task's ancestors. turn increases when the task yields. Among tasks
 	// with equal priority, the one with the lowest turn runs first.
 	depth, turn int
+	// race is the outermost race in which the task runs, or nil. See [raceEvents].
+	race *raceEvents
 }
 
 type timer struct {
@@ -60,7 +62,7 @@ func (s *scheduler) when(ready func() bool, body func()) (finished func() bool) 
 	// Keep the tasks in depth-first order.
 	i := slices.Index(s.tasks, s.current) + 1
 	if parent := s.current; parent != nil {
-		t.depth, t.turn = parent.depth+1, parent.turn
+		t.depth, t.turn, t.race = parent.depth+1, parent.turn, parent.race
 		for i < len(s.tasks) && s.tasks[i].depth > parent.depth {
 			i++
 		}
@@ -81,9 +83,14 @@ func (s *scheduler) await(ready func() bool) {
 // of tasks, not the set of possible orders. Call it where the engine would send a message, so that
 // the default order is likely to match the engine's order.
 func (s *scheduler) yield() {
+	s.deferTurn()
+	s.await(always)
+}
+
+// deferTurn is like yield, but takes effect at the task's next call to await.
+func (s *scheduler) deferTurn() {
 	s.turns++
 	s.current.turn = s.turns
-	s.await(always)
 }
 
 // join waits until all the tasks have finished.

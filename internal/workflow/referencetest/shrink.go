@@ -71,11 +71,16 @@ func (sh *shrinker) step(s *Step) {
 	if id := literal(s.ID); s.Value != nil && s.Value.cel != id.cel && s.Kind != "wait" {
 		try(sh, &s.Value, id)
 	}
-	if s.Kind != "wait" && s.Kind != "approval" {
+	if !s.isWait() {
 		drop(sh, &s.Timeout)
 	}
+	if len(s.EventTypes) > 1 && !try(sh, &s.EventTypes, s.EventTypes[:1]) {
+		try(sh, &s.EventTypes, s.EventTypes[1:])
+	}
+	drop(sh, &s.Subject)
 	drop(sh, &s.If)
 	drop(sh, &s.Continue)
+	drop(sh, &s.Returns)
 	drop(sh, &s.Foreach)
 	drop(sh, &s.Repeat)
 	drop(sh, &s.Retry)

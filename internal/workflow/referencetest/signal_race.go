@@ -64,7 +64,5 @@ func (g *generator) signalRace(at site) []*Step {
 		other.Value = g.value(other.ID, at)
 		race.Lists = slices.Insert(race.Lists, pick(g, 1, 2), []*Step{other})
 	}
-	report := &Step{ID: g.name(g.stepPrefix), Kind: "job"}
-	report.Value = g.value(report.ID, at, outputOrNull(race))
-	return []*Step{race, report}
+	return []*Step{race, g.report(race, at)}
 }

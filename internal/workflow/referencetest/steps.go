@@ -18,6 +18,8 @@ type position struct {
 	item, previous, output any
 	index                  int
 	caught                 *Error
+	// cursor is the number of events in the feed that a wait at this position does not search.
+	cursor int
 }
 
 // scope is a set of steps that stop together. Stopping a scope also stops the scopes inside it.
@@ -100,6 +102,8 @@ type record struct {
 	// repetitions counts the completed repetitions, and limit is the count at which the step fails.
 	repetitions, limit int
 	executions         []*execution
+	// cursor is the feed position from which the steps that need this step continue.
+	cursor int
 }
 
 // execution is one item, repetition or attempt of a step.
@@ -108,6 +112,8 @@ type execution struct {
 	at position
 	// started is set if the execution started a job, call or child run.
 	started bool
+	// invalidOutput is the output of a job or call that completed, but did not match "returns".
+	invalidOutput any
 	// superseded is set if the step has moved on to its next attempt or repetition.
 	superseded bool
 	body       *frame
@@ -115,6 +121,8 @@ type execution struct {
 	// The order field numbers executions in the order in which they completed.
 	order       int
 	compensated bool
+	// cursor is the feed position that the execution reached.
+	cursor int
 }
 
 func (f *frame) find(id string) *record {
@@ -176,15 +184,19 @@ func (at position) list(steps []*Step) result {
 		}
 		tasks = append(tasks, at.when(ready, func() {
 			defer func() { finished[s.ID] = true }()
+			at := at
+			for _, id := range needs {
+				at.cursor = max(at.cursor, at.frame.find(id).cursor)
+			}
 			if !rec.final {
 				at.frame.discard(allSteps(s.Finally))
 			}
 			switch {
 			case rec.final:
 			case at.scope.stopped() && !rec.resumes() && rec.handler == nil && rec.beforeFinally.state != completed:
-				rec.result = result{}
+				rec.result, rec.cursor = result{}, at.cursor
 			case blocked():
-				rec.result = failure(skipped, "needs", s)
+				rec.result, rec.cursor = failure(skipped, "needs", s), at.cursor
 				broken[s.ID] = true
 			default:
 				rec.result = at.stepAndFinally(s, rec)
@@ -234,7 +246,7 @@ func (at position) stepAndFinally(s *Step, rec *record) result {
 		return r
 	}
 	rec.result, rec.beforeFinally = r, r
-	at.scope, at.onFailure = &scope{}, "finally"
+	at.scope, at.onFailure, at.cursor = &scope{}, "finally", rec.cursor
 	if cleanup := at.list(s.Finally); cleanup.failed() && r.state == completed {
 		return cleanup
 	}
@@ -245,10 +257,11 @@ func (at position) stepAndFinally(s *Step, rec *record) result {
 func (at position) step(s *Step, rec *record) result {
 	if rec.handler == nil {
 		if !rec.resumes() && !at.choose(s, rec) {
+			rec.cursor = at.cursor
 			return result{state: skipped}
 		}
 		r := at.loop(s, rec)
-		if !r.failed() {
+		if rec.cursor = at.furthest(rec.executions); !r.failed() {
 			return r
 		}
 		at.caught = r.err
@@ -258,9 +271,9 @@ func (at position) step(s *Step, rec *record) result {
 		}
 		rec.handler, rec.caught = s.Catch[i], r.err
 	}
-	at.caught = rec.caught
+	at.caught, at.cursor = rec.caught, at.furthest(rec.executions)
 	r := at.inner().list(rec.handler.Steps)
-	if r.state == completed {
+	if rec.cursor = at.reached(rec.handler.Steps); r.state == completed {
 		r.hasOutput, r.err = true, rec.caught
 	}
 	return r
@@ -281,7 +294,7 @@ func (at position) choose(s *Step, rec *record) bool {
 
 // timed runs body in a scope that is cancelled when the step's timeout expires.
 func (at position) timed(s *Step, body func(position) result) result {
-	if s.Timeout == 0 || s.Kind == "wait" || s.Kind == "approval" {
+	if s.Timeout == 0 || s.isWait() {
 		return body(at)
 	}
 	at = at.inner()
@@ -296,8 +309,15 @@ func (at position) timed(s *Step, body func(position) result) result {
 
 // execute runs or resumes x, which is one item, repetition or attempt of the step s.
 func (at position) execute(s *Step, rec *record, x *execution) result {
-	x.at = at
+	beforeRetry := x.cursor
+	x.at, x.cursor, x.invalidOutput = at, at.cursor, nil
 	x.result = at.act(s, rec, x)
+	if s.Foreach != nil {
+		x.cursor = max(x.cursor, beforeRetry)
+	}
+	if s.Returns && x.state == completed && !validOutput.MatchString(x.output.(string)) {
+		x.invalidOutput, x.result = x.output, failure(failed, "output", s)
+	}
 	at.endedExecutions++
 	x.order = at.endedExecutions
 	return x.result
@@ -305,7 +325,7 @@ func (at position) execute(s *Step, rec *record, x *execution) result {
 
 func (at position) act(s *Step, rec *record, x *execution) result {
 	switch s.Kind {
-	case "job", "call":
+	case "job", "call", "notify":
 		x.started = true
 		return at.work(s, s.Value, func() bool { return at.scope.cancelled() && (s.Kind == "job" || s.Compensate == nil) })
 	case "workflow":
@@ -317,17 +337,30 @@ func (at position) act(s *Step, rec *record, x *execution) result {
 			at.yield()
 			defer at.yield()
 		}
-		return at.inner().list(s.Lists[rec.branch])
+		r := at.inner().list(s.Lists[rec.branch])
+		x.cursor = at.reached(s.Lists[rec.branch])
+		return r
 	case "parallel":
-		return at.parallel(s)
+		r := at.parallel(s)
+		x.cursor = at.reached(s.Lists...)
+		return r
 	case "race":
-		return at.race(s)
+		return at.race(s, x)
+	case "event":
+		return at.waitForEvent(s, x)
+	case "emit":
+		at.emit(s)
 	case "wait":
 		return at.wait(s, s.Value.eval(at).(string))
 	case "approval":
 		return at.wait(s, s.ID)
 	case "delay":
 		if !at.sleep(s.Delay) {
+			return stoppedResult
+		}
+	case "until":
+		due := at.after(s.Delay, false)
+		if at.await(func() bool { return due() && !at.paused || at.scope.stopped() }); !due() || at.paused {
 			return stoppedResult
 		}
 	case "set":
@@ -364,12 +397,16 @@ func (at position) parallel(s *Step) result {
 }
 
 // race runs each branch in its own scope, and cancels the others when one has finished.
-func (at position) race(s *Step) result {
+func (at position) race(s *Step, x *execution) result {
 	if r, decided := at.raceOfStoredSignals(s); decided {
 		return r
 	}
 	at = at.inner()
-	winner := stoppedResult
+	if t := at.current; t.race == nil {
+		t.race = &raceEvents{slowStepEndedAt: -1}
+		defer func() { t.race = nil }()
+	}
+	winner, counted := stoppedResult, s.Lists
 	var tasks []func() bool
 	for i, branch := range s.Lists {
 		tasks = append(tasks, at.spawn(func() {
@@ -377,11 +414,13 @@ func (at position) race(s *Step) result {
 			if r.stopped() || !winner.stopped() {
 				return
 			}
+			counted = s.Lists[i : i+1]
 			if winner, at.scope.stop = r, cancel; r.state == completed && !r.exit {
 				winner = success(map[string]any{branchName(i): r.output})
 			}
 		}))
 	}
 	at.join(tasks)
+	x.cursor = at.reached(counted...)
 	return winner
 }

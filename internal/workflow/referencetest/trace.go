@@ -12,7 +12,7 @@ import (
 
 // Event is an observable effect of a run. Its Text is one of the following:
 //   - The payload of a job, call or compensation that started.
-//   - A string returned by [RunEnded].
+//   - A string returned by [Emitted] or [RunEnded].
 //   - [RetryRejected].
 type Event struct {
 	At   int64
@@ -21,6 +21,12 @@ type Event struct {
 
 // RetryRejected is the event for a retry that is not allowed.
 const RetryRejected = "retry rejected"
+
+// Emitted returns the event for an emit step. The data must be canonical JSON.
+func Emitted(eventType, data string) string { return EmitPrefix + eventType + " " + data }
+
+// EmitPrefix starts every string that [Emitted] returns.
+const EmitPrefix = "emit "
 
 // RunEnded returns the event for the end of the top-level run. The output must be canonical JSON.
 func RunEnded(state, errorKind, output string) string {

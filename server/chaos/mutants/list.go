@@ -245,6 +245,11 @@ func (d *Definitions) since(name model.Key) job.ID {
 		sourceEdits: []sourceEdit{{"internal/workflow/signals.go", "if ev.def.isLoopBody() {\n\t\tev.returnUnusedSignals()", "if false {\n\t\tev.returnUnusedSignals()"}},
 	},
 	{
+		name: "loop-cursor", removedSafeguard: "each repetition of a loop receives the same event",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/attempts.go", "if s.body() != nil && m.EventCursor != nil {", "if s.body() != nil && m.EventCursor != nil && s.repeat == nil {"}},
+	},
+	{
 		name: "loop-approval", removedSafeguard: "an approval does not reach a step inside a loop",
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
 		sourceEdits: []sourceEdit{{"internal/workflow/approvals.go", "return loop == nil ||", "return true ||"}},

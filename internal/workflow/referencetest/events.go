@@ -1,0 +1,142 @@
+package referencetest
+
+import "slices"
+
+// feedEvent is a custom event in the feed, which all runs of a program share.
+type feedEvent struct {
+	eventType, subject string
+	data               any
+}
+
+// output returns the event as the output of a wait step, in the form that [Canonical] gives it.
+func (e feedEvent) output() any {
+	return map[string]any{"type": e.eventType, "data": e.data}
+}
+
+func (at position) emit(s *Step) {
+	e := feedEvent{eventType: s.EventTypes[0], data: s.Value.eval(at)}
+	if s.Subject != nil {
+		e.subject = s.Subject.eval(at).(string)
+	}
+	at.feed = append(at.feed, e)
+	at.trace.Add(at.now, Emitted(e.eventType, encode(e.data)))
+}
+
+// eventWait is a step that is waiting for an event.
+type eventWait struct {
+	at   position
+	step *Step
+	task *task
+	// startedAt is the time at which the step started. late is set if a slow step of the same race
+	// had finished at that time. An event may then be on its way to another wait already.
+	startedAt int64
+	late      bool
+}
+
+// match returns the feed position after the first event that the step accepts, or zero.
+func (w *eventWait) match() int {
+	at, s := w.at, w.step
+	i := slices.IndexFunc(at.feed[at.cursor:], func(e feedEvent) bool {
+		return slices.Contains(s.EventTypes, e.eventType) && (s.Subject == nil || s.Subject.eval(at) == e.subject)
+	})
+	if i < 0 {
+		return 0
+	}
+	return at.cursor + i + 1
+}
+
+// waitForEvent executes a wait step for an event, and sets the cursor of x.
+func (at position) waitForEvent(s *Step, x *execution) result {
+	w, feedAtStart := &eventWait{at: at, step: s, task: at.current, startedAt: at.now}, len(at.feed)
+	race := at.current.race
+	if race != nil {
+		w.late, race.waits = race.slowStepEndedAt == at.now, append(race.waits, w)
+		defer func() { race.waits = slices.DeleteFunc(race.waits, func(other *eventWait) bool { return other == w }) }()
+	}
+	due := at.timeout(s.Timeout)
+	at.deferTurn()
+	at.await(func() bool { return due() || at.scope.stopped() || w.match() > 0 && !race.holdsBack(w) })
+	defer at.endSlowStep()
+	if at.scope.stopped() {
+		return stoppedResult
+	}
+	if n := w.match(); n > 0 {
+		x.cursor = n
+		return success(at.feed[n-1].output())
+	}
+	if x.cursor = feedAtStart; s.OnTimeout == "continue" {
+		return success(nil)
+	}
+	return failure(timedOut, "timeout", s)
+}
+
+// raceEvents orders the events of a race, including those of the races nested in it. The scheduler
+// would otherwise allow every order, including those in which a newer event wins.
+type raceEvents struct {
+	waits []*eventWait
+	// slowStepEndedAt is the last time at which a wait or another slow step of the race finished.
+	slowStepEndedAt int64
+}
+
+// holdsBack reports whether w has to let another step of the race go first. That is a step that
+// takes no time, or a wait with an older event. r is nil outside a race.
+func (r *raceEvents) holdsBack(w *eventWait) bool {
+	if r == nil {
+		return false
+	}
+	return slices.ContainsFunc(w.at.tasks, func(t *task) bool {
+		if t.race != r {
+			return false
+		}
+		i := slices.IndexFunc(r.waits, func(other *eventWait) bool { return other.task == t })
+		if i < 0 {
+			return t.ready()
+		}
+		other := r.waits[i]
+		n := other.match()
+		return other.at.scope.stopped() || n > 0 && n < w.match() && (!other.late || other.startedAt < w.at.now)
+	})
+}
+
+// isSlow reports whether the events of a race can overtake s, even if s finishes in the millisecond
+// in which it starts.
+func (s *Step) isSlow() bool {
+	return s.isolated() || slices.Contains([]string{"job", "call", "notify", "workflow", "wait", "approval", "delay", "until"}, s.Kind)
+}
+
+// beginSlowStep takes the current task out of its race until the returned function is called.
+func (at position) beginSlowStep() (end func()) {
+	t := at.current
+	race := t.race
+	t.race = nil
+	return func() {
+		t.race = race
+		at.endSlowStep()
+	}
+}
+
+func (at position) endSlowStep() {
+	if race := at.current.race; race != nil {
+		race.slowStepEndedAt = at.now
+	}
+}
+
+// reached returns the furthest feed position of the steps in the lists.
+func (at position) reached(lists ...[]*Step) int {
+	cursor := at.cursor
+	for _, s := range slices.Concat(lists...) {
+		if rec := at.frame.find(s.ID); rec != nil {
+			cursor = max(cursor, rec.cursor)
+		}
+	}
+	return cursor
+}
+
+// furthest returns the furthest feed position of the given items, repetitions or attempts.
+func (at position) furthest(executions []*execution) int {
+	cursor := at.cursor
+	for _, x := range executions {
+		cursor = max(cursor, x.cursor)
+	}
+	return cursor
+}

@@ -1,0 +1,79 @@
+package referencetest
+
+import "slices"
+
+// eventType returns one of the program's event types. No two programs share a type, so they can
+// run in the same namespace.
+func (g *generator) eventType() string {
+	return g.eventPrefix + pick(g, "a", "a", "b", "b", "c")
+}
+
+// subject returns the subject of an emitted event, or the subject that a wait requires.
+func (g *generator) subject(at site) *Expr {
+	if slices.Contains(at.variables, indexExpr) && g.chance(60) {
+		return concat(literal("k"), indexExpr)
+	}
+	return literal(pick(g, eventSubjects...))
+}
+
+var eventSubjects = []string{"k0", "k1"}
+
+func (g *generator) emit(s *Step, at site) {
+	at.readable = nil // events that contain earlier outputs could exceed the size limit
+	at.variables = slices.DeleteFunc(slices.Clone(at.variables), func(e *Expr) bool { return e == previousExpr })
+	s.EventTypes, s.Value = []string{g.eventType()}, g.value(s.ID, at)
+	if g.chance(80) {
+		s.Subject = g.subject(at)
+	}
+}
+
+func (g *generator) eventWait(s *Step, at site) {
+	s.EventTypes = []string{g.eventType()}
+	if g.chance(40) {
+		s.EventTypes = slices.Compact(append(s.EventTypes, g.eventType()))
+	}
+	if g.chance(20) {
+		s.Subject = g.subject(at)
+	}
+	// A finally step cannot be cancelled, and an untimed program receives no events from outside.
+	if at.inFinally || at.inChild || g.untimed || g.chance(70) {
+		s.Timeout, s.OnTimeout = g.duration(20), pick(g, "fail", "continue", "continue")
+	}
+}
+
+// eventRace generates a race whose branches start with a wait for an event, and a job that reveals
+// the winner.
+func (g *generator) eventRace(w *Workflow, at site) []*Step {
+	race := &Step{ID: g.name(g.stepPrefix), Kind: "race"}
+	for range pick(g, 2, 2, 3) {
+		branch := []*Step{{ID: g.name(g.stepPrefix), Kind: "event"}}
+		for g.chance(35) {
+			branch = append(branch, &Step{ID: g.name(g.stepPrefix), Kind: pick(g, "set", "set", "log", "emit", "event", "job")})
+		}
+		for _, s := range branch {
+			g.body(w, s, at)
+		}
+		race.Lists = append(race.Lists, branch)
+	}
+	return []*Step{race, g.report(race, at)}
+}
+
+// report generates a job whose payload contains the output of s.
+func (g *generator) report(s *Step, at site) *Step {
+	report := &Step{ID: g.name(g.stepPrefix), Kind: "job"}
+	report.Value = g.value(report.ID, at, outputOrNull(s))
+	return report
+}
+
+// eventCommands generates the events to publish in the phase that begins at the given time. Some
+// arrive before the first waits start, and some while the run is finished and awaits its retry.
+func (g *generator) eventCommands(start int64) (all []Command) {
+	for range g.IntN(16) {
+		at := start + g.duration(pick[int64](g, 1, 5, 20, 60))
+		if start > 0 && g.chance(20) {
+			at = start - g.duration(1)
+		}
+		all = append(all, Command{At: at, Kind: "event", Name: g.eventType(), Value: g.name("v"), Subject: pick(g, eventSubjects...)})
+	}
+	return all
+}
