@@ -134,7 +134,11 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	case result.State == job.StepCompleted:
 		ev.completeRepetition(s, &result)
 	case m.State == job.StepCompleted: // the output does not match "returns"
-		ev.setOutput(s, result.Output, result.OutputOmitted) // keep the invalid output, so that the step's compensation can read it
+		// Keep the invalid output, so that the step's compensation can read it. A repeated step has
+		// a row for that purpose, and its output must remain "previous" for a retry of the run.
+		if s.repeat == nil {
+			ev.setOutput(s, result.Output, result.OutputOmitted)
+		}
 		ev.failStep(s, result.State, result.Error)
 	default:
 		ev.retryOrFail(s, result.State, result.Error)

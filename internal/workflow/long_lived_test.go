@@ -116,3 +116,20 @@ func TestUnlimitedRepeatIsPacedIfItsStepsDoNotWait(t *testing.T) {
 		t.Errorf("the run is %s after %d repetitions, want a burst of 1,000 and then 10 per second for a minute", run.State, run.Step("again").Repetitions)
 	}
 }
+
+func TestInvalidOutputDoesNotBecomePrevious(t *testing.T) {
+	t.Parallel()
+	const source = `{workflow: w, steps: [{job: page, with: "${{ previous }}", returns: {type: string}, repeat: {until: "${{ index == 1 }}"}}]}`
+	outputs, payload := []string{`"valid"`, `2`, `"last"`}, ""
+	sim := &workflowtest.Simulator{Execute: func(w workflowtest.Work) workflowtest.Outcome {
+		payload = string(w.Payload)
+		return workflowtest.Outcome{Output: job.JSON(outputs[w.Attempt-1])}
+	}}
+	id := sim.Start(mustParse(t, source), nil)
+	sim.RunEvents(100)
+	sim.Send(id, workflowtest.Message{Kind: workflowtest.MessageRetry})
+	sim.RunEvents(100)
+	if r := sim.Run(id); r.State != job.RunCompleted || payload != `"valid"` {
+		t.Errorf("the run is %s and the retry read previous as %s, want a completed run and the last valid output", r.State, payload)
+	}
+}
