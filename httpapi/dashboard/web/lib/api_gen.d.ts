@@ -481,6 +481,8 @@ export interface components {
             stuck: boolean;
             /** @description Suggested actions, one sentence each. Empty if no action is needed. */
             suggestions: string[];
+            /** @description The reasons that an operator caused, even if they end automatically: a paused queue, type or limit, or cordons on all eligible agents. */
+            warnings?: string[];
         };
         BatchItem: {
             /**
@@ -1103,6 +1105,8 @@ export interface components {
             stuck: boolean;
             /** @description Suggested actions, one sentence each. Empty if no action is needed. */
             suggestions: string[];
+            /** @description The reasons that an operator caused, even if they end automatically: a paused queue, type or limit, or cordons on all eligible agents. */
+            warnings?: string[];
         };
         Failure: {
             /**
@@ -3827,6 +3831,8 @@ export interface components {
             observed_version?: number;
             /** @description The state that the agent last reported. */
             reported: components["schemas"]["TwinState"];
+            /** @description True after a restore or recovery, until the agent has confirmed its reported state. Until then, the difference contains every desired field. */
+            unconfirmed?: boolean;
         };
         TwinList: {
             /** @description Pass this value as the cursor parameter to get the next page. Absent on the last page. */
@@ -3858,7 +3864,7 @@ export interface components {
              * @description The version of the desired state. Absent if no desired state is set.
              */
             desired_version?: number;
-            /** @description True if the reported state does not match all of the desired state. */
+            /** @description True if the reported state does not match all of the desired state, or is unconfirmed after a restore or recovery. */
             differs: boolean;
             /** @description The reason why the agent could not apply the desired state. */
             error?: string;
