@@ -141,7 +141,7 @@ func (s *step) isInRace() bool {
 // or an error from evaluating the step's event filter.
 func (ev *evaluator) handleEvent(m *model.RunMessage) {
 	s := ev.def.ownStep(m.Step)
-	if s == nil || !s.waitsForEvent() || !ev.isWaiting(s) {
+	if s == nil || !s.waitsForEvent() || !ev.isWaiting(s) || ev.isStoppedByRun(s) {
 		return
 	}
 	switch st := ev.state(s); {
@@ -157,6 +157,17 @@ func (ev *evaluator) handleEvent(m *model.RunMessage) {
 			ev.mutableStep(s).EventCursor = new(model.EventCursor(id))
 		}
 	}
+}
+
+// isStoppedByRun reports whether the run has a stop request that applies to s. The request takes
+// effect only after the whole inbox has been handled, but a later event must not overtake it.
+func (ev *evaluator) isStoppedByRun(s *step) bool {
+	for ; s != nil; s = s.parentGroup {
+		if s.stage() == finallyStage {
+			return false
+		}
+	}
+	return ev.status.State == job.RunStopping && ev.status.StopLevel > 0
 }
 
 // eventTime returns the timestamp of an event, or zero if it has none.

@@ -64,3 +64,19 @@ func TestStoredSignalWinsRaceAgainstEventAtAnyDepth(t *testing.T) {
 		}
 	}
 }
+
+func TestEventDoesNotOvertakeCancellation(t *testing.T) {
+	t.Parallel()
+	const wait = "wait: {event: {type: e.a}, timeout: 1m}"
+	sim := &workflowtest.Simulator{}
+	id := sim.Start(mustParse(t, "{workflow: w, steps: [{id: main, "+wait+", finally: [{id: own, "+wait+"}]}], finally: [{id: last, "+wait+"}]}"), nil)
+	sim.RunUntil(sim.Now())
+	sim.Send(id, workflowtest.Message{Kind: workflowtest.MessageCancel})
+	sim.PublishEvent(job.JSON(`{"type":"e.a"}`))
+	sim.RunEvents(100)
+	for step, want := range map[string]job.RunStepState{"main": job.StepCancelled, "own": job.StepCompleted, "last": job.StepCompleted} {
+		if got := sim.StoredRun(id).Step(step).State; got != want {
+			t.Errorf("step %s is %s, want %s", step, got, want)
+		}
+	}
+}
