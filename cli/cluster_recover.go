@@ -3,7 +3,6 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -70,7 +69,7 @@ changes made after the backup are lost. Clients and agents can keep running.
 		},
 	}
 	cmd.Flags().StringVar(&cfg.Data, "data", "", "data `directory` of the stopped node")
-	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "", "rebuild the cluster from this backup or rescue `file`; the data directory must be empty")
+	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "", "rebuild the cluster from this backup or rescue `file`; the data directory must be empty, except with --dry-run")
 	cmd.Flags().BoolVar(&cfg.PauseSchedules, "pause-schedules", false, "with --from-backup, pause all schedules")
 	cmd.Flags().BoolVar(&cfg.AllowDiverged, "allow-diverged", false, "with --from-backup, accept the backup even if the node that created it reported diverged replicas at the time")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
@@ -82,13 +81,12 @@ changes made after the backup are lost. Clients and agents can keep running.
 
 func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) (err error) {
 	ctx := cmd.Context()
-	rescueFiles := recovery.FindRescueFiles(cfg.Data)
 	r, err := recovery.Open(ctx, cfg)
 	if err != nil {
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Hint != "" {
 			return exit.Failuref(e.Hint, "%s", e.Message)
 		}
-		if len(rescueFiles) > 0 && cfg.Backup == "" {
+		if rescueFiles := recovery.FindRescueFiles(cfg.Data); len(rescueFiles) > 0 && cfg.Backup == "" {
 			return exit.Failuref(strings.TrimSpace(rescueFilesText(rescueFiles)), "%s", err)
 		}
 		return exit.Failuref("", "%s", err)
@@ -97,7 +95,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	if r.Backup != nil {
 		a.warnBackupAnomalies(r.Backup.Anomalies.Count)
 	}
-	rescueFiles = slices.DeleteFunc(rescueFiles, func(f recovery.RescueFile) bool { return r.Cluster != "" && f.ClusterID != r.Cluster })
+	rescueFiles := r.RescueFiles(ctx)
 	switch {
 	case cfg.DryRun && a.out.JSONMode:
 		return a.out.PrintJSON(map[string]any{
@@ -110,7 +108,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 		return nil
 	}
 	a.out.StderrPrintf("%s%s", recoveryText(r), rescueFilesText(rescueFiles))
-	if err := r.CheckRescueFiles(); err != nil {
+	if err := r.CheckRescueFiles(ctx); err != nil {
 		return exit.Failuref("", "%s", err)
 	}
 	question, retryHint := "Recover the cluster from this node?", "no data was lost; it is safe to run the command again"
@@ -119,6 +117,9 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	}
 	if !yes {
 		if err := a.confirm(ctx, question); err != nil {
+			if failed := r.Cancel(); failed != nil {
+				return exit.Failuref("move the data directory aside", "the rebuild was aborted, but its temporary files could not be removed: %s", failed)
+			}
 			return err
 		}
 	}
@@ -154,6 +155,7 @@ func recoveryText(r *recovery.Recovery) string {
 	if r.Backup != nil {
 		return fmt.Sprintf("The backup of cluster %s is valid. It was created at %s and has data up to term %d, index %d.\n", r.Cluster, localTimeText(r.Backup.CreatedAt), r.LastUsableTerm, r.LastUsableIndex) +
 			"All later changes will be lost: jobs may be missing, and finished jobs and schedule ticks may run again.\n" +
+			"Check that this is the right cluster: with another cluster's backup, clients can receive the results of other jobs.\n" +
 			"The cluster's former nodes must never start again with their old data.\n"
 	}
 	var b strings.Builder
@@ -194,7 +196,7 @@ func rescueFilesText(files []recovery.RescueFile) string {
 	for _, f := range files {
 		fmt.Fprintf(&b, "  cluster %s, term %d, index %d, saved %s: %s\n", f.ClusterID, f.Term, f.Index, f.SavedAt.Format(time.DateTime), f.Path)
 	}
-	b.WriteString("Ignore files from earlier incidents or other clusters.\n")
+	b.WriteString("Ignore files from earlier incidents or unrelated clusters. A recovery or rebuild changes the cluster ID.\n")
 	b.WriteString("The most recent copy has the highest term, then the highest index.\n")
 	b.WriteString("If a rescue file is more recent than every node, rebuild the cluster from that file: " + remedy.RebuildSteps + ".\n")
 	return b.String()

@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
@@ -192,7 +193,8 @@ func (re *restorer) checkIDReuse(info backupfile.Info, opts RestoreOptions) erro
 	}
 	return job.Errorf(job.Conflict, "backup_unrelated", "the backup is from cluster %s, but this is cluster %s, which has already issued IDs; "+
 		"after the restore, the same ID could name a different job, and a client could receive another job's result", info.ClusterID, m.ClusterID()).
-		WithHint("if no client still uses this cluster's IDs, for example on a staging copy, pass --allow-id-reuse (allow_id_reuse=true in the API)")
+		WithHint("if this cluster replaces the backup's lost cluster, stop the clients that have used this cluster, and rebuild from the backup: " + remedy.RebuildSteps + "; " +
+			"if no client still uses this cluster's IDs, for example on a staging copy, pass --allow-id-reuse (allow_id_reuse=true in the API)")
 }
 
 // runRestoreRequest replaces the cluster's state with the backup. The caller must stop the leader's

@@ -64,8 +64,8 @@ func TestRestoredAttemptIsNotClaimedInAnotherCluster(t *testing.T) {
 	}
 
 	_, err := second.client.Restore(timeoutContext(t), backup, client.RestoreOptions{})
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "backup_unrelated" || !strings.Contains(e.Error(), "--allow-id-reuse") {
-		t.Fatalf("Restore() = %v, want backup_unrelated and the name of the override", err)
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "backup_unrelated" || !strings.Contains(e.Error(), "--allow-id-reuse") || !strings.Contains(e.Error(), rebuildStepsPattern) {
+		t.Fatalf("Restore() = %v, want backup_unrelated, the rebuild steps and the name of the override", err)
 	}
 	if j, err := second.client.Get(timeoutContext(t), other.ID); err != nil || j.State != job.Running || !strings.Contains(string(j.Payload), release) {
 		t.Fatalf("after the rejected restore: got %+v, %v; want the cluster's own job", j, err)

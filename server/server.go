@@ -36,6 +36,7 @@ type Server struct {
 	log             *slog.Logger
 	logQueue        *logqueue.Queue
 	dataDir         *datadir.Dir
+	newClusterErr   error // why the node must not form a new cluster, or nil if it may
 	httpListener    net.Listener
 	secrets         *secrets.Secrets
 	profileListener net.Listener // nil unless Config.PprofAddr is set

@@ -56,9 +56,16 @@ func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
 
 // openDataDir locks the data directory.
 func (s *Server) openDataDir(ctx context.Context) (err error) {
-	for _, f := range datadir.FindRescueFiles(s.cfg.Data) {
+	rescueFiles := datadir.FindRescueFiles(s.cfg.Data)
+	for _, f := range rescueFiles {
 		s.log.WarnContext(ctx, "found a rescue file, which may be more recent than every node's data; compare its term and index with those of the nodes before you recover or restore",
 			obs.Path(f.Path), obs.Term(f.Term), obs.LogIndex(f.Index))
+	}
+	// Check only at startup. Otherwise, moving a rescue file in order to rebuild from it would make
+	// the waiting nodes form an empty cluster.
+	s.newClusterErr = datadir.CheckNewClusterAllowed(s.cfg.Data, rescueFiles)
+	if s.newClusterErr != nil && s.isStandalone() && !datadir.HasDatabaseOrLog(s.cfg.Data) {
+		return s.newClusterErr // return before creating any file, because a rebuild needs an empty directory
 	}
 	if s.dataDir, err = datadir.Open(s.cfg.Data, s.cfg.Version); err != nil {
 		return err
@@ -82,6 +89,9 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	}
 	if err = s.dataDir.SetClusterID(s.stateMachine.ClusterID()); err != nil {
 		return err
+	}
+	if s.newClusterErr != nil && s.isStandalone() && s.dataDir.ClusterID() == "" {
+		return s.newClusterErr // an earlier start with --cluster created an empty database
 	}
 	return s.dataDir.ResetScratch()
 }
@@ -138,6 +148,7 @@ func (s *Server) openPeerNetwork() (err error) {
 		AdvertiseAddr:   s.cfg.Advertise,
 		JoinAddrs:       s.cfg.Join,
 		BootstrapExpect: s.cfg.BootstrapExpect,
+		NewClusterErr:   s.newClusterErr,
 		KeyFile:         s.cfg.ClusterKeyFile,
 		ProgramVersion:  s.cfg.Version,
 		DataDir:         s.dataDir,

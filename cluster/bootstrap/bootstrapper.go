@@ -306,7 +306,7 @@ func (b *Bootstrapper) advanceProtocol(ctx context.Context, rec durableState) (w
 	if rec.PromisedProposal != nil {
 		return b.pollProposer(ctx, *rec.PromisedProposal)
 	}
-	if waitReason := cmp.Or(view.waitReason(b.cfg), hold); waitReason != "" {
+	if waitReason := cmp.Or(hold, view.waitReason(b.cfg)); waitReason != "" {
 		return waitReason, nil
 	}
 	return b.tryPropose(ctx, view.initialVoters)

@@ -46,7 +46,8 @@ func NewConflicts(log *slog.Logger) *Conflicts {
 // RecordForeignNode records contact with a node of another cluster.
 func (c *Conflicts) RecordForeignNode(node, address, cluster string) {
 	c.add("node " + node + " at " + address + " has the same cluster key but belongs to another cluster (" + cluster + "), with different jobs; " +
-		"if you want only one cluster, stop the nodes of the unwanted cluster, move their data directories aside and start them with --join and without --bootstrap-expect; " +
+		"if you want only one cluster, stop the nodes of the unwanted cluster, move their data directories aside and start them with --join and without --bootstrap-expect " +
+		"(if the cluster that you keep has lost its majority or reports second_cluster, first stop it and run `orrery cluster recover` on its most recent node); " +
 		"otherwise correct --join and give each cluster its own key")
 }
 

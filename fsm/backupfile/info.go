@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
@@ -63,6 +64,24 @@ func Check(ctx context.Context, path string) (Info, error) {
 	}
 	info.Diverged = diverged
 	return info, nil
+}
+
+// FormerClusterIDs returns the IDs of the clusters from which a backup's cluster was recovered or
+// rebuilt. Unlike Check, it reads only a small part of the file and does not verify the rest.
+func FormerClusterIDs(ctx context.Context, path string) ([]string, error) {
+	if err := checkBackupHeader(path); err != nil {
+		return nil, err
+	}
+	db, err := database.OpenImmutable(path)
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close()
+	row, err := decodeSettings(db.QueryRowContext(ctx, sqlReadSettings, record.SettingsKey))
+	if err != nil {
+		return nil, errDamagedBackup(ctx, err)
+	}
+	return row.FormerClusterIDs, nil
 }
 
 // checkBackupHeader rejects a file whose header shows that it is not an Orrery database or that its

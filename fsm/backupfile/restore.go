@@ -152,18 +152,9 @@ func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change fun
 	}
 	row := new(model.SettingsRow)
 	if version >= schema.VersionSettings {
-		var doc []byte
-		err := tx.QueryRowContext(ctx, "SELECT doc FROM settings WHERE name = ?", record.SettingsKey).Scan(&doc)
-		if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		var err error
+		if row, err = decodeSettings(tx.QueryRowContext(ctx, sqlReadSettings, record.SettingsKey)); err != nil {
 			return err
-		}
-		if err == nil {
-			if doc, err = record.VerifyChecksum(doc); err != nil {
-				return err
-			}
-			if row, err = record.DecodeDoc[model.SettingsRow](doc); err != nil {
-				return err
-			}
 		}
 	}
 	if max(version, clusterSchema) < schema.VersionSettings {
@@ -182,4 +173,22 @@ func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change fun
 	}
 	_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO settings (name, doc) VALUES (?, ?)", record.SettingsKey, record.AppendChecksum(doc))
 	return err
+}
+
+const sqlReadSettings = "SELECT doc FROM settings WHERE name = ?"
+
+// decodeSettings decodes the result of sqlReadSettings. A missing row yields the zero value.
+func decodeSettings(result *sql.Row) (*model.SettingsRow, error) {
+	var doc []byte
+	err := result.Scan(&doc)
+	if errors.Is(err, sql.ErrNoRows) {
+		return new(model.SettingsRow), nil
+	}
+	if err == nil {
+		doc, err = record.VerifyChecksum(doc)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return record.DecodeDoc[model.SettingsRow](doc)
 }

@@ -55,20 +55,17 @@ func (r *Recovery) openBackup(ctx context.Context) error {
 	return nil
 }
 
-// lockEmptyDataDir locks the data directory. A dry run only checks that directory, and uses a
-// temporary one instead.
+// lockEmptyDataDir locks the data directory. A dry run uses a temporary directory instead, so it
+// works even while the node is running.
 func (r *Recovery) lockEmptyDataDir() (err error) {
 	dir := r.cfg.Data
 	if r.cfg.DryRun {
-		if err := datadir.CheckEmptyForRebuild(dir); err != nil {
-			return err
-		}
 		if r.dryRunDir, err = os.MkdirTemp("", "orrery-rebuild-"); err != nil {
 			return fmt.Errorf("cannot create a temporary directory for the dry run (%w); set TMPDIR to a writable directory", err)
 		}
 		dir = r.dryRunDir
 	}
-	r.dataDir, err = datadir.OpenForRebuild(dir, r.cfg.Version)
+	r.dataDir, err = datadir.OpenForRebuild(dir, r.cfg.Backup, r.cfg.Version)
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
@@ -25,7 +26,7 @@ type Config struct {
 	// Data is the node's data directory. The node must be stopped.
 	Data string
 	// Backup is the path of a backup or rescue file. If it is set, the cluster is rebuilt from that
-	// file, and Data must be empty or missing.
+	// file, and Data must be empty or missing unless DryRun is set.
 	Backup string
 	// PauseSchedules pauses all schedules in Backup.
 	PauseSchedules bool
@@ -167,12 +168,34 @@ func (r *Recovery) clusterConfig(logDir string) cluster.Config {
 	return cluster.Config{ID: r.Node, LogDir: logDir, Machine: r.machine, Version: r.cfg.Version, Log: r.cfg.Log}
 }
 
-// CheckRescueFiles returns an error if a rescue file on this machine is more recent than the node's
-// data. It ignores rescue files from other clusters. If the node's cluster ID is unknown, it checks
-// every file.
-func (r *Recovery) CheckRescueFiles() error {
-	for _, f := range FindRescueFiles(r.cfg.Data) {
-		if r.Cluster != "" && f.ClusterID != r.Cluster || !lastUsableLogPosition(r.RecoveryInspection).Before(logstore.Position{Term: f.Term, Index: f.Index}) {
+// RescueFiles returns the rescue files on this machine that may be more recent than the data to
+// recover:
+//   - Files of the same cluster. If the cluster ID is unknown, all files count as such.
+//   - Files of a cluster that was recovered or rebuilt from this one.
+//   - Files that were saved for the same data directory, unless they are from a former cluster.
+func (r *Recovery) RescueFiles(ctx context.Context) []RescueFile {
+	return slices.DeleteFunc(FindRescueFiles(r.cfg.Data), func(f RescueFile) bool {
+		if r.Cluster == "" || f.ClusterID == r.Cluster {
+			return false
+		}
+		if f.SameDataDir {
+			return slices.Contains(r.machine.Settings().FormerClusterIDs, f.ClusterID)
+		}
+		former, err := backupfile.FormerClusterIDs(ctx, f.Path)
+		return err != nil || !slices.Contains(former, r.Cluster) // an unreadable file may be another user's
+	})
+}
+
+// CheckRescueFiles returns an error if one of the RescueFiles is more recent than the data to
+// recover, or belongs to a different cluster.
+func (r *Recovery) CheckRescueFiles(ctx context.Context) error {
+	for _, f := range r.RescueFiles(ctx) {
+		if r.Cluster != "" && f.ClusterID != r.Cluster { // the log positions of two clusters cannot be compared
+			return fmt.Errorf("the rescue file %s is from cluster %s, which either replaced cluster %s or is unrelated to it, so continuing could lose acknowledged changes or reuse IDs; "+
+				"rebuild the cluster from the most recent rescue file: "+remedy.RebuildSteps+"; "+
+				"to continue anyway, first move the rescue file to another directory", f.Path, f.ClusterID, r.Cluster)
+		}
+		if !lastUsableLogPosition(r.RecoveryInspection).Before(logstore.Position{Term: f.Term, Index: f.Index}) {
 			continue
 		}
 		if r.Backup != nil {
@@ -195,7 +218,7 @@ func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
 	if r.cfg.DryRun {
 		return cluster.RecoveryResult{}, errors.New("cannot recover a data directory that was opened for a dry run")
 	}
-	if err := r.CheckRescueFiles(); err != nil {
+	if err := r.CheckRescueFiles(ctx); err != nil {
 		return cluster.RecoveryResult{}, err
 	}
 	moved, err := r.moveFilesIntoPlace(ctx)
@@ -272,6 +295,15 @@ func (r *Recovery) closeMachine() error {
 	}
 	defer func() { r.machine = nil }()
 	return r.machine.Close()
+}
+
+// Cancel removes what Open created in the data directory for a rebuild, so that a node can start
+// there again. Call it instead of Run if the operator declines, and then call Close.
+func (r *Recovery) Cancel() error {
+	if r.Backup == nil {
+		return nil
+	}
+	return errors.Join(r.closeMachine(), r.dataDir.CancelRebuild())
 }
 
 // Close closes the database and unlocks the data directory.

@@ -37,6 +37,8 @@ type Dir struct {
 	// isNewNode is set if the directory held no node's data, so that Open created a new node
 	// identity.
 	isNewNode bool
+	// createdForRebuild lists the paths that OpenForRebuild created, innermost first.
+	createdForRebuild []string
 	// pinnedFiles detects whether any file that a restart needs has been deleted or replaced.
 	pinnedFiles atomicfs.FileIdentityChecker
 
@@ -175,8 +177,8 @@ func (d *Dir) describeLockHolder() string {
 	return ""
 }
 
-// hasDatabaseOrLog reports whether a directory contains a node's database or log.
-func hasDatabaseOrLog(path string) bool {
+// HasDatabaseOrLog reports whether a directory contains a node's database or log.
+func HasDatabaseOrLog(path string) bool {
 	return slices.ContainsFunc([]string{"db/CURRENT", "raft"}, func(name string) bool {
 		_, err := os.Stat(filepath.Join(path, name))
 		return err == nil
@@ -189,7 +191,7 @@ func checkEmptyOrDataDir(path string) error {
 	if err != nil {
 		return explainPathError(path, err)
 	}
-	if hasDatabaseOrLog(path) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == IdentityFile }) {
+	if HasDatabaseOrLog(path) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == IdentityFile }) {
 		return nil
 	}
 	for _, e := range entries {
@@ -276,7 +278,7 @@ func checkIsDataDir(path string) error {
 	}
 	_, err := os.Stat(filepath.Join(path, IdentityFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		if hasDatabaseOrLog(path) {
+		if HasDatabaseOrLog(path) {
 			return nil
 		}
 		return fmt.Errorf("%s is not a node's data directory because it has no node.json; specify the correct directory with --data DIR", path)

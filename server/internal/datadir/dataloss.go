@@ -2,25 +2,28 @@ package datadir
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/remedy"
 )
 
 // rescueNameFormat is the format string for naming a rescue directory. A random suffix is appended
-// to the name.
+// to the name. The last field is the dataDirTag of the lost data directory.
 //
 // The rescue file inside has the same name plus ".db". An operator can therefore collect the files
 // of several nodes in one directory without name clashes.
-const rescueNameFormat = "orrery-rescue-index-%d-term-%d-cluster-%s-node-%s-"
+const rescueNameFormat = "orrery-rescue-index-%d-term-%d-cluster-%s-node-%s-dir-%s-"
 
-var rescueNamePattern = regexp.MustCompile(`^orrery-rescue-index-(\d{1,19})-term-(\d{1,19})-cluster-(.*?)-node-(.+)-\d+(\.db)?$`)
+var rescueNamePattern = regexp.MustCompile(`^orrery-rescue-index-(\d{1,19})-term-(\d{1,19})-cluster-(.*?)-node-(.+?)(?:-dir-([0-9a-f]{12}))?-\d+(\.db)?$`)
 
 // RescueFile describes a backup that a node saved when it lost its files. Term and Index identify
 // the last log entry in the backup. Comparing these positions is meaningful only for backups of the
@@ -32,6 +35,16 @@ type RescueFile struct {
 	Term      uint64    `json:"term"`
 	Index     uint64    `json:"index"`
 	SavedAt   time.Time `json:"saved_at"`
+	// SameDataDir is true if the node that saved the file used the same data directory path as the
+	// one passed to FindRescueFiles.
+	SameDataDir bool `json:"same_data_dir"`
+}
+
+// dataDirTag identifies a data directory by its absolute path. It distinguishes the rescue files of
+// nodes that share a parent directory or a temporary directory.
+func dataDirTag(abs string) string {
+	sum := sha256.Sum256([]byte(abs))
+	return hex.EncodeToString(sum[:6])
 }
 
 // FindRescueFiles searches for rescue files next to the given data directory and in the temporary
@@ -54,10 +67,10 @@ func FindRescueFiles(dataDir string) []RescueFile {
 			if m == nil {
 				continue
 			}
-			f := RescueFile{Path: filepath.Join(parent, entry.Name()), ClusterID: m[3], NodeID: m[4]}
+			f := RescueFile{Path: filepath.Join(parent, entry.Name()), ClusterID: m[3], NodeID: m[4], SameDataDir: m[5] == dataDirTag(abs)}
 			f.Index, _ = strconv.ParseUint(m[1], 10, 64) // the pattern allows only valid numbers
 			f.Term, _ = strconv.ParseUint(m[2], 10, 64)
-			if m[5] == "" {
+			if m[6] == "" {
 				f.Path = rescueFileIn(f.Path)
 			}
 			if info, err := os.Stat(f.Path); err == nil {
@@ -70,6 +83,29 @@ func FindRescueFiles(dataDir string) []RescueFile {
 		return cmp.Or(cmp.Compare(a.ClusterID, b.ClusterID), cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index))
 	})
 	return files
+}
+
+// CheckNewClusterAllowed returns an error if one of the files was saved for the given data
+// directory. The files must come from FindRescueFiles for that directory.
+//
+// A service manager restarts a node that has lost its data. If the node then formed an empty
+// cluster, that cluster would issue IDs that clients already hold for other jobs.
+func CheckNewClusterAllowed(dataDir string, files []RescueFile) error {
+	var paths []string
+	for _, f := range files {
+		if f.SameDataDir {
+			paths = append(paths, f.Path)
+		}
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	return fmt.Errorf("this node will not start an empty cluster, because it lost the data in %s and saved the rescue file %s, and an empty cluster would reuse job IDs. "+
+		"If the data still exists, stop the node, put the data back or mount its volume, and start the node again. "+
+		"If other nodes still have their data, start them and let this node join with --join; if they are a minority, see `orrery cluster recover --help`. "+
+		"Otherwise rebuild the cluster from the most recent rescue file of any node (highest term, then highest index): "+remedy.RebuildSteps+". "+
+		"To start an empty cluster on purpose, stop all clients, move each node's rescue files to another directory and restart the nodes",
+		dataDir, strings.Join(paths, " and "))
 }
 
 // rescueFileIn returns the path of the file in a rescue directory.
@@ -114,7 +150,7 @@ func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, clusterID s
 func (d *Dir) saveRescueBackup(clusterID string, index, term uint64, backup func(path string) error) (path string, err error) {
 	for _, parent := range rescueParents(d.path) {
 		var dir string
-		if dir, err = os.MkdirTemp(parent, fmt.Sprintf(rescueNameFormat, index, term, clusterID, d.NodeID())); err != nil {
+		if dir, err = os.MkdirTemp(parent, fmt.Sprintf(rescueNameFormat, index, term, clusterID, d.NodeID(), dataDirTag(d.path))); err != nil {
 			continue
 		}
 		path = rescueFileIn(dir)

@@ -34,6 +34,9 @@ func TestFindRescueFilesRanksByTermThenIndex(t *testing.T) {
 		if f.NodeID != "n-a" || (f.ClusterID == "B") != (f.Term == 9) {
 			t.Errorf("got %+v, want the node and cluster that saved the file", f)
 		}
+		if f.SameDataDir != (f.Index != 32) {
+			t.Errorf("got %+v, want SameDataDir for every file except the one from another data directory", f)
+		}
 		got = append(got, f.Path)
 	}
 	if !slices.Equal(got, want) {

@@ -52,7 +52,7 @@ func (d *Dir) loadIdentity() error {
 	file := filepath.Join(d.path, IdentityFile)
 	b, err := os.ReadFile(file)
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && hasDatabaseOrLog(d.path):
+	case errors.Is(err, fs.ErrNotExist) && HasDatabaseOrLog(d.path):
 		return &identityError{fmt.Sprintf("the data directory %s has a db or raft directory but no node.json", d.path), d.path}
 	case errors.Is(err, fs.ErrNotExist):
 		if err := d.checkNoUnfinishedRebuild(); err != nil {

@@ -17,10 +17,32 @@ import (
 // It checks the owner of the files, not of the data directory. The directory may be a mount point,
 // which often belongs to a different user than the node.
 func checkRecoveryUser(path string) error {
-	if os.Geteuid() != 0 {
+	owner, sudoUser := foreignOwner(path, IdentityFile, filepath.Join(DatabaseDir, "CURRENT"), filepath.Join(RaftDir, "raft.db"))
+	if owner == "" {
 		return nil
 	}
-	for _, name := range []string{IdentityFile, filepath.Join(DatabaseDir, "CURRENT"), filepath.Join(RaftDir, "raft.db")} {
+	return fmt.Errorf("the files in %s belong to the user %s, and a recovery as root would create files that this user cannot open; "+
+		"run %s as that user, for example with `sudo -u %s`", path, owner, remedy.RecoverCommand(path), sudoUser)
+}
+
+// checkRebuildUser is like checkRecoveryUser for an empty directory, where only the directory's
+// owner indicates which user runs the node.
+func checkRebuildUser(path string) error {
+	owner, sudoUser := foreignOwner(path, ".")
+	if owner == "" {
+		return nil
+	}
+	return fmt.Errorf("%s belongs to the user %s, and a rebuild as root would create files that this user cannot open; "+
+		"run the command as that user, for example with `sudo -u %s`; if the node runs as root, make root the owner of the directory first", path, owner, sudoUser)
+}
+
+// foreignOwner returns the first owner other than root of the named entries in path, both as a name
+// and as an argument for `sudo -u`. It returns "" if there is none or the process is not root.
+func foreignOwner(path string, names ...string) (owner, sudoUser string) {
+	if os.Geteuid() != 0 {
+		return "", ""
+	}
+	for _, name := range names {
 		info, err := os.Stat(filepath.Join(path, name))
 		if err != nil {
 			continue // the recovery handles missing files
@@ -29,13 +51,12 @@ func checkRecoveryUser(path string) error {
 		if !ok || stat.Uid == 0 {
 			continue
 		}
-		owner := strconv.FormatUint(uint64(stat.Uid), 10)
-		sudoUser := "'#" + owner + "'"
+		owner = strconv.FormatUint(uint64(stat.Uid), 10)
+		sudoUser = "'#" + owner + "'"
 		if u, err := user.LookupId(owner); err == nil {
 			owner, sudoUser = u.Username, u.Username
 		}
-		return fmt.Errorf("the files in %s belong to the user %s, and a recovery as root would create files that this user cannot open; "+
-			"run %s as that user, for example with `sudo -u %s`", path, owner, remedy.RecoverCommand(path), sudoUser)
+		return owner, sudoUser
 	}
-	return nil
+	return "", ""
 }

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/internal/remedy"
 )
 
-// CheckEmptyForRebuild returns an error unless the directory is missing, empty, or contains only
+// checkEmptyForRebuild returns an error unless the directory is missing, empty, or contains only
 // the temporary files of an interrupted rebuild. It changes no files.
-func CheckEmptyForRebuild(path string) error {
+func checkEmptyForRebuild(path string) error {
 	if path == "" {
 		return errors.New("no data directory was specified; set the node's data directory with --data DIR")
 	}
@@ -29,28 +30,71 @@ func CheckEmptyForRebuild(path string) error {
 	return nil
 }
 
-// OpenForRebuild creates and locks a directory that passes CheckEmptyForRebuild. It generates a
-// node identity but does not save it.
+// checkBackupOutsideRebuildDir rejects a backup in RebuildDir, because a rebuild empties that
+// directory before it reads the backup.
+func checkBackupOutsideRebuildDir(path, backup string) error {
+	rebuildDir, err := os.Stat(filepath.Join(path, RebuildDir))
+	if err != nil {
+		return nil //nolint:nilerr // there is no directory to empty
+	}
+	file, err := filepath.EvalSymlinks(backup)
+	if err != nil {
+		return nil //nolint:nilerr // the caller reports an unreadable backup
+	}
+	// Let the kernel resolve "..", because the working directory may be reached through a symlink.
+	var child fs.FileInfo
+	for dir := filepath.Dir(file); ; dir += "/.." {
+		info, err := os.Stat(dir)
+		if err != nil || os.SameFile(info, child) {
+			return nil //nolint:nilerr // there are no more parent directories to check
+		}
+		if os.SameFile(info, rebuildDir) {
+			return fmt.Errorf("the backup %s is inside %s, which a rebuild empties first; move the file out of the data directory and run the command again",
+				backup, filepath.Join(path, RebuildDir))
+		}
+		child = info
+	}
+}
+
+// OpenForRebuild creates and locks a directory for a rebuild from the given backup. The directory
+// must be missing, empty, or contain only the temporary files of an interrupted rebuild.
+// OpenForRebuild generates a node identity but does not save it.
 //
 // It also creates an empty RebuildDir. A node refuses to start while that directory exists, so an
 // interrupted rebuild cannot turn into an empty cluster.
-func OpenForRebuild(path, version string) (*Dir, error) {
-	if err := CheckEmptyForRebuild(path); err != nil {
+func OpenForRebuild(path, backup, version string) (*Dir, error) {
+	if err := cmp.Or(checkEmptyForRebuild(path), checkRebuildUser(path), checkBackupOutsideRebuildDir(path, backup)); err != nil {
 		return nil, err
 	}
+	missing := slices.DeleteFunc([]string{filepath.Join(path, RebuildDir), filepath.Join(path, "LOCK"), path}, func(p string) bool {
+		_, err := os.Lstat(p)
+		return !errors.Is(err, fs.ErrNotExist)
+	})
 	d, err := lockDir(path, version, "stop that process, then run the command again")
 	if err != nil {
 		return nil, err
 	}
 	// Check again under the lock, because another process may have used the directory since.
-	if err := CheckEmptyForRebuild(d.path); err != nil {
+	if err := checkEmptyForRebuild(d.path); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	if err := errors.Join(atomicfs.MkdirAll(d.EntryPath(RebuildDir)), d.EmptyRebuildDir()); err != nil {
 		return nil, errors.Join(explainPathError(d.path, err), d.Close())
 	}
 	d.identity = nodeIdentity{LayoutVersion: layoutVersion, NodeID: newNodeID(), WriterVersion: version}
+	d.createdForRebuild = missing
 	return d, nil
+}
+
+// CancelRebuild removes the files and directories that OpenForRebuild created. If an earlier
+// rebuild was interrupted, RebuildDir remains, and a node still refuses to start.
+func (d *Dir) CancelRebuild() error {
+	err := d.EmptyRebuildDir()
+	for _, path := range d.createdForRebuild {
+		err = errors.Join(err, os.Remove(path))
+	}
+	d.createdForRebuild = nil
+	return err
 }
 
 // EmptyRebuildDir deletes the contents of RebuildDir, if it exists. It keeps the directory itself,

@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/cluster/transport"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/internal/reload"
@@ -35,6 +36,9 @@ type Config struct {
 
 	DataDir *datadir.Dir
 	Machine Machine
+	// NewClusterErr, if not nil, is the reason why this node must not bootstrap a cluster or be one
+	// of its initial voters. The node can still join an existing cluster.
+	NewClusterErr error
 	// HTTPURL returns the advertised URL of this node's API.
 	HTTPURL func() string
 	// IsDraining reports whether this node is being drained, and SetDraining changes that.
@@ -58,6 +62,7 @@ type Config struct {
 type Machine interface {
 	ClusterID() string
 	Configuration() (index uint64, encoded []byte)
+	Settings() *model.SettingsRow
 }
 
 // Node is the part of *cluster.Node that a Network uses.

@@ -131,6 +131,8 @@ func (n *Network) bootstrapDelayReason(waited time.Duration) string {
 		return fmt.Sprintf("cluster %s lists this node's address as a member; contacting node %s at %s to join that cluster", peer.ClusterID, peer.NodeID, peer.Address)
 	}
 	switch {
+	case n.cfg.NewClusterErr != nil:
+		return n.cfg.NewClusterErr.Error()
 	case !n.gossip.TriedAllSeeds():
 		return "looking for an existing cluster at the --join addresses"
 	case n.cfg.BootstrapExpect == 1 && waited < soloBootstrapDelay:
@@ -177,12 +179,12 @@ func (n *Network) CheckSecondCluster() error {
 //   - The node was started without --cluster.
 //   - The other cluster was unreachable when the node started.
 //
-// Nothing is recorded if this node's cluster has ever had several members. Such a cluster may have
-// been rebuilt on the addresses of an old cluster, and a leftover node of the old cluster must not
-// stop it.
+// Nothing is recorded if this node's cluster has ever had several members, or if an operator
+// recovered or rebuilt it. Such a cluster may run on the addresses of an old cluster, and a
+// leftover node of the old cluster must not stop it.
 func (n *Network) detectSecondCluster() {
 	peer, ok := n.addressClaim.recentClaimant()
-	if !ok || n.cfg.DataDir.HasSeenAnyMember() {
+	if !ok || n.cfg.DataDir.HasSeenAnyMember() || len(n.cfg.Machine.Settings().FormerClusterIDs) > 0 {
 		return
 	}
 	if ownClusterID := n.storedOrPendingClusterID(); ownClusterID == "" || ownClusterID == peer.ClusterID {
@@ -223,6 +225,6 @@ func describeSplitBrain(s datadir.SplitBrain) (problem, advice string) {
 			remedy.RejoinAdvice + "; to keep this copy as a separate cluster instead, run `orrery cluster recover` on it"
 	}
 	return fmt.Sprintf("this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address", s.NodeID, s.Address, s.ExpectedNodeID, s.ClusterID),
-		fmt.Sprintf("to rejoin that cluster, save a list of this node's jobs (`orrery job ls`), stop the node, move its data directory aside and start it with --join %s instead of --bootstrap-expect 1; "+
+		fmt.Sprintf("to rejoin that cluster, make sure that a majority of its members are running, save a list of this node's jobs (`orrery job ls`), stop the node, move its data directory aside and start it with --join %s and without --bootstrap-expect; "+
 			"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it and start it again", s.Address)
 }
