@@ -2,11 +2,13 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -28,7 +30,10 @@ func (a *app) newRunActionCmds() []*cobra.Command {
 			return err
 		}),
 		a.newRunActionCmd("terminate ID...", "End runs immediately, without compensations or finally steps", "is being terminated", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
-			_, err := c.TerminateRun(ctx, id, reason)
+			r, err := c.TerminateRun(ctx, id, reason)
+			if err == nil && r.State.Ended() && (r.Error == nil || r.Error.Kind != model.TerminatedErrorKind || r.Error.Step != "") {
+				return exit.Failuref(fmt.Sprintf("see its result with `orrery run show %d`", id), "run %d was not terminated, because it had already finished with state %s", id, r.State)
+			}
 			return err
 		}),
 		a.newRunActionCmd("rm ID...", "Delete finished runs and their child runs", "deleted", func(ctx context.Context, c *client.Client, id job.ID, _ string) error {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 )
@@ -24,5 +25,20 @@ func TestWorkflowRun_retryHintAfterFailStep(t *testing.T) {
 	f.stubResponse("/v1/", 200, `{"id":7,"state":"failed","error":{"step":"late"},"graph":[{"id":"late","kind":"fail"}]}`)
 	if _, _, errs := f.runCLI("workflow", "run", "order", "--wait"); !strings.Contains(errs, "orrery run retry 7 --from STEP") {
 		t.Errorf("got %q, want a hint to use --from", errs)
+	}
+}
+
+func TestTerminateReportsRunThatFinishedFirst(t *testing.T) {
+	for run, terminated := range map[string]bool{
+		`{"id":7,"state":"cancelled","error":{"kind":"terminated"}}`:         true,
+		`{"id":7,"state":"completed"}`:                                       false,
+		`{"id":7,"state":"failed","error":{"kind":"terminated","step":"a"}}`: false,
+	} {
+		f := newFixture(t)
+		f.stubResponse("POST /v1/runs/7/terminate", http.StatusOK, run)
+		code, out, errs := f.runCLI("run", "terminate", "7")
+		if (code == 0) != terminated || strings.Contains(out, "is being terminated") != terminated || strings.Contains(errs, "already finished") == terminated {
+			t.Errorf("response %s: got exit code %d and unexpected output:\n%s%s", run, code, out, errs)
+		}
 	}
 }

@@ -57,6 +57,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Summary: "Terminate a run",
 			Description: "Ends the run and its child runs immediately as cancelled, and requests cancellation of their jobs. " +
 				"The remaining compensations and finally steps do not run, and the run cannot be retried. " +
+				"Children that were started with `wait: false` continue. If the run finishes before the request is processed, it keeps its result. " +
 				"Returns 409 (run_is_child) if the run has a parent. Terminate the top-level run instead.",
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
 			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses,
