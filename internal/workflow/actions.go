@@ -45,11 +45,11 @@ func (v *runView) engineActions() (actions []Action) {
 			}
 		case *callStep:
 			if st.State == job.StepRunning {
-				action.Kind = CallAction
+				action.Kind, action.Stopping = CallAction, st.Stopping != 0
 			}
 		case *notifyStep:
 			if st.State == job.StepRunning {
-				action.Kind = NotifyAction
+				action.Kind, action.Stopping = NotifyAction, st.Stopping != 0
 			}
 		case *waitStep:
 			// An iteration starts no steps while it synchronizes its signals. An event must not decide
@@ -108,6 +108,24 @@ func (d *Definition) RenderAction(r *model.Run, w Env, stepID string, attempt in
 		rendered.Error = evalErr.runError(s, "")
 	}
 	return &rendered
+}
+
+// UnsentError returns the error for a call or notify step that was cancelled before its request was
+// sent. See Action.Stopping.
+func UnsentError(stepID string) *job.RunError {
+	return &job.RunError{Step: stepID, Kind: stoppedErrorKind, Message: "the step was stopped before its request was sent"}
+}
+
+// IsCleanupStep reports whether a step of d keeps running when a run of d is cancelled. That is true
+// of compensations and of the steps in d's own "finally" lists. It is not true of the other steps of
+// a loop body, even if the loop is in a "finally" list.
+func (d *Definition) IsCleanupStep(stepID string) bool {
+	for s := d.ownStep(stepID); s != nil; s = s.parentGroup {
+		if s.compensatedStep != nil || s.inRunFinally && !d.isLoopBody() || s.containingList.stage == finallyStage {
+			return true
+		}
+	}
+	return false
 }
 
 // Graph returns all steps, including nested steps, in definition order.

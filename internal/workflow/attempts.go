@@ -117,6 +117,10 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	if st.Job != m.Job || st.Run != m.Run || m.AttemptID != 0 && m.AttemptID != st.AttemptID || st.Loop != nil {
 		return
 	}
+	if s.runsOnLeader() && wasStopped(m.State, m.Error) { // nothing was sent, so there is no execution to record
+		ev.failStep(s, m.State, m.Error)
+		return
+	}
 	st = ev.mutableStep(s)
 	if st.JobSteps = m.JobSteps; st.JobSteps != nil && ev.runSizeBytes() > job.MaxRunSize/2 {
 		st.JobSteps = nil // JobSteps is only for display, so drop it to leave space in the run for outputs
@@ -155,6 +159,11 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 	switch st := ev.state(s); {
 	case m.State == job.StepCancelled && st.StopSent > 0:
 		result.Error = stoppedError(s, st.Reason)
+	case m.State == job.StepCancelled && m.Run != 0 && m.Error == nil:
+		result.Error = errorOf(s, m)
+		if child, _ := ev.env.Run(m.Run); child != nil {
+			result.Error.Message += describeActor("", child.Reason)
+		}
 	case m.State != job.StepCompleted:
 		result.Error = errorOf(s, m)
 	case m.OutputOmitted || !isStorable(m.Payload):

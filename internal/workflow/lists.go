@@ -317,7 +317,8 @@ func (ev *evaluator) stopWork(s *step, stop stopRequest) {
 	case s.runsOnLeader():
 		// A call or HTTP request cannot be cancelled. If the step has no compensation, end the step
 		// now. Otherwise, wait for the result, because the result determines whether the
-		// compensation must run.
+		// compensation must run. The leader reports a result immediately if it has not sent the
+		// request yet; see Action.Stopping.
 		if s.compensation == nil {
 			ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 		}

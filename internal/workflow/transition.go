@@ -11,7 +11,7 @@ type Env interface {
 	// Now returns the leader's current time.
 	Now() job.Time
 	// Run returns another run and its Env, or nil if there is no such run. Advance calls it only to
-	// get a loop iteration from its parent run, or the parent run from an iteration.
+	// get a child run from its parent run, or the parent run from a loop iteration.
 	Run(id job.ID) (*model.Run, Env)
 	// Item returns one of the run's model.RunItem rows, or nil if there is no such row.
 	Item(step string, item int64) *model.RunItem
@@ -133,6 +133,10 @@ type Action struct {
 	// instead of executing it.
 	Attempt int
 	Kind    ActionKind
+	// Stopping is set if the step is being cancelled, but waits for the action's result because it
+	// has a compensation. A request that is in flight continues. If the request has not been sent,
+	// the leader must not send it, and reports the result job.StepCancelled with UnsentError instead.
+	Stopping bool
 	// Event is the filter of an EventAction. For the other kinds, Definition.RenderAction returns
 	// the data that the action needs.
 	Event *Event

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -34,11 +35,15 @@ type leaderAction struct {
 
 	// The remaining fields are guarded by leaderActionSet.mu.
 
-	// entry is the action's element in its queue. It is nil unless the action is waiting.
-	entry *list.Element
+	// entry is the action's element in its queue, or in leaderActionSet.held if heldBy is set. It is
+	// nil unless the action is waiting.
+	entry  *list.Element
+	heldBy job.ID
 	// cancel stops the action. It is nil unless the action has a slot.
 	cancel    context.CancelFunc
 	cancelled bool
+	// stopping is a copy of workflow.Action.Stopping.
+	stopping bool
 	// hasLargePayload is set if the payload was rendered before and had to be dropped.
 	hasLargePayload bool
 	chargedBytes    int
@@ -61,13 +66,16 @@ func newLeaderAction(r *model.Run, spec *workflow.Action) *leaderAction {
 // leaderActionSet tracks the actions of unfinished steps. An action stays in the set until its step
 // no longer needs it, so that it is not executed twice.
 type leaderActionSet struct {
-	// rejected holds the actions that did not fit into their queue, until their steps are failed.
-	rejected chan *leaderAction
+	// unsent holds the results of actions that will never be sent, until they are proposed.
+	unsent chan command.Item
 	// queues has one queue for each kind of action, so that one kind cannot delay another.
 	queues map[workflow.ActionKind]*actionQueue
 
 	mu    sync.Mutex
 	byRun map[job.ID][]*leaderAction
+	// held lists the actions that must not be sent, oldest first. The key is the run that prevents
+	// it; see findBlockingRun. A held action has no slot, but still counts as a queue entry.
+	held map[job.ID]*list.List
 }
 
 func newActionSet(cfg *Config) *leaderActionSet {
@@ -75,7 +83,7 @@ func newActionSet(cfg *Config) *leaderActionSet {
 		return newActionQueue(actionUsage{queueEntries: cfg.MaxConcurrentActions * (BytesPerAction / bytesPerWaitingAction), actionSlots: slots, payloadBytes: bytes})
 	}
 	return &leaderActionSet{
-		byRun: make(map[job.ID][]*leaderAction), rejected: make(chan *leaderAction, maxRunsPerBatch),
+		byRun: make(map[job.ID][]*leaderAction), held: make(map[job.ID]*list.List), unsent: make(chan command.Item, maxRunsPerBatch),
 		queues: map[workflow.ActionKind]*actionQueue{
 			workflow.CallAction:   queue(cfg.MaxConcurrentActions, cfg.MaxActionPayloadBytes),
 			workflow.NotifyAction: queue(min(cfg.MaxConcurrentActions, cfg.MaxNotifyRequests), cfg.MaxActionPayloadBytes),
@@ -85,9 +93,10 @@ func newActionSet(cfg *Config) *leaderActionSet {
 }
 
 // reconcile replaces the actions of the run r with the actions in the "want" list. It queues the
-// new actions, and cancels those that are not in the list. It returns the new actions that did not
-// fit into their queue. A watch is never rejected, because it has no way to fail its step.
-func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) (rejected []*leaderAction) {
+// new actions, and cancels those that are not in the list. It returns the results of the actions
+// that will never be sent, because their step is stopping or they did not fit into their queue. A
+// watch is never rejected, because it has no way to fail its step.
+func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) (unsent []command.Item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := make(map[stepAttempt]*leaderAction, len(s.byRun[r.ID]))
@@ -102,16 +111,20 @@ func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) (rejec
 		a := old[stepAttempt{want[i].Step, want[i].Attempt}]
 		if a != nil {
 			delete(old, a.stepAttempt)
-		} else if a = newLeaderAction(r, &want[i]); a.kind == workflow.WatchAction || s.queues[a.kind].hasRoom(a, queueEntries) {
+		} else if a = newLeaderAction(r, &want[i]); a.kind == workflow.WatchAction || want[i].Stopping || s.queues[a.kind].hasRoom(a, queueEntries) {
 			s.queues[a.kind].push(a, false)
 		} else {
-			rejected = append(rejected, a)
+			unsent = append(unsent, a.resultCommand(nil, &job.RunError{Kind: "memory_full", Message: tooManyActionsMessage}))
+		}
+		if a.stopping = want[i].Stopping; a.stopping && a.entry != nil {
+			s.removeWaiting(a)
+			unsent = append(unsent, a.stoppedCommand())
 		}
 		next = append(next, a)
 	}
 	for _, a := range old {
 		if a.cancelled = true; a.entry != nil {
-			s.queues[a.kind].remove(a)
+			s.removeWaiting(a)
 		} else if a.cancel != nil {
 			a.cancel()
 		}
@@ -119,12 +132,37 @@ func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) (rejec
 	if s.byRun[r.ID] = next; len(next) == 0 {
 		delete(s.byRun, r.ID)
 	}
-	return rejected
+	return unsent
+}
+
+// removeWaiting removes an action that is queued or held. The caller must hold s.mu.
+func (s *leaderActionSet) removeWaiting(a *leaderAction) {
+	if a.heldBy == 0 {
+		s.queues[a.kind].remove(a)
+		return
+	}
+	held := s.held[a.heldBy]
+	if held.Remove(a.entry); held.Len() == 0 {
+		delete(s.held, a.heldBy)
+	}
+	a.entry, a.heldBy = nil, 0
+	s.queues[a.kind].charge(a, queueEntries, -1)
+}
+
+// requeueHeld returns the actions that the given run holds to their queues.
+func (s *leaderActionSet) requeueHeld(run job.ID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for held := s.held[run]; held != nil && held.Len() > 0; {
+		a := held.Front().Value.(*leaderAction) //nolint:forcetypeassert // the list holds only actions
+		s.removeWaiting(a)
+		s.queues[a.kind].push(a, false)
+	}
 }
 
 // next waits until an action in q may start, and gives it a slot. It returns the action and a
-// context that ends when the action is cancelled. The caller must call release. If ctx ends first,
-// the action is nil.
+// context that ends when the action is cancelled. The caller must call release or postpone. If ctx
+// ends first, the action is nil.
 func (s *leaderActionSet) next(ctx context.Context, q *actionQueue) (*leaderAction, context.Context) {
 	for ctx.Err() == nil {
 		s.mu.Lock()
@@ -160,16 +198,40 @@ func (s *leaderActionSet) reservePayload(a *leaderAction, size int) bool {
 	return true
 }
 
-// release frees the slot and the payload bytes of an action. If requeue is set, the action waits
-// for a slot again, unless it was cancelled.
-func (s *leaderActionSet) release(a *leaderAction, requeue bool) {
+// release frees the slot and the payload bytes of an action that has finished.
+func (s *leaderActionSet) release(a *leaderAction) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.releaseLocked(a)
+}
+
+func (s *leaderActionSet) releaseLocked(a *leaderAction) {
 	q := s.queues[a.kind]
 	q.charge(a, payloadBytes, -a.chargedBytes)
 	q.charge(a, actionSlots, -1)
 	a.cancel()
-	if a.cancel, a.chargedBytes = nil, 0; requeue && !a.cancelled {
+	a.cancel, a.chargedBytes = nil, 0
+}
+
+// postpone frees the slot of an action that was not sent, and makes the action wait again unless it
+// was cancelled. If heldBy is not zero, the action stays out of its queue until requeueHeld is
+// called for that run. If the action's step is stopping, postpone returns the step's result instead.
+func (s *leaderActionSet) postpone(a *leaderAction, heldBy job.ID) (unsent []command.Item) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.releaseLocked(a)
+	switch q := s.queues[a.kind]; {
+	case a.cancelled:
+	case a.stopping:
+		return []command.Item{a.stoppedCommand()}
+	case heldBy == 0:
 		q.push(a, true)
+	default:
+		if s.held[heldBy] == nil {
+			s.held[heldBy] = list.New()
+		}
+		a.entry, a.heldBy = s.held[heldBy].PushBack(a), heldBy
+		q.charge(a, queueEntries, 1)
 	}
+	return nil
 }

@@ -36,9 +36,15 @@ func (t *leaderTerm) syncActionsAndEventWaits(ctx context.Context, r *model.Run,
 		r = row // use the stored row, which has the log index at which each wait started
 	}
 	t.eventWaits.setRunWaits(r, want, false)
-	for _, a := range t.actions.reconcile(r, want) {
+	t.reportUnsent(ctx, t.actions.reconcile(r, want))
+}
+
+// reportUnsent passes the results of actions that will never be sent to actionLoop, which proposes
+// them in batches.
+func (t *leaderTerm) reportUnsent(ctx context.Context, results []command.Item) {
+	for _, result := range results {
 		select {
-		case t.actions.rejected <- a:
+		case t.actions.unsent <- result:
 		case <-ctx.Done():
 		}
 	}
@@ -51,7 +57,7 @@ const renderersPerQueue = 2
 // tooManyActionsMessage is the error message for a step whose action does not fit into its queue.
 const tooManyActionsMessage = "too many call or notify steps are waiting to be sent; start fewer at a time, or raise --memory"
 
-// actionLoop starts the queued actions and fails the steps of rejected actions, until ctx is done.
+// actionLoop starts the queued actions and ends the steps of unsent actions, until ctx is done.
 func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -59,42 +65,52 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 		for range renderersPerQueue {
 			wg.Go(func() {
 				for a, actionCtx := t.actions.next(ctx, q); a != nil; a, actionCtx = t.actions.next(ctx, q) {
-					t.startAction(actionCtx, a, &wg)
+					t.startAction(ctx, actionCtx, a, &wg)
 				}
 			})
 		}
 	}
-	var failures []command.Item
+	var results []command.Item
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case a := <-t.actions.rejected:
-			failures = append(failures, a.resultCommand(nil, &job.RunError{Kind: "memory_full", Message: tooManyActionsMessage}))
+		case result := <-t.actions.unsent:
+			results = append(results, result)
 		}
-		if len(t.actions.rejected) == 0 || len(failures) == maxRunsPerBatch {
-			t.proposeActionResults(ctx, failures...)
-			failures = nil
+		if len(t.actions.unsent) == 0 || len(results) == maxRunsPerBatch {
+			t.proposeActionResults(ctx, results...)
+			results = nil
 		}
 	}
 }
 
 // startAction renders an action that has a slot, and executes it in a new goroutine. If there is no
-// room for the payload, the action returns to its queue.
-func (t *leaderTerm) startAction(ctx context.Context, a *leaderAction, wg *sync.WaitGroup) {
-	rendered, err := t.renderAction(ctx, a)
+// room for the payload, or a run prevents sending it, the action waits again. ctx ends with the term,
+// and actionCtx also ends when the action is cancelled or loses its slot.
+func (t *leaderTerm) startAction(ctx, actionCtx context.Context, a *leaderAction, wg *sync.WaitGroup) {
+	rendered, err := t.renderAction(actionCtx, a)
+	var blocker *model.Run
+	if rendered != nil && a.kind != workflow.WatchAction {
+		blocker, err = t.findBlockingRun(actionCtx, a) // after rendering, which can be slow
+	}
 	switch {
-	case ctx.Err() != nil || rendered == nil && err == nil: // the step no longer needs the action
-		t.actions.release(a, false)
+	case actionCtx.Err() != nil || rendered == nil && err == nil: // the step no longer needs the action
+		t.actions.release(a)
 	case err != nil:
 		t.log.ErrorContext(ctx, "failed to read the run of a step; retrying", obs.RunID(a.run), obs.Err(err))
-		wg.Go(func() { t.actions.release(a, ctxutil.Sleep(ctx, time.Second)) })
+		wg.Go(func() {
+			ctxutil.Sleep(actionCtx, time.Second)
+			t.reportUnsent(ctx, t.actions.postpone(a, 0))
+		})
+	case blocker != nil:
+		t.holdAction(ctx, a, blocker)
 	case !t.actions.reservePayload(a, renderedBytes(rendered)):
-		t.actions.release(a, true)
+		t.reportUnsent(ctx, t.actions.postpone(a, 0))
 	default:
 		wg.Go(func() {
-			defer t.actions.release(a, false)
-			t.executeAction(ctx, a, rendered)
+			defer t.actions.release(a)
+			t.executeAction(actionCtx, a, rendered)
 		})
 	}
 }
@@ -177,6 +193,12 @@ func (a *leaderAction) resultCommand(output job.JSON, failed *job.RunError) comm
 	return command.Item{Namespace: a.namespace, Command: &command.TellRun{Run: a.run, Message: m}}
 }
 
+// stoppedCommand returns the command that cancels a step whose request was never sent.
+func (a *leaderAction) stoppedCommand() command.Item {
+	m := model.RunMessage{Kind: model.RunStepEnded, Step: a.step, AttemptID: a.attempt, State: job.StepCancelled, Error: workflow.UnsentError(a.step)}
+	return command.Item{Namespace: a.namespace, Command: &command.TellRun{Run: a.run, Message: m}}
+}
+
 // proposeActionResults records the results of steps that the leader executed.
 func (t *leaderTerm) proposeActionResults(ctx context.Context, results ...command.Item) {
 	if _, err := t.Propose(ctx, results...); err != nil && ctx.Err() == nil {
@@ -187,7 +209,8 @@ func (t *leaderTerm) proposeActionResults(ctx context.Context, results ...comman
 // takeOverInheritedActions takes over the steps that the previous leader was executing:
 //
 //   - A step that waits for an event or watches agents is resumed.
-//   - A call or notify step is failed with an unknown outcome.
+//   - A call or notify step is failed with an unknown outcome. That includes a step that was still
+//     queued, because sending is not recorded.
 //
 // If a run's definition is permanently unreadable, the run is aborted, because its steps could
 // never finish.

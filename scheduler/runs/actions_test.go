@@ -79,7 +79,7 @@ func (h *harness) wantNoActions() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for kind, q := range s.queues {
-		if q.total.used != (actionUsage{}) || len(s.byRun)+len(q.namespaces)+len(q.chains)+q.total.waiting.Len() > 0 {
+		if q.total.used != (actionUsage{}) || len(s.byRun)+len(s.held)+len(q.namespaces)+len(q.chains)+q.total.waiting.Len() > 0 {
 			h.t.Errorf("kind %d: usage is %v, with %d runs and %d chains; want none", kind, q.total.used, len(s.byRun), len(q.chains))
 		}
 	}

@@ -104,3 +104,11 @@ func TestChildWithAnAncestorsConcurrencyKey(t *testing.T) {
 		})
 	}
 }
+
+func TestErrorOfDroppedChildIncludesTheReason(t *testing.T) {
+	runTestOnce(t, "{workflow: w, steps: [{workflow: child}]}", false, func(h *harness) {
+		h.setWorkflow("child", "concurrency: {limit: 1, when_full: drop}, steps: [{delay: 1h}]")
+		h.wantStateSoon(h.startRun("{}"), job.RunRunning)
+		h.executeJobsAndWantOutcome(h.startRun("{}"), job.RunFailed, "was cancelled: dropped because run 2 is active")
+	})
+}

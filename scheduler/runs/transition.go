@@ -173,6 +173,9 @@ func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 	}
 	t.recheckKeyOfQueuedRetry(x.runAfter)
 	t.syncActionsAndEventWaits(ctx, x.runAfter, x.leaderActions)
+	if x.runAfter.PausedAt == 0 {
+		t.actions.requeueHeld(x.runBefore.ID)
+	}
 }
 
 // loadRunAndPlanTransition loads a run and returns its next transition, or nil if there is nothing
