@@ -135,6 +135,17 @@ func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) (unsen
 	return unsent
 }
 
+// addFinished adds actions that must not be executed, because an earlier leader may have sent them.
+// Their steps can still be running after the next transition, if it leaves their results in the
+// inbox.
+func (s *leaderActionSet) addFinished(actions []*leaderAction) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range actions {
+		s.byRun[a.run] = append(s.byRun[a.run], a)
+	}
+}
+
 // removeWaiting removes an action that is queued or held. The caller must hold s.mu.
 func (s *leaderActionSet) removeWaiting(a *leaderAction) {
 	if a.heldBy == 0 {

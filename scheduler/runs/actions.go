@@ -245,18 +245,22 @@ func (t *leaderTerm) takeOverInheritedActions(ctx context.Context) error {
 		want := d.EngineActions(r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()})
 		t.eventWaits.setRunWaits(r, want, true)
 		var watches []workflow.Action
+		var inherited []*leaderAction
 		for i := range want {
 			switch want[i].Kind {
 			case workflow.WatchAction:
 				watches = append(watches, want[i])
 			case workflow.CallAction, workflow.NotifyAction:
-				unknown = append(unknown, newLeaderAction(r, &want[i]).resultCommand(nil, &job.RunError{
+				a := newLeaderAction(r, &want[i])
+				inherited = append(inherited, a)
+				unknown = append(unknown, a.resultCommand(nil, &job.RunError{
 					Kind: "unknown", Message: "the leader changed while the step was running, so its outcome is unknown",
 				}))
 			case workflow.EventAction:
 			}
 		}
 		t.actions.reconcile(r, watches)
+		t.actions.addFinished(inherited)
 		if len(unknown) >= maxRunsPerBatch {
 			t.proposeActionResults(ctx, unknown...)
 			unknown = nil

@@ -197,3 +197,28 @@ func TestNotifyHeadersAreLimited(t *testing.T) {
 		h.executeJobsAndWantOutcome(h.startRun(`{"a":"`+strings.Repeat("a", 33<<10)+`"}`), job.RunFailed, "64 KiB")
 	})
 }
+
+// The first transition of the new leader stops at the second event, before it reaches the message
+// that fails the call step.
+func TestInheritedRequestIsNotSentAgain(t *testing.T) {
+	const source = `{workflow: w, steps: [{parallel: {send: [{call: t}], race: [{mode: race, parallel: {
+		a: [{id: a, wait: {event: {type: e.a}}}, {delay: 1h}], b: [{id: b, wait: {event: {type: e.b}}}, {delay: 1h}]}}]}}]}`
+	runTestOnce(t, source, false, func(h *harness) {
+		first := h.restartWithSlowServer(8)
+		id := h.startRun(`{}`)
+		h.wantStateSoon(id, job.RunRunning)
+		h.wantRequests(first, 1)
+		h.stopTerm()
+		for _, step := range []string{"a", "b"} {
+			h.proposeIn("", &command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunEvent, Step: step, Payload: job.JSON(`{}`)}})
+		}
+		second := h.restartWithSlowServer(8, func(c *Config) {
+			c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+				time.Sleep(time.Second) // leave time to send a request between two transitions
+				return h.Propose(ctx, items...)
+			}
+		})
+		h.wantStateSoon(id, job.RunFailed)
+		h.wantRequests(second, 0)
+	})
+}
