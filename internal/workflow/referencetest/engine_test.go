@@ -23,6 +23,8 @@ var (
 	programCount = flag.Uint64("programs", testenv.NormalOrLong[uint64](2000, 100_000), "number of programs")
 	maxReports   = flag.Int64("reports", 1, "number of disagreements after which to stop")
 	strict       = flag.Bool("strict", false, "report the programs that would be discarded")
+	// Among 100,000 programs, a few have a legal order that is too rare for searchTries.
+	longSearchTries = flag.Int("tries", testenv.NormalOrLong(0, 300_000), "number of orders to try before reporting a disagreement")
 )
 
 const (
@@ -58,7 +60,11 @@ func TestEngineAgreesWithReference(t *testing.T) {
 					t.Errorf("seed %d: %v\n%s", p.Seed, err, p)
 					continue
 				}
-				switch verdict, _ := referencetest.Check(p, got, searchTries); {
+				verdict, _ := referencetest.Check(p, got, searchTries)
+				if verdict == referencetest.Illegal && *longSearchTries > searchTries {
+					verdict, _ = referencetest.Check(p, got, *longSearchTries)
+				}
+				switch {
 				case verdict == referencetest.Legal:
 					agreed.Add(1)
 					events.Add(uint64(len(got)))
