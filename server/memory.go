@@ -38,6 +38,7 @@ func memoryShareBytes(b *memory.Budget, parts, minMiB, maxMiB int64) int {
 //   - Raft: proposal queue 16, log cache 4, links between nodes 8.
 //   - API: request bodies 40, responses 16, streams 16.
 //   - Agents: outbound 8, inbound 16, log lines 4.
+//   - Workflows: call steps 16, notify steps 16.
 
 // withFSMMemoryLimits sets the memory limits of the state machine.
 func withFSMMemoryLimits(b *memory.Budget, cfg fsm.Config) fsm.Config {
@@ -60,6 +61,8 @@ func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.ConditionCacheBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.LoopListCacheBytes = memoryShareBytes(b, 64, 2, 64)
 	cfg.MaxConcurrentActions = memoryShareBytes(b, 16, 8, 1024) / runs.BytesPerAction
+	cfg.MaxCalls = memoryShareBytes(b, 16, 8, 1024) / runs.BytesPerCall
+	cfg.IsMemoryFull = b.Full
 	cfg.MaxActionPayloadBytes = memoryShareBytes(b, 32, 4, 128)
 	return cfg
 }

@@ -45,14 +45,14 @@ type lowMemoryNode struct {
 	rejectionCountByCode map[string]int
 }
 
-func newLowMemoryNode(t *testing.T) *lowMemoryNode {
+func newLowMemoryNode(t *testing.T, extraEnv ...string) *lowMemoryNode {
 	t.Helper()
 	if raceEnabled {
 		t.Skip("the race detector multiplies memory usage")
 	}
 	node := newTestCluster(t).addNodes(1)[0]
 	node.client = newClient(t, "http://"+node.httpAddr)
-	n := &lowMemoryNode{testNode: node, rejectionCountByCode: map[string]int{}}
+	n := &lowMemoryNode{testNode: node, extraEnv: extraEnv, rejectionCountByCode: map[string]int{}}
 	n.start()
 	return n
 }

@@ -54,8 +54,13 @@ func newActionQueue(limits actionUsage) *actionQueue {
 }
 
 // hasRoom reports whether the chain of a may use more of a resource. A namespace may use three
-// quarters of what the other namespaces do not use. A chain may use half of what the namespace's
-// other chains leave of that amount.
+// quarters of what the other namespaces do not use. Within that amount:
+//
+//   - A chain that uses none of the resource always has room.
+//   - A chain may use half of the queue entries that the namespace's other chains leave.
+//   - A quarter of the slots and payload bytes is reserved for chains that use none. A chain may
+//     take more only while the unreserved free amount exceeds its own usage plus its namespace's.
+//     A few slow chains therefore cannot use up their namespace's share.
 //
 // The requested amount is not considered, so that a payload can be larger than its chain's share.
 // A limit can therefore be exceeded by one payload.
@@ -66,6 +71,9 @@ func (q *actionQueue) hasRoom(a *leaderAction, r actionResource) bool {
 	}
 	if s := q.chains[a.chainRoot]; s != nil {
 		chain = s.used[r]
+	}
+	if r != queueEntries && chain > 0 {
+		return chain+namespace < q.limits[r]-q.limits[r]/4-q.total.used[r]
 	}
 	return 4*chain < q.roomInQuarters(namespace, r)
 }

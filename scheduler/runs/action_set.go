@@ -15,8 +15,11 @@ import (
 
 const (
 	// BytesPerAction is the estimated memory of one action in flight, which needs a goroutine and a
-	// small payload.
+	// small payload. It does not include a reply.
 	BytesPerAction = 16 << 10
+	// BytesPerCall is the memory to reserve for a call step in flight. It covers the largest output
+	// that is kept, the spare capacity of its buffer, and the state of the call.
+	BytesPerCall = workflow.MaxCallOutputBytes*5/4 + 4*BytesPerAction
 	// bytesPerWaitingAction is the estimated memory of an action that has not started.
 	bytesPerWaitingAction = 512
 	// exemptPayloadBytes is the part of each payload that does not count toward
@@ -85,7 +88,7 @@ func newActionSet(cfg *Config) *leaderActionSet {
 	return &leaderActionSet{
 		byRun: make(map[job.ID][]*leaderAction), held: make(map[job.ID]*list.List), unsent: make(chan command.Item, maxRunsPerBatch),
 		queues: map[workflow.ActionKind]*actionQueue{
-			workflow.CallAction:   queue(cfg.MaxConcurrentActions, cfg.MaxActionPayloadBytes),
+			workflow.CallAction:   queue(min(cfg.MaxConcurrentActions, cfg.MaxCalls), cfg.MaxActionPayloadBytes),
 			workflow.NotifyAction: queue(min(cfg.MaxConcurrentActions, cfg.MaxNotifyRequests), cfg.MaxActionPayloadBytes),
 			workflow.WatchAction:  queue(cfg.MaxConcurrentActions, cfg.MaxActionPayloadBytes),
 		},

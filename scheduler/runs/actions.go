@@ -54,6 +54,10 @@ func (t *leaderTerm) reportUnsent(ctx context.Context, results []command.Item) {
 // bounds the memory of the payloads that have been rendered but not charged yet.
 const renderersPerQueue = 2
 
+// memoryFullDelay is how long a renderer waits before each action while memory is full. Actions do
+// not stop entirely, because finishing their runs may be the only way to free the memory.
+const memoryFullDelay = time.Second
+
 // tooManyActionsMessage is the error message for a step whose action does not fit into its queue.
 const tooManyActionsMessage = "too many call or notify steps are waiting to be sent; start fewer at a time, or raise --memory"
 
@@ -89,6 +93,9 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 // room for the payload, or a run prevents sending it, the action waits again. ctx ends with the term,
 // and actionCtx also ends when the action is cancelled or loses its slot.
 func (t *leaderTerm) startAction(ctx, actionCtx context.Context, a *leaderAction, wg *sync.WaitGroup) {
+	if t.IsMemoryFull() {
+		ctxutil.Sleep(actionCtx, memoryFullDelay)
+	}
 	rendered, err := t.renderAction(actionCtx, a)
 	var blocker *model.Run
 	if rendered != nil && a.kind != workflow.WatchAction {

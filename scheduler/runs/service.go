@@ -56,9 +56,13 @@ type Config struct {
 	// MaxConcurrentActions limits the number of steps in flight, separately for the same three
 	// kinds. Further steps wait. The default is 16,384.
 	MaxConcurrentActions int
-	// MaxNotifyRequests is an additional limit on the number of notify steps in flight. The default
-	// is MaxConcurrentActions.
-	MaxNotifyRequests int
+	// MaxCalls and MaxNotifyRequests are additional limits on the number of call steps and notify
+	// steps in flight. A step is in flight until its result is committed, so these limits also
+	// bound the memory of replies. Each defaults to MaxConcurrentActions.
+	MaxCalls, MaxNotifyRequests int
+	// IsMemoryFull reports whether the node is low on memory. While it returns true, only a few
+	// steps are sent per second. If it is nil, memory is never full.
+	IsMemoryFull func() bool
 	// Log is the service's logger. If it is nil, nothing is logged.
 	Log *slog.Logger
 	// Registerer registers the service's metrics. It may be nil.
@@ -85,8 +89,12 @@ func New(cfg Config) *Service {
 	cfg.ConditionCacheBytes = cmp.Or(cfg.ConditionCacheBytes, defaultCacheBytes)
 	cfg.LoopListCacheBytes = cmp.Or(cfg.LoopListCacheBytes, defaultCacheBytes)
 	cfg.MaxConcurrentActions = cmp.Or(cfg.MaxConcurrentActions, 1<<14)
+	cfg.MaxCalls = cmp.Or(cfg.MaxCalls, cfg.MaxConcurrentActions)
 	cfg.MaxNotifyRequests = cmp.Or(cfg.MaxNotifyRequests, cfg.MaxConcurrentActions)
 	cfg.MaxActionPayloadBytes = cmp.Or(cfg.MaxActionPayloadBytes, 32<<20)
+	if cfg.IsMemoryFull == nil {
+		cfg.IsMemoryFull = func() bool { return false }
+	}
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -63,13 +62,12 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var last *api.CallReply
-	var parts []string
-	size := 0
+	var chunks chunkArray
 	end, err := h.executeCall(ctx, stop, c, func(p *api.CallPart) error {
 		if p.Reply != nil {
 			last = p.Reply
-		} else if len(p.Data) > 0 && size <= workflow.MaxCallOutputBytes { // stop collecting chunks once the output is too large, because it will be discarded
-			parts, size = append(parts, string(p.Data)), size+len(p.Data)+1
+		} else if len(p.Data) > 0 {
+			chunks.add(p.Data)
 		}
 		return nil
 	})
@@ -78,10 +76,27 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 		return nil, toRunError(err)
 	case last == nil || last.Outcome != job.OutcomeCompleted.String():
 		return nil, runErrorFromReply(last, end)
-	case len(last.Result) > 0 || len(parts) == 0:
+	case len(last.Result) > 0 || len(chunks) == 0:
 		return last.Result, nil
 	}
-	return job.JSON("[" + strings.Join(parts, ",") + "]"), nil // the agent sent no result, so return its chunks as a JSON array
+	return job.JSON(chunks), nil // the agent sent no result, so return its chunks as a JSON array
+}
+
+// chunkArray collects the chunks of a reply as an encoded JSON array. It stops growing just past
+// workflow.MaxCallOutputBytes. It is then not valid JSON, but an output of that size is discarded.
+type chunkArray []byte
+
+func (a *chunkArray) add(chunk []byte) {
+	switch n := len(*a); {
+	case n > workflow.MaxCallOutputBytes:
+		return
+	case n == 0:
+		*a = append(*a, '[')
+	default:
+		(*a)[n-1] = ',' // replaces the closing bracket
+	}
+	*a = append(*a, chunk[:min(len(chunk), workflow.MaxCallOutputBytes-len(*a))]...)
+	*a = append(*a, ']')
 }
 
 // runErrorFromReply converts a failed call to the error of its workflow step. Pass a nil reply if

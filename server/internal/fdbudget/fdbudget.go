@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/server/internal/notify"
 )
 
 const (
@@ -105,8 +106,7 @@ func maxAnonymousConnections(b *memory.Budget) int {
 	return int(b.ClampedShare(32, 8*mib, 64*mib)) / connlimit.AnonymousConnBytes
 }
 
-// maxNotifyRequests returns how many requests of "notify" steps may be in flight. It assumes that
-// each request's connection needs 64 KiB of memory.
+// maxNotifyRequests returns how many requests of "notify" steps fit the memory budget.
 func maxNotifyRequests(b *memory.Budget) int {
-	return int(b.ClampedShare(16, 8*mib, 256*mib)) / (64 << 10)
+	return int(b.ClampedShare(16, 8*mib, 2048*mib)) / notify.BytesPerRequest
 }

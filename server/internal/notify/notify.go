@@ -9,15 +9,27 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 
-// maxResponseHeaderBytes is the maximum size of a response's status line and headers. It replaces
-// net/http's default of 10 MiB.
-const maxResponseHeaderBytes = 64 << 10
+const (
+	// BytesPerRequest is the memory to reserve for a request in flight, apart from its payload. A
+	// request passes through these phases, each of which needs less than this amount:
+	//
+	//   - The TLS handshake buffers a certificate message of up to 256 KiB.
+	//   - The response headers are parsed, which can take 25 times their size.
+	//   - The body is read and encoded, and the output waits to be committed.
+	BytesPerRequest = 512 << 10
+	// maxResponseHeaderBytes is the maximum size of a response's status line and headers.
+	maxResponseHeaderBytes = 16 << 10
+	// maxResponseBytes limits the response body, both as it is read and after JSON encoding.
+	maxResponseBytes = 128 << 10
+)
 
 // Sender sends the HTTP requests of notify steps. It is safe for concurrent use.
 type Sender struct {
@@ -54,7 +66,10 @@ func (s *Sender) Send(ctx context.Context, n *workflow.NotifyRequest) (job.JSON,
 //
 // Each request has its own transport, so that limiting the number of requests also limits the
 // number of file descriptors. A shared transport could keep sockets open after a request ended, for
-// an unfinished dial, an unfinished TLS handshake or an HTTP/2 connection.
+// an unfinished dial or an unfinished TLS handshake.
+//
+// The client uses neither HTTP/2 nor compression. They gain little for one small response, and
+// their buffers would not fit into BytesPerRequest.
 func newSingleUseClient(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{
@@ -65,7 +80,7 @@ func newSingleUseClient(ctx context.Context, dial func(context.Context, string, 
 				}
 				return conn, err
 			},
-			DisableKeepAlives: true, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
+			DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		},
 		// Do not follow redirects. The request may contain secrets, so it must go only to the URL
 		// in the workflow definition.
@@ -80,9 +95,6 @@ type statusError struct {
 }
 
 func (e *statusError) Error() string { return e.message }
-
-// maxResponseBytes is how much of a response body a notify step reads.
-const maxResponseBytes = 128 << 10
 
 // roundTrip sends one request, and returns the status and body of the response as JSON.
 func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyRequest) (job.JSON, error) {
@@ -102,6 +114,7 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		return nil, err
 	}
 	defer resp.Body.Close()
+	resp.Header, resp.Trailer = nil, nil // free the headers, because the body may be slow to arrive
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return nil, err
@@ -109,12 +122,41 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		return nil, &statusError{resp.StatusCode, fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body)}
 	}
+	return encodeOutput(resp.StatusCode, body)
+}
+
+// encodeOutput returns the output of a step that received a successful response.
+func encodeOutput(status int, body []byte) (job.JSON, error) {
 	output := struct {
 		Status int `json:"status"`
 		Body   any `json:"body"`
-	}{resp.StatusCode, string(body)}
-	if raw := job.JSON(body); raw.Valid() && raw.Depth() <= job.MaxJSONDepth {
-		output.Body = json.RawMessage(body)
+	}{status, json.RawMessage(body)}
+	if raw := job.JSON(body); !raw.Valid() || raw.Depth() > job.MaxJSONDepth {
+		output.Body = truncateToEncodedSize(string(body), maxResponseBytes)
 	}
-	return json.Marshal(output)
+	var buf bytes.Buffer
+	encoder := json.NewEncoder(&buf)
+	encoder.SetEscapeHTML(false) // escaping could make a JSON body six times larger
+	if err := encoder.Encode(output); err != nil {
+		return nil, err
+	}
+	return bytes.TrimSpace(buf.Bytes()), nil
+}
+
+// truncateToEncodedSize returns a prefix of s that takes at most limit bytes inside a JSON string.
+func truncateToEncodedSize(s string, limit int) string {
+	for i, r := range s {
+		switch {
+		case strings.ContainsRune("\"\\\b\f\n\r\t", r):
+			limit -= len(`\n`)
+		case r < ' ', r == utf8.RuneError, r == '\u2028', r == '\u2029':
+			limit -= len(`\u0000`)
+		default:
+			limit -= utf8.RuneLen(r)
+		}
+		if limit < 0 {
+			return s[:i]
+		}
+	}
+	return s
 }

@@ -2,18 +2,22 @@ package notify
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -82,5 +86,101 @@ func TestNotifyClosesAStalledHandshake(t *testing.T) {
 	cancel()
 	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the connection outlived its request")
+	}
+}
+
+func TestEncodedOutputIsLimited(t *testing.T) {
+	const limit = maxResponseBytes + len(`{"status":200,"body":""}`)
+	bodies := []string{`"` + strings.Repeat("<", maxResponseBytes-2) + `"`}
+	for _, s := range []string{"a", "<", "é", "\x01", "\n", `"`, "\xff", "\u2028"} {
+		bodies = append(bodies, strings.Repeat(s, maxResponseBytes/len(s)))
+	}
+	for _, body := range bodies {
+		output, err := encodeOutput(200, []byte(body))
+		if err != nil || !json.Valid(output) || len(output) > limit || len(output) < limit-6 {
+			t.Errorf("%.4q: the output has %d bytes and the error is %v, want valid JSON of nearly %d bytes", body, len(output), err, limit)
+		}
+	}
+}
+
+func liveHeapBytes() int64 {
+	runtime.GC()
+	runtime.GC() // empties sync.Pools
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc + m.StackInuse) //nolint:gosec // far below the limit
+}
+
+// stalledConn returns a fixed response once a request has been written. It then signals stalled,
+// and blocks until it is closed.
+type stalledConn struct {
+	net.Conn
+	response *strings.Reader
+	stalled  chan struct{}
+	written  chan struct{}
+}
+
+func (c *stalledConn) Write(p []byte) (int, error) {
+	chanutil.Notify(c.written)
+	return len(p), nil
+}
+
+func (c *stalledConn) Read(p []byte) (int, error) {
+	if int64(c.response.Len()) == c.response.Size() {
+		<-c.written
+	}
+	if c.response.Len() > 0 {
+		return c.response.Read(p)
+	}
+	chanutil.Notify(c.stalled)
+	return c.Conn.Read(p)
+}
+
+func TestStalledRequestFitsItsReservation(t *testing.T) {
+	var headers strings.Builder
+	for i := int64(0); headers.Len() < maxResponseHeaderBytes-100; i++ {
+		headers.WriteString(strconv.FormatInt(i, 36) + ":\n")
+	}
+	start := "HTTP/1.1 200 OK\nContent-Length: 999999\n" + headers.String()
+	// The TLS records hold a server hello, and then all but the end of a 256 KiB certificate message.
+	serverHello := "\x16\x03\x03\x00\x2a\x02\x00\x00\x26\x03\x03" + strings.Repeat("r", 32) + "\x00\xc0\x2f\x00"
+	certificate := "\x16\x03\x03\x00\x04\x0b\x04\x00\x00" + strings.Repeat("\x16\x03\x03\x3f\xff"+strings.Repeat("a", 0x3fff), 16)
+	for name, c := range map[string]struct{ scheme, response string }{
+		"handshake": {"https", serverHello + certificate},
+		"headers":   {"http", start},
+		"body":      {"http", start + "\n" + strings.Repeat("a", maxResponseBytes-1)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const requests = 20
+			var all sync.WaitGroup
+			defer all.Wait()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			stalled := make(chan struct{}, requests)
+			dial := func(context.Context, string, string) (net.Conn, error) {
+				conn, _ := net.Pipe()
+				return &stalledConn{conn, strings.NewReader(c.response), stalled, make(chan struct{}, 1)}, nil
+			}
+			before := liveHeapBytes()
+			for range requests {
+				all.Go(func() {
+					_, err := roundTrip(ctx, newSingleUseClient(ctx, dial), &workflow.NotifyRequest{URL: c.scheme + "://example.com", Method: "GET"})
+					if ctx.Err() == nil {
+						t.Errorf("the request ended early: %v", err)
+						cancel()
+					}
+				})
+				select {
+				case <-stalled:
+				case <-ctx.Done():
+					t.Fatal("the response was not read")
+				}
+			}
+			each := (liveHeapBytes() - before) / requests
+			t.Logf("each request holds %d KiB", each>>10)
+			if each > BytesPerRequest {
+				t.Errorf("want at most %d KiB", BytesPerRequest>>10)
+			}
+		})
 	}
 }

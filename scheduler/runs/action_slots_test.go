@@ -1,0 +1,43 @@
+package runs
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+func TestSlowRunsLeaveSlotsInTheirNamespace(t *testing.T) {
+	runTestOnce(t, requestLoop(requestSteps["notify"]), false, func(h *harness) {
+		h.restartWithSlowServer(64)
+		for range 20 {
+			h.wantStateSoon(h.startRun(`{"n":25,"text":"slow"}`), job.RunRunning)
+		}
+		h.wantStateSoon(h.startRun(`{"n":3,"text":"fast"}`), job.RunCompleted)
+	})
+}
+
+func TestCallsInFlightAreLimited(t *testing.T) {
+	runTestOnce(t, requestLoop(requestSteps["call"]), false, func(h *harness) {
+		server := h.restartWithSlowServer(1000, func(c *Config) { c.MaxCalls = 16 })
+		h.wantStateSoon(h.startRun(`{"n":20,"text":"slow"}`), job.RunRunning)
+		if n := server.requests.Load(); n != 4 {
+			h.t.Errorf("%d calls are in flight, want a quarter of 16", n)
+		}
+	})
+}
+
+func TestActionsSlowDownWhileMemoryIsFull(t *testing.T) {
+	runTestOnce(t, requestLoop(requestSteps["call"]), false, func(h *harness) {
+		var full atomic.Bool
+		full.Store(true)
+		server := h.restartWithSlowServer(1000, func(c *Config) { c.IsMemoryFull = full.Load })
+		id := h.startRun(`{"n":50,"text":"fast"}`)
+		h.wantStateSoon(id, job.RunRunning)
+		if n := server.requests.Load(); n == 0 || n > 20 {
+			h.t.Errorf("%d calls were sent in 10 seconds, want 1 to 20", n)
+		}
+		full.Store(false)
+		h.wantStateSoon(id, job.RunCompleted)
+	})
+}
