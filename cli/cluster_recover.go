@@ -196,9 +196,9 @@ func rescueFilesText(files []recovery.RescueFile) string {
 	for _, f := range files {
 		fmt.Fprintf(&b, "  cluster %s, term %d, index %d, saved %s: %s\n", f.ClusterID, f.Term, f.Index, f.SavedAt.Format(time.DateTime), f.Path)
 	}
-	b.WriteString("Ignore files from earlier incidents or unrelated clusters. A recovery or rebuild changes the cluster ID.\n")
-	b.WriteString("The most recent copy has the highest term, then the highest index.\n")
-	b.WriteString("If a rescue file is more recent than every node, rebuild the cluster from that file: " + remedy.RebuildSteps + ".\n")
+	b.WriteString("Ignore files from earlier incidents, from unrelated clusters and from a cluster that started empty after the loss. A recovery or rebuild changes the cluster ID.\n")
+	b.WriteString("Within a cluster, the most recent copy has the highest term, then the highest index.\n")
+	b.WriteString("If a rescue file is more recent than every node and backup, rebuild the cluster from that file: " + remedy.RebuildSteps + ".\n")
 	return b.String()
 }
 

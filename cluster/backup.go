@@ -72,6 +72,9 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 	if err != nil {
 		return 0, err
 	}
+	if err := info.CheckHasData(); err != nil {
+		return 0, err
+	}
 	if err := info.CheckNotDiverged(); err != nil && !opts.AllowDiverged {
 		return 0, err
 	}

@@ -126,7 +126,7 @@ func provokeRestartWithoutData(in *incident) string {
 // TestSuggestionsForRebuild follows the advice for mistakes during a rebuild from a backup.
 func TestSuggestionsForRebuild(t *testing.T) {
 	t.Parallel()
-	const laterCluster = "which either replaced cluster"
+	const laterCluster = "which was recovered or rebuilt from cluster"
 	useRescueFile := suggestion{"rebuild the cluster from the most recent rescue file: " + rebuildStepsPattern, restoreMostRecentRescueFile}
 	const recoverFirst = "if the cluster that you keep has lost its majority or reports second_cluster, first stop it and run `orrery cluster recover` on its most recent node"
 	runSuggestionCases(t, []suggestionCase{

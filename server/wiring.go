@@ -56,15 +56,14 @@ func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
 
 // openDataDir locks the data directory.
 func (s *Server) openDataDir(ctx context.Context) (err error) {
-	rescueFiles := datadir.FindRescueFiles(s.cfg.Data)
-	for _, f := range rescueFiles {
+	for _, f := range datadir.FindRescueFiles(s.cfg.Data) {
 		s.log.WarnContext(ctx, "found a rescue file, which may be more recent than every node's data; compare its term and index with those of the nodes before you recover or restore",
 			obs.Path(f.Path), obs.Term(f.Term), obs.LogIndex(f.Index))
 	}
 	// Check only at startup. Otherwise, moving a rescue file in order to rebuild from it would make
 	// the waiting nodes form an empty cluster.
-	s.newClusterErr = datadir.CheckNewClusterAllowed(s.cfg.Data, rescueFiles)
-	if s.newClusterErr != nil && s.isStandalone() && !datadir.HasDatabaseOrLog(s.cfg.Data) {
+	s.newClusterErr = datadir.CheckNewClusterAllowed(s.cfg.Data)
+	if s.newClusterErr != nil && s.isStandalone() && datadir.LacksDatabaseAndLog(s.cfg.Data) {
 		return s.newClusterErr // return before creating any file, because a rebuild needs an empty directory
 	}
 	if s.dataDir, err = datadir.Open(s.cfg.Data, s.cfg.Version); err != nil {

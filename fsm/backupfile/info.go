@@ -36,6 +36,16 @@ type Info struct {
 	Anomalies job.AnomalyReport
 }
 
+// CheckHasData returns an error with the code "backup_unusable" if the backup is from a node that
+// had not received any cluster data. Restoring such a backup would produce an empty cluster.
+func (i Info) CheckHasData() error {
+	if i.ClusterID != "" {
+		return nil
+	}
+	return job.Errorf(job.Invalid, "backup_unusable", "the backup contains no data, because its node had not received any data from a cluster").
+		WithHint("use another backup or rescue file")
+}
+
 // CheckNotDiverged returns an error with the code "backup_diverged" if i.Diverged is set.
 func (i Info) CheckNotDiverged() error {
 	if !i.Diverged {

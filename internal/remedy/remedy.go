@@ -19,7 +19,7 @@ const RebuildSteps = "stop all nodes, move their data directories aside, run `or
 // RestoreAdvice explains how to rebuild a cluster from a backup, which is the last resort when no
 // node has a usable database.
 const RestoreAdvice = "rebuild the cluster from the latest backup (automatic backups are in backups/ in the data directories): " + RebuildSteps + "; " +
-	"if this incident left rescue files (" + rescueFileLocation + "), use a rescue file instead: choose the one with the highest term, then the highest index"
+	"if this incident left rescue files (" + rescueFileLocation + "), use a rescue file instead: choose the one with the highest term, then the highest index, unless the backup is more recent"
 
 const rescueFileLocation = "orrery-rescue-* next to a data directory or in the temporary directory"
 
@@ -48,6 +48,11 @@ func RecoverCommand(dataDir string) string {
 // RebuildCommand returns the command that rebuilds a data directory from a backup, in backquotes.
 func RebuildCommand(dataDir, backup string) string {
 	return "`orrery cluster recover --data " + quotePath(dataDir) + " --from-backup " + quotePath(backup) + "`"
+}
+
+// CreateDataDirCommand returns the command that creates a data directory for a user, in backquotes.
+func CreateDataDirCommand(dataDir, user string) string {
+	return "`sudo install -d -m 700 -o " + user + " " + quotePath(dataDir) + "`"
 }
 
 func quotePath(path string) string {

@@ -181,9 +181,29 @@ func (r *Recovery) RescueFiles(ctx context.Context) []RescueFile {
 		if f.SameDataDir {
 			return slices.Contains(r.machine.Settings().FormerClusterIDs, f.ClusterID)
 		}
-		former, err := backupfile.FormerClusterIDs(ctx, f.Path)
-		return err != nil || !slices.Contains(former, r.Cluster) // an unreadable file may be another user's
+		return !r.isFromLaterCluster(ctx, f)
 	})
+}
+
+// isFromLaterCluster reports whether the file's cluster was recovered or rebuilt from r.Cluster. It
+// returns false if the file is unreadable, which is normal for another user's file.
+func (r *Recovery) isFromLaterCluster(ctx context.Context, f RescueFile) bool {
+	former, err := backupfile.FormerClusterIDs(ctx, f.Path)
+	return err == nil && slices.Contains(former, r.Cluster)
+}
+
+// errOtherCluster explains a rescue file that is not from r.Cluster. Only the file of a later
+// cluster is known to have r.Cluster's data. Any other file may be from an empty cluster.
+func (r *Recovery) errOtherCluster(ctx context.Context, f RescueFile) error {
+	if r.isFromLaterCluster(ctx, f) {
+		return fmt.Errorf("the rescue file %s is from cluster %s, which was recovered or rebuilt from cluster %s, so continuing could lose acknowledged changes; "+
+			"rebuild the cluster from the most recent rescue file: "+remedy.RebuildSteps+"; "+
+			"to continue anyway, first move the rescue file to another directory", f.Path, f.ClusterID, r.Cluster)
+	}
+	return fmt.Errorf("this data directory was also used by cluster %[2]s, which has no known relation to cluster %[3]s and left the rescue file %[1]s; "+
+		"only one cluster's data can be kept, and a cluster that started empty after a loss has none of the earlier data; "+
+		"to keep cluster %[3]s, stop the clients that used cluster %[2]s, move that rescue file to another directory and run the command again; "+
+		"only if cluster %[2]s has the data that you need, pass its most recent rescue file to --from-backup instead", f.Path, f.ClusterID, r.Cluster)
 }
 
 // CheckRescueFiles returns an error if one of the RescueFiles is more recent than the data to
@@ -191,9 +211,7 @@ func (r *Recovery) RescueFiles(ctx context.Context) []RescueFile {
 func (r *Recovery) CheckRescueFiles(ctx context.Context) error {
 	for _, f := range r.RescueFiles(ctx) {
 		if r.Cluster != "" && f.ClusterID != r.Cluster { // the log positions of two clusters cannot be compared
-			return fmt.Errorf("the rescue file %s is from cluster %s, which either replaced cluster %s or is unrelated to it, so continuing could lose acknowledged changes or reuse IDs; "+
-				"rebuild the cluster from the most recent rescue file: "+remedy.RebuildSteps+"; "+
-				"to continue anyway, first move the rescue file to another directory", f.Path, f.ClusterID, r.Cluster)
+			return r.errOtherCluster(ctx, f)
 		}
 		if !lastUsableLogPosition(r.RecoveryInspection).Before(logstore.Position{Term: f.Term, Index: f.Index}) {
 			continue

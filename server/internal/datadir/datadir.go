@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 	"golang.org/x/sys/unix"
 )
@@ -107,6 +108,11 @@ func lockDir(path, version, inUseAdvice string) (*Dir, error) {
 		return nil, err
 	}
 	if err := atomicfs.MkdirAll(abs); err != nil {
+		if _, statErr := os.Lstat(abs); errors.Is(err, fs.ErrPermission) && errors.Is(statErr, fs.ErrNotExist) {
+			return nil, fmt.Errorf("the data directory cannot be created: no permission for %s; if the directory should exist, check the path and mount its volume; "+
+				"otherwise create it for the user that runs Orrery with %s and try again; for a new node, you can instead choose another directory with --data DIR",
+				abs, remedy.CreateDataDirCommand(abs, userName(os.Geteuid())))
+		}
 		return nil, explainPathError(abs, err)
 	}
 	// Check the directory before creating the lock file. If the path turns out to be an unrelated
@@ -177,11 +183,22 @@ func (d *Dir) describeLockHolder() string {
 	return ""
 }
 
+var databaseAndLogPaths = []string{"db/CURRENT", "raft"}
+
 // HasDatabaseOrLog reports whether a directory contains a node's database or log.
 func HasDatabaseOrLog(path string) bool {
-	return slices.ContainsFunc([]string{"db/CURRENT", "raft"}, func(name string) bool {
+	return slices.ContainsFunc(databaseAndLogPaths, func(name string) bool {
 		_, err := os.Stat(filepath.Join(path, name))
 		return err == nil
+	})
+}
+
+// LacksDatabaseAndLog reports whether a directory is known to contain neither a database nor a log.
+// It returns false if the directory cannot be inspected, for example for lack of permission.
+func LacksDatabaseAndLog(path string) bool {
+	return !slices.ContainsFunc(databaseAndLogPaths, func(name string) bool {
+		_, err := os.Stat(filepath.Join(path, name))
+		return !errors.Is(err, fs.ErrNotExist)
 	})
 }
 

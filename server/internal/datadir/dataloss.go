@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,17 +15,23 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/remedy"
 )
 
-// rescueNameFormat is the format string for naming a rescue directory. A random suffix is appended
-// to the name. The last field is the dataDirTag of the lost data directory.
+// rescueNameFormat is the format string for naming a rescue directory. The last two fields are the
+// dataDirTag of the lost data directory and a random number.
 //
 // The rescue file inside has the same name plus ".db". An operator can therefore collect the files
 // of several nodes in one directory without name clashes.
-const rescueNameFormat = "orrery-rescue-index-%d-term-%d-cluster-%s-node-%s-dir-%s-"
+const rescueNameFormat = "orrery-rescue-index-%d-term-%d-cluster-%s-node-%s-dir-%s-%d"
 
-var rescueNamePattern = regexp.MustCompile(`^orrery-rescue-index-(\d{1,19})-term-(\d{1,19})-cluster-(.*?)-node-(.+?)(?:-dir-([0-9a-f]{12}))?-\d+(\.db)?$`)
+// lossMarkerSuffix turns the name of a rescue directory into the name of a loss marker. The marker
+// is an empty file that exists from the start of a rescue until the rescue file is complete. It
+// therefore records the loss even if the node is killed or the disk is full.
+const lossMarkerSuffix = ".incomplete"
+
+var rescueNamePattern = regexp.MustCompile(`^orrery-rescue-index-(\d{1,19})-term-(\d{1,19})-cluster-(.+?)-node-(.+?)(?:-dir-([0-9a-f]{12}))?-\d+(\.db|\.incomplete)?$`)
 
 // RescueFile describes a backup that a node saved when it lost its files. Term and Index identify
 // the last log entry in the backup. Comparing these positions is meaningful only for backups of the
@@ -53,13 +61,18 @@ func dataDirTag(abs string) string {
 //
 // The result is grouped by cluster. Within a cluster, the file with the highest term, and then the
 // highest index, comes first. The result can include the files of other nodes and of earlier
-// incidents.
+// incidents. It omits files that have no cluster ID, because they contain no data.
 func FindRescueFiles(dataDir string) []RescueFile {
+	files, _ := findRescues(dataDir)
+	return files
+}
+
+// findRescues is like FindRescueFiles, but also returns the loss markers of unfinished rescues.
+func findRescues(dataDir string) (files, markers []RescueFile) {
 	abs, err := filepath.Abs(dataDir)
 	if err != nil || dataDir == "" {
-		return nil
+		return nil, nil
 	}
-	var files []RescueFile
 	for _, parent := range rescueParents(abs) {
 		entries, _ := os.ReadDir(parent) // an unreadable directory must not prevent a start or a recovery
 		for _, entry := range entries {
@@ -73,8 +86,14 @@ func FindRescueFiles(dataDir string) []RescueFile {
 			if m[6] == "" {
 				f.Path = rescueFileIn(f.Path)
 			}
-			if info, err := os.Stat(f.Path); err == nil {
-				f.SavedAt = info.ModTime()
+			info, err := os.Stat(f.Path)
+			if err != nil {
+				continue
+			}
+			f.SavedAt = info.ModTime()
+			if m[6] == lossMarkerSuffix || f.Index == 0 { // an empty database only proves the loss
+				markers = append(markers, f)
+			} else {
 				files = append(files, f)
 			}
 		}
@@ -82,30 +101,44 @@ func FindRescueFiles(dataDir string) []RescueFile {
 	slices.SortStableFunc(files, func(a, b RescueFile) int {
 		return cmp.Or(cmp.Compare(a.ClusterID, b.ClusterID), cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index))
 	})
-	return files
+	return files, markers
 }
 
-// CheckNewClusterAllowed returns an error if one of the files was saved for the given data
-// directory. The files must come from FindRescueFiles for that directory.
-//
-// A service manager restarts a node that has lost its data. If the node then formed an empty
-// cluster, that cluster would issue IDs that clients already hold for other jobs.
-func CheckNewClusterAllowed(dataDir string, files []RescueFile) error {
-	var paths []string
+// sameDataDirPaths returns the paths of the files whose SameDataDir field is set.
+func sameDataDirPaths(files []RescueFile) (paths []string) {
 	for _, f := range files {
 		if f.SameDataDir {
 			paths = append(paths, f.Path)
 		}
 	}
-	if len(paths) == 0 {
+	return paths
+}
+
+// CheckNewClusterAllowed returns an error if a node has saved a rescue file for the given data
+// directory, or has tried to save one.
+//
+// A service manager restarts a node that has lost its data. If the node then formed an empty
+// cluster, that cluster would issue IDs that clients already hold for other jobs.
+func CheckNewClusterAllowed(dataDir string) error {
+	files, markers := findRescues(dataDir)
+	var evidence []string
+	source := "the latest backup or another node's rescue file, whichever is more recent"
+	if paths := sameDataDirPaths(files); len(paths) > 0 {
+		evidence = append(evidence, "saved the rescue file "+strings.Join(paths, " and "))
+		source = "the most recent rescue file of any node (highest term, then highest index, within the cluster that had your data), or from a backup if that is more recent"
+	}
+	if paths := sameDataDirPaths(markers); len(paths) > 0 {
+		evidence = append(evidence, "left the marker "+strings.Join(paths, " and ")+" after a rescue that did not finish (neither a marker nor a *.db.part file is a usable backup)")
+	}
+	if len(evidence) == 0 {
 		return nil
 	}
-	return fmt.Errorf("this node will not start an empty cluster, because it lost the data in %s and saved the rescue file %s, and an empty cluster would reuse job IDs. "+
+	return fmt.Errorf("this node will not start an empty cluster, because it lost the data in %s and %s, and an empty cluster would reuse job IDs. "+
 		"If the data still exists, stop the node, put the data back or mount its volume, and start the node again. "+
 		"If other nodes still have their data, start them and let this node join with --join; if they are a minority, see `orrery cluster recover --help`. "+
-		"Otherwise rebuild the cluster from the most recent rescue file of any node (highest term, then highest index): "+remedy.RebuildSteps+". "+
-		"To start an empty cluster on purpose, stop all clients, move each node's rescue files to another directory and restart the nodes",
-		dataDir, strings.Join(paths, " and "))
+		"Otherwise rebuild the cluster from %s: "+remedy.RebuildSteps+". "+
+		"To start an empty cluster on purpose, stop all clients, move each node's rescue files to another directory and restart the nodes (move everything named orrery-rescue-*)",
+		dataDir, strings.Join(evidence, " and "), source)
 }
 
 // rescueFileIn returns the path of the file in a rescue directory.
@@ -116,48 +149,112 @@ func rescueParents(dataDir string) []string {
 	return slices.Compact([]string{filepath.Dir(dataDir), filepath.Clean(os.TempDir())})
 }
 
+// OpenDatabase describes the database that a node still has open after losing its files.
+type OpenDatabase struct {
+	// ClusterID is the database's cluster ID, or "" if the database is empty.
+	ClusterID string
+	// FormerClusterIDs lists the clusters from which that cluster was recovered or rebuilt.
+	FormerClusterIDs []string
+	// Index and Term identify the last log entry that the database has applied.
+	Index, Term uint64
+	// Backup writes a backup of the database to path.
+	Backup func(path string) error
+}
+
 // RescueAndExplainLostFiles returns the error to report when a node has stopped because one of its
 // PinnedFiles disappeared. The "lost" parameter is the error from checking those files.
 //
 // The database that is still open may be the last copy of the data. This method therefore first
-// calls the backup function to save the database outside the data directory. The index and
-// term identify the last log entry that the database has applied. clusterID is the database's
-// cluster ID, or "" if the database is empty.
-func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, clusterID string, index, term uint64, backup func(path string) error) error {
-	advice := "If the files still exist, put them back or mount the volume, and start the node again"
-	path, err := d.saveRescueBackup(cmp.Or(clusterID, d.ClusterID()), index, term, backup)
-	switch {
-	case err != nil:
-		advice += fmt.Sprintf(". Otherwise use another node's data or a backup, because the open database could not be saved (%v)", err)
-	case !standalone: // rely on the caller's flag, because the peer list in node.json can be outdated
-		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside and let the node join again, provided that a majority of the nodes still have their data. "+
-			"If only a minority still have their data, run `orrery cluster recover` on the node with the most recent data (compare the nodes with --dry-run), unless a rescue file is more recent. "+
-			"The most recent copy has the highest term, then the highest index. "+
-			"If a rescue file is the most recent copy, or if no node has its data, rebuild the cluster from the most recent rescue file: "+remedy.RebuildSteps+". Do not choose by file time. "+
-			"This node's rescue file has term %d, index %d and was saved to %s", term, index, path)
-	default:
-		advice += fmt.Sprintf(". Otherwise move the rest of the directory aside, run %s, and then start the node; that backup was just saved from the open database", remedy.RebuildCommand(d.path, path))
+// saves the database outside the data directory, unless it is empty.
+func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, db OpenDatabase) error {
+	return fmt.Errorf("the node stopped because it can no longer keep its data: %w. "+
+		"If the files still exist, put them back or mount the volume, and start the node again. Otherwise %s", lost, d.rescue(standalone, db))
+}
+
+// rescue saves the database and returns the advice for an operator who cannot put the files back.
+func (d *Dir) rescue(standalone bool, db OpenDatabase) string {
+	if db.ClusterID == "" && d.ClusterID() == "" {
+		return "move the rest of the directory aside and start the node again; it had not received any cluster data, so it saved no rescue file"
 	}
-	return fmt.Errorf("the node stopped because it can no longer keep its data: %w. %s", lost, advice)
+	if db.ClusterID == "" { // leave only a loss marker, because the node did belong to a cluster
+		db = OpenDatabase{ClusterID: d.ClusterID(), Backup: func(string) error { return errors.New("it is empty") }}
+	}
+	path, err := d.saveRescueBackup(db)
+	if err != nil {
+		return fmt.Sprintf("use another node's data or a backup, because the open database could not be saved (%v): %s", err, remedy.LostDatabaseAdvice)
+	}
+	saved := fmt.Sprintf("This node's rescue file has term %d, index %d and was saved to %s", db.Term, db.Index, path)
+	if split, found := d.SplitBrain(); found {
+		return fmt.Sprintf("move the rest of the directory aside and start the node with --join %s and without --bootstrap-expect. "+
+			"This node was running separately from cluster %s, so do not rebuild that cluster from this node's rescue file. %s", split.Address, split.ClusterID, saved)
+	}
+	if other, found := d.findCompetingRescueFile(db); found && standalone {
+		return fmt.Sprintf("rebuild the cluster from the rescue file that has your data: "+remedy.RebuildSteps+". "+
+			"The rescue file %s is more recent than this node's or is from another cluster, so it may have data that this node lacked. %s", other.Path, saved)
+	}
+	const replacedCluster = "If this cluster started empty after an earlier loss, its rescue files lack the earlier data, so use the earlier cluster's rescue file or backup instead"
+	if standalone { // rely on the caller's flag, because the peer list in node.json can be outdated
+		return fmt.Sprintf("move the rest of the directory aside, run %s, and then start the node; that backup was just saved from the open database. %s", remedy.RebuildCommand(d.path, path), replacedCluster)
+	}
+	return "move the rest of the directory aside and let the node join again, provided that a majority of the nodes still have their data. " +
+		"If only a minority still have their data, run `orrery cluster recover` on the node with the most recent data (compare the nodes with --dry-run), unless a rescue file is more recent. " +
+		"The most recent copy has the highest term, then the highest index. " +
+		"If a rescue file is the most recent copy, or if no node has its data, rebuild the cluster from the most recent rescue file: " + remedy.RebuildSteps + ". Do not choose by file time. " +
+		replacedCluster + ". " + saved
+}
+
+// findCompetingRescueFile returns a rescue file that may have data that db lacks. That is a more
+// recent file of the same cluster, or a file for this directory from a cluster that db does not
+// descend from.
+func (d *Dir) findCompetingRescueFile(db OpenDatabase) (RescueFile, bool) {
+	for _, f := range FindRescueFiles(d.path) {
+		if f.ClusterID == db.ClusterID && cmp.Or(cmp.Compare(f.Term, db.Term), cmp.Compare(f.Index, db.Index)) > 0 ||
+			f.ClusterID != db.ClusterID && f.SameDataDir && !slices.Contains(db.FormerClusterIDs, f.ClusterID) {
+			return f, true
+		}
+	}
+	return RescueFile{}, false
 }
 
 // saveRescueBackup saves a backup next to the data directory and returns the backup's path. If that
 // fails, it tries the system's temporary directory. It never writes into the data directory, which
-// may be about to be deleted or hidden by a mount.
+// may be about to be deleted or hidden by a mount. Unless it succeeds, it leaves a loss marker in
+// each location that allows one.
 //
 // The path includes the log position, so that an operator can compare the backups of several nodes.
 // File times are misleading, because a lagging node may be the last to write its backup.
-func (d *Dir) saveRescueBackup(clusterID string, index, term uint64, backup func(path string) error) (path string, err error) {
+func (d *Dir) saveRescueBackup(db OpenDatabase) (string, error) {
+	name := fmt.Sprintf(rescueNameFormat, db.Index, db.Term, db.ClusterID, d.NodeID(), dataDirTag(d.path), rand.Uint32()) //nolint:gosec // only avoids name clashes
+	var markers, failures []string
 	for _, parent := range rescueParents(d.path) {
-		var dir string
-		if dir, err = os.MkdirTemp(parent, fmt.Sprintf(rescueNameFormat, index, term, clusterID, d.NodeID(), dataDirTag(d.path))); err != nil {
+		dir := filepath.Join(parent, name)
+		// Try the backup even if the marker cannot be created or synced.
+		if marker, err := os.OpenFile(dir+lossMarkerSuffix, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600); err == nil {
+			markers = append(markers, marker.Name())
+			_ = errors.Join(marker.Close(), atomicfs.SyncDir(parent))
+		}
+		if err := saveInNewDir(dir, db.Backup); err != nil {
+			failures = append(failures, err.Error())
 			continue
 		}
-		path = rescueFileIn(dir)
-		if err = backup(path); err == nil {
-			return path, nil
+		_ = atomicfs.SyncDir(parent)
+		for _, marker := range markers {
+			_ = os.Remove(marker)
 		}
+		return rescueFileIn(dir), nil
+	}
+	return "", errors.New(strings.Join(slices.Compact(failures), "; "))
+}
+
+// saveInNewDir creates a rescue directory and saves the backup in it. It removes the directory if
+// the backup fails.
+func saveInNewDir(dir string, backup func(path string) error) error {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	err := backup(rescueFileIn(dir))
+	if err != nil {
 		_ = os.RemoveAll(dir)
 	}
-	return "", err
+	return err
 }

@@ -1,9 +1,12 @@
 package datadir
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -12,7 +15,7 @@ func TestFindRescueFilesRanksByTermThenIndex(t *testing.T) {
 	t.Setenv("TMPDIR", temp)
 	save := func(parent, cluster string, term, index uint64) string {
 		d := &Dir{path: filepath.Join(parent, "data"), identity: nodeIdentity{NodeID: "n-a"}}
-		path, err := d.saveRescueBackup(cluster, index, term, func(path string) error { return os.WriteFile(path, nil, 0o600) })
+		path, err := d.saveRescueBackup(OpenDatabase{ClusterID: cluster, Index: index, Term: term, Backup: writeEmptyFile})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,5 +44,108 @@ func TestFindRescueFilesRanksByTermThenIndex(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func writeEmptyFile(path string) error { return os.WriteFile(path, nil, 0o600) }
+
+// newLostDir returns a missing data directory whose node belonged to the given cluster.
+func newLostDir(t *testing.T, clusterID string) *Dir {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "data")
+	t.Setenv("TMPDIR", t.TempDir())
+	return &Dir{path: path, identity: nodeIdentity{NodeID: "n-a", ClusterID: clusterID}}
+}
+
+func TestNodeWithoutClusterLeavesNoRescueFile(t *testing.T) {
+	d := newLostDir(t, "")
+	if advice := d.rescue(false, OpenDatabase{Backup: writeEmptyFile}); strings.Contains(advice, "rebuild") {
+		t.Errorf("got %q, want no advice to rebuild", advice)
+	}
+	if entries, err := os.ReadDir(filepath.Dir(d.path)); err != nil || len(entries) > 0 {
+		t.Errorf("the node left %v (%v)", entries, err)
+	}
+	if _, err := d.saveRescueBackup(OpenDatabase{Backup: writeEmptyFile}); err != nil {
+		t.Fatal(err)
+	}
+	if files, err := FindRescueFiles(d.path), CheckNewClusterAllowed(d.path); len(files) > 0 || err != nil {
+		t.Errorf("got %v and %v, want a file without a cluster ID to be ignored", files, err)
+	}
+}
+
+func TestUnfinishedRescueBlocksNewCluster(t *testing.T) {
+	check := func(d *Dir, when string) {
+		t.Helper()
+		if err := CheckNewClusterAllowed(d.path); err == nil || !strings.Contains(err.Error(), "rebuild the cluster from the latest backup") {
+			t.Errorf("%s: got %v, want advice to use a backup", when, err)
+		}
+		if files := FindRescueFiles(d.path); len(files) > 0 {
+			t.Errorf("%s: found the rescue files %v", when, files)
+		}
+	}
+	d := newLostDir(t, "A")
+	d.rescue(false, OpenDatabase{Backup: writeEmptyFile})
+	check(d, "database not received yet")
+
+	d = newLostDir(t, "A")
+	d.rescue(true, OpenDatabase{ClusterID: "A", Index: 5, Backup: func(string) error {
+		check(d, "killed during the rescue")
+		return syscall.ENOSPC
+	}})
+	check(d, "disk full")
+	if err := CheckNewClusterAllowed(d.path + "2"); err != nil {
+		t.Errorf("another data directory: %v", err)
+	}
+
+	d = newLostDir(t, "A")
+	d.rescue(true, OpenDatabase{ClusterID: "A", Index: 5, Backup: func(path string) error {
+		if strings.HasPrefix(path, filepath.Dir(d.path)) {
+			return errors.New("no space next to the data directory")
+		}
+		return writeEmptyFile(path)
+	}})
+	if files, markers := findRescues(d.path); len(files) != 1 || len(markers) > 0 {
+		t.Errorf("got the files %v and the markers %v, want one file and no markers", files, markers)
+	}
+}
+
+func TestRescueAdvisesOwnFileOnlyIfNoOtherHasMoreData(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		db          OpenDatabase
+		split       *SplitBrain
+		wantOwnFile bool
+	}{
+		{"more recent", OpenDatabase{ClusterID: "A", Term: 4, Index: 5}, nil, true},
+		{"less recent", OpenDatabase{ClusterID: "A", Term: 2, Index: 50}, nil, false},
+		{"later cluster", OpenDatabase{ClusterID: "B", FormerClusterIDs: []string{"A"}, Term: 1, Index: 5}, nil, true},
+		{"unrelated cluster", OpenDatabase{ClusterID: "B", Term: 9, Index: 50}, nil, false},
+		{"split brain", OpenDatabase{ClusterID: "A", Term: 4, Index: 50}, &SplitBrain{ClusterID: "C"}, false},
+	} {
+		d := newLostDir(t, c.db.ClusterID)
+		if _, err := d.saveRescueBackup(OpenDatabase{ClusterID: "A", Term: 3, Index: 9, Backup: writeEmptyFile}); err != nil {
+			t.Fatal(err)
+		}
+		d.identity.SplitBrain, c.db.Backup = c.split, writeEmptyFile
+		if advice := d.rescue(true, c.db); strings.Contains(advice, "--from-backup "+filepath.Dir(d.path)) != c.wantOwnFile {
+			t.Errorf("%s: got %q, want a command with the node's own file: %t", c.name, advice, c.wantOwnFile)
+		}
+	}
+}
+
+func TestRebuildAsRootRejectsAnotherUsersMissingDirectory(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("requires root")
+	}
+	d := newLostDir(t, "A")
+	file, err := d.saveRescueBackup(OpenDatabase{ClusterID: "A", Index: 5, Backup: writeEmptyFile})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Chown(file, 54321, -1); err != nil {
+		t.Skip(err)
+	}
+	if _, err := OpenForRebuild(d.path, file, "test"); err == nil || !strings.Contains(err.Error(), "install -d -m 700 -o 54321 "+d.path) {
+		t.Errorf("OpenForRebuild() = %v, want advice to create the directory for the node's user", err)
 	}
 }

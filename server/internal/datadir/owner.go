@@ -1,10 +1,13 @@
 package datadir
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -26,8 +29,19 @@ func checkRecoveryUser(path string) error {
 }
 
 // checkRebuildUser is like checkRecoveryUser for an empty directory, where only the directory's
-// owner indicates which user runs the node.
+// owner indicates which user runs the node. If the directory is missing, the owner of its rescue
+// files does.
 func checkRebuildUser(path string) error {
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		files, markers := findRescues(path)
+		owner, sudoUser := foreignOwner("", sameDataDirPaths(slices.Concat(files, markers))...)
+		if owner == "" {
+			return nil
+		}
+		return fmt.Errorf("the node that used %s ran as the user %s, and a rebuild as root would create files that this user cannot open; "+
+			"create the directory with %s and run the command as that user, for example with `sudo -u %s`; if the node now runs as root, create the directory as root first",
+			path, owner, remedy.CreateDataDirCommand(path, owner), sudoUser)
+	}
 	owner, sudoUser := foreignOwner(path, ".")
 	if owner == "" {
 		return nil
@@ -51,12 +65,20 @@ func foreignOwner(path string, names ...string) (owner, sudoUser string) {
 		if !ok || stat.Uid == 0 {
 			continue
 		}
-		owner = strconv.FormatUint(uint64(stat.Uid), 10)
-		sudoUser = "'#" + owner + "'"
-		if u, err := user.LookupId(owner); err == nil {
-			owner, sudoUser = u.Username, u.Username
+		owner = userName(int(stat.Uid))
+		if _, err := strconv.Atoi(owner); err == nil {
+			return owner, "'#" + owner + "'"
 		}
-		return owner, sudoUser
+		return owner, owner
 	}
 	return "", ""
+}
+
+// userName returns the name of a user, or the numeric ID if the user has no name.
+func userName(uid int) string {
+	id := strconv.Itoa(uid)
+	if u, err := user.LookupId(id); err == nil {
+		return u.Username
+	}
+	return id
 }

@@ -1,0 +1,26 @@
+package recovery
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/fsm"
+)
+
+func TestRebuildRejectsBackupWithoutClusterData(t *testing.T) {
+	dir := t.TempDir()
+	backup := filepath.Join(dir, "backup.db")
+	m, err := fsm.Open(t.Context(), fsm.Config{Dir: filepath.Join(dir, "db")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	if err := m.BackupFromWriter(t.Context(), backup, time.Now(), "test"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(t.Context(), Config{Data: filepath.Join(dir, "data"), Backup: backup}); err == nil || !strings.Contains(err.Error(), "contains no data") {
+		t.Errorf("Open() = %v, want the empty backup to be rejected", err)
+	}
+}
