@@ -197,6 +197,7 @@ func rescueFilesText(files []recovery.RescueFile) string {
 		fmt.Fprintf(&b, "  cluster %s, term %d, index %d, saved %s: %s\n", f.ClusterID, f.Term, f.Index, f.SavedAt.Format(time.DateTime), f.Path)
 	}
 	b.WriteString("Ignore files from earlier incidents, from unrelated clusters and from a cluster that started empty after the loss. A recovery or rebuild changes the cluster ID.\n")
+	b.WriteString("To exclude a file, move it anywhere except next to the data directory or into the temporary directory.\n")
 	b.WriteString("Within a cluster, the most recent copy has the highest term, then the highest index.\n")
 	b.WriteString("If a rescue file is more recent than every node and backup, rebuild the cluster from that file: " + remedy.RebuildSteps + ".\n")
 	return b.String()

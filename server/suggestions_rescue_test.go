@@ -132,6 +132,15 @@ func TestSuggestionsForRebuild(t *testing.T) {
 	runSuggestionCases(t, []suggestionCase{
 		{"rescue file of a later cluster", 1, false, provokeRebuildBehindLaterCluster(""), laterCluster, useRescueFile},
 		{"rescue file of a later cluster, other data directory", 1, false, provokeRebuildBehindLaterCluster("-other"), laterCluster, useRescueFile},
+		{"rescue file of an empty cluster", 1, false, provokeRebuildBehindEmptyCluster, "has no known relation", suggestion{
+			"move that rescue file to another directory and run the command again",
+			func(in *incident, _ []string) {
+				n := in.nodes[0]
+				in.moveRescueFiles(n, in.t.TempDir())
+				in.must(runRecovery(in.t.Context(), recovery.Config{Data: n.dataDir, Backup: filepath.Join(n.dataDir+".lost", incidentBackupPath)}))
+				in.start(n)
+			},
+		}},
 		{"old node returns, rebuilt cluster kept", 3, false, provokeOldNodeAfterRebuild, "belongs to another cluster", suggestion{
 			"stop the nodes of the unwanted cluster, move their data directories aside and start them with --join and without --bootstrap-expect",
 			func(in *incident, _ []string) {
@@ -183,6 +192,20 @@ func provokeRebuildBehindLaterCluster(suffix string) func(*incident) string {
 		n.dataDir += suffix
 		return fmt.Sprint(runRecovery(in.t.Context(), recovery.Config{Data: n.dataDir, Backup: backup}))
 	}
+}
+
+// provokeRebuildBehindEmptyCluster replaces a cluster with an empty one, which then saves a rescue
+// file. It returns the error from a rebuild that uses the first cluster's backup.
+func provokeRebuildBehindEmptyCluster(in *incident) string {
+	n, acked := in.nodes[0], in.ackedJobTypes
+	defer func() { in.ackedJobTypes = acked }()
+	in.stop(n)
+	in.must(os.Rename(n.dataDir, n.dataDir+".lost"))
+	in.ackedJobTypes = maps.Clone(acked)
+	clear(in.ackedJobTypes)
+	in.start(n)
+	in.deleteDataWhileRunning(n)
+	return fmt.Sprint(runRecovery(in.t.Context(), recovery.Config{Data: n.dataDir, Backup: filepath.Join(n.dataDir+".lost", incidentBackupPath)}))
 }
 
 // provokeOldNodeAfterRebuild rebuilds the first node and then starts the third with its old data.

@@ -137,7 +137,7 @@ func CheckNewClusterAllowed(dataDir string) error {
 		"If the data still exists, stop the node, put the data back or mount its volume, and start the node again. "+
 		"If other nodes still have their data, start them and let this node join with --join; if they are a minority, see `orrery cluster recover --help`. "+
 		"Otherwise rebuild the cluster from %s: "+remedy.RebuildSteps+". "+
-		"To start an empty cluster on purpose, stop all clients, move each node's rescue files to another directory and restart the nodes (move everything named orrery-rescue-*)",
+		"To start an empty cluster on purpose, stop all clients, move each node's rescue files to another directory and restart the nodes (move everything named orrery-rescue-*, and not into the temporary directory)",
 		dataDir, strings.Join(evidence, " and "), source)
 }
 
