@@ -62,6 +62,16 @@ func (ev *evaluator) consumeInbox() {
 	settled, raceHasEvent := false, false
 	for i := range ev.run.Inbox {
 		m := &ev.run.Inbox[i]
+		// A late event stays in the inbox until its timer has fired. It must not block other
+		// messages, because the timer may be held for one of them.
+		if ev.isLateEvent(m) {
+			if ev.onlyLateEventsFrom(i) {
+				ev.transition.ConsumedMessageCount = i
+				return
+			}
+			ev.send(ev.run.ID, *m)
+			continue
+		}
 		// The waits of a race receive one event per transition. The steps that follow a wait can
 		// then finish its branch before a newer event finishes another branch.
 		isRaceEvent := ev.isEventForRace(m)
@@ -75,6 +85,9 @@ func (ev *evaluator) consumeInbox() {
 		// leader cancelled its jobs, but never committed the transition that records the timeout.
 		// Unless the timer fires first, the jobs appear to have been cancelled by a user.
 		if !settled && m.State == job.StepCancelled {
+			if s := ev.def.ownStep(m.Step); s != nil && ev.runsUnstopped(s) {
+				ev.events.cancelledStep = s
+			}
 			ev.fireTimers()
 			ev.settle()
 			settled = true

@@ -165,7 +165,7 @@ func (ev *evaluator) fireTimers() {
 	if ev.isPaused() || status.State.Ended() {
 		return
 	}
-	if status.Deadline > 0 && status.Deadline <= ev.now {
+	if status.Deadline > 0 && status.Deadline <= ev.now && !ev.isHeldForEvents(nil, status.Deadline) {
 		text := fmt.Sprintf("the run exceeded its timeout of %s", ev.def.Timeout)
 		if ev.requestStop(model.StopCancel, text) && status.Outcome == 0 {
 			status.Outcome, status.Error = job.RunTimedOut, &job.RunError{Kind: timeoutErrorKind, Message: text}
@@ -174,12 +174,15 @@ func (ev *evaluator) fireTimers() {
 	var due []*step
 	horizon := ev.timerHorizon()
 	for _, s := range ev.def.steps {
-		if st := ev.state(s); st != nil && st.Until > 0 && st.Until <= horizon {
+		if ev.hasTimer(s) && ev.state(s).Until <= horizon {
 			due = append(due, s)
 		}
 	}
 	slices.SortStableFunc(due, func(a, b *step) int { return cmp.Compare(ev.state(a).Until, ev.state(b).Until) })
 	for _, s := range due {
+		if ev.isHeldForEvents(s, ev.state(s).Until) {
+			continue
+		}
 		if ev.state(s).State == job.StepRunning {
 			st := ev.mutableStep(s)
 			st.Stopping, st.Until = job.StepTimedOut, 0
@@ -187,6 +190,12 @@ func (ev *evaluator) fireTimers() {
 			w.expire(ev, s)
 		}
 	}
+}
+
+// hasTimer reports whether s has a timeout or a delay for fireTimers to handle.
+func (v *runView) hasTimer(s *step) bool {
+	st := v.state(s)
+	return st != nil && st.Until > 0 && (st.State == job.StepRunning || s.isWaitStep())
 }
 
 func describeActor(name, reason string) (text string) {

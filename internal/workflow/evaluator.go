@@ -33,6 +33,7 @@ type evaluator struct {
 	startBytesLeft, startsLeft int
 	needsNextTransition        bool
 	signals                    signalProgress
+	events                     eventProgress
 }
 
 // stepChange describes what the current transition has done to a step.

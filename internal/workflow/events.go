@@ -21,13 +21,13 @@ import (
 // EventEnv is an Env in which events reach waiting steps asynchronously.
 type EventEnv interface {
 	Env
-	// MayTimeOut reports whether a waiting step is allowed to time out. It is called after the
-	// step's deadline, st.Until, has passed. It returns true only if it is certain that no event
-	// matched before the deadline.
+	// MayTimeOut reports whether a timer that can stop the waiting step st is allowed to fire. It is
+	// called after the timer's deadline has passed. It returns true only if it is certain that no
+	// event matched up to the deadline.
 	//
 	// If MayTimeOut returns false, the step keeps waiting. The Env must then either deliver the
 	// event later or advance the run again.
-	MayTimeOut(st *model.RunStep) bool
+	MayTimeOut(st *model.RunStep, deadline job.Time) bool
 }
 
 func (s *step) waitsForEvent() bool {
@@ -153,6 +153,7 @@ func (ev *evaluator) handleEvent(m *model.RunMessage) {
 		s.handler.(*waitStep).timeOut(ev, s) //nolint:forcetypeassert // checked by waitsForEvent
 	default:
 		ev.completeWait(s, m.Payload)
+		ev.events.timerBlockers = append(ev.events.timerBlockers, s)
 		if id, err := job.ParseEventID(stringField(m.Payload, "id")); err == nil {
 			ev.mutableStep(s).EventCursor = new(model.EventCursor(id))
 		}

@@ -116,19 +116,15 @@ func (w *waitStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *
 }
 
 // The expire method handles the timeout of a "wait" step. It postpones the timeout if the awaited
-// event or signal may still be in flight. For an event, EventEnv.MayTimeOut makes that decision.
-// For a signal in a loop iteration, see handleSignalTimeout.
+// signal may still be on its way to a loop iteration; see handleSignalTimeout.
 func (w *waitStep) expire(ev *evaluator, s *step) {
-	eventEnv, isAsync := ev.env.(EventEnv)
-	switch {
-	case w.event != nil && isAsync && !eventEnv.MayTimeOut(ev.state(s)):
-	case w.event == nil && ev.def.isLoopBody():
-		st := ev.mutableStep(s)
-		st.Until = 0
-		ev.sendToOwner(model.RunMessage{Kind: model.RunSignalTimeout, Step: s.id, AttemptID: st.AttemptID})
-	default:
+	if w.event != nil || !ev.def.isLoopBody() {
 		w.timeOut(ev, s)
+		return
 	}
+	st := ev.mutableStep(s)
+	st.Until = 0
+	ev.sendToOwner(model.RunMessage{Kind: model.RunSignalTimeout, Step: s.id, AttemptID: st.AttemptID})
 }
 
 func (w *waitStep) timeOut(ev *evaluator, s *step) {

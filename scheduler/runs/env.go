@@ -34,18 +34,21 @@ type runEnv struct {
 	// read of the parent must also discard the child's transition, so the second runEnv forwards
 	// its errors to the child's runEnv.
 	forwardErrorsTo *runEnv
-	// hasUnregisteredEventWait is set if a waiting step has reached its deadline, but the leader
-	// has not yet started to match events for the step.
+	// hasUnregisteredEventWait is set if a timer that can stop a waiting step has expired, but the
+	// leader has not yet started to match events for the step.
 	hasUnregisteredEventWait bool
+	// hasHeldTimer is set if MayTimeOut has returned false.
+	hasHeldTimer bool
 }
 
 // MayTimeOut implements workflow.EventEnv.
-func (e *runEnv) MayTimeOut(st *model.RunStep) bool {
+func (e *runEnv) MayTimeOut(st *model.RunStep, deadline job.Time) bool {
 	if e.memoryOnly {
 		e.recordFirstErr(errNeedsStorage)
 		return false
 	}
-	ok, registered := e.term.eventWaits.mayTimeOut(e.run.ID, st)
+	ok, registered := e.term.eventWaits.mayTimeOut(e.run.ID, st, deadline)
+	e.hasHeldTimer = e.hasHeldTimer || !ok
 	e.hasUnregisteredEventWait = e.hasUnregisteredEventWait || !registered
 	return ok
 }

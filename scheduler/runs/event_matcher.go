@@ -61,7 +61,7 @@ type eventMatcher struct {
 	pendingPayloadBytes int // total size of the events in pendingMessages
 }
 
-// expiredWait is a wait whose timeout has passed.
+// expiredWait is a wait and the deadline of an expired timer that can stop it.
 type expiredWait struct {
 	wait     *eventWait
 	deadline job.Time
@@ -136,7 +136,9 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 		m.feedPosition = at
 		if caughtUp || !at.Less(horizon) {
 			for _, wait := range due {
-				wait.wait.noMatchThroughTime = max(wait.wait.noMatchThroughTime, wait.deadline)
+				if !wait.wait.closed {
+					wait.wait.noMatchThroughTime = max(wait.wait.noMatchThroughTime, wait.deadline)
+				}
 				t.enqueueRunInNamespace(wait.wait.run.Namespace, wait.wait.run.ID)
 			}
 			due = nil
@@ -241,9 +243,9 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 		w.lastComparedEvent = e.ID
 		switch {
 		case failed != nil:
-			t.resolveWait(m, w, nil, failed)
+			t.resolveWait(m, w, nil, 0, failed)
 		case matches:
-			t.resolveWait(m, w, text, nil)
+			t.resolveWait(m, w, text, e.Time, nil)
 		default:
 			rest = append(rest, w)
 		}
@@ -267,7 +269,7 @@ func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher,
 			processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || w.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
 			missed = missed || !processed
 			if !processed && (!w.fromEarlierLeader || m.hasReachedFeedEnd) {
-				t.resolveWait(m, w, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
+				t.resolveWait(m, w, nil, 0, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
 					"reduce the number of waiting steps, or raise event_feed_size"})
 			}
 		}
@@ -278,14 +280,15 @@ func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher,
 }
 
 // resolveWait closes the event wait w, and queues a message that delivers the event or the error to
-// the workflow run that was waiting.
-func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, event job.JSON, failed *job.RunError) {
+// the workflow run that was waiting. eventTime is zero for an error.
+func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, event job.JSON, eventTime job.Time, failed *job.RunError) {
 	t.eventWaits.mu.Lock()
 	defer t.eventWaits.mu.Unlock()
 	if w.closed {
 		return
 	}
 	t.eventWaits.closeWait(w)
+	w.noMatchThroughTime = eventTime - 1
 	m.pendingPayloadBytes += len(event)
 	m.pendingMessages = append(m.pendingMessages, command.Item{Namespace: w.run.Namespace, Command: &command.TellRun{
 		Run: w.run.ID, Message: model.RunMessage{Kind: model.RunEvent, Step: w.stepID, AttemptID: w.stepAttempt, Payload: event, Error: failed},

@@ -83,10 +83,10 @@ type eventWait struct {
 
 	// closed is set once the step has a result or no longer waits.
 	closed bool
-	// These fields let mayTimeOut decide whether the step may time out. When the step's deadline
+	// These fields let mayTimeOut decide whether a timer may stop the step. When its deadline
 	// passes, mayTimeOut stores it in lastReachedDeadline and asks the matcher to catch up with the
 	// feed. If no event matched before the deadline, the matcher stores the deadline in
-	// noMatchThroughTime.
+	// noMatchThroughTime. If an event matches, it stores the time just before that event.
 	lastReachedDeadline, noMatchThroughTime job.Time
 }
 
@@ -203,27 +203,27 @@ func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
 	chanutil.Notify(w.runnableWakeup)
 }
 
-// mayTimeOut reports whether a step that waits for an event may time out now. The caller has
-// already checked that the step's deadline has passed. The step may time out only after the event
+// mayTimeOut reports whether a timer may now stop a step that waits for an event. The caller has
+// already checked that the timer's deadline has passed. The timer may fire only after the event
 // matcher has confirmed that no matching event arrived before the deadline.
 //
 // Until then, mayTimeOut returns false and asks the matcher to catch up with the feed. If the
-// matcher finds a matching event, it delivers the event. Otherwise it wakes the run, and the step
-// can then time out.
+// matcher finds a matching event, it delivers the event. Otherwise it wakes the run, and the timer
+// can then fire.
 //
 // The second result is false if the step's wait is not in the registry.
-func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *model.RunStep) (ok, registered bool) {
+func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *model.RunStep, deadline job.Time) (ok, registered bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	wait := w.find(run, st)
 	if wait == nil {
 		return false, false
 	}
-	if !wait.closed && wait.lastReachedDeadline < st.Until {
-		wait.lastReachedDeadline, wait.matcher.expiredWaits = st.Until, append(wait.matcher.expiredWaits, expiredWait{wait, st.Until})
+	if !wait.closed && wait.lastReachedDeadline < deadline {
+		wait.lastReachedDeadline, wait.matcher.expiredWaits = deadline, append(wait.matcher.expiredWaits, expiredWait{wait, deadline})
 		w.wakeMatcher(wait.matcher)
 	}
-	return !wait.closed && wait.noMatchThroughTime >= st.Until, true
+	return wait.noMatchThroughTime >= deadline, true
 }
 
 // EventWaitIndex returns the log index up to which the leader has checked events against every

@@ -92,6 +92,20 @@ func (t *leaderTerm) enqueueRunAfterDelay(id job.ID) {
 	time.AfterFunc(runRetryDelay, func() { t.enqueueRun(id) })
 }
 
+// scheduleNextTimer schedules a wake-up for the first timer of r that has not expired. It is needed
+// while an expired timer is held for the event matcher, because r.WakeAt then stays in the past.
+func (t *leaderTerm) scheduleNextTimer(r *model.Run, now job.Time) {
+	next := r.Deadline
+	for i := range r.Steps {
+		if until := r.Steps[i].Until; until > now && (next <= now || until < next) {
+			next = until
+		}
+	}
+	if next > now {
+		t.wakeups.schedule(next, now, r.ID)
+	}
+}
+
 // wakeupLoop enqueues each run when its wake-up time arrives.
 func (t *leaderTerm) wakeupLoop(ctx context.Context, _ uint64) error {
 	for {
