@@ -107,9 +107,13 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 		a.out.Printf("%s%s", recoveryText(r), rescueFilesText(rescueFiles))
 		return nil
 	}
+	rescueErr := r.CheckRescueFiles(ctx)
+	if r.Backup != nil && rescueErr == nil {
+		rescueFiles = nil // none is more recent than the backup, so the advice does not apply
+	}
 	a.out.StderrPrintf("%s%s", recoveryText(r), rescueFilesText(rescueFiles))
-	if err := r.CheckRescueFiles(ctx); err != nil {
-		return exit.Failuref("", "%s", err)
+	if rescueErr != nil {
+		return exit.Failuref("", "%s", rescueErr)
 	}
 	question, retryHint := "Recover the cluster from this node?", "no data was lost; it is safe to run the command again"
 	if r.Backup != nil {
@@ -194,7 +198,7 @@ func rescueFilesText(files []recovery.RescueFile) string {
 	var b strings.Builder
 	b.WriteString("Rescue files on this machine:\n")
 	for _, f := range files {
-		fmt.Fprintf(&b, "  cluster %s, term %d, index %d, saved %s: %s\n", f.ClusterID, f.Term, f.Index, f.SavedAt.Format(time.DateTime), f.Path)
+		fmt.Fprintf(&b, "  cluster %s, term %d, index %d, saved %s: %s\n", f.ClusterID, f.Term, f.Index, f.SavedAt.Format(time.DateTime), f.Describe())
 	}
 	b.WriteString("Ignore files from earlier incidents, from unrelated clusters and from a cluster that started empty after the loss. A recovery or rebuild changes the cluster ID.\n")
 	b.WriteString("To exclude a file, move it anywhere except next to the data directory or into the temporary directory.\n")

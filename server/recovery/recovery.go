@@ -198,12 +198,12 @@ func (r *Recovery) errOtherCluster(ctx context.Context, f RescueFile) error {
 	if r.isFromLaterCluster(ctx, f) {
 		return fmt.Errorf("the rescue file %s is from cluster %s, which was recovered or rebuilt from cluster %s, so continuing could lose acknowledged changes; "+
 			"rebuild the cluster from the most recent rescue file: "+remedy.RebuildSteps+"; "+
-			"to continue anyway, first move the rescue file to another directory", f.Path, f.ClusterID, r.Cluster)
+			"to continue anyway, first move the rescue file to another directory", f.Describe(), f.ClusterID, r.Cluster)
 	}
 	return fmt.Errorf("this data directory was also used by cluster %[2]s, which has no known relation to cluster %[3]s and left the rescue file %[1]s; "+
 		"only one cluster's data can be kept, and a cluster that started empty after a loss has none of the earlier data; "+
 		"to keep cluster %[3]s, stop the clients that used cluster %[2]s, move that rescue file to another directory and run the command again; "+
-		"only if cluster %[2]s has the data that you need, pass its most recent rescue file to --from-backup instead", f.Path, f.ClusterID, r.Cluster)
+		"only if cluster %[2]s has the data that you need, pass its most recent rescue file to --from-backup instead", f.Describe(), f.ClusterID, r.Cluster)
 }
 
 // CheckRescueFiles returns an error if one of the RescueFiles is more recent than the data to
@@ -219,11 +219,11 @@ func (r *Recovery) CheckRescueFiles(ctx context.Context) error {
 		if r.Backup != nil {
 			return fmt.Errorf("the rescue file %s (term %d, index %d) is more recent than the backup (term %d, index %d), so a rebuild could lose acknowledged changes; "+
 				"pass the most recent rescue file to --from-backup; to use this backup anyway, first move the rescue file to another directory",
-				f.Path, f.Term, f.Index, r.LastUsableTerm, r.LastUsableIndex)
+				f.Describe(), f.Term, f.Index, r.LastUsableTerm, r.LastUsableIndex)
 		}
 		return fmt.Errorf("the rescue file %s (term %d, index %d) is more recent than this node (term %d, index %d), so a recovery could lose acknowledged changes; "+
 			"recover a node that is at least as recent, or rebuild the cluster from the most recent rescue file: "+remedy.RebuildSteps+"; "+
-			"to recover this node anyway, first move the file to another directory", f.Path, f.Term, f.Index, r.LastUsableTerm, r.LastUsableIndex)
+			"to recover this node anyway, first move the file to another directory", f.Describe(), f.Term, f.Index, r.LastUsableTerm, r.LastUsableIndex)
 	}
 	return nil
 }
@@ -345,5 +345,7 @@ type RescueFile = datadir.RescueFile
 
 // FindRescueFiles looks for rescue files next to a data directory and in the temporary directory.
 // It groups the files by cluster. Within a cluster, it sorts them by term and then by index,
-// highest first. It works even if Open fails.
+// highest first. It works even if Open fails. In a world-writable directory, it omits files that
+// belong to a user other than root, the current user and the data directory's owner, except as
+// described for the UnverifiedOwner field.
 func FindRescueFiles(dataDir string) []RescueFile { return datadir.FindRescueFiles(dataDir) }

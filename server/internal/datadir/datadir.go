@@ -107,6 +107,9 @@ func lockDir(path, version, inUseAdvice string) (*Dir, error) {
 	if err := checkMounted(abs); err != nil {
 		return nil, err
 	}
+	if err := checkNoDanglingLink(abs); err != nil {
+		return nil, err
+	}
 	if err := atomicfs.MkdirAll(abs); err != nil {
 		if _, statErr := os.Lstat(abs); errors.Is(err, fs.ErrPermission) && errors.Is(statErr, fs.ErrNotExist) {
 			return nil, fmt.Errorf("the data directory cannot be created: no permission for %s; if the directory should exist, check the path and mount its volume; "+
@@ -200,6 +203,21 @@ func LacksDatabaseAndLog(path string) bool {
 		_, err := os.Stat(filepath.Join(path, name))
 		return !errors.Is(err, fs.ErrNotExist)
 	})
+}
+
+// checkNoDanglingLink returns an error if the absolute path, or one of its parents, is a symbolic
+// link whose target is missing.
+func checkNoDanglingLink(abs string) error {
+	for path := abs; path != filepath.Dir(path); path = filepath.Dir(path) {
+		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+		if target, err := os.Readlink(path); err == nil {
+			return fmt.Errorf("the data directory cannot be used: %s is a symbolic link whose target %s is missing; if the target should exist, check the link and mount its volume; "+
+				"otherwise create the target directory for the user that runs Orrery and try again", path, target)
+		}
+	}
+	return nil
 }
 
 // checkEmptyOrDataDir rejects a directory that is neither empty nor a node's data directory.

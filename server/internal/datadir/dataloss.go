@@ -46,6 +46,17 @@ type RescueFile struct {
 	// SameDataDir is true if the node that saved the file used the same data directory path as the
 	// one passed to FindRescueFiles.
 	SameDataDir bool `json:"same_data_dir"`
+	// UnverifiedOwner names the file's owner if the file is in a world-writable directory and it is
+	// unknown whether that user ran the node. Otherwise it is empty.
+	UnverifiedOwner string `json:"unverified_owner,omitempty"`
+}
+
+// Describe returns the file's path for a message, followed by a warning if its owner is unverified.
+func (f RescueFile) Describe() string {
+	if f.UnverifiedOwner == "" {
+		return f.Path
+	}
+	return fmt.Sprintf("%s (owned by the user %s; if the node did not run as that user, do not use the file and move it to another directory)", f.Path, f.UnverifiedOwner)
 }
 
 // dataDirTag identifies a data directory by its absolute path. It distinguishes the rescue files of
@@ -61,7 +72,8 @@ func dataDirTag(abs string) string {
 //
 // The result is grouped by cluster. Within a cluster, the file with the highest term, and then the
 // highest index, comes first. The result can include the files of other nodes and of earlier
-// incidents. It omits files that have no cluster ID, because they contain no data.
+// incidents. It omits files that have no cluster ID, because they contain no data. In a
+// world-writable directory, it also omits the files of unrelated users (see checkRescueOwner).
 func FindRescueFiles(dataDir string) []RescueFile {
 	files, _ := findRescues(dataDir)
 	return files
@@ -81,6 +93,10 @@ func findRescues(dataDir string) (files, markers []RescueFile) {
 				continue
 			}
 			f := RescueFile{Path: filepath.Join(parent, entry.Name()), ClusterID: m[3], NodeID: m[4], SameDataDir: m[5] == dataDirTag(abs)}
+			var accepted bool
+			if f.UnverifiedOwner, accepted = checkRescueOwner(f.Path, abs, os.Geteuid()); !accepted {
+				continue
+			}
 			f.Index, _ = strconv.ParseUint(m[1], 10, 64) // the pattern allows only valid numbers
 			f.Term, _ = strconv.ParseUint(m[2], 10, 64)
 			if m[6] == "" {
@@ -104,11 +120,11 @@ func findRescues(dataDir string) (files, markers []RescueFile) {
 	return files, markers
 }
 
-// sameDataDirPaths returns the paths of the files whose SameDataDir field is set.
-func sameDataDirPaths(files []RescueFile) (paths []string) {
+// sameDataDirPaths applies format to each file whose SameDataDir field is set.
+func sameDataDirPaths(files []RescueFile, format func(RescueFile) string) (paths []string) {
 	for _, f := range files {
 		if f.SameDataDir {
-			paths = append(paths, f.Path)
+			paths = append(paths, format(f))
 		}
 	}
 	return paths
@@ -123,18 +139,18 @@ func CheckNewClusterAllowed(dataDir string) error {
 	files, markers := findRescues(dataDir)
 	var evidence []string
 	source := "the latest backup or another node's rescue file, whichever is more recent"
-	if paths := sameDataDirPaths(files); len(paths) > 0 {
+	if paths := sameDataDirPaths(files, RescueFile.Describe); len(paths) > 0 {
 		evidence = append(evidence, "saved the rescue file "+strings.Join(paths, " and "))
 		source = "the most recent rescue file of any node (highest term, then highest index, within the cluster that had your data), or from a backup if that is more recent"
 	}
-	if paths := sameDataDirPaths(markers); len(paths) > 0 {
+	if paths := sameDataDirPaths(markers, RescueFile.Describe); len(paths) > 0 {
 		evidence = append(evidence, "left the marker "+strings.Join(paths, " and ")+" after a rescue that did not finish (neither a marker nor a *.db.part file is a usable backup)")
 	}
 	if len(evidence) == 0 {
 		return nil
 	}
 	return fmt.Errorf("this node will not start an empty cluster, because it lost the data in %s and %s, and an empty cluster would reuse job IDs. "+
-		"If the data still exists, stop the node, put the data back or mount its volume, and start the node again. "+
+		"If the data still exists, stop the node, put the data back or mount its volume, and start the node again, unless the node has already rejoined its cluster. "+
 		"If other nodes still have their data, start them and let this node join with --join; if they are a minority, see `orrery cluster recover --help`. "+
 		"Otherwise rebuild the cluster from %s: "+remedy.RebuildSteps+". "+
 		"To start an empty cluster on purpose, stop all clients, move each node's rescue files to another directory and restart the nodes (move everything named orrery-rescue-*, and not into the temporary directory)",
@@ -168,7 +184,7 @@ type OpenDatabase struct {
 // saves the database outside the data directory, unless it is empty.
 func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, db OpenDatabase) error {
 	return fmt.Errorf("the node stopped because it can no longer keep its data: %w. "+
-		"If the files still exist, put them back or mount the volume, and start the node again. Otherwise %s", lost, d.rescue(standalone, db))
+		"If the files still exist, put them back or mount the volume, and start the node again, unless the node has already rejoined its cluster. Otherwise %s", lost, d.rescue(standalone, db))
 }
 
 // rescue saves the database and returns the advice for an operator who cannot put the files back.
@@ -190,7 +206,7 @@ func (d *Dir) rescue(standalone bool, db OpenDatabase) string {
 	}
 	if other, found := d.findCompetingRescueFile(db); found && standalone {
 		return fmt.Sprintf("rebuild the cluster from the rescue file that has your data: "+remedy.RebuildSteps+". "+
-			"The rescue file %s is more recent than this node's or is from another cluster, so it may have data that this node lacked. %s", other.Path, saved)
+			"The rescue file %s is more recent than this node's or is from another cluster, so it may have data that this node lacked. %s", other.Describe(), saved)
 	}
 	const replacedCluster = "If this cluster started empty after an earlier loss, its rescue files lack the earlier data, so use the earlier cluster's rescue file or backup instead"
 	if standalone { // rely on the caller's flag, because the peer list in node.json can be outdated

@@ -149,3 +149,63 @@ func TestRebuildAsRootRejectsAnotherUsersMissingDirectory(t *testing.T) {
 		t.Errorf("OpenForRebuild() = %v, want advice to create the directory for the node's user", err)
 	}
 }
+
+func TestRescueFileOwnersInWorldWritableDirectory(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("requires root")
+	}
+	const nodeUser, stranger = 54321, 54322
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	d := newLostDir(t, "A")
+	file, err := d.saveRescueBackup(OpenDatabase{ClusterID: "A", Index: 5, Backup: writeEmptyFile})
+	must(err)
+	dir := filepath.Dir(file)
+	marker := dir + lossMarkerSuffix
+	must(os.Symlink(file, marker)) // the link's owner counts, although root owns its target
+	check := func(when string, owner, want int, wantOwnerNamed bool) {
+		t.Helper()
+		if err := errors.Join(os.Lchown(dir, owner, -1), os.Lchown(marker, owner, -1)); err != nil {
+			t.Skip(err)
+		}
+		if files, markers := findRescues(d.path); len(files) != want || len(markers) != want {
+			t.Errorf("%s: got the files %v and the markers %v, want %d of each", when, files, markers, want)
+		}
+		err := CheckNewClusterAllowed(d.path)
+		if named := err != nil && strings.Contains(err.Error(), "owned by the user 54322"); named != wantOwnerNamed {
+			t.Errorf("%s: got %v, want the owner to be named: %t", when, err, wantOwnerNamed)
+		}
+	}
+	check("private directory", stranger, 1, false)
+	must(os.Chmod(filepath.Dir(dir), 0o777))
+	check("missing data directory", stranger, 1, true)
+	for euid, want := range map[int]bool{nodeUser: false, stranger: true} {
+		if name, accepted := checkRescueOwner(dir, d.path, euid); name != "" || accepted != want {
+			t.Errorf("as user %d: got %q and %t, want no name and %t", euid, name, accepted, want)
+		}
+	}
+	must(os.Mkdir(d.path, 0o700))
+	check("root's data directory", stranger, 0, false)
+	must(os.Mkdir(d.EntryPath(RebuildDir), 0o700))
+	check("rebuild as root", stranger, 1, true)
+	must(os.Chown(d.path, nodeUser, -1))
+	check("unrelated user", stranger, 0, false)
+	check("node's user", nodeUser, 1, false)
+	check("root", 0, 1, false)
+}
+
+func TestRebuildExplainsDanglingLink(t *testing.T) {
+	link := newLostDir(t, "A").path
+	if err := os.Symlink("volume", link); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{link, filepath.Join(link, "node")} {
+		if _, err := OpenForRebuild(path, "backup.db", "test"); err == nil || !strings.Contains(err.Error(), link+" is a symbolic link whose target volume is missing") {
+			t.Errorf("OpenForRebuild(%q) = %v, want an error that names the missing target", path, err)
+		}
+	}
+}

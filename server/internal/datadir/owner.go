@@ -34,7 +34,7 @@ func checkRecoveryUser(path string) error {
 func checkRebuildUser(path string) error {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		files, markers := findRescues(path)
-		owner, sudoUser := foreignOwner("", sameDataDirPaths(slices.Concat(files, markers))...)
+		owner, sudoUser := foreignOwner("", sameDataDirPaths(slices.Concat(files, markers), func(f RescueFile) string { return f.Path })...)
 		if owner == "" {
 			return nil
 		}
@@ -61,17 +61,62 @@ func foreignOwner(path string, names ...string) (owner, sudoUser string) {
 		if err != nil {
 			continue // the recovery handles missing files
 		}
-		stat, ok := info.Sys().(*syscall.Stat_t)
-		if !ok || stat.Uid == 0 {
+		if ownerID(info) == 0 {
 			continue
 		}
-		owner = userName(int(stat.Uid))
+		owner = userName(ownerID(info))
 		if _, err := strconv.Atoi(owner); err == nil {
 			return owner, "'#" + owner + "'"
 		}
 		return owner, owner
 	}
 	return "", ""
+}
+
+// checkRescueOwner reports whether a process that runs as the user euid accepts the rescue file,
+// rescue directory or loss marker at path. Anyone can forge one in a world-writable directory, so
+// there it must belong to root, to euid or to the owner of the data directory.
+//
+// If euid is root and the data directory does not identify the node's user, checkRescueOwner accepts
+// any other owner too, and returns that owner's name.
+func checkRescueOwner(path, dataDir string, euid int) (unverifiedOwner string, accepted bool) {
+	if parent, err := os.Stat(filepath.Dir(path)); err == nil && parent.Mode().Perm()&0o002 == 0 {
+		return "", true
+	}
+	info, err := os.Lstat(path) // anyone can create a symbolic link to a file that root owns
+	if err != nil {
+		return "", false
+	}
+	owner := ownerID(info)
+	nodeUser, known := dataDirOwner(dataDir)
+	switch {
+	case owner == 0 || owner == euid || known && owner == nodeUser:
+		return "", true
+	case euid == 0 && !known:
+		return userName(owner), true
+	default:
+		return "", false
+	}
+}
+
+// dataDirOwner returns the owner of the data directory. The owner is unknown if the directory is
+// missing, or if root is rebuilding it, because a rebuild creates a missing directory.
+func dataDirOwner(path string) (uid int, known bool) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0, false
+	}
+	_, err = os.Lstat(filepath.Join(path, RebuildDir))
+	rebuilding := err == nil
+	return ownerID(info), ownerID(info) != 0 || !rebuilding
+}
+
+// ownerID returns the user ID of a file's owner, or 0 if the file system does not report one.
+func ownerID(info fs.FileInfo) int {
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+		return int(stat.Uid)
+	}
+	return 0
 }
 
 // userName returns the name of a user, or the numeric ID if the user has no name.
