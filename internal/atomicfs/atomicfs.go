@@ -27,9 +27,20 @@ func LockDir(dir, owner string) (io.Closer, error) {
 		err = recordOrCheckOwner(dir, owner)
 	}
 	if err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, errors.Join(err, UnlockAndClose(f))
 	}
-	return f, nil
+	return dirLock{f}, nil
+}
+
+type dirLock struct{ file *os.File }
+
+func (l dirLock) Close() error { return UnlockAndClose(l.file) }
+
+// UnlockAndClose releases the flock on f, and closes f. Closing alone may not release the lock
+// immediately, because a child process that is starting shares the file until it calls exec.
+func UnlockAndClose(f *os.File) error {
+	unlock(f)
+	return f.Close()
 }
 
 // LockPath returns the file that LockDir locks.

@@ -9,3 +9,5 @@ func lock(*os.File) error { return nil }
 
 // SyncDir does nothing, because this platform cannot sync directories.
 func SyncDir(string) error { return nil }
+
+func unlock(*os.File) {}

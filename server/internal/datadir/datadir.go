@@ -282,7 +282,7 @@ func (d *Dir) Close() error {
 	if d.lockFile == nil {
 		return nil // see lockDirReadOnly
 	}
-	return d.lockFile.Close()
+	return atomicfs.UnlockAndClose(d.lockFile)
 }
 
 // explainPathError adds advice for the operator to a file system error. Never advise switching an
