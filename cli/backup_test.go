@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/server/servertest"
 )
 
@@ -75,16 +75,13 @@ func TestRebuildAllowDiverged(t *testing.T) {
 	}
 }
 
-// writeDivergedBackup backs up an empty database that has a divergence alarm.
+// writeDivergedBackup backs up a cluster that has no jobs and has a divergence alarm.
 func writeDivergedBackup(t *testing.T, path string) {
 	t.Helper()
-	m, err := fsm.Open(t.Context(), fsm.Config{Dir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer m.Close()
-	m.SetDivergenceAlarm(true)
-	if _, err := m.Backup(t.Context(), path, time.Now(), "test"); err != nil {
+	l, stop := fsmtest.Open(t, t.TempDir())
+	defer stop()
+	l.Machine.SetDivergenceAlarm(true)
+	if _, err := l.Machine.Backup(t.Context(), path, time.Now(), "test"); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -257,7 +257,7 @@ func TestDivergence(t *testing.T) {
 			c.submitJob(t, c.awaitLeaderIndex(t), fmt.Sprint(i))
 		}
 		c.assertDivergenceAlarm(t, false)
-		if _, err := c.node(c.awaitLeaderIndex(t)).Restore(t.Context(), path, RestoreOptions{}); err != nil {
+		if _, err := c.node(c.awaitLeaderIndex(t)).Restore(t.Context(), path, RestoreOptions{AllowIDReuse: true}); err != nil {
 			t.Fatal(err)
 		}
 		c.assertDivergenceAlarm(t, false)
