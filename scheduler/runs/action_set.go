@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"container/list"
 	"context"
+	"hash/maphash"
+	"slices"
 	"strings"
 	"sync"
 
@@ -47,6 +49,11 @@ type leaderAction struct {
 	cancelled bool
 	// stopping is a copy of workflow.Action.Stopping.
 	stopping bool
+	// inherited is set if an earlier leader may have sent the request.
+	inherited bool
+	// hasOverflow is set on one waiting action of a run whose other steps did not all fit into the
+	// queue. The run must be reconciled again when this action starts.
+	hasOverflow bool
 	// hasLargePayload is set if the payload was rendered before and had to be dropped.
 	hasLargePayload bool
 	chargedBytes    int
@@ -69,8 +76,8 @@ func newLeaderAction(r *model.Run, spec *workflow.Action) *leaderAction {
 // leaderActionSet tracks the actions of unfinished steps. An action stays in the set until its step
 // no longer needs it, so that it is not executed twice.
 type leaderActionSet struct {
-	// unsent holds the results of actions that will never be sent, until they are proposed.
-	unsent chan command.Item
+	// unsent queues the actions that this leader will never send, until their results are proposed.
+	unsent *actionQueue
 	// queues has one queue for each kind of action, so that one kind cannot delay another.
 	queues map[workflow.ActionKind]*actionQueue
 
@@ -79,6 +86,11 @@ type leaderActionSet struct {
 	// held lists the actions that must not be sent, oldest first. The key is the run that prevents
 	// it; see findBlockingRun. A held action has no slot, but still counts as a queue entry.
 	held map[job.ID]*list.List
+	// inherited holds the sorted hashes of the attempts that an earlier leader may have sent. There
+	// can be millions, so it does not hold the attempts themselves. A collision would only fail a
+	// step with an unknown outcome.
+	inherited map[job.ID][]uint64
+	seed      maphash.Seed
 }
 
 func newActionSet(cfg *Config) *leaderActionSet {
@@ -86,7 +98,8 @@ func newActionSet(cfg *Config) *leaderActionSet {
 		return newActionQueue(actionUsage{queueEntries: cfg.MaxConcurrentActions * (BytesPerAction / bytesPerWaitingAction), actionSlots: slots, payloadBytes: bytes})
 	}
 	return &leaderActionSet{
-		byRun: make(map[job.ID][]*leaderAction), held: make(map[job.ID]*list.List), unsent: make(chan command.Item, maxRunsPerBatch),
+		byRun: make(map[job.ID][]*leaderAction), held: make(map[job.ID]*list.List),
+		inherited: make(map[job.ID][]uint64), seed: maphash.MakeSeed(), unsent: queue(cfg.MaxConcurrentActions, 0),
 		queues: map[workflow.ActionKind]*actionQueue{
 			workflow.CallAction:   queue(min(cfg.MaxConcurrentActions, cfg.MaxCalls), cfg.MaxActionPayloadBytes),
 			workflow.NotifyAction: queue(min(cfg.MaxConcurrentActions, cfg.MaxNotifyRequests), cfg.MaxActionPayloadBytes),
@@ -95,35 +108,70 @@ func newActionSet(cfg *Config) *leaderActionSet {
 	}
 }
 
+// queueOf returns the queue in which a has to wait. The caller must hold s.mu.
+func (s *leaderActionSet) queueOf(a *leaderAction) *actionQueue {
+	if a.stopping || a.inherited {
+		return s.unsent
+	}
+	return s.queues[a.kind]
+}
+
 // reconcile replaces the actions of the run r with the actions in the "want" list. It queues the
-// new actions, and cancels those that are not in the list. It returns the results of the actions
-// that will never be sent, because their step is stopping or they did not fit into their queue. A
-// watch is never rejected, because it has no way to fail its step.
-func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) (unsent []command.Item) {
+// new actions, and cancels those that are not in the list. Shards call it, so it must not block.
+//
+// A step that does not fit into its queue stays out of the set. It is stored in its run, so a later
+// call adds it. To make sure that there is such a call, a run may always have one action in each
+// queue. That action's result causes a transition; see also leaderAction.hasOverflow.
+func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := make(map[stepAttempt]*leaderAction, len(s.byRun[r.ID]))
-	for _, a := range s.byRun[r.ID] {
-		old[a.stepAttempt] = a
+	actions, missing := s.keepWanted(r.ID, want)
+	lastWaiting := make(map[*actionQueue]*leaderAction)
+	hasInherited := false
+	for _, a := range actions {
+		hasInherited = hasInherited || a.inherited
+		if a.hasOverflow = false; a.entry != nil {
+			lastWaiting[s.queueOf(a)] = a
+		}
 	}
-	var next []*leaderAction
-	for i := range want {
-		if want[i].Kind == workflow.EventAction {
+	for _, spec := range missing {
+		_, inherited := slices.BinarySearch(s.inherited[r.ID], s.hash(spec))
+		hasInherited = hasInherited || inherited
+		q := s.queueOf(&leaderAction{kind: spec.Kind, stopping: spec.Stopping, inherited: inherited})
+		if last := lastWaiting[q]; last != nil && (last.hasOverflow || !q.hasRoom(last, queueEntries)) {
+			last.hasOverflow = true
 			continue
 		}
-		a := old[stepAttempt{want[i].Step, want[i].Attempt}]
-		if a != nil {
+		a := newLeaderAction(r, spec)
+		a.stopping, a.inherited = spec.Stopping, inherited
+		q.push(a, false)
+		actions, lastWaiting[q] = append(actions, a), a
+	}
+	if s.byRun[r.ID] = actions; len(actions) == 0 {
+		delete(s.byRun, r.ID)
+	}
+	if !hasInherited {
+		delete(s.inherited, r.ID)
+	}
+}
+
+// keepWanted cancels the actions of a run that are not in the "want" list. It returns the remaining
+// actions, and the elements of the list that have no action. The caller must hold s.mu.
+func (s *leaderActionSet) keepWanted(run job.ID, want []workflow.Action) (kept []*leaderAction, missing []*workflow.Action) {
+	old := make(map[stepAttempt]*leaderAction, len(s.byRun[run]))
+	for _, a := range s.byRun[run] {
+		old[a.stepAttempt] = a
+	}
+	for i := range want {
+		switch a := old[stepAttempt{want[i].Step, want[i].Attempt}]; {
+		case want[i].Kind == workflow.EventAction:
+		case a == nil, a.entry != nil && a.stopping != want[i].Stopping: // replace a waiting action that must change queues
+			missing = append(missing, &want[i])
+		default:
 			delete(old, a.stepAttempt)
-		} else if a = newLeaderAction(r, &want[i]); a.kind == workflow.WatchAction || want[i].Stopping || s.queues[a.kind].hasRoom(a, queueEntries) {
-			s.queues[a.kind].push(a, false)
-		} else {
-			unsent = append(unsent, a.resultCommand(nil, &job.RunError{Kind: "memory_full", Message: tooManyActionsMessage}))
+			a.stopping = want[i].Stopping
+			kept = append(kept, a)
 		}
-		if a.stopping = want[i].Stopping; a.stopping && a.entry != nil {
-			s.removeWaiting(a)
-			unsent = append(unsent, a.stoppedCommand())
-		}
-		next = append(next, a)
 	}
 	for _, a := range old {
 		if a.cancelled = true; a.entry != nil {
@@ -132,27 +180,55 @@ func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) (unsen
 			a.cancel()
 		}
 	}
-	if s.byRun[r.ID] = next; len(next) == 0 {
-		delete(s.byRun, r.ID)
-	}
-	return unsent
+	return kept, missing
 }
 
-// addFinished adds actions that must not be executed, because an earlier leader may have sent them.
-// Their steps can still be running after the next transition, if it leaves their results in the
-// inbox.
-func (s *leaderActionSet) addFinished(actions []*leaderAction) {
+// inherit is like reconcile for a run whose requests an earlier leader may have sent. The call and
+// notify steps in the list are never executed.
+func (s *leaderActionSet) inherit(r *model.Run, want []workflow.Action) {
+	var hashes []uint64
+	for i := range want {
+		if want[i].Kind == workflow.CallAction || want[i].Kind == workflow.NotifyAction {
+			hashes = append(hashes, s.hash(&want[i]))
+		}
+	}
+	slices.Sort(hashes)
+	s.mu.Lock()
+	s.inherited[r.ID] = hashes
+	s.mu.Unlock()
+	s.reconcile(r, want)
+}
+
+func (s *leaderActionSet) hash(spec *workflow.Action) uint64 {
+	return maphash.Comparable(s.seed, stepAttempt{spec.Step, spec.Attempt})
+}
+
+// hasOverflow returns a.hasOverflow.
+func (s *leaderActionSet) hasOverflow(a *leaderAction) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, a := range actions {
-		s.byRun[a.run] = append(s.byRun[a.run], a)
+	return a.hasOverflow
+}
+
+// takeUnsent removes a batch of actions from s.unsent and returns their results.
+func (s *leaderActionSet) takeUnsent() (results []command.Item) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(results) < maxRunsPerBatch {
+		a := s.unsent.pop()
+		if a == nil {
+			break
+		}
+		s.unsent.charge(a, actionSlots, -1)
+		results = append(results, a.unsentCommand())
 	}
+	return results
 }
 
 // removeWaiting removes an action that is queued or held. The caller must hold s.mu.
 func (s *leaderActionSet) removeWaiting(a *leaderAction) {
 	if a.heldBy == 0 {
-		s.queues[a.kind].remove(a)
+		s.queueOf(a).remove(a)
 		return
 	}
 	held := s.held[a.heldBy]
@@ -229,16 +305,14 @@ func (s *leaderActionSet) releaseLocked(a *leaderAction) {
 
 // postpone frees the slot of an action that was not sent, and makes the action wait again unless it
 // was cancelled. If heldBy is not zero, the action stays out of its queue until requeueHeld is
-// called for that run. If the action's step is stopping, postpone returns the step's result instead.
-func (s *leaderActionSet) postpone(a *leaderAction, heldBy job.ID) (unsent []command.Item) {
+// called for that run. If the action's step is stopping, the action moves to s.unsent instead.
+func (s *leaderActionSet) postpone(a *leaderAction, heldBy job.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.releaseLocked(a)
-	switch q := s.queues[a.kind]; {
+	switch q := s.queueOf(a); {
 	case a.cancelled:
-	case a.stopping:
-		return []command.Item{a.stoppedCommand()}
-	case heldBy == 0:
+	case a.stopping || heldBy == 0:
 		q.push(a, true)
 	default:
 		if s.held[heldBy] == nil {
@@ -247,5 +321,4 @@ func (s *leaderActionSet) postpone(a *leaderAction, heldBy job.ID) (unsent []com
 		a.entry, a.heldBy = s.held[heldBy].PushBack(a), heldBy
 		q.charge(a, queueEntries, 1)
 	}
-	return nil
 }

@@ -36,18 +36,7 @@ func (t *leaderTerm) syncActionsAndEventWaits(ctx context.Context, r *model.Run,
 		r = row // use the stored row, which has the log index at which each wait started
 	}
 	t.eventWaits.setRunWaits(r, want, false)
-	t.reportUnsent(ctx, t.actions.reconcile(r, want))
-}
-
-// reportUnsent passes the results of actions that will never be sent to actionLoop, which proposes
-// them in batches.
-func (t *leaderTerm) reportUnsent(ctx context.Context, results []command.Item) {
-	for _, result := range results {
-		select {
-		case t.actions.unsent <- result:
-		case <-ctx.Done():
-		}
-	}
+	t.actions.reconcile(r, want)
 }
 
 // renderersPerQueue is the number of goroutines that render the payloads of one kind of action. It
@@ -57,9 +46,6 @@ const renderersPerQueue = 2
 // memoryFullDelay is how long a renderer waits before each action while memory is full. Actions do
 // not stop entirely, because finishing their runs may be the only way to free the memory.
 const memoryFullDelay = time.Second
-
-// tooManyActionsMessage is the error message for a step whose action does not fit into its queue.
-const tooManyActionsMessage = "too many call or notify steps are waiting to be sent; start fewer at a time, or raise --memory"
 
 // actionLoop starts the queued actions and ends the steps of unsent actions, until ctx is done.
 func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
@@ -74,19 +60,17 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 			})
 		}
 	}
-	var results []command.Item
-	for {
+	for ctx.Err() == nil {
+		if results := t.actions.takeUnsent(); len(results) > 0 {
+			t.proposeActionResults(ctx, results...)
+			continue
+		}
 		select {
 		case <-ctx.Done():
-			return nil
-		case result := <-t.actions.unsent:
-			results = append(results, result)
-		}
-		if len(t.actions.unsent) == 0 || len(results) == maxRunsPerBatch {
-			t.proposeActionResults(ctx, results...)
-			results = nil
+		case <-t.actions.unsent.wakeup:
 		}
 	}
+	return nil
 }
 
 // startAction renders an action that has a slot, and executes it in a new goroutine. If there is no
@@ -108,13 +92,16 @@ func (t *leaderTerm) startAction(ctx, actionCtx context.Context, a *leaderAction
 		t.log.ErrorContext(ctx, "failed to read the run of a step; retrying", obs.RunID(a.run), obs.Err(err))
 		wg.Go(func() {
 			ctxutil.Sleep(actionCtx, time.Second)
-			t.reportUnsent(ctx, t.actions.postpone(a, 0))
+			t.actions.postpone(a, 0)
 		})
 	case blocker != nil:
 		t.holdAction(ctx, a, blocker)
 	case !t.actions.reservePayload(a, renderedBytes(rendered)):
-		t.reportUnsent(ctx, t.actions.postpone(a, 0))
+		t.actions.postpone(a, 0)
 	default:
+		if t.actions.hasOverflow(a) {
+			t.requestActionSync(a.namespace, a.run)
+		}
 		wg.Go(func() {
 			defer t.actions.release(a)
 			t.executeAction(actionCtx, a, rendered)
@@ -200,8 +187,11 @@ func (a *leaderAction) resultCommand(output job.JSON, failed *job.RunError) comm
 	return command.Item{Namespace: a.namespace, Command: &command.TellRun{Run: a.run, Message: m}}
 }
 
-// stoppedCommand returns the command that cancels a step whose request was never sent.
-func (a *leaderAction) stoppedCommand() command.Item {
+// unsentCommand returns the command that ends a step whose request this leader never sent.
+func (a *leaderAction) unsentCommand() command.Item {
+	if a.inherited {
+		return a.resultCommand(nil, &job.RunError{Kind: "unknown", Message: "the leader changed while the step was running, so its outcome is unknown"})
+	}
 	m := model.RunMessage{Kind: model.RunStepEnded, Step: a.step, AttemptID: a.attempt, State: job.StepCancelled, Error: workflow.UnsentError(a.step)}
 	return command.Item{Namespace: a.namespace, Command: &command.TellRun{Run: a.run, Message: m}}
 }
@@ -226,7 +216,6 @@ func (t *leaderTerm) takeOverInheritedActions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var unknown []command.Item
 	for _, id := range ids {
 		r, err := t.Machine.WorkflowRun(ctx, id)
 		if err != nil {
@@ -251,30 +240,7 @@ func (t *leaderTerm) takeOverInheritedActions(ctx context.Context) error {
 		}
 		want := d.EngineActions(r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()})
 		t.eventWaits.setRunWaits(r, want, true)
-		var watches []workflow.Action
-		var inherited []*leaderAction
-		for i := range want {
-			switch want[i].Kind {
-			case workflow.WatchAction:
-				watches = append(watches, want[i])
-			case workflow.CallAction, workflow.NotifyAction:
-				a := newLeaderAction(r, &want[i])
-				inherited = append(inherited, a)
-				unknown = append(unknown, a.resultCommand(nil, &job.RunError{
-					Kind: "unknown", Message: "the leader changed while the step was running, so its outcome is unknown",
-				}))
-			case workflow.EventAction:
-			}
-		}
-		t.actions.reconcile(r, watches)
-		t.actions.addFinished(inherited)
-		if len(unknown) >= maxRunsPerBatch {
-			t.proposeActionResults(ctx, unknown...)
-			unknown = nil
-		}
-	}
-	if len(unknown) > 0 {
-		t.proposeActionResults(ctx, unknown...)
+		t.actions.inherit(r, want)
 	}
 	return nil
 }

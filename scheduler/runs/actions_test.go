@@ -3,6 +3,7 @@ package runs
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -78,8 +79,10 @@ func (h *harness) wantNoActions() {
 	s := h.service.activeTerm.Load().actions
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for kind, q := range s.queues {
-		if q.total.used != (actionUsage{}) || len(s.byRun)+len(s.held)+len(q.namespaces)+len(q.chains)+q.total.waiting.Len() > 0 {
+	queues := maps.Clone(s.queues)
+	queues[0] = s.unsent
+	for kind, q := range queues {
+		if q.total.used != (actionUsage{}) || len(s.byRun)+len(s.held)+len(s.inherited)+len(q.namespaces)+len(q.chains)+q.total.waiting.Len() > 0 {
 			h.t.Errorf("kind %d: usage is %v, with %d runs and %d chains; want none", kind, q.total.used, len(s.byRun), len(q.chains))
 		}
 	}

@@ -208,9 +208,9 @@ func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
 			h.t.Errorf("%d calls are in flight, want 1", calls.Load())
 		}
 		close(reply)
-		h.executeJobsAndWantOutcome(ids[0], job.RunCompleted, "")
-		h.executeJobsAndWantOutcome(ids[24], job.RunCompleted, "")                // this run's call was queued
-		h.executeJobsAndWantOutcome(ids[25], job.RunFailed, "waiting to be sent") // a namespace may use 24 of the 32 queue entries
+		for _, id := range ids {
+			h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+		}
 		h.executeJobsAndWantOutcome(h.startRun("{}"), job.RunCompleted, "")
 	})
 }

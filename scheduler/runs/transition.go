@@ -97,6 +97,9 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 			t.metrics.transitions.Inc()
 			t.reportTransitionFailures(ctx, x)
 			t.afterCommit(ctx, x)
+			if x.runAfter.State.Ended() {
+				s.takeActionSync(x.runBefore.ID) // the run may never be dequeued again
+			}
 			if len(x.runAfter.Inbox) > 0 {
 				s.enqueue(x.runBefore.Namespace, x.runBefore.ID) // the transition consumed only part of the inbox
 			}
@@ -222,7 +225,8 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 
 // syncCommittedRun schedules a run's wake-up, actions and event waits. The run's shard normally
 // does this in afterCommit, for each transition that it proposes. syncCommittedRun handles a
-// transition that Service.Prepare added to the log without going through the shard.
+// transition that Service.Prepare added to the log without going through the shard. It also queues
+// the steps that did not fit into their queue earlier.
 func (t *leaderTerm) syncCommittedRun(ctx context.Context, r *model.Run, now job.Time) error {
 	x := &transition{runBefore: r, runAfter: r}
 	if !r.State.Ended() {

@@ -1,0 +1,103 @@
+package runs
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// wideWorkflow returns a workflow with n concurrent slow calls that have the given extra fields.
+func wideWorkflow(n int, fields string) string {
+	return "{workflow: w, steps: [" + strings.Repeat("{call: t, with: slow, needs: []"+fields+"},", n) + "]}"
+}
+
+func (h *harness) startNamedRun(name string) job.ID {
+	h.t.Helper()
+	spec, err := h.definitions.NewRunSpec(h.t.Context(), "", name, 0, job.JSON("{}"))
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return h.MustApply(&command.StartRun{Spec: *spec})[0].Job
+}
+
+func TestStepsThatOverflowTheQueueWait(t *testing.T) {
+	const steps = 100
+	runTestInBothModes(t, wideWorkflow(steps, ""), func(h *harness) {
+		server := h.restartWithSlowServer(1)
+		ids := []job.ID{h.startRun("{}"), h.startRun("{}"), h.startRun("{}")}
+		h.wantStateSoon(ids[2], job.RunRunning)
+		s := h.service.activeTerm.Load().actions
+		s.mu.Lock()
+		for _, q := range s.queues {
+			if n := q.total.used[queueEntries]; n > q.limits[queueEntries] {
+				h.t.Errorf("%d steps are queued, want at most %d", n, q.limits[queueEntries])
+			}
+		}
+		s.mu.Unlock()
+		close(server.reply)
+		for _, id := range ids {
+			h.wantStateSoon(id, job.RunCompleted)
+		}
+		h.wantRequests(server, 3*steps)
+		h.wantNoActions()
+	})
+}
+
+func TestOverflowingStepsUseFreeSlotsBeforeAnyReply(t *testing.T) {
+	runTestOnce(t, wideWorkflow(3, ""), false, func(h *harness) {
+		server := h.restartWithSlowServer(16)
+		q := h.service.activeTerm.Load().actions.queues[workflow.CallAction]
+		q.limits[queueEntries] = 1
+		h.wantStateSoon(h.startRun("{}"), job.RunRunning)
+		h.wantRequests(server, 3)
+	})
+}
+
+// The results of unsent steps cannot be committed for a while, but other runs must advance.
+func TestUnsentStepsDoNotBlockOtherRuns(t *testing.T) {
+	const steps = 2*maxRunsPerBatch + 100
+	for name, want := range map[string]job.RunState{"cancel": job.RunCancelled, "failover": job.RunCompleted} {
+		t.Run(name, func(t *testing.T) {
+			fields := ", on_error: continue, compensate: {job: undo}"
+			runTestOnce(t, wideWorkflow(steps, fields), false, func(h *harness) {
+				h.setWorkflow("other", "steps: [{delay: 1s}]")
+				commit := make(chan struct{})
+				delayResults := func(c *Config) {
+					c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+						if _, ok := items[0].Command.(*command.TellRun); ok {
+							select {
+							case <-commit:
+							case <-ctx.Done():
+								return nil, ctx.Err()
+							}
+						}
+						return h.Propose(ctx, items...)
+					}
+				}
+				server, requests := h.restartWithSlowServer(8, delayResults), int64(2)
+				id := h.startRun("{}")
+				h.wantStateSoon(id, job.RunRunning)
+				if name == "cancel" {
+					h.sendRunMessage(id, model.RunCancel, "")
+				} else {
+					server, requests = h.restartWithSlowServer(8, delayResults), 0
+				}
+				time.Sleep(time.Second)
+				for range numShards {
+					h.wantStateSoon(h.startNamedRun("other"), job.RunCompleted)
+				}
+				close(commit)
+				close(server.reply)
+				h.wantStateSoon(id, want)
+				h.wantRequests(server, requests)
+				h.wantNoActions()
+			})
+		})
+	}
+}
