@@ -92,7 +92,7 @@ func (ev *evaluator) isLateEvent(m *model.RunMessage) bool {
 	if _, isAsync := ev.env.(EventEnv); !isAsync || wait == nil || !ev.isWaiting(wait) {
 		return false
 	}
-	limit := min(ev.now, eventTime(m.Payload)-1)
+	limit := min(ev.now, eventTime(m.Payload, ev.state(wait))-1)
 	precedes := func(timer *step, deadline job.Time) bool {
 		return deadline > 0 && deadline <= limit && timerCanStop(timer, wait)
 	}

@@ -149,7 +149,7 @@ func (ev *evaluator) handleEvent(m *model.RunMessage) {
 	case m.Error != nil:
 		ev.skipEventsBeforeWait(s)
 		ev.failWait(s, job.StepFailed, m.Error.Kind, m.Error.Message)
-	case !ev.isPaused() && st.Until > 0 && st.Until <= ev.now && eventTime(m.Payload) > st.Until:
+	case !ev.isPaused() && st.Until > 0 && st.Until <= ev.now && eventTime(m.Payload, st) > st.Until:
 		s.handler.(*waitStep).timeOut(ev, s) //nolint:forcetypeassert // checked by waitsForEvent
 	default:
 		ev.completeWait(s, m.Payload)
@@ -171,10 +171,18 @@ func (ev *evaluator) isStoppedByRun(s *step) bool {
 	return ev.status.State == job.RunStopping && ev.status.StopLevel > 0
 }
 
-// eventTime returns the timestamp of an event, or zero if it has none.
-func eventTime(event job.JSON) (at job.Time) {
+// eventTime returns the time that orders an event against the timers of the waiting step st. That
+// is normally the event's timestamp, or zero if it has none.
+//
+// An event that is already in the feed when the wait's start is committed never misses the wait's
+// own timeout. Its timestamp can still be later than that deadline, because the deadline is
+// computed before the transition is committed, and the same transition can emit the event.
+func eventTime(event job.JSON, st *model.RunStep) (at job.Time) {
 	if at.UnmarshalText([]byte(stringField(event, "time"))) != nil {
 		return 0
+	}
+	if id, err := job.ParseEventID(stringField(event, "id")); err == nil && id.Index <= st.WaitStartLogIndex && st.Until > 0 {
+		return min(at, st.Until)
 	}
 	return at
 }

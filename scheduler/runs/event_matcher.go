@@ -243,9 +243,9 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 		w.lastComparedEvent = e.ID
 		switch {
 		case failed != nil:
-			t.resolveWait(m, w, nil, 0, failed)
+			t.resolveWait(m, w, nil, nil, failed)
 		case matches:
-			t.resolveWait(m, w, text, e.Time, nil)
+			t.resolveWait(m, w, e, text, nil)
 		default:
 			rest = append(rest, w)
 		}
@@ -269,7 +269,7 @@ func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher,
 			processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || w.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
 			missed = missed || !processed
 			if !processed && (!w.fromEarlierLeader || m.hasReachedFeedEnd) {
-				t.resolveWait(m, w, nil, 0, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
+				t.resolveWait(m, w, nil, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
 					"reduce the number of waiting steps, or raise event_feed_size"})
 			}
 		}
@@ -280,18 +280,21 @@ func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher,
 }
 
 // resolveWait closes the event wait w, and queues a message that delivers the event or the error to
-// the workflow run that was waiting. eventTime is zero for an error.
-func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, event job.JSON, eventTime job.Time, failed *job.RunError) {
+// the workflow run that was waiting. text is the JSON encoding of e. Both are nil for an error.
+func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, e *model.Event, text job.JSON, failed *job.RunError) {
 	t.eventWaits.mu.Lock()
 	defer t.eventWaits.mu.Unlock()
 	if w.closed {
 		return
 	}
 	t.eventWaits.closeWait(w)
-	w.noMatchThroughTime = eventTime - 1
-	m.pendingPayloadBytes += len(event)
+	w.noMatchThroughTime = 0 // an error holds every timer until it is delivered
+	if e != nil {
+		w.noMatchThroughTime, w.matchedAtStart = e.Time-1, e.ID.Index <= w.startLogIndex
+	}
+	m.pendingPayloadBytes += len(text)
 	m.pendingMessages = append(m.pendingMessages, command.Item{Namespace: w.run.Namespace, Command: &command.TellRun{
-		Run: w.run.ID, Message: model.RunMessage{Kind: model.RunEvent, Step: w.stepID, AttemptID: w.stepAttempt, Payload: event, Error: failed},
+		Run: w.run.ID, Message: model.RunMessage{Kind: model.RunEvent, Step: w.stepID, AttemptID: w.stepAttempt, Payload: text, Error: failed},
 	}})
 }
 

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -58,6 +60,42 @@ func TestCommitTimeDecidesBetweenEventAndTimer(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// A wait's deadline is computed before its transition is committed, but an event of the same
+// transition gets the time of the commit.
+func TestSlowCommitDoesNotHideEmittedEventFromWait(t *testing.T) {
+	const paid = `[{emit: {type: order.paid}}, {id: paid, wait: {event: {type: order.paid}, timeout: 2s}}]`
+	race := func(delay string) string {
+		return "{mode: race, parallel: {paid: " + paid + ", expired: [{delay: " + delay + "}]}}"
+	}
+	for name, tc := range map[string]struct {
+		step string
+		want job.RunStepState
+	}{
+		"own timeout":   {"{steps: " + paid + "}", job.StepCompleted},
+		"later rival":   {race("3s"), job.StepCompleted},
+		"earlier rival": {race("1s"), job.StepCancelled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTestInBothModes(t, "{workflow: w, steps: [{delay: 1s}, "+tc.step+"]}", func(h *harness) {
+				h.stopTerm()
+				h.configure = func(c *Config) {
+					c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+						ctxutil.Sleep(ctx, 5*time.Second)
+						return h.Propose(ctx, items...)
+					}
+				}
+				h.startTerm()
+				id := h.startRun("{}")
+				time.Sleep(2 * time.Minute)
+				h.wantCompleted(id)
+				if got := h.getRun(id).Step("paid").State; got != tc.want {
+					h.t.Errorf("the wait is %s, want %s", got, tc.want)
+				}
+			})
+		})
 	}
 }
 

@@ -88,6 +88,9 @@ type eventWait struct {
 	// feed. If no event matched before the deadline, the matcher stores the deadline in
 	// noMatchThroughTime. If an event matches, it stores the time just before that event.
 	lastReachedDeadline, noMatchThroughTime job.Time
+	// matchedAtStart is set if the matching event was committed before or together with the start
+	// of the wait. Such an event precedes the wait's own timeout, whatever its timestamp.
+	matchedAtStart bool
 }
 
 func newWaitRegistry(at job.EventID) *eventWaitRegistry {
@@ -222,6 +225,9 @@ func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *model.RunStep, deadline j
 	if !wait.closed && wait.lastReachedDeadline < deadline {
 		wait.lastReachedDeadline, wait.matcher.expiredWaits = deadline, append(wait.matcher.expiredWaits, expiredWait{wait, deadline})
 		w.wakeMatcher(wait.matcher)
+	}
+	if wait.matchedAtStart && st.Until > 0 && deadline >= st.Until {
+		return false, true
 	}
 	return wait.noMatchThroughTime >= deadline, true
 }

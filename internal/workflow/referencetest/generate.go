@@ -22,7 +22,8 @@ func Generate(seed uint64) *Program {
 // GenerateUntimed returns a random program whose jobs and result do not depend on timing, so that
 // it can run on a real cluster. The program has no races, calls or HTTP requests. Its timeouts do
 // not compete with other work, and a failure never stops concurrent steps. It emits events only
-// while no other step is running.
+// while no other step is running. An event is therefore either in the feed when a wait starts, or
+// is emitted after the wait has ended, and the length of the wait's timeout does not matter.
 //
 // The program's list of commands starts with signals, which can be sent at any time. The list ends
 // with a retry and a cancellation, which are sent after the run has finished.
