@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The duplicate descriptor stands for a child process that has not called exec yet.
+// The duplicate descriptor simulates a child process that has not called exec yet.
 func TestCloseReleasesLockThatAChildShares(t *testing.T) {
 	dir := t.TempDir()
 	first, err := LockDir(dir, "owner")

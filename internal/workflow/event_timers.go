@@ -13,7 +13,7 @@ import (
 //   - An event that was committed after the deadline is postponed until the timer has fired.
 //
 // Both rules apply within one run or loop iteration. In this file, a timer is identified by its
-// step, and nil stands for the run's timeout.
+// step, and nil means the run's timeout.
 
 // eventProgress is the part of an evaluator's state that orders events and timers.
 type eventProgress struct {

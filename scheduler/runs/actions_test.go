@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// requestSteps holds a call step and a notify step. The verb stands for the payload.
+// requestSteps holds a call step and a notify step. %q is replaced by the payload.
 var requestSteps = map[string]string{
 	"call":   `{id: send, call: t, with: %q}`,
 	"notify": `{id: send, notify: {url: "http://example.com", body: %q}}`,
