@@ -142,9 +142,10 @@ func (n *lowMemoryNode) postAndRecordOutcome(ctx context.Context, path, body str
 	}
 	defer res.Body.Close()
 	var response struct {
-		ID    job.ID
-		Code  string
-		Items []struct {
+		ID     job.ID
+		Code   string
+		Detail string
+		Items  []struct {
 			ID      job.ID
 			Problem struct{ Code string }
 		}
@@ -163,7 +164,9 @@ func (n *lowMemoryNode) postAndRecordOutcome(ctx context.Context, path, body str
 	}
 	switch {
 	case res.StatusCode >= 400:
-		n.rejectionCountByCode[response.Code]++
+		if n.rejectionCountByCode[response.Code]++; n.rejectionCountByCode[response.Code] == 1 {
+			n.testCluster.t.Logf("first %s response: %s", response.Code, response.Detail)
+		}
 		if res.Header.Get("Retry-After") == "" && res.StatusCode != http.StatusGatewayTimeout { // a 504 needs no Retry-After, because it reports an unknown outcome, not a rejection
 			n.testCluster.t.Errorf("%d %s without Retry-After", res.StatusCode, response.Code)
 		}

@@ -113,14 +113,23 @@ func (m *memoryReservation) TryReserveResponseMemory(n int64) bool {
 }
 
 // WaitForResponseMemory raises the reservation for the response to n bytes. It returns ErrNoMemory
-// if the memory does not become available within responseMemoryTimeout.
-func (m *memoryReservation) WaitForResponseMemory(ctx context.Context, n int64) error {
+// if the memory does not become available within responseMemoryTimeout. A request that has
+// committed a command waits until ctx is done instead, because the client needs the result.
+func (re *Response) WaitForResponseMemory(ctx context.Context, n int64) error {
+	return re.waitForResponseMemory(ctx, n, !re.Committed)
+}
+
+func (m *memoryReservation) waitForResponseMemory(ctx context.Context, n int64, mayReject bool) error {
 	if m.budget == nil || n <= m.responseBytes {
 		return nil
 	}
-	timeoutCtx, cancel := context.WithTimeout(ctx, responseMemoryTimeout)
-	defer cancel()
-	if err := m.budget.Responses.AcquireWait(timeoutCtx, n-m.responseBytes); err != nil {
+	waitCtx := ctx
+	if mayReject {
+		var cancel context.CancelFunc
+		waitCtx, cancel = context.WithTimeout(ctx, responseMemoryTimeout)
+		defer cancel()
+	}
+	if err := m.budget.Responses.AcquireWait(waitCtx, n-m.responseBytes); err != nil {
 		if ctx.Err() == nil {
 			return ErrNoMemory
 		}
@@ -142,14 +151,7 @@ func (m *memoryReservation) ReserveEncodingMemory(r *http.Request, size int) err
 		return nil
 	}
 	m.ReleaseAllMemory() // release before waiting, or two requests could each wait for the memory that the other holds
-	if r.Method == http.MethodGet || r.Method == http.MethodHead {
-		return m.WaitForResponseMemory(r.Context(), n)
-	}
-	err := m.budget.Responses.AcquireWait(r.Context(), n)
-	if err == nil {
-		m.responseBytes = n
-	}
-	return err
+	return m.waitForResponseMemory(r.Context(), n, r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
 // ShrinkResponseMemory lowers the reservation for the response to n bytes.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
@@ -52,14 +53,19 @@ func TestJobSizeCountsLargeFields(t *testing.T) {
 	}
 }
 
-func TestWaitForResponseMemoryTimesOut(t *testing.T) {
+func TestWaitForResponseMemoryTimesOutUnlessCommitted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := memory.NewPool("responses", 100)
 		p.AcquireOrReject(100)
-		r := memoryReservation{budget: &MemoryBudget{Responses: p}}
+		r := Response{memoryReservation: memoryReservation{budget: &MemoryBudget{Responses: p}}}
 		if err := r.WaitForResponseMemory(t.Context(), 1); !errors.Is(err, ErrNoMemory) {
 			t.Errorf("got error %v, want ErrNoMemory", err)
+		}
+		r.Committed = true
+		time.AfterFunc(2*responseMemoryTimeout, func() { p.Release(100) })
+		if err := r.WaitForResponseMemory(t.Context(), 1); err != nil {
+			t.Errorf("after a commit: got error %v, want the request to wait", err)
 		}
 	})
 }
