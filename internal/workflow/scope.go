@@ -64,10 +64,17 @@ type decodedValue struct {
 func newRunView(d *Definition, r *model.Run, w Env) *runView {
 	v := &runView{def: d, run: r, env: w, status: &r.RunStatus, stepStates: make([]*model.RunStep, len(d.steps)), transitionBudget: inlineBudget(w)}
 	v.transitionBudget.Spend(len(d.steps))
+	next := 0 // steps usually start in the order of the definition, which saves the map lookup
 	for i := range r.Steps {
-		if s := d.ownStep(r.Steps[i].ID); s != nil {
-			v.stepStates[s.indexInDefinition] = &r.Steps[i]
+		if next == len(d.steps) || d.steps[next].id != r.Steps[i].ID {
+			s := d.ownStep(r.Steps[i].ID)
+			if s == nil {
+				continue
+			}
+			next = s.indexInDefinition
 		}
+		v.stepStates[next] = &r.Steps[i]
+		next++
 	}
 	return v
 }
