@@ -53,6 +53,8 @@ const (
 	// runAsUIDEnv holds the ID of the user that the node runs as. It works only when the test runs
 	// as root.
 	runAsUIDEnv = "ORRERY_TEST_USER"
+	// rebuildBackupEnv is the backup from which a child with the role "recover" rebuilds.
+	rebuildBackupEnv = "ORRERY_TEST_BACKUP"
 	// alternateBinaryEnv is the path of another build of the test binary, which the child runs instead.
 	alternateBinaryEnv = "ORRERY_TEST_PROGRAM"
 	// logLevelEnv is the node's minimum log level. The default is warn.

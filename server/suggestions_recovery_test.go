@@ -89,7 +89,7 @@ func provokeInterruptedRebuild(installed bool) func(*incident) string {
 	})
 }
 
-// runChildRecovery recovers a data directory as another user.
+// runChildRecovery recovers or rebuilds a data directory as another user.
 func runChildRecovery(ctx context.Context) error {
 	uid, err := strconv.Atoi(os.Getenv(runAsUIDEnv))
 	if err != nil {
@@ -98,7 +98,7 @@ func runChildRecovery(ctx context.Context) error {
 	if err := syscall.Setuid(uid); err != nil {
 		return err
 	}
-	return recoverDir(ctx, os.Getenv(dataDirEnv))
+	return runRecovery(ctx, recovery.Config{Data: os.Getenv(dataDirEnv), Backup: os.Getenv(rebuildBackupEnv)})
 }
 
 // provokeRecoveryAsRoot tries to recover a damaged data directory that belongs to another user. The
@@ -123,11 +123,16 @@ func provokeRecoveryAsRoot(d damageFunc) func(*incident) string {
 // recoverAsNamedUser recovers the directory in match[1] as the user in match[2], which has the
 // format of sudo's -u option. It then starts the node.
 func recoverAsNamedUser(in *incident, match []string) {
-	uid := strings.Trim(match[2], "'#")
-	if u, err := user.Lookup(match[2]); err == nil {
+	in.recoverAsUser(match[2], match[1], "")
+}
+
+// recoverAsUser recovers dir as sudoUser, or rebuilds it if backup is set. It then starts the node.
+func (in *incident) recoverAsUser(sudoUser, dir, backup string) {
+	uid := strings.Trim(sudoUser, "'#")
+	if u, err := user.Lookup(sudoUser); err == nil {
 		uid = u.Uid
 	}
-	in.runCommand("env", roleEnv+"=recover", dataDirEnv+"="+match[1], runAsUIDEnv+"="+uid, os.Args[0])
+	in.runCommand("env", roleEnv+"=recover", dataDirEnv+"="+dir, rebuildBackupEnv+"="+backup, runAsUIDEnv+"="+uid, os.Args[0])
 	in.start(in.nodes[0])
 }
 
