@@ -59,10 +59,7 @@ func TestSuggestionsForBackupFiles(t *testing.T) {
 		}, "is more recent than the backup", suggestUndoAndRebuild(`to use this backup anyway, first move the rescue file to another directory`)},
 		{"diverged backup, used anyway", 1, true, func(in *incident) string {
 			in.loseDataDir()
-			m, err := fsm.Open(in.t.Context(), fsm.Config{Dir: filepath.Join(in.nodes[0].dataDir+".lost", datadir.DatabaseDir)})
-			in.must(err)
-			m.SetDivergenceAlarm(true)
-			in.must(errors.Join(m.BackupFromWriter(in.t.Context(), in.lostBackup(), time.Now(), "test"), m.Close()))
+			in.must(os.Rename(in.createDivergedBackup(), in.lostBackup()))
 			return in.rebuildExpectingError(in.lostBackup())
 		}, "may contain incorrect data", suggestion{`pass --allow-diverged`, func(in *incident, _ []string) {
 			in.must(runRecovery(in.t.Context(), recovery.Config{Data: in.nodes[0].dataDir, Backup: in.lostBackup(), AllowDiverged: true}))

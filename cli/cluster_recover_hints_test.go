@@ -1,0 +1,143 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/server"
+)
+
+// recoveryFixture has the data directory of a stopped node with one job, and a backup of that node.
+type recoveryFixture struct {
+	*stubNodeFixture
+	dataDir, backup string
+}
+
+func newRecoveryFixture(t *testing.T) *recoveryFixture {
+	t.Helper()
+	testenv.RequireLong(t, "starts several nodes")
+	dir := t.TempDir()
+	f := &recoveryFixture{newFixture(t), filepath.Join(dir, "data"), filepath.Join(dir, "backup.db")}
+	f.withNode(f.dataDir, func() {
+		f.expectExit(exit.OK, "", "job", "submit", "before-the-backup")
+		f.expectExit(exit.OK, "", "backup", f.backup)
+	})
+	return f
+}
+
+func (f *recoveryFixture) must(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// expectExit runs a command line, and checks its exit code and that its output contains want.
+func (f *recoveryFixture) expectExit(wantCode int, want string, args ...string) {
+	f.t.Helper()
+	if code, out, errs := f.runCLI(args...); code != wantCode || !strings.Contains(out+errs, want) {
+		f.t.Fatalf("%v: got exit code %d, want %d and %q:\n%s%s", args, code, wantCode, want, out, errs)
+	}
+}
+
+// withNode runs a node in dataDir until use returns.
+func (f *recoveryFixture) withNode(dataDir string, use func()) {
+	f.t.Helper()
+	node, err := server.New(server.Config{Data: dataDir, HTTP: "127.0.0.1:0", BackupEvery: -1, Log: slog.New(slog.DiscardHandler)})
+	f.must(err)
+	ctx, stop := context.WithCancel(f.t.Context())
+	stopped := make(chan error, 1)
+	go func() { stopped <- node.Run(ctx) }()
+	defer func() {
+		stop()
+		if err := <-stopped; err != nil {
+			f.t.Errorf("the node failed: %v", err)
+		}
+	}()
+	f.env["ORRERY_ADDR"] = node.URL()
+	use()
+}
+
+// checkRecovered verifies that a node in dataDir has the job and accepts a new one.
+func (f *recoveryFixture) checkRecovered(dataDir string) {
+	f.t.Helper()
+	f.withNode(dataDir, func() {
+		f.expectExit(exit.OK, "", "job", "submit", "after-the-recovery")
+		f.expectExit(exit.OK, "before-the-backup", "job", "show", "1")
+	})
+}
+
+// obstructAtPrompt creates the directory path while the next command waits for confirmation, and
+// then answers the prompt.
+func (f *recoveryFixture) obstructAtPrompt(path, answer string) {
+	f.stdin = &obstructingReader{path, strings.NewReader(answer + "\n")}
+}
+
+// obstructingReader creates a directory before it reads the answer.
+type obstructingReader struct {
+	path   string
+	answer io.Reader
+}
+
+func (r *obstructingReader) Read(p []byte) (int, error) {
+	if err := os.MkdirAll(r.path, 0o700); err != nil {
+		return 0, err
+	}
+	return r.answer.Read(p)
+}
+
+func TestRecoverHintForMissingBackupFlag(t *testing.T) {
+	t.Parallel()
+	f := newRecoveryFixture(t)
+	for _, flag := range []string{"--pause-schedules", "--allow-diverged", "--from-backup="} {
+		dir := filepath.Join(t.TempDir(), "rebuilt")
+		args := []string{"cluster", "recover", "--data", dir, "--yes", flag}
+		f.expectExit(exit.Usage, "pass one with --from-backup FILE", args...)
+		if flag == "--from-backup=" {
+			args = args[:len(args)-1] // the flag cannot be repeated
+		}
+		f.expectExit(exit.OK, "", append(args, "--from-backup", f.backup)...)
+		f.checkRecovered(dir)
+	}
+}
+
+func TestRecoverHintsForFailedRebuild(t *testing.T) {
+	t.Parallel()
+	tests := []struct{ name, obstacle, answer, want string }{
+		{"cleanup after a declined prompt", "unrelated", "n", "\nhint: move the data directory aside\n"},
+		{"installation of the database", "db/unrelated", "y", "\nhint: the backup is unchanged; move the data directory aside and run the command again\n"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			f, dir := newRecoveryFixture(t), filepath.Join(t.TempDir(), "rebuilt")
+			args := []string{"cluster", "recover", "--data", dir, "--from-backup", f.backup}
+			f.obstructAtPrompt(filepath.Join(dir, tt.obstacle), tt.answer)
+			f.expectExit(exit.Failure, tt.want, args...)
+			f.must(os.Rename(dir, dir+".old"))
+			f.expectExit(exit.OK, "", append(args, "--yes")...)
+			f.checkRecovered(dir)
+		})
+	}
+}
+
+// TestRecoverHintForFailedRecovery makes a recovery fail after it has created the new cluster, when
+// it removes the bootstrap record.
+func TestRecoverHintForFailedRecovery(t *testing.T) {
+	t.Parallel()
+	f := newRecoveryFixture(t)
+	args, record := []string{"cluster", "recover", "--data", f.dataDir}, filepath.Join(f.dataDir, "bootstrap.json")
+	f.must(os.RemoveAll(record))
+	f.obstructAtPrompt(filepath.Join(record, "unrelated"), "y")
+	f.expectExit(exit.Failure, "\nhint: no data was lost; it is safe to run the command again\n", args...)
+	f.must(os.RemoveAll(record))
+	f.expectExit(exit.OK, "", append(args, "--yes")...)
+	f.checkRecovered(f.dataDir)
+}
