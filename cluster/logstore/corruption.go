@@ -36,7 +36,7 @@ func checkBoltFile(path string) (err error) {
 	if info.Size() < minBoltFileBytes {
 		return fmt.Errorf("%w: it has only %d bytes", errCorruptFile, info.Size())
 	}
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: fileLockTimeout})
+	db, err := openBoltDBReadOnly(path)
 	if err != nil {
 		return err
 	}

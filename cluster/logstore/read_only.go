@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"go.etcd.io/bbolt"
 )
 
@@ -50,18 +51,40 @@ func openBoltReadOnly(path string) (*raftboltdb.BoltStore, error) {
 	if err := checkBoltFile(path); err != nil {
 		return nil, err
 	}
-	options := &bbolt.Options{ReadOnly: true, Timeout: fileLockTimeout}
-	if err := checkBucketsExist(path, options); err != nil {
+	if err := checkBucketsExist(path); err != nil {
 		return nil, err
 	}
+	options, unlock := readOnlyOptions()
+	defer unlock()
 	return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options})
+}
+
+func openBoltDBReadOnly(path string) (*bbolt.DB, error) {
+	options, unlock := readOnlyOptions()
+	defer unlock()
+	return bbolt.Open(path, 0o600, options)
+}
+
+// readOnlyOptions returns the options for opening one file read-only. Call unlock once the file is
+// open, which shows that no other process writes to it. From then on, the lock on the data
+// directory keeps other nodes out.
+//
+// bbolt never unlocks a read-only file, and only closes it. A child process that is starting could
+// then keep the lock, and prevent the file from being opened for writing.
+func readOnlyOptions() (options *bbolt.Options, unlock func()) {
+	var file *os.File
+	open := func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+		file, err = os.OpenFile(name, flag, mode)
+		return file, err
+	}
+	return &bbolt.Options{ReadOnly: true, Timeout: fileLockTimeout, OpenFile: open}, func() { atomicfs.Unlock(file) }
 }
 
 // checkBucketsExist returns an error if a log file lacks one of raft-boltdb's buckets, for example
 // after a crash while the file was being created. In read-only mode, raft-boltdb does not create
 // the buckets, and panics when it reads from a missing one.
-func checkBucketsExist(path string, options *bbolt.Options) error {
-	db, err := bbolt.Open(path, 0o600, options)
+func checkBucketsExist(path string) error {
+	db, err := openBoltDBReadOnly(path)
 	if err != nil {
 		return err
 	}

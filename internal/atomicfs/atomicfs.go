@@ -39,7 +39,7 @@ func (l dirLock) Close() error { return UnlockAndClose(l.file) }
 // UnlockAndClose releases the flock on f, and closes f. Closing alone may not release the lock
 // immediately, because a child process that is starting shares the file until it calls exec.
 func UnlockAndClose(f *os.File) error {
-	unlock(f)
+	Unlock(f)
 	return f.Close()
 }
 

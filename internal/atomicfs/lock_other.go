@@ -10,4 +10,5 @@ func lock(*os.File) error { return nil }
 // SyncDir does nothing, because this platform cannot sync directories.
 func SyncDir(string) error { return nil }
 
-func unlock(*os.File) {}
+// Unlock does nothing, because this platform has no file locking.
+func Unlock(*os.File) {}

@@ -16,8 +16,9 @@ func lock(f *os.File) error {
 	return err
 }
 
-// unlock ignores errors, because closing the file also releases the lock eventually.
-func unlock(f *os.File) { _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }
+// Unlock releases the flock on f, which may be nil or closed. It ignores errors, because closing
+// the file also releases the lock eventually.
+func Unlock(f *os.File) { _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }
 
 // SyncDir flushes the entries of a directory to disk. Call it after creating or renaming a file:
 // syncing the file does not make its name durable.
