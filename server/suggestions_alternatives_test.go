@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -78,7 +77,7 @@ func TestSuggestionsAfterLargerLoss(t *testing.T) {
 	t.Parallel()
 	const lostFiles = "can no longer keep its data"
 	useEarlierCluster := suggestion{
-		`If this cluster started empty after an earlier loss, .* use the earlier cluster's rescue file or backup instead`, rebuildEarlierCluster,
+		`If this cluster started empty after an earlier loss, .* move them to another directory, and use the earlier cluster's rescue file or backup instead`, rebuildEarlierCluster,
 	}
 	runSuggestionCases(t, []suggestionCase{
 		{"minority recovered", 3, true, func(in *incident) string {
@@ -175,16 +174,12 @@ func (in *incident) loseLaterCluster() {
 	in.deleteDataWhileRunning(n)
 }
 
-// rebuildEarlierCluster rebuilds the cluster from lostBackup. The rescue file of the cluster that
-// started empty blocks the first attempt, so the function also follows the advice in that error.
+// rebuildEarlierCluster moves away the rescue files of the cluster that started empty, and rebuilds
+// the earlier cluster from lostBackup.
 func rebuildEarlierCluster(in *incident, _ []string) {
 	in.stop(in.nodes...)
 	for _, n := range in.nodes {
 		in.moveAside(n.dataDir)
-	}
-	const advice = "move that rescue file to another directory and run the command again"
-	if message := in.rebuildExpectingError(in.lostBackup()); !strings.Contains(message, advice) {
-		in.t.Fatalf("want the suggestion %q, got:\n%s", advice, message)
 	}
 	in.moveRescueFiles(in.nodes[0], in.t.TempDir())
 	in.rebuildFirstNode(in.lostBackup())

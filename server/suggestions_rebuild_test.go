@@ -165,7 +165,7 @@ func TestSuggestionsForRescueFiles(t *testing.T) {
 		{"unfinished rescue", 1, false, func(in *incident) string {
 			provokeMovedLogDir(in)
 			in.loseDataDir()
-			// Leave what a node leaves if it is killed during the rescue.
+			// Simulate a node that was killed during the rescue.
 			file := in.onlyRescueFile()
 			writeFile(in.t, filepath.Dir(file)+".incomplete", "")
 			in.must(os.Rename(file, file+".part"))

@@ -208,7 +208,8 @@ func (d *Dir) rescue(standalone bool, db OpenDatabase) string {
 		return fmt.Sprintf("rebuild the cluster from the rescue file that has your data: "+remedy.RebuildSteps+". "+
 			"The rescue file %s is more recent than this node's or is from another cluster, so it may have data that this node lacked. %s", other.Describe(), saved)
 	}
-	const replacedCluster = "If this cluster started empty after an earlier loss, its rescue files lack the earlier data, so use the earlier cluster's rescue file or backup instead"
+	const replacedCluster = "If this cluster started empty after an earlier loss, its rescue files lack the earlier data; " +
+		"move them to another directory, and use the earlier cluster's rescue file or backup instead"
 	if standalone { // rely on the caller's flag, because the peer list in node.json can be outdated
 		return fmt.Sprintf("move the rest of the directory aside, run %s, and then start the node; that backup was just saved from the open database. %s", remedy.RebuildCommand(d.path, path), replacedCluster)
 	}

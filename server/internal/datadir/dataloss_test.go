@@ -143,7 +143,7 @@ func TestRebuildAsRootRejectsAnotherUsersMissingDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := os.Chown(file, 54321, -1); err != nil {
-		t.Skip(err)
+		t.Skip("cannot change the owner of a file:", err)
 	}
 	if _, err := OpenForRebuild(d.path, file, "test"); err == nil || !strings.Contains(err.Error(), "install -d -m 700 -o 54321 "+d.path) {
 		t.Errorf("OpenForRebuild() = %v, want advice to create the directory for the node's user", err)
@@ -170,7 +170,7 @@ func TestRescueFileOwnersInWorldWritableDirectory(t *testing.T) {
 	check := func(when string, owner, want int, wantOwnerNamed bool) {
 		t.Helper()
 		if err := errors.Join(os.Lchown(dir, owner, -1), os.Lchown(marker, owner, -1)); err != nil {
-			t.Skip(err)
+			t.Skip("cannot change the owner of a file:", err)
 		}
 		if files, markers := findRescues(d.path); len(files) != want || len(markers) != want {
 			t.Errorf("%s: got the files %v and the markers %v, want %d of each", when, files, markers, want)

@@ -62,7 +62,7 @@ func TestRebuildAsRootRejectsAnotherUsersDirectory(t *testing.T) {
 	}
 	dir := t.TempDir()
 	if err := os.Chown(dir, 54321, -1); err != nil {
-		t.Skip(err)
+		t.Skip("cannot change the owner of a file:", err)
 	}
 	if _, err := OpenForRebuild(dir, "backup.db", "test"); err == nil || !strings.Contains(err.Error(), "sudo -u '#54321'") {
 		t.Errorf("OpenForRebuild() = %v, want advice to run as the owner", err)
