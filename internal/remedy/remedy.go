@@ -8,8 +8,8 @@ import (
 // RejoinAdvice explains how to replace a node's data with a copy from its cluster.
 const RejoinAdvice = "if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join"
 
-// RebuildSteps explains how to rebuild a cluster from a backup or rescue file. The preceding text
-// must say which file to use.
+// RebuildSteps explains how to rebuild a cluster from a backup or rescue file. A message that
+// includes it must first say which file to use.
 //
 // Never advise starting an empty cluster and restoring into it. Until the restore, that cluster
 // would issue IDs that clients already hold for other jobs.

@@ -85,7 +85,7 @@ func (ev *evaluator) consumeInbox() {
 		// leader cancelled its jobs, but never committed the transition that records the timeout.
 		// Unless the timer fires first, the jobs appear to have been cancelled by a user.
 		if !settled && m.State == job.StepCancelled {
-			if s := ev.def.ownStep(m.Step); s != nil && ev.runsUnstopped(s) {
+			if s := ev.def.ownStep(m.Step); s != nil && ev.isRunningWithoutStopRequest(s) {
 				ev.events.cancelledStep = s
 			}
 			ev.fireTimers()

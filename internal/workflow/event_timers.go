@@ -112,8 +112,8 @@ func (ev *evaluator) onlyLateEventsFrom(i int) bool {
 	return stored == nil || len(stored.Inbox) <= len(ev.run.Inbox)
 }
 
-// runsUnstopped reports whether s is running, and its work has not been asked to stop.
-func (v *runView) runsUnstopped(s *step) bool {
+// isRunningWithoutStopRequest reports whether s is running, and its work has not been asked to stop.
+func (v *runView) isRunningWithoutStopRequest(s *step) bool {
 	st := v.state(s)
 	return st != nil && st.State == job.StepRunning && st.Stopping == 0 && st.StopSent == 0
 }

@@ -116,7 +116,7 @@ func (w *waitStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *
 }
 
 // The expire method handles the timeout of a "wait" step. It postpones the timeout if the awaited
-// signal may still be on its way to a loop iteration; see handleSignalTimeout.
+// signal may still be in flight to a loop iteration; see handleSignalTimeout.
 func (w *waitStep) expire(ev *evaluator, s *step) {
 	if w.event != nil || !ev.def.isLoopBody() {
 		w.timeOut(ev, s)

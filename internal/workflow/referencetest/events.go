@@ -28,7 +28,7 @@ type eventWait struct {
 	step *Step
 	task *task
 	// startedAt is the time at which the step started. late is set if a slow step of the same race
-	// had finished at that time. An event may then be on its way to another wait already.
+	// had finished at that time. An event may then already be in flight to another wait.
 	startedAt int64
 	late      bool
 }
