@@ -13,7 +13,7 @@ import (
 const StateVersion = 1
 
 // Advance computes the next transition of a run. Call it when the run starts, receives a message or
-// reaches its WakeAt time.
+// reaches its WakeAt time. Call [Terminate] first, because Advance does not handle terminations.
 //
 // Advance consumes the messages in the run's inbox, even messages that have no effect. If Advance
 // reaches its work limit, it leaves the remaining messages for the next transition.

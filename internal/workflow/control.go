@@ -119,8 +119,8 @@ func (ev *evaluator) forwardPause() {
 	}
 }
 
-// cancel cancels a run. Compensation and "finally" steps still run, and cannot be cancelled. The
-// leader handles a termination itself, without the engine.
+// cancel cancels a run. Compensation and "finally" steps still run, and cannot be cancelled. A
+// termination never gets here; see [Terminate].
 func (ev *evaluator) cancel(m *model.RunMessage) {
 	status := ev.status
 	if status.PausedByUser = false; !status.PausedByParent {

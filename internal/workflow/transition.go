@@ -120,6 +120,8 @@ type Cancellation struct {
 	Job, Run job.ID
 	// Reason is the cancellation reason that the job or run receives.
 	Reason string
+	// Terminate is set if a child run must skip its compensations and "finally" steps.
+	Terminate bool
 }
 
 // Action is a task that the leader performs for an unfinished step, such as calling an agent or

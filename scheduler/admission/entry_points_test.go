@@ -43,14 +43,14 @@ var admissionTestByEntryPoint = map[string]string{
 	"schedules.applyOverlapPolicy":       "TestRejectedTickIsSkipped",
 	"runs.buildCommand":                  "TestRejectedStepFailsAlone",
 
-	"runs.buildAbortTransition": "ends a run and submits no jobs",
-	"scheduler.handleTicks":     "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
-	"fsm.runSmokeTest":          "submits a fixed job to a throwaway copy of a backup",
-	"fsm.applyOperationToJob":   "applies the change that operations.proposeStep admitted",
-	"fsm.insertJob":             "creates the job of an admitted Submit",
-	"fsm.newJobFromTemplate":    "creates a job from an admitted template",
-	"fsm.newScheduledJob":       "uses the template admitted with the tick or the last edit",
-	"fsm.createCallback":        "uses the template admitted with the batch",
+	"runs.wrapAbort":          "ends a run and submits no jobs",
+	"scheduler.handleTicks":   "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
+	"fsm.runSmokeTest":        "submits a fixed job to a throwaway copy of a backup",
+	"fsm.applyOperationToJob": "applies the change that operations.proposeStep admitted",
+	"fsm.insertJob":           "creates the job of an admitted Submit",
+	"fsm.newJobFromTemplate":  "creates a job from an admitted template",
+	"fsm.newScheduledJob":     "uses the template admitted with the tick or the last edit",
+	"fsm.createCallback":      "uses the template admitted with the batch",
 }
 
 // carriesJobInput reports whether a value of type t can hold a job, a template or a payload.

@@ -203,11 +203,12 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 		}
 		return nil, nil //nolint:nilnil // there is nothing to do
 	}
-	if m := terminationRequest(r); m != nil {
-		return t.buildTerminationTransition(ctx, r, m)
+	e := &runEnv{term: t, ctx: ctx, run: r, now: now, diskLevel: level}
+	if change := workflow.Terminate(r, e); change != nil {
+		return t.wrapAbort(e, change)
 	}
 	loopCache := t.loopListCache.take(id)
-	e := &runEnv{term: t, ctx: ctx, loopCache: loopCache, run: r, now: now, diskLevel: level}
+	e.loopCache = loopCache
 	if x, err = t.computeTransitionThatFits(ctx, r, e); x != nil && !x.runAfter.State.Ended() {
 		t.loopListCache.put(id, loopCache, t.LoopListCacheBytes)
 	}
@@ -391,7 +392,7 @@ func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancella
 			c.JobsToCancel = append(c.JobsToCancel, id)
 		}
 		if run != 0 {
-			c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: run, Message: model.RunMessage{Kind: x.MessageKind, Run: c.Run, Text: x.Reason}})
+			c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: run, Message: model.RunMessage{Kind: x.MessageKind, Run: c.Run, Text: x.Reason, Terminate: x.Terminate}})
 		}
 	}
 	if x.Job != 0 || x.Run != 0 {

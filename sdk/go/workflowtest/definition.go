@@ -23,8 +23,8 @@ type StoredRun = model.Run
 // The other fields and methods may change.
 type Template = model.Template
 
-// Message is an input for [Simulator.Send]. Only the fields Kind, By, Step, Name, Payload, Text and
-// Approve are stable. The other fields and methods may change.
+// Message is an input for [Simulator.Send]. Only the fields Kind, By, Step, Name, Payload, Text,
+// Approve and Terminate are stable. The other fields and methods may change.
 type Message = model.RunMessage
 
 // The values of a [Message]'s Kind.
@@ -35,7 +35,8 @@ const (
 	// MessageVote approves the step Message.Step if Message.Approve is true, and rejects it
 	// otherwise. Message.Text holds the reason, and Message.Payload holds the approval's form data.
 	MessageVote = model.RunVote
-	// MessagePause, MessageResume and MessageCancel take a reason in Text.
+	// MessagePause, MessageResume and MessageCancel take a reason in Text. If Message.Terminate is
+	// true, MessageCancel terminates the run, which skips its compensations and finally steps.
 	MessagePause  = model.RunPause
 	MessageResume = model.RunResume
 	MessageCancel = model.RunCancel

@@ -268,7 +268,10 @@ func (si *Simulator) advance(r *simulatedRun) {
 		return
 	}
 	si.transitionCount++
-	t := workflow.Advance(r.definition, row, r)
+	t := workflow.Terminate(row, r)
+	if t == nil {
+		t = workflow.Advance(r.definition, row, r)
+	}
 	if si.LoseTransition != nil && si.LoseTransition() {
 		si.scheduleAdvance(row.ID)
 		return

@@ -150,7 +150,7 @@ func (r *simulatedRun) runningChildren() (all []job.ID) {
 // applyCancellation cancels the jobs and child runs of a step. Simulated jobs stop immediately.
 func (r *simulatedRun) applyCancellation(c workflow.Cancellation) {
 	if c.Run != 0 {
-		r.sim.Send(c.Run, model.RunMessage{Kind: c.MessageKind, Run: r.runRow.ID, Text: c.Reason})
+		r.sim.Send(c.Run, model.RunMessage{Kind: c.MessageKind, Run: r.runRow.ID, Text: c.Reason, Terminate: c.Terminate})
 		return
 	}
 	var ids []job.ID

@@ -181,8 +181,7 @@ function RunActions({ run, open }) {
             "Running steps will be cancelled. Completed steps will be rolled back if the workflow is configured to compensate them.",
         },
       open &&
-        !run.parent &&
-        run.outcome !== undefined && {
+        !run.parent && {
           label: "Terminate",
           needs: "operate",
           danger: true,
@@ -191,7 +190,7 @@ function RunActions({ run, open }) {
           cli: ["run", "terminate", run.id],
           done: `${name} terminated`,
           confirm:
-            "The run ends immediately and cannot be retried. Its remaining compensations and finally steps will not run.",
+            "The run ends immediately and cannot be retried. Its running steps are cancelled, and its remaining compensations and finally steps will not run.",
         },
       !open && {
         label: "Delete",

@@ -1,0 +1,96 @@
+package workflow
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Abort returns a transition that fails r with the given error. The transition cancels the run's
+// unfinished steps, and their jobs and child runs. It is computed without the definition, so it
+// executes no compensations or "finally" steps.
+//
+// A run that has already finished keeps its result, with one exception. If the run's inbox holds a
+// retry or compensation request, the run is marked as failed, because its parent may be waiting for
+// a response to that request.
+func Abort(r *model.Run, w Env, cause *job.RunError) *Transition {
+	return abort(r, w, len(r.Inbox), cause)
+}
+
+// Terminate returns a transition that ends r as cancelled, or nil if r's inbox holds no termination
+// request. It is an [Abort] that also terminates the child runs, so that they skip their cleanup
+// too.
+func Terminate(r *model.Run, w Env) *Transition {
+	i := slices.IndexFunc(r.Inbox, func(m model.RunMessage) bool { return m.Terminate })
+	if i < 0 {
+		return nil
+	}
+	cause := &job.RunError{Kind: model.TerminatedErrorKind, Message: "the run was terminated, so any remaining compensations and finally steps did not run"}
+	if r.Error != nil {
+		cause.Message += "; its earlier error was: " + r.Error.Message
+	}
+	messages := len(r.Inbox)
+	if r.State.Ended() {
+		messages = i + 1 // if the run finished first, the termination must not affect a later retry
+	}
+	t := abort(r, w, messages, TruncateError(cause))
+	if t.RunEnded {
+		t.Status.State, t.Status.Outcome, t.Status.Reason = job.RunCancelled, job.RunCancelled, r.Inbox[i].Text
+	}
+	for i := range t.Cancellations {
+		t.Cancellations[i].Terminate = true
+	}
+	return t
+}
+
+// abort implements Abort. It considers and consumes only the given number of messages.
+func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
+	t := &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: messages, Status: r.RunStatus}}
+	s, now := &t.Status, w.Now()
+	if r.TransitionCount == 0 { // the run has no state in an older format, so it is safe to record the current version
+		s.StateVersion = StateVersion
+	}
+	reopens := func(m model.RunMessage) bool { return m.Kind == model.RunCompensate || m.Kind == model.RunRetry }
+	if s.State.Ended() && !slices.ContainsFunc(r.Inbox[:messages], reopens) {
+		return t
+	}
+	s.State, s.Outcome, s.FinishedAt, s.Error = job.RunFailed, job.RunFailed, now, cause
+	s.NeedsLeader, s.WakeAt, s.Deadline, s.PausedAt, s.PausedBy, s.Signals, s.Output = false, 0, 0, 0, "", nil, nil
+	s.PausedByParent, s.PausedByUser, s.ResumeState, s.StopLevel, s.StopReason, s.Flags = false, false, 0, 0, "", s.Flags&^model.SucceededEarly
+	s.OutputOmitted, s.QueuedRetry, t.RunEnded = false, nil, true
+	for i := range r.Steps {
+		if !r.Steps[i].State.Ended() {
+			t.abortStep(r.Steps[i], w, now)
+		}
+	}
+	return t
+}
+
+// abortStep adds the cancellation of an unfinished step to t. It also cancels the jobs and child
+// runs that the step started.
+func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
+	const reason = "the run was aborted"
+	cancel := func(id, child job.ID) {
+		if id != 0 || child != 0 {
+			t.Cancellations = append(t.Cancellations, Cancellation{Step: step.ID, Job: id, Run: child, MessageKind: model.RunCancel, Reason: reason})
+		}
+	}
+	stopped := &job.RunError{Step: step.ID, Kind: "stopped", Message: reason}
+	t.Status.LastSequence++
+	step.State, step.FinishedAt, step.EndOrder, step.Error = job.StepCancelled, now, t.Status.LastSequence, stopped
+	step.Stopping, step.StopSent, step.Until, step.Reason, step.Votes, step.JobSteps = 0, 0, 0, "", nil, nil
+	cancel(step.Job, step.Run)
+	if step.Loop != nil {
+		step.Loop = new(*step.Loop)
+		step.Loop.Cancelled, step.Loop.Running = step.Loop.Cancelled+step.Loop.Running, 0
+		w.EachItem(step.ID, job.StepRunning, func(running *model.RunItem) bool {
+			cancel(running.Job, running.Child)
+			item := *running
+			item.State, item.FinishedAt, item.Error = job.StepCancelled, now, stopped
+			t.ChangedItems = append(t.ChangedItems, item)
+			return true
+		})
+	}
+	t.ChangedSteps = append(t.ChangedSteps, step)
+}
