@@ -80,7 +80,7 @@ type seenIDsKey struct{ namespace, kind string }
 
 func newEpisode(t *testing.T, dir string, seed uint64) *episode {
 	e := &episode{t: t, dir: dir, agents: map[string]*simulatedAgent{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[seenIDsKey][]job.ID{}}
-	e.raftLog = &fakeRaftLog{dir: dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, rand: rand.New(rand.NewPCG(seed, 1))}
+	e.raftLog = &fakeRaftLog{dir: dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, terminations: newTerminationChecker(), rand: rand.New(rand.NewPCG(seed, 1))}
 	if seed%2 == 1 {
 		e.schedulerMaxGroupBytes = 8 << 10 // a tiny budget, so that the scheduler spills most groups to the database
 	}
@@ -115,6 +115,7 @@ func (e *episode) run(ops []operation) {
 		e.checkLiveness()
 	}
 	if e.failureCount.Load() == 0 {
+		e.checkTerminatedRuns()
 		e.checkState()
 	}
 }

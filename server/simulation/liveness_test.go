@@ -25,7 +25,7 @@ const settleTimeout = time.Hour
 //  2. Advance time until all remaining work has a valid reason to wait. Check that the
 //     API reports such a reason.
 //  3. Resume everything that is paused, and repeat step 2. A pause can hide stuck work.
-//  4. Cancel all work, and check that it ends.
+//  4. Cancel or terminate all work, and check that it ends.
 func (e *episode) checkLiveness() {
 	for _, ns := range e.fetchNamespaces() {
 		for _, s := range listAll[struct{ Name string }](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
@@ -99,7 +99,9 @@ func (e *episode) loadUnfinishedWorkView(namespace string) *unfinishedWorkView {
 	v := &unfinishedWorkView{episode: e, namespace: namespace, now: job.TimeOf(time.Now()), agentsBySelector: map[string][]agentSummary{}}
 	v.unfinishedJobs = listAll[*model.Job](e, namespace, "/v1/jobs"+query+"scheduled,pending,dispatched,running", "jobs")
 	v.unfinishedBatches = listAll[*model.Batch](e, namespace, "/v1/batches"+query+"open,running,cancelling", "batches")
-	v.unfinishedRuns = e.loadUnfinishedRuns(namespace)
+	v.unfinishedRuns = e.loadRuns(func(r *model.Run) bool {
+		return !r.State.Ended() && cmp.Or(r.Namespace, job.DefaultNamespace) == namespace
+	})
 	v.runningOperations = slices.DeleteFunc(listAll[*model.Operation](e, namespace, "/v1/operations?", "operations"),
 		func(o *model.Operation) bool { return o.State != job.OperationRunning })
 	type pausable struct {
@@ -116,21 +118,21 @@ func (e *episode) loadUnfinishedWorkView(namespace string) *unfinishedWorkView {
 	return v
 }
 
-// loadUnfinishedRuns returns the unfinished runs of a namespace. It reads the state machine
-// directly, because the API lists a nested run only under its parent. Going through the API would
-// therefore miss a run that outlived its parent.
-func (e *episode) loadUnfinishedRuns(namespace string) (open []*model.Run) {
+// loadRuns returns the matching runs of all namespaces. It reads the state machine directly,
+// because the API lists a nested run only under its parent. Going through the API would therefore
+// miss a run that outlived its parent.
+func (e *episode) loadRuns(match func(*model.Run) bool) (matching []*model.Run) {
 	for after := job.ID(0); ; {
 		runs, err := e.currentNode.Load().machine.Query().AllRuns(e.t.Context(), after, 500)
 		if err != nil {
 			e.failf("list all runs: %v", err)
 		}
 		if len(runs) == 0 {
-			return open
+			return matching
 		}
 		for _, r := range runs {
-			if after = r.ID; !r.State.Ended() && cmp.Or(r.Namespace, job.DefaultNamespace) == namespace {
-				open = append(open, r)
+			if after = r.ID; match(r) {
+				matching = append(matching, r)
 			}
 		}
 	}
@@ -161,8 +163,14 @@ func (v *unfinishedWorkView) resumeAll() {
 	v.post("/v1/agents/uncordon?selector=id=*")
 }
 
-// cancelAll cancels all unfinished work and returns its API paths.
+// cancelAll cancels all unfinished work and returns its API paths. It first terminates about half
+// of the top-level runs.
 func (v *unfinishedWorkView) cancelAll() (paths []string) {
+	for _, r := range v.unfinishedRuns {
+		if r.Parent == nil && r.ID%2 == 0 {
+			v.post(fmt.Sprintf("/v1/runs/%d/terminate", r.ID))
+		}
+	}
 	for path := range v.waitCausesByPath {
 		paths = append(paths, path)
 		v.post(path + "/cancel")

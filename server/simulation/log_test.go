@@ -26,6 +26,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/server/internal/seam"
 )
 
@@ -104,6 +105,7 @@ type fakeRaftLog struct {
 	// detect a reused ID or revision.
 	highestIssuedID      job.ID
 	highestRevisionByJob map[job.ID]uint64
+	terminations         *terminationChecker
 }
 
 // commitLatency is the virtual time that committing an entry takes. Proposals that arrive in the
@@ -121,7 +123,14 @@ func (l *fakeRaftLog) commit(m cluster.Machine, data []byte) (results []command.
 		l.failTest("apply entry %d on the leader: %v", r.Index, err)
 		return nil, err
 	}
-	l.checkNoIDOrRevisionReuse(m.(*fsm.Machine), r.Index)
+	events, err := m.(*fsm.Machine).Feed().Subscribe(job.EventID{Index: r.Index - 1, N: math.MaxUint32}).Poll(context.Background())
+	if err != nil {
+		l.failTest("read the events of entry %d: %v", r.Index, err)
+	}
+	l.checkNoIDOrRevisionReuse(m.(*fsm.Machine), r.Index, events)
+	if err := l.terminations.checkEntry(m.(*fsm.Machine), events); err != nil {
+		l.failTest("entry %d: %v", r.Index, err)
+	}
 	if *flagTraceOps {
 		fmt.Printf("    entry %d: %s\n", r.Index, describeRecord(r))
 	}
@@ -130,11 +139,7 @@ func (l *fakeRaftLog) commit(m cluster.Machine, data []byte) (results []command.
 
 // checkNoIDOrRevisionReuse checks that the log entry at the given index does not reuse a job ID or
 // a job revision. A number counts as used even if a restore has discarded the entry that issued it.
-func (l *fakeRaftLog) checkNoIDOrRevisionReuse(m *fsm.Machine, index uint64) {
-	events, err := m.Feed().Subscribe(job.EventID{Index: index - 1, N: math.MaxUint32}).Poll(context.Background())
-	if err != nil {
-		l.failTest("read the events of entry %d: %v", index, err)
-	}
+func (l *fakeRaftLog) checkNoIDOrRevisionReuse(m *fsm.Machine, index uint64, events []model.Event) {
 	seen := map[job.ID]uint64{}
 	for _, e := range events {
 		if e.Type == job.JobSubmitted && e.Job <= l.highestIssuedID {
@@ -164,6 +169,7 @@ func (l *fakeRaftLog) restore(ctx context.Context, m cluster.Machine, path strin
 		return err
 	}
 	l.lastIndex = base
+	l.terminations.noteRestore()
 	if _, err := m.InstallSnapshot(ctx, path, fsm.SnapshotMarker{Index: l.lastIndex, Term: l.currentTerm}); err != nil {
 		return err
 	}

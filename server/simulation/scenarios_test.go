@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"time"
 )
@@ -92,6 +93,29 @@ var scenarios = []weightedGenerator{
 			jsonObject{"wait": jsonObject{"event": jsonObject{"type": "relay.sent", "if": "event.data == run.id"}, "timeout": "2s"}})
 		g.put("/v1/workflows/relay", withFields(workflow, jsonObject{"triggers": []jsonObject{{"event": jsonObject{"type": "relay.requested"}}}}))
 		g.post("/v1/events", jsonObject{"type": "relay.requested", "subject": "spare"})
+	}},
+	{1, func(g *opBuilder) { // a run is terminated while jobs, child runs and cleanup are unfinished at several depths
+		stuck := jsonObject{"job": "orphan"}
+		g.put("/v1/workflows/inner", withFields(g.workflowWithMarkerStep("inner", stuck), jsonObject{"finally": []any{jsonObject{"job": "work"}}}))
+		g.put("/v1/workflows/detached", g.workflowWithMarkerStep("detached", jsonObject{"delay": "2s"}))
+		loop := jsonObject{"if": "${{ size(input.items) > 0 }}", "steps": []any{
+			jsonObject{"workflow": "detached", "wait": false},
+			jsonObject{"foreach": "${{ input.items }}", "steps": []any{jsonObject{"parallel": jsonObject{"left": []any{stuck}, "right": []any{jsonObject{"workflow": "inner"}}}}}},
+		}}
+		g.put("/v1/workflows/outer", withFields(g.workflowWithMarkerStep("outer", loop), jsonObject{"concurrency": jsonObject{"key": "${{ input.key }}", "limit": 1}}))
+		g.post("/v1/workflows/outer/runs", nil)
+		g.post("/v1/workflows/outer/runs", jsonObject{"input": jsonObject{"items": []any{}}}) // waits for the concurrency key
+		g.sleep(500 * time.Millisecond)
+		g.post("/v1/runs/@run:1/terminate", nil)
+		g.add(operation{MethodOrAction: http.MethodPost, Path: "/v1/runs/@run:1/retry"}) // terminationChecker fails if this has an effect
+		g.sleep(500 * time.Millisecond)
+		g.get("/v1/runs?workflow=detached&limit=1")
+		g.post("/v1/runs/@run:0/signals/go", jsonObject{}) // the detached run must still be unfinished
+		g.sleep(2 * time.Second)
+		// These deletions succeed only if all the runs have finished.
+		g.delete("/v1/runs/@run:2")
+		g.delete("/v1/workflows/outer")
+		g.delete("/v1/workflows/inner")
 	}},
 	{1, func(g *opBuilder) { // an agent and its twin
 		const path = "/v1/agents/" + jsonAgent

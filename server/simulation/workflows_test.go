@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"slices"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 )
@@ -168,7 +169,15 @@ var workflowRequests = []weightedGenerator{
 	{4, func(g *opBuilder) { g.post("/v1/events", g.randomCustomEvent(workflowNames)) }},
 	{1, func(g *opBuilder) { g.post("/v1/workflows/"+g.randomWorkflowName()+"/plan", g.randomRunRequest()) }},
 	{14, func(g *opBuilder) {
-		g.post("/v1/runs/"+g.idPlaceholder("run")+pick(g, "/cancel", "/cancel", "/pause", "/resume", "/resume"), nil)
+		g.post("/v1/runs/"+g.idPlaceholder("run")+pick(g, "/cancel", "/cancel", "/pause", "/resume", "/resume", "/terminate"), nil)
+	}},
+	{4, func(g *opBuilder) { // terminate a new run, which is likely to be unfinished
+		g.post("/v1/workflows/"+g.randomWorkflowName()+"/runs", g.randomRunRequest())
+		g.sleep(pick(g, 0, time.Millisecond, 3*time.Millisecond, 300*time.Millisecond))
+		if g.chance(40) {
+			g.post("/v1/runs/@run:0"+pick(g, "/cancel", "/cancel", "/pause"), nil)
+		}
+		g.post("/v1/runs/@run:0/terminate", g.randomReasonBody())
 	}},
 	{8, func(g *opBuilder) {
 		g.post("/v1/runs/"+g.idPlaceholder("run")+"/retry", g.randomFields(30, "input", g.randomRunInput(), "from", pick(g, "stamp", "stamp", "approval", "approvals")))

@@ -74,7 +74,7 @@ func (n nesting) add(list []*Step, enclosing ...string) (depth int) {
 func TestGeneratorNestsEveryConstructInEveryOther(t *testing.T) {
 	n := nesting{}
 	for seed := range uint64(10_000) {
-		w := Generate(seed).Workflow
+		w := newGenerator(seed).program(seed).Workflow
 		if depth := max(n.add(w.Steps), n.add(w.Finally, "finally")); depth != Depth {
 			t.Fatalf("seed %d: got depth %d, want %d", seed, depth, Depth)
 		}

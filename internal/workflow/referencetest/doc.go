@@ -25,6 +25,6 @@
 //   - approvals with "count", "by" or "form"
 //   - built-in events, an "event.if" that fails, and a feed that has dropped old events
 //   - triggers, schedules and "concurrency"
-//   - terminating a run, and commands that are sent to a job, iteration or child run
+//   - commands that are sent to a job, iteration or child run
 //   - error patterns with wildcards, and all size and chain limits
 package referencetest

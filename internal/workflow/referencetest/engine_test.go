@@ -106,13 +106,16 @@ type engineRun struct {
 	definition *workflowtest.Definition
 	id         job.ID
 	trace      referencetest.Trace
+	// runs holds the IDs of the top-level run and its descendants. endedJobs holds the IDs of the
+	// jobs whose results have arrived.
+	runs, endedJobs map[job.ID]bool
 }
 
 func (r *engineRun) record(text string) { r.trace.Add(int64(r.Now()-workflowtest.StartTime), text) }
 
 // runOnEngine returns the engine's trace, or an error if the engine rejects a definition.
 func runOnEngine(p *referencetest.Program) (referencetest.Trace, error) {
-	r := &engineRun{Simulator: &workflowtest.Simulator{Workflows: make(map[string]*workflowtest.Definition)}}
+	r := &engineRun{Simulator: &workflowtest.Simulator{Workflows: make(map[string]*workflowtest.Definition)}, runs: map[job.ID]bool{}, endedJobs: map[job.ID]bool{}}
 	for _, w := range p.Workflow.Family() {
 		d, problems := workflowtest.Parse([]byte(w.YAML()), workflowtest.Options{})
 		if d == nil {
@@ -130,7 +133,8 @@ func runOnEngine(p *referencetest.Program) (referencetest.Trace, error) {
 		performed[payload]++
 		return simulatedOutcome(p.Perform(payload, performed[payload]))
 	}
-	r.OnTransition = func(_ *workflowtest.Definition, _, after *workflowtest.StoredRun, t *workflowtest.Transition) {
+	r.OnTransition = func(_ *workflowtest.Definition, before, after *workflowtest.StoredRun, t *workflowtest.Transition) {
+		r.recordLateWork(before, t)
 		for _, e := range t.Events {
 			r.record(referencetest.Emitted(e.Type, referencetest.Canonical(e.Data)))
 		}
@@ -145,7 +149,41 @@ func runOnEngine(p *referencetest.Program) (referencetest.Trace, error) {
 	if limit := 200_000; r.RunEvents(limit) == limit {
 		r.record("the engine is in an endless loop")
 	}
+	r.recordUnfinishedWork()
 	return r.trace.Sorted(), nil
+}
+
+// recordLateWork records the jobs and child runs that outlive the top-level run. The interpreter
+// never produces such events, so each of them is a disagreement.
+func (r *engineRun) recordLateWork(before *workflowtest.StoredRun, t *workflowtest.Transition) {
+	r.runs[before.ID] = true
+	top := r.StoredRun(r.id)
+	late := top.State.Ended() && top.FinishedAt < r.Now()
+	if late && !before.State.Ended() {
+		r.record(fmt.Sprintf("a run of %s is active after the top-level run has ended", before.Workflow))
+	}
+	for i := range t.ConsumedMessageCount {
+		if m := &before.Inbox[i]; m.Job != 0 && !r.endedJobs[m.Job] {
+			if r.endedJobs[m.Job] = true; late {
+				r.record(fmt.Sprintf("the job of step %s ends after the top-level run", m.Step))
+			}
+		}
+	}
+}
+
+// recordUnfinishedWork records the runs and steps that have not reached a final state.
+func (r *engineRun) recordUnfinishedWork() {
+	for id := range r.runs {
+		run := r.StoredRun(id)
+		if !run.State.Ended() {
+			r.record(fmt.Sprintf("a run of %s is still %s", run.Workflow, run.State))
+		}
+		for i := range run.Steps {
+			if s := &run.Steps[i]; !s.State.Ended() || s.Loop != nil && s.Loop.Running > 0 {
+				r.record(fmt.Sprintf("step %s or one of its items is unfinished", s.ID))
+			}
+		}
+	}
 }
 
 func simulatedOutcome(o referencetest.Outcome) workflowtest.Outcome {
@@ -175,13 +213,14 @@ func (r *engineRun) send(c referencetest.Command) {
 		return
 	}
 	m := map[string]workflowtest.Message{
-		"signal":  {Kind: workflowtest.MessageSignal, Name: c.Name, Payload: quoted(c.Value)},
-		"approve": {Kind: workflowtest.MessageVote, Step: c.Name, By: c.Value, Approve: true},
-		"reject":  {Kind: workflowtest.MessageVote, Step: c.Name, By: c.Value},
-		"pause":   {Kind: workflowtest.MessagePause},
-		"resume":  {Kind: workflowtest.MessageResume},
-		"cancel":  {Kind: workflowtest.MessageCancel},
-		"retry":   {Kind: workflowtest.MessageRetry, Step: c.Name},
+		"signal":    {Kind: workflowtest.MessageSignal, Name: c.Name, Payload: quoted(c.Value)},
+		"approve":   {Kind: workflowtest.MessageVote, Step: c.Name, By: c.Value, Approve: true},
+		"reject":    {Kind: workflowtest.MessageVote, Step: c.Name, By: c.Value},
+		"pause":     {Kind: workflowtest.MessagePause},
+		"resume":    {Kind: workflowtest.MessageResume},
+		"cancel":    {Kind: workflowtest.MessageCancel},
+		"terminate": {Kind: workflowtest.MessageCancel, Terminate: true},
+		"retry":     {Kind: workflowtest.MessageRetry, Step: c.Name},
 	}[c.Kind]
 	if c.Kind == "retry" {
 		if c.Value != "" {

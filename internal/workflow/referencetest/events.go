@@ -19,7 +19,7 @@ func (at position) emit(s *Step) {
 		e.subject = s.Subject.eval(at).(string)
 	}
 	at.feed = append(at.feed, e)
-	at.trace.Add(at.now, Emitted(e.eventType, encode(e.data)))
+	at.observe(Emitted(e.eventType, encode(e.data)))
 }
 
 // eventWait is a step that is waiting for an event.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 )
 
 // Depth is the nesting depth of every generated program. The deepest step has this many enclosing
@@ -13,9 +14,11 @@ const Depth = 4
 
 // Generate returns the random program for a seed.
 func Generate(seed uint64) *Program {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), stepPrefix: "s"}
+	g := newGenerator(seed)
 	p := g.program(seed)
-	p.Commands = g.commands(p.Workflow)
+	if p.Commands = g.commands(p.Workflow); g.chance(15) {
+		g.addTermination(p)
+	}
 	return p
 }
 
@@ -59,6 +62,10 @@ type generator struct {
 	// eventPrefix starts the program's event types. It is empty if the program uses no events.
 	// Events are concentrated in some of the programs, where waits and emit steps often interact.
 	eventPrefix string
+}
+
+func newGenerator(seed uint64) *generator {
+	return &generator{Rand: rand.New(rand.NewPCG(seed, 0)), stepPrefix: "s"}
 }
 
 // site describes the place in a program where a step is being generated.
@@ -274,6 +281,24 @@ func (g *generator) commands(w *Workflow) (all []Command) {
 		}
 		add(phase/2, "cancel", "", "")
 	}
+	return sortCommands(all)
+}
+
+// addTermination adds commands that terminate the run and then try to retry it. A random time would
+// almost never fall into a rollback, so the termination usually comes with or shortly after an event
+// in the program's trace. If the program has compensations, the event is usually one of them.
+func (g *generator) addTermination(p *Program) {
+	events := Interpret(p)
+	if rollback := slices.DeleteFunc(slices.Clone(events), func(e Event) bool { return !strings.HasPrefix(e.Text, `["undo`) }); len(rollback) > 0 && g.chance(70) {
+		events = rollback
+	}
+	at := max(1, pick(g, events...).At+pick(g, 0, g.duration(1), g.duration(1), g.duration(10)))
+	p.Commands = sortCommands(append(p.Commands,
+		Command{At: at, Kind: "terminate"}, Command{At: at + g.duration(5), Kind: "retry"}, Command{At: at + phase/4, Kind: "cancel"}))
+}
+
+// sortCommands sorts commands by time, and keeps only the first of several simultaneous commands.
+func sortCommands(all []Command) []Command {
 	slices.SortStableFunc(all, func(a, b Command) int { return cmp.Compare(a.At, b.At) })
 	return slices.CompactFunc(all, func(a, b Command) bool { return a.At == b.At })
 }

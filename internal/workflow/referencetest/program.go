@@ -28,9 +28,9 @@ const Input = "p"
 type Command struct {
 	// At is the time since the start of the run.
 	At int64
-	// Kind is event, signal, approve, reject, pause, resume, cancel or retry. An event is always
-	// published. A retry is sent only to a finished run, and the other commands only to an
-	// unfinished one.
+	// Kind is event, signal, approve, reject, pause, resume, cancel, terminate or retry. An event
+	// is always published. A retry is sent only to a finished run, and the other commands only to
+	// an unfinished one.
 	Kind string
 	// Name depends on Kind. It is the event's type, the name of the signal, the step to approve or
 	// reject, or the step to retry from.

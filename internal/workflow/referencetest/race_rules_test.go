@@ -12,7 +12,7 @@ import (
 func TestEngineRejectsInvalidRaces(t *testing.T) {
 	counts, eventRaces := make(map[bool]int), 0
 	for seed := range uint64(1000) {
-		w := Generate(seed).Workflow
+		w := newGenerator(seed).program(seed).Workflow
 		steps := allSteps(w.Steps, w.Finally)
 		for _, s := range steps {
 			if s.Kind != "parallel" || !hasKind("wait", s.Lists...) && !hasKind("event", s.Lists...) {

@@ -7,7 +7,7 @@ import (
 
 // reopen prepares the finished top-level run for a retry, and reports whether the retry is allowed.
 func (r *run) reopen(c Command) bool {
-	if r.result.state == completed {
+	if r.terminated || r.result.state == completed {
 		return false
 	}
 	if cmp.Or(c.Value, r.input) != r.input && (r.rollbackStarted || r.workflow.hasFixedInput()) {

@@ -14,6 +14,9 @@ const (
 	timedOut  = "timed_out"
 )
 
+// terminatedKind is the error kind of a run that was terminated.
+const terminatedKind = "terminated"
+
 // result is how a step, list or run ended.
 type result struct {
 	state     string
@@ -51,6 +54,15 @@ type interpreter struct {
 	// endedExecutions counts the executions that have ended. The count is used to set
 	// execution.order.
 	endedExecutions int
+	// terminated is set once the top-level run has been terminated.
+	terminated bool
+}
+
+// observe adds an effect of a run to the trace. After a termination, no run has any effects.
+func (in *interpreter) observe(text string) {
+	if !in.terminated {
+		in.trace.Add(in.now, text)
+	}
 }
 
 // run is the top-level run or a child run.
@@ -98,7 +110,7 @@ func interpret(p *Program, o order) (Trace, []int64) {
 			switch {
 			case c.Kind == "event":
 				in.feed = append(in.feed, feedEvent{c.Name, c.Subject, c.Value})
-			case !finished():
+			case !finished() && !in.terminated:
 				r.receive(c)
 			case c.Kind == "retry" && r.reopen(c):
 				finished = r.start()
@@ -120,7 +132,7 @@ func (r *run) start() (finished func() bool) {
 	return r.spawn(func() {
 		r.execute()
 		err := cmp.Or(r.result.err, &Error{})
-		r.trace.Add(r.now, RunEnded(r.result.state, err.Kind, encode(r.result.output)))
+		r.observe(RunEnded(r.result.state, err.Kind, encode(r.result.output)))
 	})
 }
 
@@ -139,6 +151,10 @@ func (r *run) receive(c Command) {
 	case "cancel":
 		r.paused = false
 		r.interrupt(stoppedResult)
+	case "terminate":
+		r.observe(RunEnded(cancelled, terminatedKind, ""))
+		r.terminated = true
+		r.receive(Command{Kind: "cancel"}) // lets the remaining tasks return, without any effects
 	case "signal":
 		if len(waiting) == 0 {
 			r.signals = append(r.signals, c)
@@ -244,7 +260,7 @@ func (at position) work(s *Step, payload *Expr, abandon func() bool) result {
 		}
 	}
 	text := encode(payload.eval(at))
-	at.trace.Add(at.now, text)
+	at.observe(text)
 	at.performed[text]++
 	outcome := at.program.Perform(text, at.performed[text])
 	due := at.after(outcome.Duration, false)

@@ -30,10 +30,10 @@ const EmitPrefix = "emit "
 
 // RunEnded returns the event for the end of the top-level run. The output must be canonical JSON.
 func RunEnded(state, errorKind, output string) string {
-	switch state {
-	case completed:
+	switch {
+	case state == completed:
 		return "run completed: " + output
-	case cancelled:
+	case state == cancelled && errorKind != terminatedKind:
 		return "run cancelled"
 	}
 	return "run " + state + ": " + errorKind

@@ -274,4 +274,9 @@ func (d *Definitions) since(name model.Key) job.ID {
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
 		sourceEdits: []sourceEdit{{"internal/workflow/lists.go", "blocked && (!s.inFinally || s.hasNeedsField) {", "blocked {"}},
 	},
+	{
+		name: "terminate-child", removedSafeguard: "the child of a terminated run executes its cleanup",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/abort.go", "t.Cancellations[i].Terminate = true", "t.Cancellations[i].Terminate = false"}},
+	},
 }
