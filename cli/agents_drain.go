@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -83,10 +84,8 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 			a.out.PrintfUnlessJSON("%s", text)
 			before = text
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, drainPollInterval) {
 			return context.Cause(ctx)
-		case <-time.After(drainPollInterval):
 		}
 	}
 }

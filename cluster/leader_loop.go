@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/proposer"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
 )
@@ -123,10 +124,7 @@ func (l *leaderLoop) awaitBarrier(ctx context.Context, r *raft.Raft) bool {
 		case err == nil:
 			return ctx.Err() == nil
 		case errors.Is(err, raft.ErrLeadershipTransferInProgress):
-			select {
-			case <-ctx.Done():
-			case <-time.After(pause):
-			}
+			ctxutil.Sleep(ctx, pause)
 		default:
 			return false // LeaderCh reports the next leadership change
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/internal/httpserver"
@@ -192,10 +193,8 @@ func (s *Server) signalReadyAndPruneQuarantine(ctx context.Context) error {
 		case !errors.Is(err, job.ErrNotLeader):
 			s.log.DebugContext(ctx, "not ready yet", obs.Err(err))
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

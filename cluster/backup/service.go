@@ -14,6 +14,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/metric"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -100,10 +101,8 @@ func (s *Service) Run(ctx context.Context) error {
 			wait = max(wait, min(s.cfg.Interval-time.Since(found[len(found)-1].createdAt), s.cfg.Interval))
 		}
 		for {
-			select {
-			case <-ctx.Done():
+			if !ctxutil.Sleep(ctx, wait) {
 				return nil
-			case <-time.After(wait):
 			}
 			err := s.createBackup(ctx)
 			if err == nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/gossip"
 	"github.com/orrery-io/orrery/internal/chanutil"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -284,10 +285,7 @@ func (b *Bootstrapper) waitForChange(ctx context.Context) error {
 		return context.Cause(ctx)
 	case <-b.wakeSignal:
 		// Wait briefly so that a burst of changes is handled in one pass.
-		select {
-		case <-ctx.Done():
-		case <-time.After(mathrand.N(b.cfg.RetryInterval / 10)):
-		}
+		ctxutil.Sleep(ctx, mathrand.N(b.cfg.RetryInterval/10))
 	case <-time.After(b.cfg.RetryInterval/2 + mathrand.N(b.cfg.RetryInterval/2)):
 	}
 	return ctx.Err()

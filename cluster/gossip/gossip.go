@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/orrery-io/orrery/internal/chanutil"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -184,10 +185,8 @@ func (g *Gossip) resolveAdvertiseAddress(ctx context.Context) (netip.AddrPort, e
 			return netip.AddrPort{}, bad
 		}
 		g.log.WarnContext(ctx, "cannot resolve the advertise address yet; retrying", obs.Addr(g.cfg.AdvertiseAddress), obs.Err(err))
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, jitter(pause)) {
 			return netip.AddrPort{}, context.Cause(ctx)
-		case <-time.After(jitter(pause)):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/port"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -104,10 +105,8 @@ func (g *Gossip) waitForRetry(ctx context.Context, wait time.Duration) bool {
 		if left <= 0 || hadPeers && g.alivePeerCount() == 0 {
 			return ctx.Err() == nil
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, left) {
 			return false
-		case <-time.After(left):
 		}
 	}
 }

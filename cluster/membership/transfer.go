@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -125,9 +126,7 @@ func (m *Manager) transferWithRetry(ctx context.Context, r *raft.Raft, choose fu
 		if pause == minRetryBackoff {
 			m.log.WarnContext(ctx, "leadership transfer failed; retrying", obs.PeerNode(target.ID), obs.Err(err))
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, pause) {
 			return target, err
 		}
 	}

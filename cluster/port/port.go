@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -134,10 +135,7 @@ func (p *Port) Run(ctx context.Context) error {
 		default: // out of file descriptors, or the connection was aborted
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			p.log.WarnContext(ctx, "the cluster port could not accept a connection", obs.Err(err))
-			select {
-			case <-ctx.Done():
-			case <-time.After(pause):
-			}
+			ctxutil.Sleep(ctx, pause)
 		}
 	}
 }

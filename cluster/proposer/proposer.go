@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/prometheus/client_golang/prometheus"
@@ -326,9 +327,7 @@ func (p *Proposer) Drain(ctx context.Context) bool {
 		if !p.queue.hasUnfinishedEntries() {
 			return true
 		}
-		select {
-		case <-time.After(time.Millisecond):
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, time.Millisecond) {
 			return false
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/processtest"
 )
 
@@ -47,10 +48,8 @@ func pollUntilReady(ctx context.Context, url string) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("%s is not ready after %s: %w", url, waitTimeout, errors.Join(err, ctx.Err()))
-		case <-time.After(pollInterval):
 		}
 	}
 }

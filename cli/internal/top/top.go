@@ -9,6 +9,7 @@ import (
 	"github.com/gdamore/tcell/v3"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -93,10 +94,7 @@ func fetchSnapshotsOnChange(ctx context.Context, c *client.Client, updates chan<
 		}
 		idleTimer.Stop()
 		cancel(nil)
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-		}
+		ctxutil.Sleep(ctx, time.Second)
 	}
 }
 

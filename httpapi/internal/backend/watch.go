@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/chanutil"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -104,10 +105,8 @@ func (ws *watcherSet) dispatchLoop(ctx context.Context, sub EventSubscription) {
 			ws.log.WarnContext(ctx, "event subscription for waiting requests failed; resubscribing", obs.Err(err))
 			sub = ws.subscribeToFeed()
 			ws.wakeAll()
-			select {
-			case <-ctx.Done():
+			if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
 				return
-			case <-time.After(100 * time.Millisecond):
 			}
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -26,10 +27,8 @@ func (h *Handler) ExecuteCallStep(ctx context.Context, namespace string, step *w
 		if failed == nil || failed.Kind != "too_many_streams" && failed.Kind != "agent_busy" || time.Until(deadline) < backoff {
 			return output, failed
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, backoff/2+rand.N(backoff/2)) {
 			return nil, failed
-		case <-time.After(backoff/2 + rand.N(backoff/2)):
 		}
 	}
 }

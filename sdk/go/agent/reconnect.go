@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 const (
@@ -74,10 +76,8 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 			a.log.Warn("another process is using this agent's ID, and the two keep disconnecting each other; "+
 				"give each process a unique ID",
 				"addr", addr, "count", duplicates, "retry_in", wait)
-			select {
-			case <-ctx.Done():
+			if !ctxutil.Sleep(ctx, wait) {
 				return nil
-			case <-time.After(wait):
 			}
 			continue
 		}
@@ -98,10 +98,8 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		}
 		pause = nextReconnectBackoff(pause)
 		a.log.Warn("not connected", "addr", addr, "error", err, "retry_in", pause)
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/shirou/gopsutil/v4/cpu"
 	"github.com/shirou/gopsutil/v4/disk"
@@ -144,9 +145,7 @@ func handleSystemMetrics(ctx context.Context, j *agent.Job[job.JSON]) (*SystemMe
 	}
 	var busy cpuSampler
 	busy.sampleBusyFraction()
-	select {
-	case <-time.After(cpuSampleDuration):
-	case <-ctx.Done():
+	if !ctxutil.Sleep(ctx, cpuSampleDuration) {
 		return nil, context.Cause(ctx)
 	}
 	m := &SystemMetrics{CPU: busy.sampleBusyFraction(), Disks: listDisks(ctx)}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/supervise"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -146,9 +147,7 @@ func (w *Worker) acquireProcess(ctx context.Context) (*workerProcess, error) {
 	wait := time.Until(w.nextStartAt)
 	w.mu.Unlock()
 	if wait > 0 {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, wait) {
 			return nil, context.Cause(ctx)
 		}
 	}
