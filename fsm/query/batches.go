@@ -2,11 +2,11 @@ package query
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
@@ -32,42 +32,28 @@ func (f *BatchFilter) matches(b *model.Batch) bool {
 		(f.DescriptionContains == "" || strings.Contains(strings.ToLower(b.Description), strings.ToLower(f.DescriptionContains)))
 }
 
-// These queries read batches. To list batches, append sqlBatchesOrder to sqlBatchesOfParent or
+// These queries read batches. To list batches, append sqlNewestFirst to sqlBatchesOfParent or
 // sqlBatchesInState. The leader uses sqlCancellingBatches and sqlBatchesAfterID.
 const (
 	sqlBatchesOfParent   = "SELECT id FROM batches INDEXED BY batches_parent WHERE parent = ?"
 	sqlBatchesInState    = "SELECT id FROM batches INDEXED BY batches_state WHERE state = ? AND namespace = ?"
-	sqlBatchesOrder      = " AND id < ? ORDER BY id DESC LIMIT ?"
 	sqlCancellingBatches = "SELECT id FROM batches INDEXED BY batches_state WHERE state = 3"
 	sqlBatchesAfterID    = "SELECT id, doc FROM batches NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
 )
 
-// candidateIDs returns the IDs of batches that may match the filter, newest first. The "before"
-// argument is an exclusive upper bound on the IDs, and "limit" is the maximum number to return.
-func (f *BatchFilter) candidateIDs(ctx context.Context, d *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
-	read := func(query string, args ...any) {
-		if err != nil {
-			return
-		}
-		err = d.QueryRows(ctx, query+sqlBatchesOrder, append(args, int64(before), limit), func(r database.Row) (bool, error) {
-			ids = append(ids, 0)
-			return true, r.Scan(&ids[len(ids)-1])
-		})
+// candidates returns the queries that select the batches that may match the filter.
+func (f *BatchFilter) candidates() (queries []idQuery) {
+	if f.Parent != 0 {
+		return []idQuery{{sqlBatchesOfParent, []any{int64(f.Parent)}}}
 	}
 	states := f.States
 	if len(states) == 0 {
 		states = job.BatchStates
 	}
-	switch {
-	case f.Parent != 0:
-		read(sqlBatchesOfParent, int64(f.Parent))
-	default:
-		for _, state := range states {
-			read(sqlBatchesInState, int64(state), f.Namespace)
-		}
+	for _, state := range states {
+		queries = append(queries, idQuery{sqlBatchesInState, []any{int64(state), f.Namespace}})
 	}
-	slices.SortFunc(ids, func(a, b job.ID) int { return int(b - a) })
-	return ids[:min(limit, len(ids))], err
+	return queries
 }
 
 // maxBatchPageBytes is a soft limit on the total size of a page of batches. A page ends as soon as
@@ -83,35 +69,14 @@ func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
 		return nil, 0, nil
 	}
-	const chunk = 200
-	if next = after; next <= 0 {
-		next = 1<<63 - 1
-	}
-	rd.live.SwapMu.RLock()
-	defer rd.live.SwapMu.RUnlock()
-	for size := 0; len(list) < limit && size < maxBatchPageBytes; {
-		ids, err := f.candidateIDs(ctx, rd.live.DB, next, chunk)
-		if err != nil {
-			return nil, 0, rd.live.HandleReadError(err)
-		}
-		for _, id := range ids {
-			if len(list) >= limit || size >= maxBatchPageBytes {
-				return list, next, nil
-			}
-			b, err := rd.live.Tables.Batches.Get(ctx, id)
-			if err != nil {
-				return nil, 0, rd.live.HandleReadError(err)
-			}
-			if next = id; b != nil && f.matches(b) {
-				list = append(list, b)
-				size += record.BatchSize(b)
-			}
-		}
-		if len(ids) < chunk {
-			return list, 0, nil
-		}
-	}
-	return list, next, nil
+	return listPage(ctx, rd, after, limit, listing[model.Batch]{
+		candidates: f.candidates(),
+		get:        func(id job.ID) (*model.Batch, error) { return rd.live.Tables.Batches.Get(ctx, id) },
+		matches:    f.matches,
+		size:       record.BatchSize,
+		maxBytes:   maxBatchPageBytes,
+		maxScanned: math.MaxInt,
+	})
 }
 
 // CancellingBatchIDs returns the IDs of the batches that are being cancelled, in all namespaces.
@@ -127,10 +92,7 @@ func (rd *Reader) CancellingBatchIDs(ctx context.Context) (ids []job.ID, err err
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
-	err = rd.live.QueryRows(ctx, sqlCancellingBatches, nil, func(r database.Row) (bool, error) {
-		ids = append(ids, 0)
-		return true, r.Scan(&ids[len(ids)-1])
-	})
+	err = rd.live.QueryRows(ctx, sqlCancellingBatches, nil, appendID(&ids))
 	return ids, err
 }
 
@@ -141,15 +103,5 @@ func (rd *Reader) AllBatches(ctx context.Context, after job.ID, limit int) (list
 	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
 		return nil, nil
 	}
-	size := 0
-	err = rd.live.QueryRows(ctx, sqlBatchesAfterID, []any{int64(after), limit}, func(r database.Row) (bool, error) {
-		var id int64
-		b, err := database.DecodeRow[model.Batch](r, &id)
-		if err != nil {
-			return false, err
-		}
-		list, size = append(list, b), size+b.Msgsize()
-		return size < MaxSweepBytes, nil
-	})
-	return list, err
+	return sweep(ctx, rd, sqlBatchesAfterID, after, limit, (*model.Batch).Msgsize)
 }

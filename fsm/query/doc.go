@@ -11,5 +11,6 @@
 //   - finished.go: finished jobs, for retention
 //   - dead_letters.go: groups of dead letters
 //   - logs.go: job logs
+//   - listing.go: paging through batches and runs
 //   - batches.go, runs.go, run_tree.go, ticks.go: batches, runs and schedule history
 package query

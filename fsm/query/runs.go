@@ -34,14 +34,13 @@ func (f *RunFilter) matches(r *model.Run) bool {
 		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(r.Tags, t) })
 }
 
-// These queries read workflow runs and their items. To list workflow runs, append sqlRunsOrder to
+// These queries read workflow runs and their items. To list workflow runs, append sqlNewestFirst to
 // one of the first four queries.
 const (
 	sqlRunsOfParent          = "SELECT id FROM runs INDEXED BY runs_parent WHERE parent = ?"
 	sqlRunsOfWorkflow        = "SELECT id FROM runs INDEXED BY runs_workflow WHERE parent IS NULL AND namespace = ? AND workflow = ?"
 	sqlRunsInState           = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = ?"
 	sqlTopLevelRunIDs        = "SELECT id FROM runs WHERE parent IS NULL"
-	sqlRunsOrder             = " AND id < ? ORDER BY id DESC LIMIT ?"
 	sqlDueRuns               = "SELECT id, wake FROM runs INDEXED BY runs_wake WHERE wake IS NOT NULL AND wake <= ? AND (wake, id) > (?, ?) ORDER BY wake, id LIMIT ?"
 	sqlRunsByConcurrencyKey  = "SELECT id FROM runs INDEXED BY runs_key WHERE key = ? ORDER BY id LIMIT ?"
 	sqlPendingRuns           = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = 1"
@@ -51,33 +50,21 @@ const (
 	sqlItemsOrder            = " AND item > ? ORDER BY item LIMIT ?"
 )
 
-// candidateIDs returns the IDs of workflow runs that may match the filter, newest first. It returns
-// no more than "limit" IDs, all lower than "before".
-func (f *RunFilter) candidateIDs(ctx context.Context, d *database.DB, before job.ID, limit int) (ids []job.ID, err error) {
-	read := func(query string, args ...any) {
-		if err != nil {
-			return
-		}
-		err = d.QueryRows(ctx, query+sqlRunsOrder, append(args, int64(before), limit), func(r database.Row) (bool, error) {
-			ids = append(ids, 0)
-			return true, r.Scan(&ids[len(ids)-1])
-		})
-	}
+// candidates returns the queries that select the workflow runs that may match the filter.
+func (f *RunFilter) candidates() (queries []idQuery) {
 	rare := len(f.States) > 0 && !slices.Contains(f.States, job.RunCompleted)
 	switch {
 	case f.Parent != 0 && !f.AnyParent:
-		read(sqlRunsOfParent, int64(f.Parent))
+		return []idQuery{{sqlRunsOfParent, []any{int64(f.Parent)}}}
 	case rare:
 		for _, state := range f.States {
-			read(sqlRunsInState, int64(state))
+			queries = append(queries, idQuery{sqlRunsInState, []any{int64(state)}})
 		}
+		return queries
 	case f.Workflow != "":
-		read(sqlRunsOfWorkflow, f.Namespace, f.Workflow)
-	default:
-		read(sqlTopLevelRunIDs)
+		return []idQuery{{sqlRunsOfWorkflow, []any{f.Namespace, f.Workflow}}}
 	}
-	slices.SortFunc(ids, func(a, b job.ID) int { return int(b - a) })
-	return ids[:min(limit, len(ids))], err
+	return []idQuery{{sql: sqlTopLevelRunIDs}}
 }
 
 // maxRunPageBytes is a soft limit on the total size of a page of workflow runs or items. A page can
@@ -94,35 +81,14 @@ func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, 0, nil
 	}
-	const chunk, maxScanned = 200, 10_000 // chunk is the number of rows per query; maxScanned limits the rows examined per call
-	if next = after; next <= 0 {
-		next = 1<<63 - 1
-	}
-	rd.live.SwapMu.RLock()
-	defer rd.live.SwapMu.RUnlock()
-	for size, scanned := 0, 0; len(list) < limit && size < maxRunPageBytes && scanned < maxScanned; {
-		ids, err := f.candidateIDs(ctx, rd.live.DB, next, chunk)
-		if err != nil {
-			return nil, 0, rd.live.HandleReadError(err)
-		}
-		for _, id := range ids {
-			if len(list) >= limit || size >= maxRunPageBytes {
-				return list, next, nil
-			}
-			r, err := rd.live.Tables.Runs.Get(ctx, id)
-			if err != nil {
-				return nil, 0, rd.live.HandleReadError(err)
-			}
-			if next = id; r != nil && f.matches(r) {
-				list = append(list, r)
-				size += record.RunSize(r)
-			}
-		}
-		if scanned += len(ids); len(ids) < chunk {
-			return list, 0, nil
-		}
-	}
-	return list, next, nil
+	return listPage(ctx, rd, after, limit, listing[model.Run]{
+		candidates: f.candidates(),
+		get:        func(id job.ID) (*model.Run, error) { return rd.live.Tables.Runs.Get(ctx, id) },
+		matches:    f.matches,
+		size:       record.RunSize,
+		maxBytes:   maxRunPageBytes,
+		maxScanned: 10_000,
+	})
 }
 
 // RunItems returns a page of a step's items in ascending order. The page starts after the given
@@ -208,10 +174,7 @@ func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, er
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
-	err = rd.live.QueryRows(ctx, sqlRunsWithLeaderActions, nil, func(r database.Row) (bool, error) {
-		ids = append(ids, 0)
-		return true, r.Scan(&ids[len(ids)-1])
-	})
+	err = rd.live.QueryRows(ctx, sqlRunsWithLeaderActions, nil, appendID(&ids))
 	return ids, err
 }
 
@@ -220,10 +183,7 @@ func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, er
 // fit in memory.
 func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...any) (list []*model.Run, err error) {
 	var ids []job.ID
-	err = rd.live.QueryRows(ctx, query, args, func(r database.Row) (bool, error) {
-		ids = append(ids, 0)
-		return true, r.Scan(&ids[len(ids)-1])
-	})
+	err = rd.live.QueryRows(ctx, query, args, appendID(&ids))
 	for _, id := range ids {
 		rd.live.SwapMu.RLock()
 		run, e := rd.live.Tables.Runs.Get(ctx, id)
@@ -257,10 +217,6 @@ func runSummary(r *model.Run) *model.Run {
 	return s
 }
 
-// MaxSweepBytes is a soft limit on the total Msgsize of the rows returned by one call of AllRuns or
-// AllBatches. A result can exceed it by one row.
-const MaxSweepBytes = 8 << 20
-
 // AllRuns lists the workflow runs of all namespaces in ID order, starting after the given ID. It
 // stops when it has "limit" rows, or when their total size reaches MaxSweepBytes. It may miss
 // changes since the last flush.
@@ -268,15 +224,5 @@ func (rd *Reader) AllRuns(ctx context.Context, after job.ID, limit int) (list []
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
 	}
-	size := 0
-	err = rd.live.QueryRows(ctx, sqlRunsAfterID, []any{int64(after), limit}, func(r database.Row) (bool, error) {
-		var id int64
-		run, err := database.DecodeRow[model.Run](r, &id)
-		if err != nil {
-			return false, err
-		}
-		list, size = append(list, run), size+run.Msgsize()
-		return size < MaxSweepBytes, nil
-	})
-	return list, err
+	return sweep(ctx, rd, sqlRunsAfterID, after, limit, (*model.Run).Msgsize)
 }
