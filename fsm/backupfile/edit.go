@@ -3,7 +3,6 @@ package backupfile
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -45,7 +44,14 @@ func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, err
 	if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), last_time FROM meta").Scan(&version, &now); err != nil || version < schema.VersionSchedules {
 		return 0, err
 	}
-	list, err := unpausedSchedules(ctx, tx)
+	var list []*model.Schedule
+	err := database.ForEachRow(ctx, tx, "SELECT doc FROM schedules ORDER BY name", func(r database.Row) error {
+		s, err := database.DecodeRow[model.Schedule](r)
+		if err == nil && !s.Paused {
+			list = append(list, s)
+		}
+		return err
+	})
 	if err != nil {
 		return 0, err
 	}
@@ -64,26 +70,4 @@ func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, err
 		}
 	}
 	return len(list), nil
-}
-
-func unpausedSchedules(ctx context.Context, tx *sql.Tx) (list []*model.Schedule, err error) {
-	rows, err := tx.QueryContext(ctx, "SELECT doc FROM schedules ORDER BY name")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, rows.Close()) }()
-	for rows.Next() {
-		doc, err := database.Row{Rows: rows}.ScanDoc()
-		if err != nil {
-			return nil, err
-		}
-		s, err := record.DecodeDoc[model.Schedule](doc)
-		if err != nil {
-			return nil, err
-		}
-		if !s.Paused {
-			list = append(list, s)
-		}
-	}
-	return list, rows.Err()
 }

@@ -6,23 +6,21 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // rebaseRows raises the version numbers in a backup that could be confused with numbers that agents
-// or clients already hold. The new value is base, the log index of the restore.
+// or clients already hold. The new value is base, the log index of the restore. The version argument
+// is the backup's schema version.
 //
 // Twins and local schedules are always raised, because an agent may hold a later version that the
 // restore discards. If the backup is from another cluster, the revisions of the other definitions
 // are raised too. Both clusters may have issued the same revision for different contents, so an
 // If-Match header from before the restore could match.
-func rebaseRows(ctx context.Context, tx *sql.Tx, base uint64, foreign bool) error {
-	var version int
-	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
-		return err
-	}
+func rebaseRows(ctx context.Context, tx *sql.Tx, version int, base uint64, foreign bool) error {
 	var errs []error
 	if version >= schema.VersionTwins {
 		errs = append(errs, editDocs(ctx, tx, "twins", "name", func(t *model.Twin) { model.RebaseTwin(t, base) }))
@@ -48,7 +46,11 @@ func rebaseRows(ctx context.Context, tx *sql.Tx, base uint64, foreign bool) erro
 // editDocs passes each document of a table to change and stores the result. It holds only one
 // document in memory at a time.
 func editDocs[T any, P record.Document[T]](ctx context.Context, tx *sql.Tx, table, keyColumn string, change func(*T)) error {
-	keys, err := readKeys(ctx, tx, "SELECT "+keyColumn+" FROM "+table+" ORDER BY "+keyColumn)
+	var keys []any
+	err := database.ForEachRow(ctx, tx, "SELECT "+keyColumn+" FROM "+table+" ORDER BY "+keyColumn, func(r database.Row) error {
+		keys = append(keys, nil)
+		return r.Scan(&keys[len(keys)-1])
+	})
 	if err != nil {
 		return err
 	}
@@ -84,20 +86,4 @@ func changeDoc[T any, P record.Document[T]](doc []byte, change func(*T)) ([]byte
 		return nil, err
 	}
 	return record.AppendChecksum(doc), nil
-}
-
-func readKeys(ctx context.Context, tx *sql.Tx, query string) (keys []any, err error) {
-	rows, err := tx.QueryContext(ctx, query)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, rows.Close()) }()
-	for rows.Next() {
-		var key any
-		if err := rows.Scan(&key); err != nil {
-			return nil, err
-		}
-		keys = append(keys, key)
-	}
-	return keys, rows.Err()
 }

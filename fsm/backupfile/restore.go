@@ -65,8 +65,9 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 		return err
 	}
 	err := database.EditFile(ctx, path, func(tx *sql.Tx) error {
+		var version int // the backup's schema version
 		var sourceClusterID string
-		if err := tx.QueryRowContext(ctx, "SELECT cluster_id FROM meta").Scan(&sourceClusterID); err != nil {
+		if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), cluster_id FROM meta").Scan(&version, &sourceClusterID); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, sqlRestoreBackup, int64(to.Index), int64(to.Term), int64(to.ConfigurationIndex), record.CopyWithChecksum(to.Configuration), //nolint:gosec // log indexes
@@ -75,7 +76,7 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 			return err
 		}
 		foreign := sourceClusterID != to.ClusterID
-		return errors.Join(clearDigest(ctx, tx), rebaseRows(ctx, tx, to.Index, foreign), editSettings(ctx, tx, to.SchemaVersion, func(row *model.SettingsRow) {
+		return errors.Join(clearDigest(ctx, tx, version), rebaseRows(ctx, tx, version, to.Index, foreign), editSettings(ctx, tx, version, to.SchemaVersion, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
@@ -130,10 +131,9 @@ func CopyWithoutTrailer(ctx context.Context, from, to string) (err error) {
 // clearDigest removes the digest from a backup that is being restored. The backup may come from
 // another cluster, which has a different Raft log. Comparing the backup's digest with this
 // cluster's digest at the same log index could then report a false mismatch.
-func clearDigest(ctx context.Context, tx *sql.Tx) error {
-	var version int
-	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil || version < schema.VersionDigest {
-		return err
+func clearDigest(ctx context.Context, tx *sql.Tx, version int) error {
+	if version < schema.VersionDigest {
+		return nil
 	}
 	_, err := tx.ExecContext(ctx, "UPDATE meta SET digest = NULL")
 	return err
@@ -145,11 +145,7 @@ func clearDigest(ctx context.Context, tx *sql.Tx) error {
 // schema.VersionSettings. It goes no further, because later migrations also change rows. The leader
 // proposes them after the restore. If neither the backup nor the cluster has a settings table,
 // editSettings does nothing.
-func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change func(*model.SettingsRow)) error {
-	var version int
-	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
-		return err
-	}
+func editSettings(ctx context.Context, tx *sql.Tx, version, clusterSchema int, change func(*model.SettingsRow)) error {
 	row := new(model.SettingsRow)
 	if version >= schema.VersionSettings {
 		var err error
