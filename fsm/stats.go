@@ -1,28 +1,23 @@
 package fsm
 
-import (
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
-)
+import ()
 
 // Stats summarizes the state of a Machine, for monitoring.
 type Stats struct {
 	// Jobs holds the number of jobs, indexed by job.State.
 	Jobs [10]int64
-	// Queues and Agents are the numbers of queues and known agents in all namespaces.
-	Queues, Agents int
-	// AppliedIndex, FlushedIndex and SyncedIndex are the indexes of the last log entries that were
-	// applied in memory, written to SQLite and fsynced, respectively.
-	AppliedIndex, FlushedIndex, SyncedIndex uint64
+	// Queues is the number of queues in all namespaces.
+	Queues int
+	// AppliedIndex and FlushedIndex are the indexes of the last log entries that were applied in
+	// memory and written to SQLite, respectively.
+	AppliedIndex, FlushedIndex uint64
 	// DirtyJobs is the number of jobs that are waiting to be flushed. DirtyBytes is the size of all
 	// unflushed data, including rows other than jobs.
 	DirtyJobs, DirtyBytes int
 	// DatabaseBytes is the size of the database file plus its write-ahead log. FeedBytes is the
 	// size of the stored events.
 	DatabaseBytes, FeedBytes int64
-	// OldestFeedCursor and LastEvent delimit the retained part of the event feed.
-	OldestFeedCursor, LastEvent job.EventID
-	SchemaVersion               int
+	SchemaVersion            int
 }
 
 // Stats returns the machine's current statistics.
@@ -31,14 +26,11 @@ func (m *Machine) Stats() Stats {
 	defer m.liveStore.SwapMu.RUnlock()
 	main, wal := m.liveStore.DB.FileSizes()
 	s := Stats{
-		AppliedIndex:     m.appliedIndex.Load(),
-		FlushedIndex:     m.flusher.flushedIndex.Load(),
-		SyncedIndex:      m.flusher.syncedIndex.Load(),
-		DatabaseBytes:    main + wal,
-		FeedBytes:        m.feed.SizeOnDisk(),
-		OldestFeedCursor: m.Feed().OldestCursor(),
-		LastEvent:        m.Feed().LastEvent(),
-		SchemaVersion:    m.SchemaVersion(),
+		AppliedIndex:  m.appliedIndex.Load(),
+		FlushedIndex:  m.flusher.flushedIndex.Load(),
+		DatabaseBytes: main + wal,
+		FeedBytes:     m.feed.SizeOnDisk(),
+		SchemaVersion: m.SchemaVersion(),
 	}
 	for _, q := range m.liveStore.Tables.Queues.All() {
 		if !q.Removed {
@@ -48,7 +40,6 @@ func (m *Machine) Stats() Stats {
 			s.Jobs[i] += n
 		}
 	}
-	m.liveStore.Tables.Agents.Each(func(model.Key, *model.Agent) { s.Agents++ })
 	m.liveStore.ApplyMu.Lock()
 	s.DirtyJobs, s.DirtyBytes = m.state.dirtyJobsAndBytes()
 	m.liveStore.ApplyMu.Unlock()

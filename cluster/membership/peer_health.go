@@ -39,16 +39,13 @@ type Follower struct {
 	FirstPolledAt time.Time
 	// Alive is true if the server's last response is no older than LivenessTimeout.
 	Alive bool
-	// LagEntries is how many entries the follower has yet to apply. AppliedEntriesPerSecond is a
-	// moving average of the rate at which the follower applies entries.
-	LagEntries              uint64
-	AppliedEntriesPerSecond float64
+	// LagEntries is how many entries the follower has yet to apply.
+	LagEntries uint64
 }
 
 // peerHealth holds the results of the leader's status polls. Each term starts with a new
 // peerHealth.
 type peerHealth struct {
-	termStart     time.Time
 	firstPollDone chan struct{} // closed when every server has been polled once
 	pollSemaphore chan struct{} // limits the polls in flight to maxConcurrentPolls
 	pollWG        sync.WaitGroup
@@ -62,18 +59,17 @@ type peerHealth struct {
 // peerState holds the poll results for one server. It is guarded by peerHealth.mu.
 type peerState struct {
 	api.Server
-	pollInFlight            bool
-	firstPolledAt           time.Time
-	lastContact             time.Time
-	respondingSince         time.Time // when the current streak of successful polls began; zero after a failure
-	missedPolls             int       // consecutive failed polls
-	lastReport              StatusReport
-	appliedEntriesPerSecond float64
+	pollInFlight    bool
+	firstPolledAt   time.Time
+	lastContact     time.Time
+	respondingSince time.Time // when the current streak of successful polls began; zero after a failure
+	missedPolls     int       // consecutive failed polls
+	lastReport      StatusReport
 }
 
 func newPeerHealth() *peerHealth {
 	return &peerHealth{
-		termStart: time.Now(), firstPollDone: make(chan struct{}), pollSemaphore: make(chan struct{}, maxConcurrentPolls), stateByServerID: map[string]*peerState{},
+		firstPollDone: make(chan struct{}), pollSemaphore: make(chan struct{}, maxConcurrentPolls), stateByServerID: map[string]*peerState{},
 	}
 }
 
@@ -99,7 +95,7 @@ func (h *peerHealth) followers(applied uint64) []Follower {
 }
 
 func (s *peerState) toFollower(applied uint64) Follower {
-	f := Follower{Server: s.Server, LastReport: s.lastReport, LastContact: s.lastContact, FirstPolledAt: s.firstPolledAt, AppliedEntriesPerSecond: s.appliedEntriesPerSecond, Alive: s.alive()}
+	f := Follower{Server: s.Server, LastReport: s.lastReport, LastContact: s.lastContact, FirstPolledAt: s.firstPolledAt, Alive: s.alive()}
 	if applied > s.lastReport.AppliedIndex {
 		f.LagEntries = applied - s.lastReport.AppliedIndex
 	}
@@ -247,10 +243,6 @@ func (h *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
 		return
 	}
 	now := time.Now()
-	if took := now.Sub(s.lastContact).Seconds(); !s.lastContact.IsZero() && took > 0 && rep.AppliedIndex >= s.lastReport.AppliedIndex {
-		const weight = 0.3 // weight of the newest sample in the moving average
-		s.appliedEntriesPerSecond += weight * (float64(rep.AppliedIndex-s.lastReport.AppliedIndex)/took - s.appliedEntriesPerSecond)
-	}
 	if s.respondingSince.IsZero() {
 		s.respondingSince = now
 	}

@@ -24,8 +24,7 @@ type Response struct {
 	memoryReservation
 	server *Server
 	// Status is the HTTP status of the response, or 0 if the response has not started.
-	Status       int
-	bytesWritten int64
+	Status int
 	// IsLongRunning excludes the request from the duration metric.
 	IsLongRunning bool
 	// indexHeaderValue is the value of the Orrery-Index header, or zero if the header has not been
@@ -76,9 +75,7 @@ func (re *Response) Write(b []byte) (int, error) {
 	if re.Status == 0 {
 		re.Status = http.StatusOK
 	}
-	n, err := re.ResponseWriter.Write(b)
-	re.bytesWritten += int64(n)
-	return n, err
+	return re.ResponseWriter.Write(b)
 }
 
 // Unwrap returns the underlying writer, for http.ResponseController and WebSocket upgrades.
