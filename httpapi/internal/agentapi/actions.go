@@ -104,7 +104,7 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		Params:           []rest.Param{rest.RequestIDParam()},
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The agent was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 		CurlExample: `-X DELETE $ORRERY/v1/agents/laptop`,
-		Handle:      h.deleteAgent,
+		Handle:      rest.WithPathParam(PathAgentID, h.deleteAgent),
 	})
 }
 
@@ -177,7 +177,7 @@ func (h *Handler) stopRequestDecoder(to job.StopAction) agentActionDecoder {
 // singleAgentActionHandler returns a handler that applies an action to the agent in the URL path.
 func (h *Handler) singleAgentActionHandler(read agentActionDecoder) rest.HandlerFunc {
 	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-		id, err := rest.PathName(r, "id", "an agent")
+		id, err := PathAgentID(r)
 		if err != nil {
 			return err
 		}
@@ -297,11 +297,7 @@ func (h *Handler) proposeAgentChunks(response *rest.Response, r *http.Request, c
 	return changed, nil
 }
 
-func (h *Handler) deleteAgent(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	id, err := rest.PathName(r, "id", "an agent")
-	if err != nil {
-		return err
-	}
+func (h *Handler) deleteAgent(response *rest.Response, r *http.Request, _ *rest.Query, id string) error {
 	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}

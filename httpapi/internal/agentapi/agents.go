@@ -215,7 +215,7 @@ func (h *Handler) streamAgentList(r *rest.Response, agents []*model.Agent, newes
 
 // readAgent returns the agent in the URL path, read at the requested consistency level.
 func (h *Handler) readAgent(response *rest.Response, r *http.Request, q *rest.Query) (*model.Agent, error) {
-	id, err := rest.PathName(r, "id", "an agent")
+	id, err := PathAgentID(r)
 	if err != nil {
 		return nil, err
 	}
@@ -257,3 +257,6 @@ func (h *Handler) connectAgent(response *rest.Response, r *http.Request, _ *rest
 	h.WebSocketHandler.ServeHTTP(response, r)
 	return nil
 }
+
+// PathAgentID returns the agent ID in the URL path.
+func PathAgentID(r *http.Request) (string, error) { return rest.PathName(r, "id", "an agent") }

@@ -91,7 +91,7 @@ func (h *Handler) twinRoutes() []rest.Route {
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The twin. The ETag starts with the version of the desired state.", JSONBodyType: reflect.TypeFor[api.Twin]()}, rest.NotModifiedResponse()},
 			ErrorStatuses:    []int{http.StatusNotFound},
 			CurlExample:      `$ORRERY/v1/agents/pump-7/twin`,
-			Handle:           h.getTwin,
+			Handle:           rest.WithPathParam(PathAgentID, h.getTwin),
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/agents/{id}/twin", OperationID: "deleteTwin", Tag: "twins", Permission: access.Operate,
@@ -101,7 +101,7 @@ func (h *Handler) twinRoutes() []rest.Route {
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The twin was deleted."}},
 			ErrorStatuses:    []int{http.StatusNotFound},
 			CurlExample:      `-X DELETE $ORRERY/v1/agents/pump-7/twin`,
-			Handle:           h.deleteTwin,
+			Handle:           rest.WithPathParam(PathAgentID, h.deleteTwin),
 		},
 	}
 	for _, side := range []model.TwinSide{model.TwinDesired, model.TwinReported} {
@@ -174,11 +174,7 @@ func (h *Handler) listTwins(response *rest.Response, r *http.Request, q *rest.Qu
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
-func (h *Handler) getTwin(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := rest.PathName(r, "id", "an agent")
-	if err != nil {
-		return err
-	}
+func (h *Handler) getTwin(response *rest.Response, r *http.Request, q *rest.Query, id string) error {
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
@@ -204,7 +200,7 @@ func (h *Handler) twinUpdateHandler(side model.TwinSide, replace bool) rest.Hand
 		types = types[1:]
 	}
 	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-		id, err := rest.PathName(r, "id", "an agent")
+		id, err := PathAgentID(r)
 		if err != nil {
 			return err
 		}
@@ -283,10 +279,6 @@ func twinPreconditionError(id string, t *model.Twin, side model.TwinSide, expect
 	return e
 }
 
-func (h *Handler) deleteTwin(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	id, err := rest.PathName(r, "id", "an agent")
-	if err != nil {
-		return err
-	}
+func (h *Handler) deleteTwin(response *rest.Response, r *http.Request, _ *rest.Query, id string) error {
 	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteTwin{Agent: response.NamespacedKey(id)})
 }

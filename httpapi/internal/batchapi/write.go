@@ -57,7 +57,7 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 			RequestBodyType: reflect.TypeFor[[]api.Submission](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The result for each job.", JSONBodyType: reflect.TypeFor[api.BatchResult]()}}, ErrorStatuses: submitErrorStatuses,
 			CurlExample: `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
-			Handle:      h.addJobsToBatch,
+			Handle:      rest.WithPathParam(pathBatchID, h.addJobsToBatch),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/batches/{id}/close", OperationID: "closeBatch", Tag: "batches", Permission: access.Submit,
@@ -74,7 +74,7 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 				"the batch becomes cancelled, and its on_failure and on_complete jobs are created.",
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true, SuccessResponses: batchResponseSpecs(), ErrorStatuses: errorStatuses,
 			CurlExample: `$ORRERY/v1/batches/42/cancel --json '{"reason":"wrong file"}'`,
-			Handle:      h.cancelBatch,
+			Handle:      rest.WithPathParam(pathBatchID, h.cancelBatch),
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/batches/{id}", OperationID: "deleteBatch", Tag: "batches", Permission: access.Operate,
@@ -240,11 +240,7 @@ func (h *Handler) decodeBatchJobs(ctx context.Context, r *rest.Response, d *rest
 	return jobs, cmp.Or(stopErr, err)
 }
 
-func (h *Handler) addJobsToBatch(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := pathBatchID(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) addJobsToBatch(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
 	return h.SubmitHandler.SubmitBulk(response, r, q, submitapi.BatchTarget{BatchID: id, CallerAttempt: parseCallerAttempt(q)})
 }
 
@@ -259,11 +255,7 @@ func (h *Handler) closeBatch(response *rest.Response, r *http.Request, _ *rest.Q
 	return h.proposeAndWriteBatch(response, r, id, &command.CloseBatch{Batch: id})
 }
 
-func (h *Handler) cancelBatch(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	id, err := pathBatchID(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) cancelBatch(response *rest.Response, r *http.Request, _ *rest.Query, id job.ID) error {
 	reason, err := response.ReadReasonBody(r)
 	if err != nil {
 		return err

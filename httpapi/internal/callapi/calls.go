@@ -110,7 +110,7 @@ func (h *Handler) Resource() rest.Resource {
 				})}},
 				ErrorStatuses: errorStatuses,
 				CurlExample:   `$ORRERY/v1/agents/laptop/call/echo --json '{"hello":"world"}'`,
-				Handle:        h.callAgent,
+				Handle:        rest.WithPathParam(agentapi.PathAgentID, h.callAgent),
 			},
 			{
 				Method: http.MethodPost, Path: "/v1/call/{type}", OperationID: "callAgents", Tag: "calls", Permission: access.Submit,
@@ -217,11 +217,7 @@ func (h *Handler) readCallPayload(response *rest.Response, r *http.Request, c *w
 	return nil
 }
 
-func (h *Handler) callAgent(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := rest.PathName(r, "id", "an agent")
-	if err != nil {
-		return err
-	}
+func (h *Handler) callAgent(response *rest.Response, r *http.Request, q *rest.Query, id string) error {
 	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
 	if err != nil {
 		return err

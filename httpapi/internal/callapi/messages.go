@@ -31,7 +31,7 @@ func (h *Handler) messageRoutes() []rest.Route {
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "The message was queued on the agent's connection."}},
 			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
 			CurlExample:      `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
-			Handle:           h.sendMessage,
+			Handle:           rest.WithPathParam(agentapi.PathAgentID, h.sendMessage),
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/agents/{id}/messages", OperationID: "listenToAgent", Tag: "calls", Permission: access.View,
@@ -45,16 +45,12 @@ func (h *Handler) messageRoutes() []rest.Route {
 			}}},
 			ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample:   `-N "$ORRERY/v1/agents/laptop/messages"`,
-			Handle:        h.streamAgentMessages,
+			Handle:        rest.WithPathParam(agentapi.PathAgentID, h.streamAgentMessages),
 		},
 	}
 }
 
-func (h *Handler) sendMessage(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := rest.PathName(r, "id", "an agent")
-	if err != nil {
-		return err
-	}
+func (h *Handler) sendMessage(response *rest.Response, r *http.Request, q *rest.Query, id string) error {
 	p := &wire.AgentMessage{}
 	if topic, ok := q.String("topic"); ok {
 		if detail := job.ValidateName(topic); detail != "" {
@@ -95,11 +91,7 @@ func (h *Handler) sendMessage(response *rest.Response, r *http.Request, q *rest.
 	return nil
 }
 
-func (h *Handler) streamAgentMessages(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := rest.PathName(r, "id", "an agent")
-	if err != nil {
-		return err
-	}
+func (h *Handler) streamAgentMessages(response *rest.Response, r *http.Request, q *rest.Query, id string) error {
 	format, err := rest.NegotiateMediaType(r, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
 	if err == nil {
 		err = q.Err()

@@ -40,7 +40,7 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 			Params:           []rest.Param{rest.RequestIDParam()},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The job was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			CurlExample: `-X DELETE $ORRERY/v1/jobs/42`,
-			Handle:      h.deleteJob,
+			Handle:      rest.WithPathParam(rest.PathJobID, h.deleteJob),
 		},
 	}
 }
@@ -120,16 +120,12 @@ func (h *Handler) patchJob(response *rest.Response, r *http.Request, _ *rest.Que
 	})
 }
 
-func (h *Handler) deleteJob(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	id, err := rest.PathJobID(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) deleteJob(response *rest.Response, r *http.Request, _ *rest.Query, id job.ID) error {
 	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
 	// Check the job's namespace here, because the Delete command ignores namespaces.
-	_, err = h.Backend.FindJobWithCatchUp(r.Context(), response, id)
+	_, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
 	res, err := h.Backend.ProposeChecked(response, r, 0, &command.Delete{Jobs: []job.ID{id}}, err)
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)

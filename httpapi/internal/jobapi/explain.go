@@ -29,15 +29,11 @@ func (h *Handler) explainRoutes() []rest.Route {
 		Params:           backend.ConsistencyParams(),
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The explanation, with reasons and suggestions.", JSONBodyType: reflect.TypeFor[api.Explanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample: `$ORRERY/v1/jobs/42/explain`,
-		Handle:      h.explainJob,
+		Handle:      rest.WithPathParam(rest.PathJobID, h.explainJob),
 	}}
 }
 
-func (h *Handler) explainJob(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := rest.PathJobID(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) explainJob(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
 	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 			}, backend.ConsistencyParams()),
 			SuccessResponses: append(slices.Clone(oneJob), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `"$ORRERY/v1/jobs/42?wait=30s"`,
-			Handle:      h.getJob,
+			Handle:      rest.WithPathParam(rest.PathJobID, h.getJob),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/cancel", OperationID: "cancelJob", Tag: "jobs", Permission: access.Submit,

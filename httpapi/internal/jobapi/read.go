@@ -11,11 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (h *Handler) getJob(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := rest.PathJobID(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) getJob(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
 	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}

@@ -118,7 +118,7 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
 			SuccessResponses: append(slices.Clone(okResponses), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/limits/tenant:acme`,
-			Handle:      h.getLimit,
+			Handle:      rest.WithPathParam(pathLimitKey, h.getLimit),
 		},
 		{
 			Method: http.MethodPut, Path: "/v1/limits/{key}", OperationID: "putLimit", Tag: "limits", Permission: access.Operate,
@@ -130,7 +130,7 @@ func (h *Handler) limitRoutes() []rest.Route {
 			SuccessResponses: append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The limit was created.", JSONBodyType: reflect.TypeFor[api.Limit]()}}, okResponses...),
 			ErrorStatuses:    []int{http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
 			CurlExample:      `-X PUT $ORRERY/v1/limits/tenant:acme --json '{"concurrency":10,"rate":{"n":100,"per":"1m"}}'`,
-			Handle:           h.putLimit,
+			Handle:           rest.WithPathParam(pathLimitKey, h.putLimit),
 		},
 		{
 			Method: http.MethodPatch, Path: "/v1/limits/{key}", OperationID: "patchLimit", Tag: "limits", Permission: access.Operate,
@@ -151,7 +151,7 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Params:           []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The limit was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			CurlExample: `-X DELETE $ORRERY/v1/limits/tenant:acme`,
-			Handle:      h.deleteLimit,
+			Handle:      rest.WithPathParam(pathLimitKey, h.deleteLimit),
 		},
 	}
 }
@@ -205,11 +205,7 @@ func pathLimitKey(r *http.Request) (string, error) {
 	return key, nil
 }
 
-func (h *Handler) getLimit(response *rest.Response, r *http.Request, q *rest.Query) error {
-	key, err := pathLimitKey(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) getLimit(response *rest.Response, r *http.Request, q *rest.Query, key string) error {
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
@@ -259,15 +255,12 @@ func parseLimitIfMatch(r *http.Request) (uint64, error) {
 	return rev, nil
 }
 
-func (h *Handler) putLimit(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	key, err := pathLimitKey(r)
+func (h *Handler) putLimit(response *rest.Response, r *http.Request, _ *rest.Query, key string) error {
+	rev, err := parseLimitIfMatch(r)
 	if err != nil {
 		return err
 	}
-	c := &command.SetLimit{Limit: model.Limit{Key: key}}
-	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
-		return err
-	}
+	c := &command.SetLimit{Limit: model.Limit{Key: key}, ExpectedRev: rev}
 	err = response.DecodeBody(r, rest.MaxSmallBodyBytes, false, limitFields(&c.Limit))
 	if err != nil {
 		return err
@@ -311,18 +304,15 @@ func (h *Handler) writeSavedLimit(ctx context.Context, r *rest.Response, key str
 	return h.writeLimit(ctx, r, status, key)
 }
 
-func (h *Handler) deleteLimit(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	key, err := pathLimitKey(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) deleteLimit(response *rest.Response, r *http.Request, _ *rest.Query, key string) error {
 	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	c := &command.DeleteLimit{Key: key}
-	if c.ExpectedRev, err = parseLimitIfMatch(r); err != nil {
+	rev, err := parseLimitIfMatch(r)
+	if err != nil {
 		return err
 	}
+	c := &command.DeleteLimit{Key: key, ExpectedRev: rev}
 	if _, err := h.Backend.ProposeCommand(response, r, c); err != nil {
 		return preconditionError(err, c.ExpectedRev)
 	}

@@ -48,7 +48,7 @@ func (h *Handler) Resource() rest.Resource {
 				Params:           backend.ConsistencyParams(),
 				SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
 				CurlExample: `$ORRERY/v1/namespaces/default`,
-				Handle:      h.getNamespace,
+				Handle:      rest.WithPathParam(pathNamespace, h.getNamespace),
 			},
 			{
 				Method: http.MethodPut, Path: "/v1/namespaces/{name}", OperationID: "setNamespace", Tag: "namespaces", Permission: access.Admin,
@@ -60,7 +60,7 @@ func (h *Handler) Resource() rest.Resource {
 				SuccessResponses: append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The namespace was created.", JSONBodyType: reflect.TypeFor[api.Namespace]()}}, okResponses...),
 				ErrorStatuses:    []int{http.StatusConflict},
 				CurlExample:      `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
-				Handle:           h.setNamespace,
+				Handle:           rest.WithPathParam(pathNamespace, h.setNamespace),
 			},
 			{
 				Method: http.MethodDelete, Path: "/v1/namespaces/{name}", OperationID: "deleteNamespace", Tag: "namespaces", Permission: access.Admin,
@@ -70,7 +70,7 @@ func (h *Handler) Resource() rest.Resource {
 				Params:           []rest.Param{rest.RequestIDParam()},
 				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The namespace was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 				CurlExample: `-X DELETE $ORRERY/v1/namespaces/team-a`,
-				Handle:      h.deleteNamespace,
+				Handle:      rest.WithPathParam(pathNamespace, h.deleteNamespace),
 			},
 		}, h.namespaceRetentionRoutes()...),
 	}
@@ -97,11 +97,7 @@ func (h *Handler) listNamespaces(response *rest.Response, r *http.Request, q *re
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
-func (h *Handler) getNamespace(response *rest.Response, r *http.Request, q *rest.Query) error {
-	name, err := pathNamespace(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) getNamespace(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
@@ -125,18 +121,14 @@ func (h *Handler) writeNamespace(r *rest.Response, status int, name string) erro
 	return r.WriteJSON(status, namespaceView(&all[i]))
 }
 
-func (h *Handler) setNamespace(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := pathNamespace(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) setNamespace(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
 	c := &command.SetNamespace{Name: name}
 	for _, n := range h.Machine.Namespaces() {
 		if n.Name == name {
 			c.Description = n.Description // keep the old description unless the body has a new one
 		}
 	}
-	err = response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{
 		rest.Func("description", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			if c.Description = d.String(p, value); len(c.Description) > job.MaxDescriptionBytes {
 				d.AddErrorf("invalid_value", p, "is %d bytes long; the limit is %d", len(c.Description), job.MaxDescriptionBytes)
@@ -157,11 +149,7 @@ func (h *Handler) setNamespace(response *rest.Response, r *http.Request, _ *rest
 	return h.writeNamespace(response, status, name)
 }
 
-func (h *Handler) deleteNamespace(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := pathNamespace(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) deleteNamespace(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
 	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteNamespace{Name: name})
 }
 
@@ -174,15 +162,11 @@ func (h *Handler) namespaceRetentionRoutes() []rest.Route {
 		RequestBodyType:  reflect.TypeFor[rest.RetentionSchema](),
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The updated namespace.", JSONBodyType: reflect.TypeFor[api.Namespace]()}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 		CurlExample: `-X PUT $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
-		Handle:      h.setNamespaceRetention,
+		Handle:      rest.WithPathParam(pathNamespace, h.setNamespaceRetention),
 	}}
 }
 
-func (h *Handler) setNamespaceRetention(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := pathNamespace(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) setNamespaceRetention(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
 	retention, err := response.ReadRetention(r)
 	if err != nil {
 		return err

@@ -107,7 +107,7 @@ func (h *Handler) operationRoutes() []rest.Route {
 			Params:           slices.Concat([]rest.Param{{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the operation to finish before responding. The maximum is 10m.", Example: "30s"}}, backend.ConsistencyParams()),
 			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `"$ORRERY/v1/operations/42?wait=30s"`,
-			Handle:      h.getOperation,
+			Handle:      rest.WithPathParam(pathOperationID, h.getOperation),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/operations/{id}/cancel", OperationID: "cancelOperation", Tag: "operations", Permission: access.Operate,
@@ -116,7 +116,7 @@ func (h *Handler) operationRoutes() []rest.Route {
 			Params:           []rest.Param{rest.RequestIDParam()},
 			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			CurlExample: `-X POST $ORRERY/v1/operations/42/cancel`,
-			Handle:      h.cancelOperation,
+			Handle:      rest.WithPathParam(pathOperationID, h.cancelOperation),
 		},
 	}
 }
@@ -153,11 +153,7 @@ func (h *Handler) listOperations(response *rest.Response, r *http.Request, q *re
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
-func (h *Handler) getOperation(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := pathOperationID(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) getOperation(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
 	wait := q.WaitDuration()
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
@@ -339,11 +335,7 @@ func validateAndRestrictOperation(c *command.StartOperation, f *model.Filter, na
 	return nil
 }
 
-func (h *Handler) cancelOperation(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	id, err := pathOperationID(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) cancelOperation(response *rest.Response, r *http.Request, _ *rest.Query, id job.ID) error {
 	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}

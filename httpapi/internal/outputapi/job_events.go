@@ -14,11 +14,7 @@ import (
 
 // getJobEvents responds with the events of a job. If the "follow" parameter is set, it streams new
 // events until the job finishes.
-func (h *Handler) getJobEvents(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := rest.PathJobID(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) getJobEvents(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
 	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err

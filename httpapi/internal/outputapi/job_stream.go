@@ -59,15 +59,11 @@ func (h *Handler) jobStreamRoute() rest.Route {
 		}}},
 		ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample:   `-N "$ORRERY/v1/jobs/42/stream"`,
-		Handle:        h.streamJob,
+		Handle:        rest.WithPathParam(rest.PathJobID, h.streamJob),
 	}
 }
 
-func (h *Handler) streamJob(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := rest.PathJobID(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) streamJob(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
 	format, err := rest.NegotiateMediaType(r, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText, rest.MediaBinary)
 	if err != nil {
 		return err

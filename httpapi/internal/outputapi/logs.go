@@ -67,7 +67,7 @@ func (h *Handler) logRoutes() []rest.Route {
 			}},
 			ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample:   `-N -H 'Accept: text/plain' "$ORRERY/v1/jobs/42/logs?follow=true"`,
-			Handle:        h.getLogs,
+			Handle:        rest.WithPathParam(rest.PathJobID, h.getLogs),
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/jobs/{id}/events", OperationID: "getJobEvents", Tag: "jobs", Permission: access.View,
@@ -82,7 +82,7 @@ func (h *Handler) logRoutes() []rest.Route {
 			}},
 			ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample:   `$ORRERY/v1/jobs/42/events`,
-			Handle:        h.getJobEvents,
+			Handle:        rest.WithPathParam(rest.PathJobID, h.getJobEvents),
 		},
 	}
 }
@@ -109,11 +109,7 @@ type logRequest struct {
 	singleAttempt bool
 }
 
-func (h *Handler) getLogs(response *rest.Response, r *http.Request, q *rest.Query) error {
-	id, err := rest.PathJobID(r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) getLogs(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
 	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
 	if err != nil {
 		return err

@@ -69,7 +69,7 @@ func (h *Handler) queueRoutes() []rest.Route {
 			Params:           backend.ConsistencyParams(),
 			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/queues/default`,
-			Handle:      h.getQueue,
+			Handle:      rest.WithPathParam(pathQueueName, h.getQueue),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/queues/{name}/pause", OperationID: "pauseQueue", Tag: "queues", Permission: access.Operate,
@@ -99,7 +99,7 @@ func (h *Handler) queueRoutes() []rest.Route {
 			Params:           []rest.Param{rest.RequestIDParam()},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The queue was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			CurlExample: `-X DELETE $ORRERY/v1/queues/default`,
-			Handle:      h.deleteQueue,
+			Handle:      rest.WithPathParam(pathQueueName, h.deleteQueue),
 		},
 	}
 }
@@ -154,11 +154,7 @@ func (h *Handler) listQueues(response *rest.Response, r *http.Request, q *rest.Q
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
-func (h *Handler) getQueue(response *rest.Response, r *http.Request, q *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a queue")
-	if err != nil {
-		return err
-	}
+func (h *Handler) getQueue(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
@@ -178,7 +174,7 @@ func (h *Handler) getQueue(response *rest.Response, r *http.Request, q *rest.Que
 
 func (h *Handler) queuePauseHandler(paused bool) rest.HandlerFunc {
 	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-		name, err := rest.PathName(r, "name", "a queue")
+		name, err := pathQueueName(r)
 		if err != nil {
 			return err
 		}
@@ -208,11 +204,7 @@ func (h *Handler) queuePauseHandler(paused bool) rest.HandlerFunc {
 	}
 }
 
-func (h *Handler) deleteQueue(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a queue")
-	if err != nil {
-		return err
-	}
+func (h *Handler) deleteQueue(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
 	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteQueue{Queue: name})
 }
 
@@ -232,15 +224,11 @@ func (h *Handler) queueRetentionRoutes() []rest.Route {
 		RequestBodyType:  reflect.TypeFor[rest.RetentionSchema](),
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The updated queue.", JSONBodyType: reflect.TypeFor[api.Queue]()}}, ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample: `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
-		Handle:      h.setQueueRetention,
+		Handle:      rest.WithPathParam(pathQueueName, h.setQueueRetention),
 	}}
 }
 
-func (h *Handler) setQueueRetention(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a queue")
-	if err != nil {
-		return err
-	}
+func (h *Handler) setQueueRetention(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
 	retention, err := response.ReadRetention(r)
 	if err != nil {
 		return err
@@ -254,3 +242,5 @@ func (h *Handler) setQueueRetention(response *rest.Response, r *http.Request, _ 
 	}
 	return response.WriteJSON(http.StatusOK, queueView(&info))
 }
+
+func pathQueueName(r *http.Request) (string, error) { return rest.PathName(r, "name", "a queue") }

@@ -32,3 +32,15 @@ func PathName(r *http.Request, param, description string) (string, error) {
 	}
 	return name, nil
 }
+
+// WithPathParam returns a handler that parses a path parameter and passes its value to handle. If
+// the parameter is invalid, the handler returns that error without calling handle.
+func WithPathParam[T any](parse func(*http.Request) (T, error), handle func(*Response, *http.Request, *Query, T) error) HandlerFunc {
+	return func(w *Response, r *http.Request, q *Query) error {
+		v, err := parse(r)
+		if err != nil {
+			return err
+		}
+		return handle(w, r, q, v)
+	}
+}

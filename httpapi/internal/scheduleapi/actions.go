@@ -42,7 +42,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The new job, or the new run if the schedule starts a workflow. The Location header contains its URL.", JSONBodyType: reflect.TypeFor[jobOrRunSchema]()}},
 			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict},
 			CurlExample:      `-X POST $ORRERY/v1/schedules/nightly/run`,
-			Handle:           h.runSchedule,
+			Handle:           rest.WithPathParam(pathScheduleName, h.runSchedule),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/pause", OperationID: "pauseSchedule", Tag: "schedules", Permission: access.Operate,
@@ -75,7 +75,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The number of planned times in the range and the IDs of the jobs or runs that were created.", JSONBodyType: reflect.TypeFor[api.BackfillResult]()}},
 			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity},
 			CurlExample:      `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
-			Handle:           h.backfillSchedule,
+			Handle:           rest.WithPathParam(pathScheduleName, h.backfillSchedule),
 		},
 	}
 }
@@ -88,11 +88,7 @@ func (jobOrRunSchema) Schema(r huma.Registry) *huma.Schema {
 	return &huma.Schema{OneOf: []*huma.Schema{r.Schema(reflect.TypeFor[job.Job](), true, ""), r.Schema(reflect.TypeFor[api.Run](), true, "")}}
 }
 
-func (h *Handler) runSchedule(response *rest.Response, r *http.Request, q *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a schedule")
-	if err != nil {
-		return err
-	}
+func (h *Handler) runSchedule(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
 	wait, prefer := rest.RequestedWait(r, q)
 	if err := q.Err(); err != nil {
 		return err

@@ -25,11 +25,7 @@ const (
 	backfillSearchTimeout = 2 * time.Second
 )
 
-func (h *Handler) backfillSchedule(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a schedule")
-	if err != nil {
-		return err
-	}
+func (h *Handler) backfillSchedule(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
 	b, err := h.readBackfillRequest(response, r)
 	if err != nil {
 		return err

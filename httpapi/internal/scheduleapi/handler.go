@@ -129,3 +129,5 @@ func (expressionsSchema) Schema(huma.Registry) *huma.Schema {
 	one := &huma.Schema{Type: huma.TypeString, MaxLength: new(job.MaxExpressionBytes), Examples: []any{"0 3 * * *"}}
 	return &huma.Schema{OneOf: []*huma.Schema{one, {Type: huma.TypeArray, Items: one, MinItems: new(1), MaxItems: new(job.MaxExpressions)}}}
 }
+
+func pathScheduleName(r *http.Request) (string, error) { return rest.PathName(r, "name", "a schedule") }

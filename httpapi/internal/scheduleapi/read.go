@@ -43,7 +43,7 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
 			SuccessResponses: append(scheduleResponses("The schedule. The ETag starts with its revision."), rest.NotModifiedResponse()), ErrorStatuses: notFound,
 			CurlExample: `$ORRERY/v1/schedules/nightly`,
-			Handle:      h.getSchedule,
+			Handle:      rest.WithPathParam(pathScheduleName, h.getSchedule),
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/schedules/{name}/next", OperationID: "getNextTicks", Tag: "schedules", Permission: access.View,
@@ -54,7 +54,7 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 			}, backend.ConsistencyParams()),
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The upcoming planned times.", JSONBodyType: reflect.TypeFor[api.NextTicks]()}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
 			CurlExample: `"$ORRERY/v1/schedules/nightly/next?n=3"`,
-			Handle:      h.getNextTicks,
+			Handle:      rest.WithPathParam(pathScheduleName, h.getNextTicks),
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/schedules/{name}/ticks", OperationID: "listTicks", Tag: "schedules", Permission: access.View,
@@ -64,16 +64,12 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 			Params:           slices.Concat(rest.PageParams(), backend.ConsistencyParams()),
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page of entries. The Link header with rel=next points to the next page.", JSONBodyType: reflect.TypeFor[api.TickList]()}}, ErrorStatuses: notFound,
 			CurlExample: `"$ORRERY/v1/schedules/nightly/ticks?limit=10"`,
-			Handle:      h.listTicks,
+			Handle:      rest.WithPathParam(pathScheduleName, h.listTicks),
 		},
 	}
 }
 
-func (h *Handler) getSchedule(response *rest.Response, r *http.Request, q *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a schedule")
-	if err != nil {
-		return err
-	}
+func (h *Handler) getSchedule(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
 	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
@@ -151,11 +147,7 @@ func (h *Handler) listSchedules(response *rest.Response, r *http.Request, q *res
 // maxNextTicks is the maximum number of planned times in a response.
 const maxNextTicks = 1000
 
-func (h *Handler) getNextTicks(response *rest.Response, r *http.Request, q *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a schedule")
-	if err != nil {
-		return err
-	}
+func (h *Handler) getNextTicks(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
 	now := job.TimeOf(time.Now())
 	n, from := int(q.Integer("n", 10, 1, maxNextTicks)), parseFutureTimestamp(q, "from", now)
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
@@ -194,11 +186,7 @@ func parseFutureTimestamp(q *rest.Query, name string, now job.Time) job.Time {
 	return q.Timestamp(name, now)
 }
 
-func (h *Handler) listTicks(response *rest.Response, r *http.Request, q *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a schedule")
-	if err != nil {
-		return err
-	}
+func (h *Handler) listTicks(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
 	p := q.ParsePage("ticks/" + name + h.Backend.RestoreIndexSuffix()) // the suffix invalidates cursors from before a restore, because a restore can reuse tick sequence numbers
 	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
 		return err

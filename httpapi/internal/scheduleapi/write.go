@@ -79,7 +79,7 @@ const maxSetScheduleAttempts = 10
 // setSchedule saves the definition from buildSpec and responds with the schedule. It retries if the
 // schedule changes concurrently.
 func (h *Handler) setSchedule(response *rest.Response, r *http.Request, buildSpec scheduleSpecBuilder) error {
-	name, err := rest.PathName(r, "name", "a schedule")
+	name, err := pathScheduleName(r)
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (h *Handler) findScheduleWithPrecondition(ctx context.Context, r *rest.Resp
 // schedule's name. If the request has an If-Match header, the command takes effect only if the
 // schedule matches that header.
 func (h *Handler) proposeScheduleChange(response *rest.Response, r *http.Request, newCommand func(name string, rev uint64) command.Command) (string, error) {
-	name, err := rest.PathName(r, "name", "a schedule")
+	name, err := pathScheduleName(r)
 	if err != nil {
 		return "", err
 	}
