@@ -43,7 +43,7 @@
 //     therefore has one long-lived reader and one writer with a bounded queue, and uses socket
 //     deadlines for its timeouts.
 //   - The default read limit is only 32 KiB. The hub disables that limit and enforces
-//     Config.MaxFrameSize itself, so that it can report the error to the agent.
+//     wire.MaxFrameSize itself, so that it can report the error to the agent.
 //   - Ping only returns if another goroutine is reading from the connection.
 //   - Accept completes the upgrade, after which no HTTP error can be sent. Authenticate the request
 //     before it reaches Hub.ServeHTTP.

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,9 +31,6 @@ type Config struct {
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
 
-	// MaxFrameSize limits the size of a frame from an agent, in bytes. The default is
-	// wire.MaxFrameSize.
-	MaxFrameSize int
 	// MaxSessions is the maximum number of agent connections to this node. The default is 20,000.
 	MaxSessions int
 	// HelloTimeout is how long a new connection has to send its hello. The default is 10 seconds.
@@ -87,7 +86,6 @@ func (c Config) withDefaults() Config {
 	if c.LeaderCongested == nil {
 		c.LeaderCongested = func() bool { return false }
 	}
-	c.MaxFrameSize = cmp.Or(c.MaxFrameSize, wire.MaxFrameSize)
 	c.MaxSessions = cmp.Or(c.MaxSessions, 20_000)
 	c.HelloTimeout = cmp.Or(c.HelloTimeout, 10*time.Second)
 	c.WriteTimeout = cmp.Or(c.WriteTimeout, 30*time.Second)
@@ -239,11 +237,7 @@ func (h *Hub) closeAllSockets() {
 func (h *Hub) listSessions() []*session {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	l := make([]*session, 0, len(h.sessions))
-	for s := range h.sessions {
-		l = append(l, s)
-	}
-	return l
+	return slices.Collect(maps.Keys(h.sessions))
 }
 
 // startSession registers a new connection and starts its reader. It returns false if the hub is not

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 const (
@@ -40,7 +42,7 @@ func (s *session) reserveLargeFrame(ctx context.Context) error {
 	if s.currentFrameReservation.reservedBytes > 0 || s.hub.cfg.InboundMemory == nil {
 		return nil
 	}
-	n := int64(largeFrameCopies * s.hub.cfg.MaxFrameSize)
+	n := int64(largeFrameCopies * wire.MaxFrameSize)
 	for {
 		limit, cancel := context.WithTimeout(ctx, time.Second)
 		err := s.hub.cfg.InboundMemory.AcquireWait(limit, n)

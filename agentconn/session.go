@@ -256,7 +256,7 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	s.currentFrameReservation.frameBytes = len(*buf)
 	s.hub.metrics.framesIn.Inc()
 	s.hub.metrics.bytesIn.Add(float64(len(*buf)))
-	msgs, err := wire.DecodeFrame(s.wireFormat, *buf, wire.DecodeLimits{MaxBytes: s.hub.cfg.MaxFrameSize})
+	msgs, err := wire.DecodeFrame(s.wireFormat, *buf, wire.DecodeLimits{MaxBytes: wire.MaxFrameSize})
 	switch {
 	case errors.Is(err, wire.ErrTooLarge):
 		return nil, protocolViolation("frame_too_large", err.Error(), websocket.StatusMessageTooBig, true)
@@ -275,7 +275,7 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 // deadline.
 func (s *session) readFrameBytes(ctx context.Context, r io.Reader, b []byte) ([]byte, error) {
 	const part = 64 << 10
-	limit := s.hub.cfg.MaxFrameSize
+	limit := wire.MaxFrameSize
 	b = b[:0]
 	if cap(b) == 0 {
 		b = make([]byte, 0, 4<<10)

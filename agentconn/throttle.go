@@ -3,6 +3,7 @@ package agentconn
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net"
 	"sync"
 	"time"
@@ -68,11 +69,7 @@ func (t *abuseThrottle) addPenalty(now time.Time, agent string, n int) time.Dura
 		until = maxUntil
 	}
 	if len(t.penaltyPaidOffAt) >= debtPruneThreshold {
-		for other, at := range t.penaltyPaidOffAt {
-			if at.Before(now) {
-				delete(t.penaltyPaidOffAt, other)
-			}
-		}
+		maps.DeleteFunc(t.penaltyPaidOffAt, func(_ string, at time.Time) bool { return at.Before(now) })
 	}
 	if t.penaltyPaidOffAt == nil {
 		t.penaltyPaidOffAt = make(map[string]time.Time)

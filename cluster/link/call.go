@@ -40,7 +40,7 @@ func (c *pendingCall) complete(body []byte, err error) { c.reply <- callResult{b
 //     "node_unreachable".
 //   - If the request was sent and then the connection broke or ctx ended, the error is
 //     job.ErrOutcomeUnknown. It wraps the cause.
-//   - If the request or response exceeds Config.MaxMessageBytes, the error has kind job.TooLarge.
+//   - If the request or response exceeds maxMessageBytes, the error has kind job.TooLarge.
 func (m *Mesh) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	if err := m.checkMessageSize(body); err != nil {
 		return nil, err

@@ -27,7 +27,7 @@ type conn struct {
 	ws        *websocket.Conn
 	netConn   net.Conn            // underlies ws; used to set deadlines and to force a close
 	coalescer *coalesce.Transport // batches WebSocket writes; nil on inbound connections
-	// keepOpenWhenIdle reports whether the connection should stay open past Config.IdleTimeout.
+	// keepOpenWhenIdle reports whether the connection should stay open past idleTimeout.
 	keepOpenWhenIdle func() bool
 
 	writerWake chan struct{} // capacity 1; wakes writeLoop
@@ -304,11 +304,11 @@ func (c *conn) dropQueued() {
 }
 
 // idle reports whether the connection has nothing in flight and has been unused for
-// Config.IdleTimeout.
+// idleTimeout.
 func (c *conn) idle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.pendingCalls)+len(c.streamReaders)+len(c.sendQueue) == 0 && time.Since(c.lastUsedAt) >= c.mesh.cfg.IdleTimeout
+	return len(c.pendingCalls)+len(c.streamReaders)+len(c.sendQueue) == 0 && time.Since(c.lastUsedAt) >= idleTimeout
 }
 
 // frameWriter encodes and writes frames, reusing its buffers.
@@ -390,7 +390,7 @@ func (c *conn) readFrame(b []byte) ([]byte, error) {
 	if typ != websocket.MessageBinary {
 		return b, errors.Join(errProtocolViolation, errors.New("received a text message instead of a binary frame"))
 	}
-	limit := c.mesh.cfg.MaxMessageBytes + targetFrameBytes
+	limit := maxMessageBytes + targetFrameBytes
 	for {
 		if len(b) == cap(b) {
 			b = append(b, 0)[:len(b)]

@@ -232,10 +232,10 @@ func remoteAddrString(c net.Conn) string {
 	return ""
 }
 
-// checkMessageSize returns an error if body exceeds Config.MaxMessageBytes.
+// checkMessageSize returns an error if body exceeds maxMessageBytes.
 func (m *Mesh) checkMessageSize(body []byte) error {
-	if len(body) > m.cfg.MaxMessageBytes {
-		return fmt.Errorf("link: %w", tooLargeError(len(body), m.cfg.MaxMessageBytes))
+	if len(body) > maxMessageBytes {
+		return fmt.Errorf("link: %w", tooLargeError(len(body), maxMessageBytes))
 	}
 	return nil
 }

@@ -196,7 +196,7 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 // reconnectLoop keeps dialing the peer while a connection is needed, until ctx is done or the peer
 // is removed.
 func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
-	b := backoff{min: m.cfg.MinBackoff, max: m.cfg.MaxBackoff}
+	b := backoff{min: minBackoff, max: maxBackoff}
 	epochs := newEpochCounter()
 	for {
 		for !p.connNeeded() {
@@ -215,7 +215,7 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 		if ctx.Err() != nil {
 			return
 		}
-		if time.Since(start) > m.cfg.HeartbeatTimeout+m.cfg.DialTimeout {
+		if time.Since(start) > m.cfg.HeartbeatTimeout+dialTimeout {
 			b.reset() // the connection was stable, so reconnect immediately
 			continue
 		}

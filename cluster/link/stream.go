@@ -79,7 +79,7 @@ func (r *streamReader) markBytesConsumed(n int) {
 //   - The handler's *job.Error.
 //   - The cause of ctx.
 //   - An error of kind job.Unavailable, with code "node_unreachable" or "link_broken".
-//   - An error of kind job.TooLarge, if body exceeds Config.MaxMessageBytes.
+//   - An error of kind job.TooLarge, if body exceeds maxMessageBytes.
 func (m *Mesh) Stream(ctx context.Context, node, method string, body []byte) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		if err := m.checkMessageSize(body); err != nil {
@@ -126,7 +126,7 @@ func (m *Mesh) streamLocal(ctx context.Context, method string, body []byte, yiel
 }
 
 func (c *conn) readStream(ctx context.Context, method string, body []byte, yield func([]byte, error) bool) {
-	initialWindow := c.mesh.cfg.StreamWindowBytes
+	initialWindow := streamWindowBytes
 	window := initialWindow
 	r := &streamReader{windowBytes: window, wake: make(chan struct{}, 1)}
 	defer func() { c.mesh.extraWindowBytes.Add(int64(initialWindow - window)) }()
@@ -186,9 +186,9 @@ func (c *conn) readStream(ctx context.Context, method string, body []byte, yield
 }
 
 // reserveExtraWindow reserves n bytes for growing a stream's flow-control window. It returns false
-// if the total reserved for all streams would exceed Config.MaxExtraWindowBytes.
+// if the total reserved for all streams would exceed maxExtraWindowBytes.
 func (m *Mesh) reserveExtraWindow(n int) bool {
-	if m.extraWindowBytes.Add(int64(n)) <= int64(m.cfg.MaxExtraWindowBytes) {
+	if m.extraWindowBytes.Add(int64(n)) <= maxExtraWindowBytes {
 		return true
 	}
 	m.extraWindowBytes.Add(int64(-n))

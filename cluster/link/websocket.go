@@ -69,7 +69,7 @@ func (m *Mesh) dial(ctx context.Context, node string, e connEpoch) (*conn, error
 	if m.cfg.Dial == nil {
 		return nil, errors.New("this node is not configured to connect to other nodes")
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.DialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	nc, err := m.cfg.Dial(ctx, node)
 	if err != nil {

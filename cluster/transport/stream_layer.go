@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"strconv"
@@ -73,7 +74,7 @@ func (s streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	if err != nil {
 		return nil, err
 	}
-	timeout = min(timeout, s.t.cfg.DialTimeout)
+	timeout = min(timeout, dialTimeout)
 	ctx, cancel := context.WithTimeout(s.t.outboundCtx, timeout)
 	defer cancel()
 	c, err := s.t.cfg.Dial(ctx, to.nodeID, to.addr)
@@ -93,7 +94,7 @@ func (s streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 		// slow disk may stop reading for a while, and the default TCP user timeout would then close
 		// the connection.
 		if u, ok := c.(interface{ SetUserTimeout(d time.Duration) }); ok {
-			u.SetUserTimeout(s.t.cfg.SnapshotSendStallTimeout)
+			u.SetUserTimeout(snapshotSendStallTimeout)
 		}
 		preamble = binary.BigEndian.AppendUint64([]byte{connTypeSnapshot}, uint64(d.snapshot.totalBytes)) //nolint:gosec // a size is never negative
 	}
@@ -163,7 +164,7 @@ func (c *outboundConn) SetDeadline(at time.Time) error {
 }
 
 // snapshotWriteChunkBytes is the size of the chunks in which a snapshot is written. Each chunk must
-// be written within SnapshotSendStallTimeout.
+// be written within snapshotSendStallTimeout.
 const snapshotWriteChunkBytes = 16 << 10
 
 // Write implements net.Conn.
@@ -174,14 +175,14 @@ func (c *outboundConn) Write(b []byte) (n int, err error) {
 	for len(b) > 0 && err == nil {
 		part := b[:min(len(b), snapshotWriteChunkBytes)]
 		b = b[len(part):]
-		_ = c.Conn.SetWriteDeadline(time.Now().Add(c.t.cfg.SnapshotSendStallTimeout))
+		_ = c.Conn.SetWriteDeadline(time.Now().Add(snapshotSendStallTimeout))
 		var m int
 		m, err = c.Conn.Write(part)
 		n += m
 		c.snapshot.addBytes(m)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("node %s has not accepted any snapshot data for %s: %w", c.to.nodeID, c.t.cfg.SnapshotSendStallTimeout, err)
+		err = fmt.Errorf("node %s has not accepted any snapshot data for %s: %w", c.to.nodeID, snapshotSendStallTimeout, err)
 	}
 	return n, err
 }
@@ -220,11 +221,7 @@ func (i *inboundConn) Close() error {
 		i.t.untrackConn(i)
 		i.t.mu.Lock()
 		defer i.t.mu.Unlock()
-		for t, c := range i.t.connByInboundSnapshot {
-			if c == i {
-				delete(i.t.connByInboundSnapshot, t)
-			}
-		}
+		maps.DeleteFunc(i.t.connByInboundSnapshot, func(_ *snapshotTransfer, c closer) bool { return c == i })
 	})
 	return i.Conn.Close()
 }
@@ -295,7 +292,7 @@ func (i *inboundConn) readPreamble() error {
 // Write implements net.Conn. It carries responses to the peer.
 func (i *inboundConn) Write(b []byte) (int, error) {
 	if i.snapshot != nil {
-		_ = i.Conn.SetWriteDeadline(time.Now().Add(i.t.cfg.RPCTimeout))
+		_ = i.Conn.SetWriteDeadline(time.Now().Add(rpcTimeout))
 	}
 	return i.Conn.Write(b)
 }

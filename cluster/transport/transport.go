@@ -27,27 +27,28 @@ type Config struct {
 	// address in the Raft configuration is used.
 	LookupAddress func(node string) string
 
-	// RPCTimeout limits each request. Zero means 10s. The timeout must be long enough for a slow
-	// disk to write the entries of one request. It does not apply to snapshots. A snapshot transfer
-	// may take any amount of time, as long as it makes progress.
-	RPCTimeout time.Duration
-	// DialTimeout is the timeout for each connection attempt. Zero means 2s. It also determines how
-	// long reconnecting can take after a network partition heals.
-	DialTimeout time.Duration
 	// SnapshotReceiveStallTimeout is how long an inbound snapshot may stall before the transfer is
 	// aborted. Zero means 5s. While the node is waiting for snapshot data, it cannot vote in
 	// elections.
 	SnapshotReceiveStallTimeout time.Duration
-	// SnapshotSendStallTimeout is how long an outbound snapshot may make no progress. Zero means
-	// 15s.
-	SnapshotSendStallTimeout time.Duration
 
 	// Log receives log messages. Nil discards them.
 	Log *slog.Logger
 }
 
-// maxIdleConns is the maximum number of pooled connections to each node.
-const maxIdleConns = 3
+const (
+	// maxIdleConns is the maximum number of pooled connections to each node.
+	maxIdleConns = 3
+	// rpcTimeout limits each request. It must be long enough for a slow disk to write the entries
+	// of one request. It does not apply to snapshots. A snapshot transfer may take any amount of
+	// time, as long as it makes progress.
+	rpcTimeout = 10 * time.Second
+	// dialTimeout is the timeout for each connection attempt. It also determines how long
+	// reconnecting can take after a network partition heals.
+	dialTimeout = 2 * time.Second
+	// snapshotSendStallTimeout is how long an outbound snapshot may make no progress.
+	snapshotSendStallTimeout = 15 * time.Second
+)
 
 // Transport is a raft.NetworkTransport that uses the listener and dialer in its Config. It looks
 // nodes up by ID, so it can still reach a node whose address has changed.
@@ -86,10 +87,7 @@ var (
 
 // New returns a Transport. It must be closed, which Raft does when it shuts down.
 func New(cfg Config) *Transport {
-	cfg.RPCTimeout = cmp.Or(cfg.RPCTimeout, 10*time.Second)
-	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 2*time.Second)
 	cfg.SnapshotReceiveStallTimeout = cmp.Or(cfg.SnapshotReceiveStallTimeout, 5*time.Second)
-	cfg.SnapshotSendStallTimeout = cmp.Or(cfg.SnapshotSendStallTimeout, 15*time.Second)
 	if cfg.LookupAddress == nil {
 		cfg.LookupAddress = func(string) string { return "" }
 	}
@@ -104,7 +102,7 @@ func New(cfg Config) *Transport {
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.outboundCtx, t.cancelOutbound = context.WithCancel(t.ctx)
 	t.raftTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: streamLayer{t}, MaxPool: maxIdleConns, Timeout: cfg.RPCTimeout,
+		Stream: streamLayer{t}, MaxPool: maxIdleConns, Timeout: rpcTimeout,
 		Logger: raftlog.New(cfg.Log, "raft-net"),
 	})
 	return t
