@@ -127,12 +127,7 @@ func (f *scheduleFlags) fillWorkflowInput(cmd *cobra.Command, d *api.ScheduleDef
 // that the shell split it into separate arguments. It returns true if no argument contains a space
 // or "@", because a complete expression contains one of these characters.
 func looksLikeUnquotedCron(parts []string) bool {
-	for _, p := range parts {
-		if strings.ContainsAny(p, " @") {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsAny(strings.Join(parts, ""), " @")
 }
 
 // buildMergePatch returns a JSON merge patch for editing a schedule. For each flag that the user

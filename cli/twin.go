@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -258,12 +259,7 @@ func addTwinDiffRows(t *output.Table, at string, reported, desired job.JSON) {
 		return
 	}
 	_ = json.Unmarshal(reported, &got) // ignore the error: if the reported value is not an object, treat it as having no fields
-	names := make([]string, 0, len(want))
-	for name := range want {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(want)) {
 		addTwinDiffRows(t, strings.TrimPrefix(at+"."+name, "."), got[name], want[name])
 	}
 }

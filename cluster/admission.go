@@ -267,12 +267,7 @@ func (p *followerProgress) updateAndShouldThrottle(now time.Time, applied uint64
 }
 
 func hasFollower(others []membership.Follower, id string) bool {
-	for i := range others {
-		if others[i].ID == id {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(others, func(f membership.Follower) bool { return f.ID == id })
 }
 
 // isCatchingUp reports whether a follower's lag is shrinking fast enough. At the rate shown by the

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -136,10 +137,5 @@ func isLoopback(host string) bool {
 }
 
 func (a *Authenticator) isAllowedHost(host string) bool {
-	for _, h := range a.allowedHosts {
-		if strings.EqualFold(h, host) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(a.allowedHosts, func(h string) bool { return strings.EqualFold(h, host) })
 }
