@@ -86,7 +86,7 @@ func (ev *evaluator) sourceLoop(s *step) (*step, *runView) {
 
 // selectAgents returns the IDs of the agents that a step works on, as a JSON array.
 func (ev *evaluator) selectAgents(s *step) (job.JSON, *evalError) {
-	text, evalErr := s.loop.agentSelector.renderText(ev.scopeFor(s))
+	text, evalErr := renderSelector(s.loop.agentSelector, ev.scopeFor(s))
 	if evalErr != nil {
 		return nil, evalErr
 	}

@@ -300,6 +300,9 @@ func (p *parser) readConcurrency(n *yaml.Node, path string, at exprContext) {
 		switch name {
 		case "key":
 			p.rootDef.concurrencyKeyTemplate = p.readTemplate(v, at, path)
+			if raw, _ := p.rootDef.concurrencyKeyTemplate.constantValue(); string(raw) == `""` && !p.options.AlreadyStored {
+				p.errorf(v, path, "the concurrency key is empty; remove the key field to limit all runs of the workflow together")
+			}
 		case "limit":
 			c.Limit = p.readInt(v, path, 10_000)
 		case "when_full":
@@ -325,7 +328,11 @@ func (d *Definition) ConcurrencyKey(input job.JSON, b *budget.Budget) (string, *
 	v := newRunView(d, r, nil)
 	v.transitionBudget = b
 	text, evalErr := d.concurrencyKeyTemplate.renderText(&scope{runView: v})
-	if evalErr == nil && len(text) > job.MaxKeyBytes {
+	switch {
+	case evalErr != nil:
+	case text == "": // a run with an empty key would have no limit
+		evalErr = evalErrorf("the key is empty; correct the input, or add a constant prefix to the key")
+	case len(text) > job.MaxKeyBytes:
 		evalErr = evalErrorf("the key is %d bytes long; the limit is %d", len(text), job.MaxKeyBytes)
 	}
 	if evalErr != nil {

@@ -45,7 +45,7 @@ func (s *callStep) buildCall(sc *scope) (*Call, *evalError) {
 		}
 	}
 	if s.agentSelector != nil {
-		if c.AgentSelector, evalErr = s.agentSelector.renderText(sc); evalErr != nil {
+		if c.AgentSelector, evalErr = renderSelector(s.agentSelector, sc); evalErr != nil {
 			return nil, evalErr
 		}
 	}

@@ -26,6 +26,8 @@ type jobStep struct {
 	// job and parses the result with parseSubmission.
 	dynamicSubmission *template
 	parseSubmission   func(raw []byte) (*model.Template, []job.FieldError)
+	// computesRequires is set if the "requires" field contains an expression.
+	computesRequires bool
 }
 
 func (j *jobStep) start(e *evaluator, s *step, sc *scope, st *model.RunStep) *evalError {
@@ -43,6 +45,9 @@ func (j *jobStep) start(e *evaluator, s *step, sc *scope, st *model.RunStep) *ev
 		var fieldErrs []job.FieldError
 		if tmpl, fieldErrs = j.parseSubmission(raw); len(fieldErrs) > 0 {
 			return evalErrorf("cannot submit the job: %s %s", strings.TrimPrefix(fieldErrs[0].Pointer, "/"), fieldErrs[0].Detail)
+		}
+		if j.computesRequires && isEmptySelector(tmpl.Requires) {
+			return emptySelectorError("requires")
 		}
 	case j.payload != nil:
 		raw, evalErr := j.payload.render(sc)
@@ -182,6 +187,8 @@ func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
 			fixed.Content = append(fixed.Content, n.Content[i], n.Content[i+1])
 		case n.Content[i].Value == "type":
 			fixed.Content = append(fixed.Content, n.Content[i], &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "computed"})
+		case n.Content[i].Value == "requires":
+			s.computesRequires = true
 		}
 	}
 	raw, ok := p.readJSON(&fixed, path)
@@ -262,6 +269,23 @@ func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *templa
 		}
 	}
 	return t
+}
+
+// renderSelector evaluates an agent selector. An empty selector matches every agent, so an
+// expression must not produce one: a missing input would otherwise target the whole fleet.
+func renderSelector(t *template, sc *scope) (string, *evalError) {
+	text, evalErr := t.renderText(sc)
+	if _, constant := t.constantValue(); evalErr == nil && !constant && isEmptySelector(text) {
+		return "", emptySelectorError("agents")
+	}
+	return text, evalErr
+}
+
+// isEmptySelector reports whether a rendered selector is blank or a JSON null.
+func isEmptySelector(text string) bool { return strings.TrimSpace(text) == "" || text == "null" }
+
+func emptySelectorError(field string) *evalError {
+	return evalErrorf("the selector in %s is empty; correct the value, or use id=* to match every agent", field)
 }
 
 // ParseSubmission parses and validates the fields of a job submission. It skips the checks that

@@ -239,7 +239,9 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 	p.forEachField(v, path, "approval", []string{"by", "roles", "count", "form", "message", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "by":
-			a.By = names(v, path)
+			if a.By = names(v, path); v.Kind == yaml.SequenceNode && len(v.Content) == 0 && !p.options.AlreadyStored {
+				p.errorf(v, path, `"by" lists no approvers; add one, or remove the field to let anyone approve`)
+			}
 		case "roles":
 			a.Roles = names(v, path)
 		case "count":
