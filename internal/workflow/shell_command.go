@@ -15,6 +15,8 @@ const maxCommandDepth = 16
 // that it analyzes, each expression has been replaced by a placeholder; see exprMark.
 type commandChecker struct {
 	stdin string
+	// files holds the contents of the input files by base name, because the command may run in any
+	// directory. Files that share a base name are joined.
 	files map[string]string
 	// These callbacks identify an expression by its index:
 	//   - quoted reports whether the expression is a call to quote().
@@ -142,9 +144,11 @@ func (c *commandChecker) checkCommand(argv []string) {
 	if len(argv) == 0 || strings.HasPrefix(argv[0], exprMark) && !strings.Contains(argv[0], "/") {
 		return // nothing to check: the command is empty, or an expression deliberately chooses the program
 	}
-	if file, ok := c.files[path.Clean(argv[0])]; ok {
+	if file, ok := c.files[path.Base(argv[0])]; ok {
 		c.checkExecutable(file)
-		return
+		if strings.Contains(argv[0], "/") && !path.IsAbs(argv[0]) {
+			return // a relative path cannot name an installed program
+		}
 	}
 	name := programName(argv[0])
 	if c.checkProgram(name, argv[1:]) || name == "echo" || name == "printf" {
@@ -158,7 +162,10 @@ func (c *commandChecker) checkCommand(argv []string) {
 	for i := 1; i < len(argv); i++ {
 		c.spend(2 + len(argv[i])/4)
 		inner := programName(argv[i])
-		if file, ok := c.files[path.Clean(argv[i])]; ok && slices.Contains(wrappers, name) && strings.HasPrefix(file, "#!") {
+		if program, ok := strings.CutPrefix(argv[i], "--entrypoint="); ok || argv[i-1] == "--entrypoint" {
+			c.checkEntrypoint(programName(program), argv[i+1:])
+		}
+		if file, ok := c.files[path.Base(argv[i])]; ok && slices.Contains(wrappers, name) && strings.HasPrefix(file, "#!") {
 			c.checkExecutable(file)
 		}
 		if !slices.Contains(wrappers, name) && !slices.Contains(posixShells, inner) {
@@ -168,6 +175,17 @@ func (c *commandChecker) checkCommand(argv []string) {
 		// node sh -c", node is a user name. So keep looking if the previous word is an option.
 		if c.checkProgram(inner, argv[i+1:]) && !strings.HasPrefix(argv[i-1], "-") {
 			return
+		}
+	}
+}
+
+// checkEntrypoint checks a program that is named by the --entrypoint option of a container runtime.
+// More options and the image's name come before the program's arguments. The image is not known, so
+// checkEntrypoint tries each word that is not an option.
+func (c *commandChecker) checkEntrypoint(name string, rest []string) {
+	for i, word := range rest {
+		if !strings.HasPrefix(word, "-") {
+			c.checkProgram(name, rest[i+1:])
 		}
 	}
 }
@@ -202,7 +220,7 @@ func (c *commandChecker) checkScriptOperand(operands []string, posix bool) {
 	} else {
 		inner := *c
 		inner.quotesRemoved = false // the calling script does not process the file's contents
-		inner.checkSource(c.files[path.Clean(operands[0])], posix)
+		inner.checkSource(c.files[path.Base(operands[0])], posix)
 	}
 }
 
@@ -432,7 +450,7 @@ func (c *commandChecker) checkPowerShell(args []string) {
 			c.reject(args[i+1:]...)
 			return
 		}
-		c.reject(arg, c.files[path.Clean(arg)])
+		c.reject(arg, c.files[path.Base(arg)])
 	}
 	c.reject(c.stdin)
 }

@@ -122,7 +122,11 @@ func (m *payloadMarker) check(payload commandPayload) {
 				if encoded := mappingValue(file[1], "base64"); encoded != nil {
 					content = "'" + m.mark(encoded, joinPath(at, file[0].Value)) + "'" // wrap the content in quotes, so that the checker rejects an expression even if it uses quote()
 				}
-				c.files[path.Clean(file[0].Value)] = content
+				if name := path.Base(file[0].Value); c.files[name] == "" {
+					c.files[name] = content
+				} else {
+					c.files[name] += "\n" + content
+				}
 			}
 		case is("env"):
 			for _, name := range codeVariables {
@@ -171,7 +175,8 @@ func (m *payloadMarker) isQuoteCall(index int) bool {
 func (m *payloadMarker) report(index int) {
 	e := m.expressions[index]
 	m.parser.errorAt(e, 0, 0, "the value of %s would be executed as part of a script, which allows command injection; "+
-		`pass it in env and read the variable, as in "$NAME"; in a POSIX shell script, you can also use quote() outside `+
+		`pass it in env and read the variable, as in "$NAME" (ssh, sudo and containers do not forward env); `+
+		"in a POSIX shell script or the arguments of ssh, you can also use quote() outside "+
 		"quotes, backticks, comments, here-documents, arithmetic, variable names and nested scripts; "+
 		"if you trust the value, set %s: true on the step",
 		e.shortText(), allowShellField)

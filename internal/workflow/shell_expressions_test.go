@@ -45,11 +45,13 @@ func TestShellExpressionsInArgv(t *testing.T) {
 		"perl,-ne,@X", "perl,-e,1,-e,@X", "node,--eval=@X", "node,-pe,@X", "awk,-F,:,/@X/", "ruby,-I,lib,-e@X",
 		`C:\bin\PowerShell.exe,-NoProfile,-Command,echo,@X`, "cmd,/c,echo,@X",
 		"env,BASH_ENV=@X,bash,-c,true", "docker,run,-e,NODE_OPTIONS=@X,img", "env,-S,sh -c,echo @X", "env,-iSsh -c,@X",
+		"docker,run,--entrypoint,sh,img,-c,echo @X", "podman,run,--entrypoint=/bin/bash,--rm,-v,a:b,img,-c,@X",
+		"docker,run,--entrypoint,python3,img,-c,@X",
 	)
 	checkShellCommands(t, false,
 		"echo,sh,-c,@X", `sh,-c,echo "$1",sh,@X`, "sh,run.sh,-c,@X", "python3,-c,pass,@X", "python3,app.py,-c,@X",
 		"python3,-m,app,-c,@X", "awk,-v,a=@X,1,@X", "ssh,@X,uptime", "pwsh,-File,a.ps1,@X", "sudo,cp,@X,b", "@X,-c,@X",
-		"env,A=@X,bash,-c,true", "env,-S,python3 -u,app.py,@X",
+		"env,A=@X,bash,-c,true", "env,-S,python3 -u,app.py,@X", `docker,run,--entrypoint,sh,img,-c,echo "$1",sh,@X`,
 		"sh,-c,exit ${{ input.n }} ${{ run.id }} ${{ input.ref == 'a' }}",
 	)
 }
@@ -58,7 +60,8 @@ func TestShellExpressionsWithQuote(t *testing.T) {
 	for _, script := range []string{
 		`echo "@Q"`, "echo '@Q'", "echo `echo @Q`", "ls # @Q", "cat <<E\n@Q\nE", "cat <<-'E'\n E\n@Q\nE", `echo \@Q`,
 		"echo ${a:-@Q}", "echo $((@Q))", "echo $'@Q'", "eval echo @Q", "ssh host echo @Q", "sudo sh -c @Q", "sh <<< @Q",
-		"echo @Q | sh",
+		"echo @Q | sh", "time eval echo @Q", "time -p eval @Q", "2>/dev/null eval @Q", "A=1 >log 2>&1 eval @Q", "&>> log sh -c @Q",
+		`sh -c "echo $(basename @Q)"`, `ssh host "echo $(echo @Q)"`, `eval "$(echo @Q)"`,
 		"BASH_ENV=@Q bash a.sh", "export BASH_ENV=@Q",
 		"let n=@Q", "a[@Q]=1", "a[1 + @Q]=1", "a=([@Q]=1)", "a[@Q]+=1", "printf -v @Q %s a", "printf -v@Q a", "unset @Q",
 		"declare -i n=@Q", "local -rn n=@Q", "declare @Q=1", "[[ -v @Q ]]", "[[ a && -v @Q ]]", "test ! -v @Q",
@@ -69,6 +72,7 @@ func TestShellExpressionsWithQuote(t *testing.T) {
 	}
 	for _, script := range []string{
 		"A=${{ quote(string(input.n)) }} ls",
+		"time ls @Q", "2>/dev/null ls @Q >@Q", "diff <(ls @Q) a", "yq eval @Q a.yaml", "n=$(wc -l @Q)",
 		"a[0]=@Q", "curl -d a[@Q]=1", "printf -v a %s @Q", "local -r a=@Q", "[ -f @Q ]", "grep -v @Q", "ls \\\n  @Q &&\\\nls @Q",
 		"echo @Q | cat; sh", `echo "it's" a#b --ref=@Q`, `echo "$(basename @Q)"`, "# it's\nA=@Q ls ${B} $((1+2)) @Q", "cat <<E\n'\nE\necho @Q",
 	} {
@@ -76,6 +80,12 @@ func TestShellExpressionsWithQuote(t *testing.T) {
 	}
 	checkShellCommands(t, true, "python3,-c,print(@Q)", "fish,-c,echo @Q", "ssh,host,sh,-c,@Q")
 	checkShellCommands(t, false, "ssh,host,ls,@Q")
+}
+
+func TestShellExpressionsInFilesOfOtherDirectories(t *testing.T) {
+	checkShellSteps(t, `{job: exec, with: {argv: [sh, a.sh], dir: d, files: {d/a.sh: "echo @X"}}}`, true)
+	checkShellSteps(t, `{job: exec, with: {argv: [sh, -c, "cd d && sh a.sh"], files: {d/a.sh: "echo @X", e/a.sh: ls}}}`, true)
+	checkShellSteps(t, `{job: exec, with: {argv: [sh, -c, "echo @X"], files: {d/sh: ls}}}`, true)
 }
 
 func TestShellExpressionsInSteps(t *testing.T) {

@@ -3,6 +3,7 @@ package workflow
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -68,9 +69,9 @@ func (s *scriptScanner) scanCommands(nested bool) {
 			words = append(words, s.take(3))
 		case s.at("<<"):
 			s.scanHeredocOperator()
-		case s.at(">&"), s.at("<&"), s.at("&>"), s.at(">|"):
-			s.take(2)
-		case strings.IndexByte(" \t<>", c) >= 0:
+		case c == '<', c == '>', s.at("&>"):
+			words = s.scanRedirection(words)
+		case c == ' ', c == '\t':
 			s.take(1)
 		case c == '(':
 			s.take(1)
@@ -93,7 +94,30 @@ func (s *scriptScanner) scanCommands(nested bool) {
 	}
 }
 
-// scanWord consumes one word and returns it without quotes and substitutions.
+// scanRedirection consumes a redirection operator and returns the updated words of the command. A
+// redirection may precede the command's name, as in "2>/dev/null eval". Its descriptor and target
+// are then dropped, so that neither is mistaken for the name.
+func (s *scriptScanner) scanRedirection(words []string) []string {
+	s.take(len(redirectionPattern.FindString(s.rest)))
+	before := words
+	if n := len(words); n > 0 && strings.Trim(words[n-1], "0123456789") == "" {
+		before = words[:n-1]
+	}
+	if slices.ContainsFunc(before, func(word string) bool { return !precedesCommandName(word) }) {
+		return words
+	}
+	s.scanWord()
+	return before
+}
+
+// precedesCommandName reports whether word is a keyword or an assignment, which a command's name
+// can follow.
+func precedesCommandName(word string) bool {
+	return slices.Contains(commandPrefixes, word) || strings.Contains(word, "=")
+}
+
+// scanWord consumes one word and returns it without quotes. A command substitution is replaced by
+// the placeholders that it contains, because its output may include their values.
 func (s *scriptScanner) scanWord() string {
 	var word strings.Builder
 	inDoubleQuotes := false
@@ -121,7 +145,11 @@ func (s *scriptScanner) scanWord() string {
 			s.skipExpansion("}")
 		case s.at("$("):
 			s.take(2)
+			start := s.rest
 			s.scanCommands(true)
+			for _, index := range placeholders(start[:len(start)-len(s.rest)]) {
+				word.WriteString(exprMark + strconv.Itoa(index) + exprMark)
+			}
 		case s.at("$'") && !inDoubleQuotes:
 			if strings.Contains(s.skipEscapedUntil(2, '\''), `\'`) { // shells disagree on whether \' ends a $'...' string
 				s.giveUp()
@@ -204,7 +232,9 @@ var (
 	// also runs any command substitutions in the operands.
 	arithmeticTests = []string{"-eq", "-ne", "-lt", "-le", "-gt", "-ge"}
 	// commandPrefixes are words that can precede the name of a command.
-	commandPrefixes = []string{"!", "{", "if", "then", "elif", "else", "while", "until", "do", "builtin", "command"}
+	commandPrefixes = []string{"!", "{", "if", "then", "elif", "else", "while", "until", "do", "builtin", "command", "coproc", "-p", "--"}
+	// redirectionPattern matches a redirection operator and the blanks after it.
+	redirectionPattern = regexp.MustCompile(`^(?:&>>?|>[>&|]?|<[>&]?)[ \t]*`)
 	// subscriptPattern matches the start of an assignment to an array element. If the subscript
 	// contains a space, the word ends before the closing bracket.
 	subscriptPattern = regexp.MustCompile(`(?s)^\w*\[.*\]\+?=|^\w+\[[^\]]*$`)
@@ -245,13 +275,18 @@ func (s *scriptScanner) rejectVariableNames(words []string) {
 // arguments as code. Using quote() does not make such an argument safe, because the shell removes
 // the quotes before the command sees it.
 func (s *scriptScanner) checkScriptCommand(words, piped []string) {
-	for len(words) > 0 && (slices.Contains(commandPrefixes, words[0]) || strings.Contains(words[0], "=")) {
+	for len(words) > 0 && precedesCommandName(words[0]) {
 		s.rejectCodeAssignments(words[:1])
 		s.reject(subscriptPattern.FindString(words[0]))
 		words = words[1:]
 	}
 	if len(words) == 0 {
 		return
+	}
+	if words[0] == "time" && s.depth < maxCommandDepth { // a keyword in Bash, but a program with options elsewhere
+		s.depth++
+		s.checkScriptCommand(words[1:], piped)
+		s.depth--
 	}
 	s.rejectVariableNames(words)
 	isArithmetic := slices.ContainsFunc(words, func(w string) bool { return slices.Contains(arithmeticTests, w) })
