@@ -24,6 +24,9 @@ func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) error
 	if movedToOtherQueue(old, c) {
 		return reject(job.Errorf(job.Conflict, "job_moved", "job %d has been moved to queue %s", old.ID, old.Queue))
 	}
+	if err := a.checkRunNotStopping(old); err != nil {
+		return err
+	}
 	if len(old.Attempts) >= job.MaxAttemptsKept {
 		if err := a.attemptLogs.delete(old.ID, &old.Attempts[0]); err != nil {
 			return err

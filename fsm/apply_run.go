@@ -241,6 +241,7 @@ func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string
 		m = shortenMessage(*m)
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, and none reads past its own length
+	next.NoteInboxMessage(m)
 	a.tables.Runs.Put(id, next)
 	a.events.emitRun(job.RunNotified, next, text)
 	return nil

@@ -10,6 +10,39 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// CodeRunStopping is the error code for a dispatch that is rejected because a workflow run is about
+// to cancel the job. The job remains pending until then.
+const CodeRunStopping = "run_stopping"
+
+// checkRunNotStopping returns a rejection if j executes a workflow step to which a recorded
+// cancellation, termination or timeout applies.
+//
+// It does not cancel j. The step's run has not received the cancellation yet, and would treat a
+// cancelled job as a failure of the step.
+func (a *entryApplier) checkRunNotStopping(j *model.Job) error {
+	if j.RunStep == nil {
+		return nil
+	}
+	run, err := a.findRun(j.RunStep.Run)
+	if err != nil {
+		return err
+	}
+	blocker, err := a.findStoppingRun(run, j)
+	if blocker == nil {
+		return err
+	}
+	return reject(job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because run %d is cancelling it", j.ID, blocker.ID))
+}
+
+// findStoppingRun returns the run that is about to cancel j, or nil. The run argument is the run
+// that contains j's step, or nil if there is none. Pauses do not affect submitted jobs.
+func (a *entryApplier) findStoppingRun(run *model.Run, j *model.Job) (*model.Run, error) {
+	if j.RunStep == nil {
+		return nil, nil //nolint:nilnil // the job is not part of a run
+	}
+	return model.FindBlockingRun(run, j.RunStep.Step, false, a.findRun)
+}
+
 // notifyStepEnded reports the outcome of j, a finished job that executed a workflow step, to the
 // step's workflow run.
 func (a *entryApplier) notifyStepEnded(j *model.Job) {

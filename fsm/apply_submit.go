@@ -211,7 +211,8 @@ func (a *entryApplier) resolveDelays(c *command.Submit) {
 // that ID. If the job executes a workflow step, run is the step's run.
 //
 // If c assigns the job to an agent, insertJob also dispatches the job. The assignment is ignored if
-// the job is not ready. It is also ignored if the job's queue, type or limit is paused.
+// the job is not ready. It is also ignored if the job's queue, type or limit is paused, or if a
+// workflow run is about to cancel the job.
 func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *model.Run) (id job.ID, dispatched bool, err error) {
 	a.resolveDelays(c)
 	j := a.newJob(a.namespace, &c.Spec)
@@ -229,9 +230,14 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 	}
 	a.events.emitJob(job.JobSubmitted, j)
 	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {
-		a.openAttempt(j, c.Assign)
-		j.Rev++
-		dispatched = true
+		blocker, err := a.findStoppingRun(run, j)
+		if err != nil {
+			return 0, false, err
+		}
+		if dispatched = blocker == nil; dispatched {
+			a.openAttempt(j, c.Assign)
+			j.Rev++
+		}
 	}
 	a.assignErrorGroup(j, "")
 	a.updateJobCounters(nil, j)

@@ -131,3 +131,29 @@ func TestCancel(t *testing.T) {
 		})
 	})
 }
+
+func TestJobOfStoppingRunIsSetAside(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("1")})
+		run := h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1}})[0].Job
+		running := model.RunStatus{State: job.RunRunning}
+		h.mustApply(&command.AdvanceRun{
+			Run:          run,
+			Transition:   model.RunTransition{Status: running, ChangedSteps: []model.RunStep{{ID: "a", State: job.StepRunning}}},
+			JobsToSubmit: []command.Submit{{Spec: specWithTestDefaults(model.Spec{}), RunStep: &job.StepRef{Run: run, Step: "a"}}},
+		}, &command.TellRun{Run: run, Message: model.RunMessage{Kind: model.RunCancel}})
+		stepJob, other := run+1, h.submitJob(model.Spec{})
+
+		x := h.connectAgent("x", 1)
+		d := x.acceptOnlyDispatch()
+		h.wantJobState(stepJob, job.Pending)
+		h.wantJobState(other, job.Dispatched)
+		x.completeAttempt(d)
+
+		// If the run does not cancel the job after all, the job is not lost.
+		h.mustApply(&command.AdvanceRun{Run: run, ExpectedTransitionCount: 1, Transition: model.RunTransition{Status: running, ConsumedMessageCount: 1}})
+		h.advanceClock(stoppingJobRecheckDelay)
+		h.wantJobState(stepJob, job.Dispatched)
+	})
+}

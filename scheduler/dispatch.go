@@ -2,6 +2,8 @@ package scheduler
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -75,6 +77,7 @@ func (a *agent) toAssignCommand() command.Assign {
 // agent capacity (credit) that was reserved for it is released. A committed dispatch keeps its
 // reservation until the event feed reports the dispatch.
 func (t *leaderTerm) settleDispatches(ctx context.Context, decisions []dispatchDecision, results []command.Result, err error) {
+	var stopping []job.ID
 	t.withLockThenRunEffects(ctx, func(*deferredEffects) {
 		for i, d := range decisions {
 			recorded := uint64(0)
@@ -91,6 +94,9 @@ func (t *leaderTerm) settleDispatches(ctx context.Context, decisions []dispatchD
 			case results[i].Err.Code == fsm.CodeDispatchPaused:
 				t.credits.settleReservation(d.agent, 0)
 				t.readyGroups.addToWindow(d.group, d.job)
+			case results[i].Err.Code == fsm.CodeRunStopping:
+				t.credits.settleReservation(d.agent, 0)
+				stopping = append(stopping, d.job.ID)
 			default:
 				// The state machine rejected the dispatch because the job is no longer pending or
 				// was deleted. The in-memory list of pending jobs was out of date.
@@ -98,6 +104,35 @@ func (t *leaderTerm) settleDispatches(ctx context.Context, decisions []dispatchD
 				t.credits.settleReservation(d.agent, 0)
 			}
 		}
+	})
+	t.requeueIfStillPending(ctx, stopping)
+}
+
+// stoppingJobRecheckDelay is how long a job stays out of its group after its dispatch was rejected
+// with fsm.CodeRunStopping.
+const stoppingJobRecheckDelay = 10 * time.Second
+
+// requeueIfStillPending returns jobs to their groups after stoppingJobRecheckDelay, unless they have
+// been cancelled by then. A cancellation can fail to arrive. For example, a run can be aborted
+// before it processes a termination, and the "finally" steps of its children must then still run.
+func (t *leaderTerm) requeueIfStillPending(ctx context.Context, ids []job.ID) {
+	if len(ids) == 0 || ctx.Err() != nil {
+		return
+	}
+	time.AfterFunc(stoppingJobRecheckDelay, func() {
+		var unread []job.ID
+		for _, id := range ids {
+			if ctx.Err() != nil {
+				return
+			}
+			switch row, err := t.scheduler.machine.Job(ctx, id); {
+			case err == nil && row.State == job.Pending:
+				t.withLockThenRunEffects(ctx, func(*deferredEffects) { t.readyGroups.addJob(row) })
+			case err != nil && !errors.Is(err, job.ErrJobNotFound):
+				unread = append(unread, id)
+			}
+		}
+		t.requeueIfStillPending(ctx, unread)
 	})
 }
 

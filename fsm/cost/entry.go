@@ -150,6 +150,7 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 	switch c := c.(type) {
 	case *command.Dispatch:
 		e.addOneJobCost(cost, c.Job)
+		e.addEnclosingRunsCost(cost, c.Job)
 	case *command.Start:
 		e.addOneJobCost(cost, c.Job)
 	case *command.Progress:
@@ -163,6 +164,9 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 	case *command.Finish:
 		e.addOneJobCost(cost, c.Job)
 		e.addOwningRunCost(cost, c.Job)
+		if c.NextTransition != nil && len(c.NextTransition.JobsToSubmit) > 0 {
+			e.addEnclosingRunsCost(cost, c.Job)
+		}
 	case *command.Cancel:
 		e.addOneJobCost(cost, c.Job)
 		e.addOwningRunCost(cost, c.Job)

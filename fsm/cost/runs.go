@@ -39,6 +39,19 @@ func (e *Estimator) addOwningRunCost(c *EntryCost, id job.ID) {
 	}
 }
 
+// addEnclosingRunsCost adds the cost of reading a job's run and that run's ancestors, which must
+// be checked before a step's job is dispatched.
+func (e *Estimator) addEnclosingRunsCost(c *EntryCost, id job.ID) {
+	e.liveStore.SwapMu.RLock()
+	defer e.liveStore.SwapMu.RUnlock()
+	if !e.hasLargeRuns() {
+		return
+	}
+	if j, _ := e.liveStore.Tables.Jobs.Peek(id); j != nil && j.RunStep != nil {
+		e.countRun(c, j.RunStep.Run)
+	}
+}
+
 // hasLargeRuns reports whether the sizes of related runs matter. The caller must hold SwapMu.
 func (e *Estimator) hasLargeRuns() bool {
 	return e.liveStore.Tables.Runs.Stats.LargestRowBytes() > largeRowBytes

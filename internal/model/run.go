@@ -68,6 +68,10 @@ type Run struct {
 	Steps []RunStep `json:"steps" msg:"st,omitempty"`
 	// Inbox holds the messages that no transition has consumed yet, oldest first.
 	Inbox []RunMessage `json:"-" msg:"in,omitempty"`
+	// CancelInInbox is set while Inbox holds a RunCancel message, and TerminateInInbox is set if such
+	// a message terminates the run. They let FindBlockingRun avoid scanning a large inbox.
+	CancelInInbox    bool `json:"-" msg:"ci,omitempty"`
+	TerminateInInbox bool `json:"-" msg:"ti,omitempty"`
 
 	// HasItemRows is set once a transition has stored a RunItem for the run.
 	HasItemRows bool `json:"-" msg:"ir,omitempty"`
@@ -314,6 +318,9 @@ type RunStep struct {
 	// in which the step's main work ended. The step then ends in this state, except that a failed
 	// "finally" step turns a completion into a failure.
 	Outcome job.RunStepState `json:"outcome,omitempty,omitzero" msg:"oc,omitempty"`
+	// IsCleanup is set if the step keeps running when its run is cancelled. That is true of
+	// compensations and of the steps in the run's own "finally" lists.
+	IsCleanup bool `json:"-" msg:"cl,omitempty"`
 	// StopSent is the strongest stop request that was sent to the step's jobs or child runs.
 	StopSent StopLevel `json:"-" msg:"ss,omitempty"`
 	// Stopping is the state in which the step will finish after being asked to stop. It is zero if

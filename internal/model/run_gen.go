@@ -606,8 +606,8 @@ func (z RetainedWorkflow) Msgsize() (s int) {
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(16)
+	var zb0001Mask uint16 /* 16 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -625,32 +625,40 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.HasItemRows == false {
+	if z.CancelInInbox == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if len(z.RetainedWorkflows) == 0 {
+	if z.TerminateInInbox == false {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Chain == nil {
+	if z.HasItemRows == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.ChainTotals == nil {
+	if len(z.RetainedWorkflows) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.CreatedBy == "" {
+	if z.Chain == nil {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.ChainTotals == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
+	if z.CreatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4000
+	}
 	if z.IdempotencyKey == "" {
 		zb0001Len--
-		zb0001Mask |= 0x2000
+		zb0001Mask |= 0x8000
 	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -706,11 +714,21 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "ci"
+			o = append(o, 0xa2, 0x63, 0x69)
+			o = msgp.AppendBool(o, z.CancelInInbox)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "ti"
+			o = append(o, 0xa2, 0x74, 0x69)
+			o = msgp.AppendBool(o, z.TerminateInInbox)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "ir"
 			o = append(o, 0xa2, 0x69, 0x72)
 			o = msgp.AppendBool(o, z.HasItemRows)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "rw"
 			o = append(o, 0xa2, 0x72, 0x77)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.RetainedWorkflows)))
@@ -724,7 +742,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.RetainedWorkflows[za0003].Run))
 			}
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "ch"
 			o = append(o, 0xa2, 0x63, 0x68)
 			if z.Chain == nil {
@@ -737,7 +755,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "cd"
 			o = append(o, 0xa2, 0x63, 0x64)
 			if z.ChainTotals == nil {
@@ -753,12 +771,12 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.CreatedAt))
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendString(o, z.CreatedBy)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "ik"
 			o = append(o, 0xa2, 0x69, 0x6b)
 			o = msgp.AppendString(o, z.IdempotencyKey)
@@ -856,6 +874,18 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Inbox", za0002)
 					return
 				}
+			}
+		case "ci":
+			z.CancelInInbox, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CancelInInbox")
+				return
+			}
+		case "ti":
+			z.TerminateInInbox, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "TerminateInInbox")
+				return
 			}
 		case "ir":
 			z.HasItemRows, bts, err = msgp.ReadBoolBytes(bts)
@@ -985,7 +1015,7 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Run) Msgsize() (s int) {
-	s = 1 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + z.RunSpec.Msgsize() + 2 + z.RunStatus.Msgsize() + 2 + msgp.Uint64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + z.RunSpec.Msgsize() + 2 + z.RunStatus.Msgsize() + 2 + msgp.Uint64Size + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Steps {
 		s += z.Steps[za0001].Msgsize()
 	}
@@ -993,7 +1023,7 @@ func (z *Run) Msgsize() (s int) {
 	for za0002 := range z.Inbox {
 		s += z.Inbox[za0002].Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.RetainedWorkflows {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.RetainedWorkflows[za0003].Name) + 2 + msgp.Int64Size
 	}
@@ -3314,8 +3344,8 @@ func (z *RunStatus) Msgsize() (s int) {
 func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(33)
-	var zb0001Mask uint64 /* 33 bits */
+	zb0001Len := uint32(34)
+	var zb0001Mask uint64 /* 34 bits */
 	_ = zb0001Mask
 	if z.Job == 0 {
 		zb0001Len--
@@ -3357,89 +3387,93 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.StopSent == 0 {
+	if z.IsCleanup == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Stopping == 0 {
+	if z.StopSent == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.StartedAt == 0 {
+	if z.Stopping == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.FinishedAt == 0 {
+	if z.StartedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.EndOrder == 0 {
+	if z.FinishedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Flags == 0 {
+	if z.EndOrder == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.CompensationCount == 0 {
+	if z.Flags == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.CompensationOrder == 0 {
+	if z.CompensationCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.LastExecution == 0 {
+	if z.CompensationOrder == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.PacedUntil == 0 {
+	if z.LastExecution == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Until == 0 {
+	if z.PacedUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if len(z.Output) == 0 {
+	if z.Until == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Error == nil {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.OutputOmitted == false {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Signal == "" {
+	if z.OutputOmitted == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Reason == "" {
+	if z.Signal == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Loop == nil {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.JobSteps == nil {
+	if z.Loop == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if len(z.Votes) == 0 {
+	if z.JobSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.WaitStartLogIndex == 0 {
+	if len(z.Votes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.EventCursor == nil {
+	if z.WaitStartLogIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
+	}
+	if z.EventCursor == nil {
+		zb0001Len--
+		zb0001Mask |= 0x200000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3511,66 +3545,71 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint8(o, uint8(z.Outcome))
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "cl"
+			o = append(o, 0xa2, 0x63, 0x6c)
+			o = msgp.AppendBool(o, z.IsCleanup)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "ss"
 			o = append(o, 0xa2, 0x73, 0x73)
 			o = msgp.AppendUint8(o, uint8(z.StopSent))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			o = msgp.AppendUint8(o, uint8(z.Stopping))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.StartedAt))
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "ea"
 			o = append(o, 0xa2, 0x65, 0x61)
 			o = msgp.AppendInt64(o, int64(z.FinishedAt))
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendInt(o, z.EndOrder)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendUint8(o, uint8(z.Flags))
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "cc"
 			o = append(o, 0xa2, 0x63, 0x63)
 			o = msgp.AppendInt64(o, z.CompensationCount)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			o = msgp.AppendInt(o, z.CompensationOrder)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "le"
 			o = append(o, 0xa2, 0x6c, 0x65)
 			o = msgp.AppendInt64(o, z.LastExecution)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "pu"
 			o = append(o, 0xa2, 0x70, 0x75)
 			o = msgp.AppendInt64(o, int64(z.PacedUntil))
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Until))
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "ou"
 			o = append(o, 0xa2, 0x6f, 0x75)
 			o = msgp.AppendBytes(o, []byte(z.Output))
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -3583,22 +3622,22 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "oo"
 			o = append(o, 0xa2, 0x6f, 0x6f)
 			o = msgp.AppendBool(o, z.OutputOmitted)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "sg"
 			o = append(o, 0xa2, 0x73, 0x67)
 			o = msgp.AppendString(o, z.Signal)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
 			if z.Loop == nil {
@@ -3611,7 +3650,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			if z.JobSteps == nil {
@@ -3624,7 +3663,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Votes)))
@@ -3636,12 +3675,12 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendUint64(o, z.WaitStartLogIndex)
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -3791,6 +3830,12 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 				z.Outcome = job.RunStepState(zb0005)
+			}
+		case "cl":
+			z.IsCleanup, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IsCleanup")
+				return
 			}
 		case "ss":
 			{
@@ -4056,7 +4101,7 @@ func (z *RunStep) Msgsize() (s int) {
 	} else {
 		s += z.CaughtError.Msgsize()
 	}
-	s += 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
+	s += 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {

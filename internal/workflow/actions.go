@@ -116,18 +116,6 @@ func UnsentError(stepID string) *job.RunError {
 	return &job.RunError{Step: stepID, Kind: stoppedErrorKind, Message: "the step was stopped before its request was sent"}
 }
 
-// IsCleanupStep reports whether a step of d keeps running when a run of d is cancelled. That is true
-// of compensations and of the steps in d's own "finally" lists. It is not true of the other steps of
-// a loop body, even if the loop is in a "finally" list.
-func (d *Definition) IsCleanupStep(stepID string) bool {
-	for s := d.ownStep(stepID); s != nil; s = s.parentGroup {
-		if s.compensatedStep != nil || s.inRunFinally && !d.isLoopBody() || s.containingList.stage == finallyStage {
-			return true
-		}
-	}
-	return false
-}
-
 // Graph returns all steps, including nested steps, in definition order.
 func (d *Definition) Graph() []api.WorkflowStep {
 	var nodes []api.WorkflowStep

@@ -47,6 +47,7 @@ func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 	st.StartCount, st.AttemptID = st.StartCount+1, ev.nextSequence()
 	st.Job, st.Run, st.JobSteps, st.Error, st.Reason = 0, 0, nil, nil, ""
 	st.Flags &^= model.Resumable
+	st.IsCleanup = s.isCleanup()
 	if s.timeout > 0 {
 		st.Until = ev.now.Add(s.timeout)
 	}

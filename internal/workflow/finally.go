@@ -59,3 +59,15 @@ func (ev *evaluator) reopenStepFinally(s *step) (onlyFinally bool) {
 	ev.mutableStep(s).Outcome = 0
 	return false
 }
+
+// isCleanup reports whether s keeps running when its run is cancelled. That is true of compensations
+// and of the steps in the run's own "finally" lists. It is not true of the other steps of a loop
+// body, even if the loop is in a "finally" list.
+func (s *step) isCleanup() bool {
+	for at := s; at != nil; at = at.parentGroup {
+		if at.compensatedStep != nil || at.inRunFinally && !s.definition.isLoopBody() || at.containingList.stage == finallyStage {
+			return true
+		}
+	}
+	return false
+}

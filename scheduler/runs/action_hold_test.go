@@ -59,7 +59,6 @@ func (h *harness) wantRequests(server *slowServer, want int64) {
 }
 
 func TestQueuedRequestsAreNotSentAfterAnAncestorStops(t *testing.T) {
-	cancel, terminate := &model.RunMessage{Kind: model.RunCancel}, &model.RunMessage{Kind: model.RunCancel, Terminate: true}
 	for name, tc := range map[string]struct {
 		fields  string
 		message *model.RunMessage
@@ -67,10 +66,10 @@ func TestQueuedRequestsAreNotSentAfterAnAncestorStops(t *testing.T) {
 		unprocessed bool
 		want        job.RunState
 	}{
-		"cancel":             {"steps: [%s]", cancel, false, job.RunCancelled},
-		"unprocessed cancel": {"steps: [%s]", cancel, true, job.RunCancelled},
-		"terminate":          {"steps: [%s]", terminate, false, job.RunCancelled},
-		"terminate finally":  {"steps: [{log: a}], finally: [%s]", terminate, false, job.RunCancelled},
+		"cancel":             {"steps: [%s]", cancelMessage, false, job.RunCancelled},
+		"unprocessed cancel": {"steps: [%s]", cancelMessage, true, job.RunCancelled},
+		"terminate":          {"steps: [%s]", terminateMessage, false, job.RunCancelled},
+		"terminate finally":  {"steps: [{log: a}], finally: [%s]", terminateMessage, false, job.RunCancelled},
 		"run timeout":        {"timeout: 1m, steps: [%s]", nil, false, job.RunTimedOut},
 		"timeout in finally": {"steps: [{log: a}], finally: [{timeout: 1m, steps: [%s]}]", nil, false, job.RunFailed},
 		"lost race":          {"steps: [{mode: race, parallel: {x: [%s], y: [{delay: 1m}]}}]", nil, false, job.RunCompleted},

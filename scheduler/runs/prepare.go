@@ -117,6 +117,9 @@ func (t *leaderTerm) transitionAfterJob(c *command.Finish, prepared []preparedTr
 	if row == nil || len(row.Inbox) > 0 {
 		return nil
 	}
+	if row.Parent != nil && !t.stops.isEmpty() {
+		return nil // the shard checks whether an ancestor is being paused or cancelled
+	}
 	ended := new(*j)
 	ended.State, ended.Result, ended.ResultBytes, ended.Error = c.NextState, c.Result, c.ResultBytes, c.Error
 	r := new(*row)

@@ -113,7 +113,7 @@ type leaderTerm struct {
 	eventWaits          *eventWaitRegistry
 	loopListCache       loopListCache
 	lineages            lineageCache
-	cancellations       pendingCancellations
+	stops               pendingStops
 	// lastNonBulkTransitionAt controls the throttling of bulk loops, which are loops with very many
 	// items. It holds the job.Time at which a run outside such a loop last advanced. Bulk loops are
 	// throttled for bulkThrottleWindow after this time. See throttle.go.
@@ -162,7 +162,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 // followFeed reacts to the events of workflow runs:
 //
 //   - When a run is submitted or receives a message, followFeed enqueues the run.
-//   - When a run receives a cancellation, followFeed adds the run to pendingCancellations.
+//   - When a run receives a cancellation or pause, followFeed adds the run to pendingStops.
 //   - When a run is submitted or finishes, followFeed schedules a recheck of its concurrency key.
 func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) error {
 	for {
@@ -171,8 +171,8 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 			return fmt.Errorf("reading the event feed: %w", err)
 		}
 		for i := range events {
-			if events[i].Type == job.RunNotified && events[i].Detail == model.RunCancel.String() {
-				t.cancellations.add(events[i].Subject.ID)
+			if events[i].Type == job.RunNotified && (events[i].Detail == model.RunCancel.String() || events[i].Detail == model.RunPause.String()) {
+				t.stops.add(events[i].Subject.ID)
 			}
 			if events[i].Type != job.RunEnded {
 				t.enqueueRunInNamespace(events[i].Subject.Namespace, events[i].Subject.ID)

@@ -42,6 +42,10 @@ type runShard struct {
 	runsNeedingActionSync map[job.ID]struct{}
 	// throttledRuns holds the runs that are currently yielding to other runs. See throttle.go.
 	throttledRuns map[job.ID]struct{}
+	// splittingRuns holds the runs whose transition is being committed by one of splitWorkers. The
+	// shard skips them until then. See commitInBackground.
+	splittingRuns map[job.ID]struct{}
+	splitWorkers  sync.WaitGroup
 
 	// parkedRunsByDiskLevel holds the workflow runs that are waiting for disk space. The array is
 	// indexed by the disk level at which each run began to wait.
@@ -49,8 +53,7 @@ type runShard struct {
 	// panicCounts counts the consecutive panics of each run. Only the shard's goroutine uses it.
 	panicCounts map[job.ID]int
 	// nextBulkStartAt is the earliest time at which throttled bulk loops may start more items. Each
-	// started item moves this time forward by bulkItemInterval. Only the shard's goroutine uses
-	// this field.
+	// started item moves this time forward by bulkItemInterval.
 	nextBulkStartAt time.Time
 }
 
@@ -58,6 +61,7 @@ func newShard() *runShard {
 	return &runShard{
 		queuedIDs: make(map[job.ID]struct{}), wakeup: make(chan struct{}, 1), runsNeedingActionSync: make(map[job.ID]struct{}),
 		queuesByNamespace: make(map[string][]job.ID), throttledRuns: make(map[job.ID]struct{}), panicCounts: make(map[job.ID]int),
+		splittingRuns: make(map[job.ID]struct{}),
 	}
 }
 

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -155,16 +157,77 @@ func (t *leaderTerm) cancelsTooLargeForEntry(ctx context.Context, c *command.Adv
 	}
 	size := 0
 	for i := 0; i < len(c.JobsToCancel) && size <= maxCancelledBytesPerEntry; i++ {
-		if j, err := t.Machine.Job(ctx, c.JobsToCancel[i]); err == nil {
-			size += j.Msgsize()
-		}
+		size += t.jobRowBytes(ctx, c.JobsToCancel[i])
 	}
 	for i := 0; i < len(c.MessagesToRuns) && size <= maxCancelledBytesPerEntry; i++ {
-		if r, err := t.Machine.WorkflowRun(ctx, c.MessagesToRuns[i].Run); err == nil {
-			size += r.Msgsize()
-		}
+		size += t.runRowBytes(ctx, c.MessagesToRuns[i].Run)
 	}
 	return size > maxCancelledBytesPerEntry
+}
+
+// jobRowBytes returns the size of a job's row, or zero if the job cannot be read.
+func (t *leaderTerm) jobRowBytes(ctx context.Context, id job.ID) int {
+	if j, err := t.Machine.Job(ctx, id); err == nil {
+		return j.Msgsize()
+	}
+	return 0
+}
+
+// runRowBytes returns the size of a run's row, or zero if the run cannot be read.
+func (t *leaderTerm) runRowBytes(ctx context.Context, id job.ID) int {
+	if r, err := t.Machine.WorkflowRun(ctx, id); err == nil {
+		return r.Msgsize()
+	}
+	return 0
+}
+
+// maxSplitsPerShard limits how many transitions of one shard are committed in the background, and
+// therefore the memory that they hold. Further such transitions are computed again after
+// splitRetryDelay, as are those that could not be committed.
+const (
+	maxSplitsPerShard = 2
+	splitRetryDelay   = time.Second
+)
+
+// commitInBackground commits a transition that stops too many jobs and child runs for one log entry.
+// That takes many proposals, so it happens in a new goroutine while the shard advances other runs.
+func (t *leaderTerm) commitInBackground(ctx context.Context, s *runShard, x *transition) {
+	namespace, id := x.runBefore.Namespace, x.runBefore.ID
+	if !s.startSplitting(id) {
+		s.throttleRun(namespace, id, splitRetryDelay)
+		return
+	}
+	s.splitWorkers.Go(func() {
+		if !t.proposeCancelsInChunks(ctx, x) || !t.commitTransitions(ctx, s, []*transition{x}) {
+			ctxutil.Sleep(ctx, splitRetryDelay)
+		}
+		s.finishSplitting(id)
+		s.enqueue(namespace, id) // the shard has skipped any messages that arrived in the meantime
+	})
+}
+
+// startSplitting adds a run to splittingRuns. It returns false if that set is full.
+func (s *runShard) startSplitting(id job.ID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.splittingRuns) >= maxSplitsPerShard {
+		return false
+	}
+	s.splittingRuns[id] = struct{}{}
+	return true
+}
+
+func (s *runShard) finishSplitting(id job.ID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.splittingRuns, id)
+}
+
+func (s *runShard) isSplitting(id job.ID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, is := s.splittingRuns[id]
+	return is
 }
 
 // proposeCancelsInChunks splits a transition that stops too many jobs and child runs for one log
@@ -176,15 +239,18 @@ func (t *leaderTerm) cancelsTooLargeForEntry(ctx context.Context, c *command.Adv
 // results of the cancellations. The new leader therefore processes that message first.
 func (t *leaderTerm) proposeCancelsInChunks(ctx context.Context, x *transition) bool {
 	c := x.command
-	if !t.cancelsTooLargeForEntry(ctx, c) {
-		return true
-	}
-	var items []command.Item
-	add := func(c command.Command) {
-		items = append(items, command.Item{Namespace: x.runBefore.Namespace, Command: c})
+	var chunks [][]command.Item
+	chunkBytes := 0
+	add := func(c command.Command, rowBytes int) {
+		if n := len(chunks); n == 0 || len(chunks[n-1]) >= maxCancelsPerEntry && chunkBytes+rowBytes > maxBatchBytes {
+			chunks, chunkBytes = append(chunks, nil), 0
+		}
+		last := &chunks[len(chunks)-1]
+		*last = append(*last, command.Item{Namespace: x.runBefore.Namespace, Command: c})
+		chunkBytes += max(rowBytes, maxBatchBytes/maxRunsPerBatch) // the minimum limits the number of items
 	}
 	for _, id := range c.JobsToCancel {
-		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d is stopping", c.Run)})
+		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d is stopping", c.Run)}, t.jobRowBytes(ctx, id))
 	}
 	c.JobsToCancel = nil
 	c.MessagesToRuns = slices.DeleteFunc(c.MessagesToRuns, func(s command.MessageToRun) bool {
@@ -192,11 +258,11 @@ func (t *leaderTerm) proposeCancelsInChunks(ctx context.Context, x *transition) 
 		// twice. Messages of the other kinds stay in the transition.
 		repeatable := slices.Contains([]model.RunMessageKind{model.RunCancel, model.RunDrain, model.RunPause, model.RunResume}, s.Message.Kind)
 		if repeatable {
-			add(&command.TellRun{Run: s.Run, Message: s.Message})
+			add(&command.TellRun{Run: s.Run, Message: s.Message}, t.runRowBytes(ctx, s.Run))
 		}
 		return repeatable
 	})
-	for part := range slices.Chunk(items, maxCancelsPerEntry) {
+	for _, part := range chunks {
 		results, err := t.Propose(ctx, part...)
 		// Give up only if the proposal failed or the log is overloaded. Ignore any other rejection,
 		// because it means that the job or child run has already ended.

@@ -81,7 +81,7 @@ func TestDescendantsWaitForAncestorCancellation(t *testing.T) {
 			h.t.Errorf("executed jobs = %s, want two cleanups", got)
 		}
 		synctest.Wait()
-		if r := h.getRun(root); r.State != job.RunCancelled || !h.service.activeTerm.Load().cancellations.isEmpty() {
+		if r := h.getRun(root); r.State != job.RunCancelled || !h.service.activeTerm.Load().stops.isEmpty() {
 			h.t.Errorf("the run is %s, want it cancelled with no cancellation pending", r.State)
 		}
 	})

@@ -47,8 +47,10 @@ func (t *leaderTerm) throttleBulk(s *runShard, x *transition) {
 	if !x.advancesBulkLoop() || t.wallNow().Sub(job.Time(t.lastNonBulkTransitionAt.Load())).Duration().Abs() > bulkThrottleWindow { // Abs, because the wall clock may jump back
 		return
 	}
+	s.mu.Lock()
 	delay := max(0, time.Until(s.nextBulkStartAt)) + time.Duration(len(x.command.JobsToSubmit)+len(x.command.RunsToStart))*bulkItemInterval
 	s.nextBulkStartAt = time.Now().Add(delay)
+	s.mu.Unlock()
 	if delay >= minThrottleDelay {
 		s.throttleRun(x.runBefore.Namespace, x.runBefore.ID, delay)
 	}

@@ -22,6 +22,7 @@ import (
 
 // shardLoop computes and commits the transitions of a shard's runs, until ctx is done.
 func (t *leaderTerm) shardLoop(ctx context.Context, s *runShard) error {
+	defer s.splitWorkers.Wait()
 	var taken []queuedRun
 	for s.waitForWork(ctx) {
 		var batch []*transition
@@ -51,7 +52,7 @@ func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken
 		}
 		taken = append(taken, r)
 		id := r.id
-		if s.isThrottled(id) {
+		if s.isThrottled(id) || s.isSplitting(id) {
 			continue
 		}
 		level := t.DiskLevel()
@@ -62,6 +63,8 @@ func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken
 			t.enqueueRunAfterDelay(id)
 		case err == nil && x != nil && mustWaitForDisk(x, level):
 			s.parkForDisk(id, level)
+		case err == nil && x != nil && t.cancelsTooLargeForEntry(ctx, x.command):
+			t.commitInBackground(ctx, s, x)
 		case err == nil && x != nil:
 			batch, size, runBytes = append(batch, x), size+x.command.Msgsize(), runBytes+x.runBefore.Msgsize()
 		}
@@ -76,9 +79,6 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 	}
 	items := make([]command.Item, len(batch))
 	for i, x := range batch {
-		if !t.proposeCancelsInChunks(ctx, x) {
-			return ctx.Err() != nil
-		}
 		items[i] = x.commandItem()
 	}
 	results, err := t.Propose(ctx, items...)
@@ -91,8 +91,8 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 		switch e := results[i].Err; {
 		case e == nil:
 			t.throttleBulk(s, x)
-			if x.runBefore.HasMessage(model.RunCancel) { // otherwise, keep the record of a cancellation that has just arrived
-				t.trackCancellation(x.runAfter)
+			if hasStopRequest(x.runBefore) { // otherwise, keep the record of a request that has just arrived
+				t.handOverStopRequest(x)
 			}
 			t.metrics.transitions.Inc()
 			t.reportTransitionFailures(ctx, x)
@@ -109,10 +109,15 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 			continue
 		case leader.IsPermanent(e) && !x.isAbort:
 			var abort *transition
-			if abort, err = t.buildAbortTransition(ctx, x.runBefore, e); err == nil {
-				aborts = append(aborts, abort)
-				continue
+			if abort, err = t.buildAbortTransition(ctx, x.runBefore, e); err != nil {
+				break
 			}
+			// This is rare, so it may block the shard.
+			if t.cancelsTooLargeForEntry(ctx, abort.command) && !t.proposeCancelsInChunks(ctx, abort) {
+				return ctx.Err() != nil
+			}
+			aborts = append(aborts, abort)
+			continue
 		}
 		t.log.ErrorContext(ctx, "run transition was rejected; retrying", obs.RunID(x.runBefore.ID), obs.Err(err))
 		t.enqueueRunAfterDelay(x.runBefore.ID)
@@ -192,7 +197,7 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 		}
 		return nil, err
 	}
-	if t.holdForCancellation(ctx, r) {
+	if t.holdForStopRequest(ctx, r) {
 		return nil, nil //nolint:nilnil // the run is enqueued again later
 	}
 	now := t.wallNow()

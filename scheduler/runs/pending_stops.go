@@ -1,0 +1,115 @@
+package runs
+
+import (
+	"context"
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// pendingStops gives cancellations and pauses priority over starting new work. This file calls both
+// "stop requests". A stop request travels down a tree of runs one level per transition. Meanwhile,
+// thousands of queued descendants could each start a thousand iterations and delay it for minutes.
+// Shards therefore skip a run while one of its ancestors has an unprocessed stop request.
+//
+// The skipped runs are only delayed, so "finally" steps and compensations still execute. The zero
+// value is ready for use.
+type pendingStops struct {
+	mu sync.Mutex
+	// heldRuns has a key for each run with an unprocessed stop request. The value maps the IDs of
+	// the skipped descendants to their namespaces.
+	heldRuns map[job.ID]map[job.ID]string
+}
+
+// add records that a run has received a stop request. The run must be enqueued afterward, so that
+// its shard removes the record.
+func (p *pendingStops) add(id job.ID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.heldRuns == nil {
+		p.heldRuns = make(map[job.ID]map[job.ID]string)
+	}
+	if p.heldRuns[id] == nil {
+		p.heldRuns[id] = make(map[job.ID]string)
+	}
+}
+
+// remove deletes the record of a run's stop request, and returns the descendants that it held.
+func (p *pendingStops) remove(id job.ID) map[job.ID]string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	held := p.heldRuns[id]
+	delete(p.heldRuns, id)
+	return held
+}
+
+func (p *pendingStops) isEmpty() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.heldRuns) == 0
+}
+
+// hold makes r wait for an ancestor's stop request. It returns false if there is none.
+func (p *pendingStops) hold(r *model.Run, ancestor job.ID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	held := p.heldRuns[ancestor]
+	if held != nil {
+		held[r.ID] = r.Namespace
+	}
+	return held != nil
+}
+
+// isStopRequest reports whether a message of the given kind holds back the recipient's descendants.
+func isStopRequest(kind model.RunMessageKind) bool {
+	return kind == model.RunCancel || kind == model.RunPause
+}
+
+func hasStopRequest(r *model.Run) bool {
+	return r.CancelInInbox || r.HasMessage(model.RunPause)
+}
+
+// handOverStopRequest releases the descendants of a run whose transition x has consumed a stop
+// request. It first records the requests that x forwarded, because followFeed may not have done so
+// yet. The released runs then wait for the next level.
+func (t *leaderTerm) handOverStopRequest(x *transition) {
+	for i := range x.command.MessagesToRuns {
+		if m := &x.command.MessagesToRuns[i]; isStopRequest(m.Message.Kind) {
+			t.stops.add(m.Run)
+			t.enqueueRunInNamespace(x.runBefore.Namespace, m.Run)
+		}
+	}
+	t.trackStopRequest(x.runAfter)
+}
+
+// trackStopRequest records whether r has an unprocessed stop request, and returns true if so.
+func (t *leaderTerm) trackStopRequest(r *model.Run) bool {
+	if !r.State.Ended() && hasStopRequest(r) {
+		t.stops.add(r.ID)
+		return true
+	}
+	t.releaseDescendants(r.ID)
+	return false
+}
+
+// releaseDescendants enqueues the runs that were waiting for a run to process its stop request.
+func (t *leaderTerm) releaseDescendants(ancestor job.ID) {
+	for id, namespace := range t.stops.remove(ancestor) {
+		t.enqueueRunInNamespace(namespace, id)
+	}
+}
+
+// holdForStopRequest reports whether r must wait until an ancestor has processed a stop request. If
+// so, r is enqueued again at that time. A run that has received its own stop request never waits.
+func (t *leaderTerm) holdForStopRequest(ctx context.Context, r *model.Run) bool {
+	if t.trackStopRequest(r) || r.Parent == nil || t.stops.isEmpty() {
+		return false
+	}
+	for l := t.lineageOf(ctx, r.Parent.Run); l != nil; l = t.lineageOf(ctx, l.parent) {
+		if t.stops.hold(r, l.id) {
+			return true
+		}
+	}
+	return false
+}
