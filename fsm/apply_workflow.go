@@ -70,9 +70,9 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 		next.TriggerCursor = a.index // new triggers ignore events that occurred before this log entry
 	}
 	next.Description, next.HasTriggers, next.TriggerMemoryBytes = c.Description, c.HasTriggers, c.TriggerMemoryBytes
-	next.Rev, next.VersionLogIndex, next.UpdatedAt, next.UpdatedBy = a.index, 0, a.now, a.actor
+	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
 	a.tables.Workflows.Put(next.Key(), next)
-	v := &model.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor}
+	v := &model.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor, LogIndex: a.index}
 	a.tables.WorkflowVersions.Put(v.Key(), v)
 	a.events.emit(job.WorkflowSet, next.Key(), fmt.Sprintf("version %d", next.Version))
 	return nil

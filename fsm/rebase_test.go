@@ -118,7 +118,6 @@ func TestForeignRestoreRaisesRevisions(t *testing.T) {
 	source.mustApply(&command.SetLimit{Limit: model.Limit{Key: "k", Concurrency: 1}})
 	source.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "lease", Value: int64(job.Minute)}}})
 	source.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("first")})
-	storedAt := source.lastIndex
 	revisions := func(h *harness) map[string]uint64 {
 		limit, _ := h.machine.Limit("k")
 		return map[string]uint64{
@@ -132,12 +131,5 @@ func TestForeignRestoreRaisesRevisions(t *testing.T) {
 		if own[name] != before || foreign[name] != testCounterBase {
 			t.Errorf("%s: got revision %d in the same cluster and %d in another, want %d and %d", name, own[name], foreign[name], before, testCounterBase)
 		}
-	}
-	if got := h.machine.Workflow("w").VersionLogIndex; got != storedAt {
-		t.Errorf("got version log index %d, want %d", got, storedAt)
-	}
-	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("second")})
-	if got := h.machine.Workflow("w").VersionLogIndex; got != 0 {
-		t.Errorf("after a new version: got version log index %d, want 0", got)
 	}
 }

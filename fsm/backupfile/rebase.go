@@ -38,7 +38,7 @@ func rebaseRows(ctx context.Context, tx *sql.Tx, version int, base uint64, forei
 			editDocs(ctx, tx, "limits", "key", func(l *model.Limit) { l.Rev = base }))
 	}
 	if foreign && version >= schema.VersionRuns {
-		errs = append(errs, editDocs(ctx, tx, "workflows", "name", func(w *model.Workflow) { model.RebaseWorkflow(w, base) }))
+		errs = append(errs, editDocs(ctx, tx, "workflows", "name", func(w *model.Workflow) { w.Rev = base }))
 	}
 	return errors.Join(errs...)
 }

@@ -1,7 +1,5 @@
 package model
 
-import "cmp"
-
 // After a restore or recovery, agents and clients may hold a version number that the cluster now
 // associates with other contents, or that is higher than the stored one. The functions in this file
 // raise a row's version to the counter base, which is higher than every number issued before. See
@@ -17,10 +15,4 @@ func RebaseTwin(t *Twin, base uint64) {
 		t.Reported.Version = base
 	}
 	t.Unconfirmed = true
-}
-
-// RebaseWorkflow raises a workflow's revision to base. Its triggers still receive the stored events
-// that they have not processed.
-func RebaseWorkflow(w *Workflow, base uint64) {
-	w.VersionLogIndex, w.Rev = cmp.Or(w.VersionLogIndex, w.Rev), base
 }

@@ -41,9 +41,6 @@ type Workflow struct {
 	// is zero unless the definition has event triggers. The leader keeps such definitions in
 	// memory.
 	TriggerMemoryBytes int `json:"-" msg:"tb,omitempty"`
-	// VersionLogIndex is the log index at which the latest version was stored, if a restore has
-	// raised Rev since then. It is zero while Rev is that index.
-	VersionLogIndex uint64 `json:"-" msg:"vi,omitempty"`
 	// TriggerCursor marks how far the event feed has been checked against the workflow's triggers.
 	// All events at or before this log index have been checked.
 	TriggerCursor uint64 `json:"-" msg:"se,omitempty"`
@@ -111,6 +108,9 @@ type WorkflowVersion struct {
 	Source    []byte   `json:"-" msg:"s"`
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
 	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// LogIndex is the log index at which the version was stored. The version's triggers apply to
+	// the events after that index, up to and including the LogIndex of the next version.
+	LogIndex uint64 `json:"-" msg:"li,omitempty"`
 }
 
 // Key returns the version's storage key.

@@ -72,8 +72,8 @@ func (z VersionGap) Msgsize() (s int) {
 func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(18)
+	var zb0001Mask uint32 /* 18 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -99,33 +99,29 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.VersionLogIndex == 0 {
+	if z.TriggerCursor == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.TriggerCursor == 0 {
+	if z.TriggerError == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.TriggerError == "" {
+	if z.TriggerErrorAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.TriggerErrorAt == 0 {
+	if z.CreatedAfterID == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.CreatedAfterID == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8000
-	}
 	if z.OpenChildRunCount == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x20000
+		zb0001Mask |= 0x10000
 	}
 	if z.RetainingRunCount == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x40000
+		zb0001Mask |= 0x20000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -187,26 +183,21 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.TriggerMemoryBytes)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
-			// string "vi"
-			o = append(o, 0xa2, 0x76, 0x69)
-			o = msgp.AppendUint64(o, z.VersionLogIndex)
-		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
 			o = msgp.AppendUint64(o, z.TriggerCursor)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendString(o, z.TriggerError)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
 			o = msgp.AppendInt64(o, int64(z.TriggerErrorAt))
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendInt64(o, int64(z.CreatedAfterID))
@@ -218,12 +209,12 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Runs")
 			return
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			o = msgp.AppendInt64(o, z.OpenChildRunCount)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
 			o = msgp.AppendInt64(o, z.RetainingRunCount)
@@ -366,12 +357,6 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "TriggerMemoryBytes")
 				return
 			}
-		case "vi":
-			z.VersionLogIndex, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "VersionLogIndex")
-				return
-			}
 		case "se":
 			z.TriggerCursor, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -436,7 +421,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Workflow) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.VersionGaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + z.Runs.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.VersionGaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + z.Runs.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 
@@ -444,8 +429,8 @@ func (z *Workflow) Msgsize() (s int) {
 func (z *WorkflowVersion) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -454,6 +439,10 @@ func (z *WorkflowVersion) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.CreatedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.LogIndex == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -481,6 +470,11 @@ func (z *WorkflowVersion) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendString(o, z.CreatedBy)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "li"
+			o = append(o, 0xa2, 0x6c, 0x69)
+			o = msgp.AppendUint64(o, z.LogIndex)
 		}
 	}
 	return
@@ -544,6 +538,12 @@ func (z *WorkflowVersion) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "CreatedBy")
 				return
 			}
+		case "li":
+			z.LogIndex, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LogIndex")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -558,6 +558,6 @@ func (z *WorkflowVersion) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *WorkflowVersion) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.IntSize + 2 + msgp.BytesPrefixSize + len(z.Source) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy)
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.IntSize + 2 + msgp.BytesPrefixSize + len(z.Source) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Uint64Size
 	return
 }

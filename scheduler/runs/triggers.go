@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -23,7 +24,11 @@ import (
 // A trigger starts exactly one run for each matching event. The position in the feed is committed
 // only periodically, and a new leader resumes from the committed position. The new leader may
 // therefore process an event again. Doing so cannot start a second run, because the run's
-// idempotency key contains the event's ID.
+// idempotency key contains the trigger's name and the event's ID.
+//
+// A trigger's name does not identify it across versions of the workflow: the default name is the
+// trigger's position, and a user can rename it. Each event is therefore always matched against one
+// version, which is the version that was the latest when the event occurred.
 
 const (
 	// triggerCursorSaveInterval is how often the feed position is committed while triggers exist.
@@ -56,9 +61,9 @@ type eventTrigger struct {
 // triggerChangeEvents are the event types that can change the set of triggers.
 var triggerChangeEvents = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
 
-// loadTriggers returns all event triggers. It also returns the log index at which to start reading
-// the feed, and the event types to subscribe to. If a workflow's definition cannot be loaded,
-// loadTriggers records a trigger error on that workflow.
+// loadTriggers returns the event triggers that apply to the next unprocessed events. It also returns
+// the log index at which to start reading the feed, and the event types to subscribe to. If a
+// workflow's definition cannot be loaded, loadTriggers records a trigger error on that workflow.
 func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, from uint64, types []job.EventType) {
 	types = slices.Clone(triggerChangeEvents)
 	from, _ = t.Machine.AppliedPosition()
@@ -67,7 +72,13 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 		if !w.HasTriggers {
 			continue
 		}
-		d, err := t.Definitions.getCacheEntry(ctx, w.Key(), w.Version)
+		// Read from the cursor even if this version has no event triggers, because the next version may.
+		from = min(from, w.TriggerCursor)
+		var d *cachedDefinition
+		version, err := t.versionAtCursor(ctx, w)
+		if err == nil {
+			d, err = t.Definitions.getCacheEntry(ctx, w.Key(), version)
+		}
 		if err != nil {
 			t.log.ErrorContext(ctx, "failed to load the triggers of a workflow", obs.Workflow(w.Name), obs.Err(err))
 			// Record the error, but do not emit an event for it. Triggers are reloaded whenever any
@@ -86,33 +97,32 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 				continue
 			}
 			trigger := eventTrigger{
-				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), startLogIndex: t.triggerStartIndex(ctx, w, of),
-				workflowVersion: w.Version, name: strings.Clone(of.Name), definition: held,
+				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), startLogIndex: w.TriggerCursor,
+				workflowVersion: version, name: strings.Clone(of.Name), definition: held,
 			}
 			for _, name := range of.Event.Types {
 				trigger.eventTypes = append(trigger.eventTypes, job.EventType(strings.Clone(name)))
 			}
 			types = append(types, trigger.eventTypes...)
-			list, from = append(list, trigger), min(from, trigger.startLogIndex)
+			list = append(list, trigger)
 		}
 	}
 	return list, from, types
 }
 
-// triggerStartIndex returns the log index after which a trigger starts to receive events. This is
-// normally the workflow's TriggerCursor. If the workflow's latest version added the trigger, the
-// result is at least that version's log index. A new trigger therefore does not fire for events
-// that predate it.
-func (t *leaderTerm) triggerStartIndex(ctx context.Context, w *model.Workflow, of *workflow.Trigger) uint64 {
-	storedAt := cmp.Or(w.VersionLogIndex, w.Rev)
-	if w.TriggerCursor >= storedAt {
-		return w.TriggerCursor
+// versionAtCursor returns the version of w whose triggers apply to the next unprocessed event. That
+// is the newest version that was stored at or before w.TriggerCursor.
+func (t *leaderTerm) versionAtCursor(ctx context.Context, w *model.Workflow) (version int, err error) {
+	storedAfterCursor := func(n int) bool {
+		row, readErr := t.Machine.WorkflowVersion(ctx, w.Key(), w.VersionBefore(n+1)) // n may be in a gap
+		err = cmp.Or(err, readErr)
+		return row != nil && row.LogIndex > w.TriggerCursor
 	}
-	before, err := t.Definitions.Get(ctx, w.Key(), w.VersionBefore(w.Version))
-	if err == nil && slices.ContainsFunc(before.Triggers, func(trigger workflow.Trigger) bool { return trigger.Name == of.Name && trigger.Event != nil }) {
-		return w.TriggerCursor
+	if !storedAfterCursor(w.Version) {
+		return w.Version, err
 	}
-	return storedAt
+	firstAfter := sort.Search(w.Version, storedAfterCursor)
+	return w.VersionBefore(firstAfter), err
 }
 
 // triggerLoop starts runs for the events that match triggers, until ctx is done.
@@ -144,6 +154,7 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 		events, err := sub.Next(wait)
 		timedOut := wait.Err() != nil
 		cancel()
+		changed := false
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the term is over
@@ -151,10 +162,11 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 			first := t.Machine.Feed().OldestCursor()
 			out.reportFeedGap(ctx, list, sub.Cursor(), first)
 			sub = t.Machine.Feed().SubscribeIncludingTrimmed(first, types...)
+			changed = true // the trimmed events may have included a change to a workflow
 		case err != nil && !timedOut:
 			return err
 		}
-		through, changed := sub.Cursor().Index, false
+		through := sub.Cursor().Index
 		for i := range events {
 			e := &events[i]
 			if changed && e.ID.Index > through {

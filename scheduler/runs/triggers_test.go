@@ -3,6 +3,7 @@ package runs
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -33,6 +34,65 @@ func TestTriggerOutlivesAVersion(t *testing.T) {
 		h.startTerm()
 		h.executeJobsAndWant("[two ]")
 	})
+}
+
+// An event is matched against the triggers of the version that was the latest when it occurred,
+// however many versions were stored before the leader processes it.
+func TestTriggerBacklogAcrossVersions(t *testing.T) {
+	const (
+		paused  = `{event: {type: queue.paused}, input: "${{ event.subject.name }}"}`
+		named   = `{name: n, event: {type: queue.paused}, input: "${{ event.subject.name }}"}`
+		other   = `{event: {type: queue.resumed}}`
+		webhook = `{webhook: {name: h}}`
+	)
+	tests := []struct {
+		name string
+		// versions holds the triggers of each version. After version i is stored, the queue qi is paused.
+		versions []string
+		want     string
+	}{
+		{"moved down", []string{paused, other + "," + paused}, "q0 q1"},
+		{"moved up", []string{other + "," + paused, paused}, "q0 q1"},
+		{"moved twice", []string{paused, other + "," + paused, paused}, "q0 q1 q2"},
+		{"swapped", []string{paused + "," + other, other + "," + paused}, "q0 q1"},
+		{"renamed", []string{paused, named}, "q0 q1"},
+		{"added", []string{webhook, webhook + "," + named, named}, "q1 q2"},
+		{"removed and restored", []string{named, other, named}, "q0 q2"},
+	}
+	for _, tt := range tests {
+		for _, replay := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, replay %t", tt.name, replay), func(t *testing.T) {
+				runTestOnce(t, "{workflow: w, steps: [{log: x}]}", false, func(h *harness) {
+					if replay { // the first leader starts runs, but never commits its position
+						h.SetRejectHook(func(items []command.Item) error {
+							if _, ok := items[0].Command.(*command.SeenEvents); ok {
+								return job.Errorf(job.Overloaded, "busy", "not now")
+							}
+							return nil
+						})
+					} else {
+						h.stopTerm()
+					}
+					for i, triggers := range tt.versions {
+						h.setWorkflow("w", "triggers: ["+triggers+`], steps: [{job: one, with: "${{ input }}"}]`)
+						synctest.Wait()
+						h.MustApply(&command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
+						synctest.Wait()
+					}
+					if replay {
+						h.stopTerm()
+						h.SetRejectHook(nil)
+					}
+					h.startTerm()
+					jobs := h.executeAllJobs()
+					slices.Sort(jobs)
+					if got := strings.NewReplacer("one ", "", `"`, "").Replace(strings.Join(jobs, " ")); got != tt.want {
+						h.t.Errorf("started runs for %q, want %q", got, tt.want)
+					}
+				})
+			})
+		}
+	}
 }
 
 // A trigger must fire even if the leader reads both the workflow's creation and the first matching
@@ -170,6 +230,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 	}
 	t.Run("beyond the backlog limit", func(t *testing.T) {
 		lagging(t, func(h *harness) {
+			h.setWorkflow("w", "triggers: [{event: {type: queue.resumed}}], steps: [{job: two}]")
 			h.growFeed(4*limit + 1)
 			h.Restore(h.Backup()) // empties the in-memory feed
 			h.growFeed(1)
@@ -182,6 +243,10 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 			if triggerErr := h.Machine.Workflow("w").TriggerError; !strings.Contains(triggerErr, "missed events") {
 				h.t.Errorf("trigger error = %q, want a report of missed events", triggerErr)
 			}
+
+			// The new version takes effect, although its workflow.set event was trimmed.
+			h.MustApply(&command.SetQueue{Queue: "q"})
+			h.executeJobsAndWant("[two ]")
 		})
 	})
 }
