@@ -84,8 +84,7 @@ func (a *entryApplier) countWorkflows() (n int) {
 }
 
 // deleteWorkflow deletes a workflow and all its versions. It rejects the command if the workflow
-// has unfinished runs. It also rejects the command if the workflow ran as a child, and the parent
-// run may still need the definition for a rollback.
+// has unfinished runs. It also rejects the command if a rollback may still need the definition.
 func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	cond := c.Precondition
 	cond.MustExist = true
@@ -98,8 +97,8 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 			WithHint("cancel each unfinished run or wait until it finishes; the count includes runs that were started as children of other runs; terminate a run whose compensations or finally steps do not finish"))
 	}
 	if n := old.RetainingRunCount; n > 0 {
-		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s ran as a child of %s that may still need this workflow's definition for a rollback", c.Name, textutil.Plural(n, "run")).
-			WithHint("wait for the runs of its parent workflows to finish, or cancel them; retry or delete those that failed with compensation_failed"))
+		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "%s may still need the definition of workflow %s for a rollback", textutil.Plural(n, "run"), c.Name).
+			WithHint("retry or delete the runs of this workflow and its parent workflows that failed with compensation_failed; wait for the other runs of its parent workflows to finish, or cancel them"))
 	}
 	for v := old.Version; v > 0; v = old.VersionBefore(v) {
 		a.tables.WorkflowVersions.Remove(model.VersionKey(old.Key(), v))
@@ -110,18 +109,23 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 }
 
 // retainWorkflowForRollback keeps a workflow from being deleted while a rollback may still need it.
-// r is a child run that has finished. If r has uncompensated work, its workflow is added to the
-// RetainedWorkflows of the top-level run. Loop iterations are skipped, because they use their
-// parent's workflow.
-func (a *entryApplier) retainWorkflowForRollback(r *model.Run) (err error) {
-	if r.Parent == nil || r.LoopStep != "" || !r.Flags.Has(model.HasUncompensatedWork) {
+// r is a run that has finished. Its workflow is added to the RetainedWorkflows of the top-level run
+// in two cases: r is a child run with uncompensated work, or r is the top-level run and one of its
+// compensations failed. Loop iterations are skipped, because they use their parent's workflow.
+func (a *entryApplier) retainWorkflowForRollback(r *model.Run) error {
+	needed := r.HasFailedCompensation()
+	if r.Parent != nil {
+		needed = r.LoopStep == "" && r.Flags.Has(model.HasUncompensatedWork)
+	}
+	if !needed {
 		return nil
 	}
-	root := r
-	for root.Parent != nil {
-		if root, err = a.findRun(root.Parent.Run); err != nil || root == nil {
-			return err
-		}
+	root, err := a.findRun(r.ID) // the stored row may have changed since r was stored
+	for err == nil && root != nil && root.Parent != nil {
+		root, err = a.findRun(root.Parent.Run)
+	}
+	if err != nil || root == nil {
+		return err
 	}
 	if w := a.workflowOf(r); w == nil || slices.ContainsFunc(root.RetainedWorkflows, w.Matches) {
 		return nil

@@ -78,7 +78,8 @@ type Run struct {
 
 	// RetainedWorkflows lists, without duplicates, the workflows that a rollback of this run may
 	// still need. They are the workflows of finished descendant runs that the rollback may have to
-	// compensate. The field is set only on a top-level run. See UndeletableWorkflows.
+	// compensate, and the run's own workflow once a compensation has failed. The field is set only
+	// on a top-level run. See UndeletableWorkflows.
 	RetainedWorkflows []RetainedWorkflow `json:"-" msg:"rw,omitempty"`
 
 	// Chain is set if another run caused this run. ChainTotals is set only on the root of a chain,
@@ -94,12 +95,11 @@ type Run struct {
 	IdempotencyKey string `json:"idempotency_key,omitempty" msg:"ik,omitempty"`
 }
 
-// RetainedWorkflow identifies a workflow that ran as a child and must not be deleted yet. The child
-// run has finished, but the parent run may still roll back. The rollback would need the child
-// workflow's definition to compensate the child's steps.
+// RetainedWorkflow identifies a workflow that must not be deleted yet. A run of the workflow has
+// finished, but a rollback may still need the definition to compensate that run's steps.
 type RetainedWorkflow struct {
 	Name string `msg:"n"`
-	// Run is the ID of the child run. It is used to tell the original workflow from a later
+	// Run is the ID of the finished run. It is used to tell the original workflow from a later
 	// workflow with the same name.
 	Run job.ID `msg:"r"`
 }
@@ -110,12 +110,17 @@ const CompensationFailedErrorKind = "compensation_failed"
 // TerminatedErrorKind is the error kind of a run that was terminated. The error names no step.
 const TerminatedErrorKind = "terminated"
 
+// HasFailedCompensation reports whether the run's error is a failed compensation.
+func (r *Run) HasFailedCompensation() bool {
+	return r.Error != nil && r.Error.Kind == CompensationFailedErrorKind
+}
+
 // UndeletableWorkflows returns the workflows that must not be deleted, because r may need them for
 // a rollback. A run may need them while it is unfinished. It may also need them after a
 // compensation has failed, because a retry would repeat that compensation. In all other cases, or
 // if r is nil, the result is nil.
 func (r *Run) UndeletableWorkflows() []RetainedWorkflow {
-	if r == nil || r.State.Ended() && (r.Error == nil || r.Error.Kind != CompensationFailedErrorKind) {
+	if r == nil || r.State.Ended() && !r.HasFailedCompensation() {
 		return nil
 	}
 	return r.RetainedWorkflows

@@ -142,3 +142,42 @@ func TestFailedCompensationPreventsWorkflowDeletion(t *testing.T) {
 		h.MustApply(&command.DeleteWorkflow{Name: "other"})
 	})
 }
+
+func TestFailedCompensationPreventsDeletionOfOwnWorkflow(t *testing.T) {
+	runTestInBothModes(t, "{workflow: w, on_failure: compensate, steps: [{foreach: [1], steps: [{job: one, compensate: {job: undo}}]}, {fail: x}]}", func(h *harness) {
+		h.failingJobTypes["undo"] = true
+		retried, deleted := h.startRun("{}"), h.startRun("{}")
+		h.executeJobsAndWantOutcome(retried, job.RunFailed, "compensation failed for")
+		h.MustApply(&command.DeleteRuns{Runs: []job.ID{deleted}})
+		h.proposeAndWantRejected(&command.DeleteWorkflow{Name: "w"}, "workflow_has_active_runs")
+
+		h.failingJobTypes["undo"] = false
+		h.retryRun(retried)
+		h.executeJobsAndWant("[undo ]")
+		h.MustApply(&command.DeleteWorkflow{Name: "w"})
+	})
+}
+
+// A compensation refers to its workflow by name, so a rollback can continue with a new workflow of
+// that name.
+func TestRollbackContinuesAfterCompensationWorkflowIsRecreated(t *testing.T) {
+	for _, started := range []bool{false, true} {
+		runTestOnce(t, "{workflow: w, on_failure: compensate, steps: [{job: one, compensate: {workflow: other}}, {fail: x}]}", false, func(h *harness) {
+			h.setWorkflow("other", "steps: [{job: broken}]")
+			h.failingJobTypes["broken"] = true
+			id := h.startRun("{}")
+			if started {
+				h.executeJobsAndWantOutcome(id, job.RunFailed, "compensation failed for")
+			}
+			h.MustApply(&command.DeleteWorkflow{Name: "other"})
+			if started {
+				h.retryRun(id)
+			}
+			h.executeJobsAndWantOutcome(id, job.RunFailed, `workflow "other" not found`)
+
+			h.setWorkflow("other", "steps: [{job: undo}]")
+			h.retryRun(id)
+			h.executeJobsAndWant("[undo ]")
+		})
+	}
+}

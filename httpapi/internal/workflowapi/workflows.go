@@ -188,7 +188,7 @@ func (h *Handler) workflowWriteRoutes() []rest.Route {
 			Summary: "Delete a workflow",
 			Description: "Deletes the workflow and all of its versions. Finished runs are kept. " +
 				"Returns 409 if the workflow has active runs, including runs that were started as child runs. " +
-				"Also returns 409 if a finished run of this workflow has a parent run that may still need to roll it back, because the parent is unfinished or has a failed compensation.",
+				"Also returns 409 if a finished run of this workflow may still be rolled back, because it has a failed compensation, or its parent run is unfinished or has a failed compensation.",
 			Params:           []rest.Param{match, rest.RequestIDParam()},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The workflow was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed},
 			CurlExample: `-X DELETE $ORRERY/v1/workflows/deploy-app`,
