@@ -86,6 +86,21 @@ func runOutput(source, input string) string {
 	return string(s.Run(id).Output)
 }
 
+func TestInputCanBeAnyValue(t *testing.T) {
+	for _, tt := range []struct{ schema, expression, input, want string }{
+		{"", "input == 1", "1", "true"},
+		{"", "input + 'b'", `"a"`, `"ab"`},
+		{"", "input[1]", "[1,2]", "2"},
+		{"", "has(input.a)", "", "false"},
+		{"input: {type: integer}", "input + 1", "1", "2"},
+	} {
+		got := runOutput(fmt.Sprintf("%s\nsteps: [{set: \"${{ %s }}\"}]", tt.schema, tt.expression), tt.input)
+		if got != tt.want {
+			t.Errorf("%s with schema %q and input %s = %s, want %s", tt.expression, tt.schema, tt.input, got, tt.want)
+		}
+	}
+}
+
 func TestNumbersKeepTheirValueBetweenSteps(t *testing.T) {
 	const source = `
 input: {x: {type: %s}, id: {type: %[1]s}, rows: {type: array}}

@@ -213,7 +213,11 @@ func (p *parser) resolveInput(names []string, test string) (*variable, int, stri
 		return nil, 0, "unknown input field \"" + field + "\"" + hint
 	}
 	if len(names) == 1 {
-		return p.internVariable("input", variable{typ: stepOrRunFieldType("")}), 1, ""
+		typ := cel.DynType // the input can be any value, unless its schema requires an object
+		if p.input != nil && p.input.typ.Kind() == cel.MapKind {
+			typ = p.input.typ
+		}
+		return p.internVariable("input", variable{typ: typ}), 1, ""
 	}
 	return p.internVariable("input."+field, variable{fieldName: field, typ: p.input.fieldType(field)}), 2, ""
 }
