@@ -31,6 +31,9 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 			}
 		}
 		addLine("The run is waiting for other runs with the concurrency key %q to finish. The workflow's concurrency limit is %d.", r.ConcurrencyKey, max(d.concurrencyLimit(), 1))
+		if d.Concurrency != nil && d.Concurrency.WhenFull == job.CancelOldest {
+			addLine("The cancel_oldest policy waits for cancelled runs to stop. It does not cancel runs of a workflow version that has a different policy.")
+		}
 		if r.PausedAt != 0 {
 			addLine("The run is also paused. Resume it with `orrery run resume %d`.", r.ID)
 		}
