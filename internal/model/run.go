@@ -378,6 +378,9 @@ type RunStep struct {
 	Votes []job.Vote `json:"votes,omitempty" msg:"v,omitempty"`
 	// WaitStartLogIndex is the log index at which the step started waiting for an event.
 	WaitStartLogIndex uint64 `json:"-" msg:"si,omitempty"`
+	// PostponedEventAt is set if a waiting step has received its event, but the event must not take
+	// effect before an earlier timer. It is the time of the event, which is stored in a RunItem row.
+	PostponedEventAt job.Time `json:"-" msg:"pe,omitempty"`
 	// EventCursor is the step's position in the event feed. If the step waits for an event, it
 	// considers only the events after this position.
 	//
@@ -527,13 +530,6 @@ const (
 	// RunAwaitSignal notifies a run that one of its loop iterations is waiting for a signal. The
 	// message's Run field identifies the iteration, and its Name field identifies the signal.
 	RunAwaitSignal
-	// RunSignalTimeout makes sure that a loop iteration does not time out while a signal is still
-	// on its way to the iteration. Signals reach an iteration through the run that owns the loop.
-	//
-	// When the wait expires, the iteration sends this message to the owning run, which sends it
-	// back. The waiting step times out only when the message returns. By then, the owning run has
-	// forwarded any signal that arrived in time.
-	RunSignalTimeout
 	// RunAbandonSignal notifies a run that one of its loop iterations has stopped waiting for the
 	// signal Name without receiving it.
 	RunAbandonSignal

@@ -3344,8 +3344,8 @@ func (z *RunStatus) Msgsize() (s int) {
 func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(34)
-	var zb0001Mask uint64 /* 34 bits */
+	zb0001Len := uint32(35)
+	var zb0001Mask uint64 /* 35 bits */
 	_ = zb0001Mask
 	if z.Job == 0 {
 		zb0001Len--
@@ -3471,9 +3471,13 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.EventCursor == nil {
+	if z.PostponedEventAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
+	}
+	if z.EventCursor == nil {
+		zb0001Len--
+		zb0001Mask |= 0x400000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3681,6 +3685,11 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint64(o, z.WaitStartLogIndex)
 		}
 		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+			// string "pe"
+			o = append(o, 0xa2, 0x70, 0x65)
+			o = msgp.AppendInt64(o, int64(z.PostponedEventAt))
+		}
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -4035,6 +4044,16 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "WaitStartLogIndex")
 				return
 			}
+		case "pe":
+			{
+				var zb0015 int64
+				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "PostponedEventAt")
+					return
+				}
+				z.PostponedEventAt = job.Time(zb0015)
+			}
 		case "ec":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -4046,14 +4065,14 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.EventCursor == nil {
 					z.EventCursor = new(EventCursor)
 				}
-				var zb0015 uint32
-				zb0015, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0016 uint32
+				zb0016, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "EventCursor")
 					return
 				}
-				for zb0015 > 0 {
-					zb0015--
+				for zb0016 > 0 {
+					zb0016--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "EventCursor")
@@ -4123,7 +4142,7 @@ func (z *RunStep) Msgsize() (s int) {
 	for za0001 := range z.Votes {
 		s += z.Votes[za0001].Msgsize()
 	}
-	s += 3 + msgp.Uint64Size + 3
+	s += 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {

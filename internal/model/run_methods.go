@@ -10,7 +10,7 @@ import (
 
 var runMessageKindNames = [...]string{
 	"", "step_ended", "signal", "vote", "pause", "resume", "cancel", "retry", "compensate", "event", "admit",
-	"drain", "await_signal", "signal_timeout", "abandon_signal",
+	"drain", "await_signal", "abandon_signal",
 }
 
 // String returns the kind's name as used in events and logs.

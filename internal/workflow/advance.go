@@ -17,6 +17,9 @@ const StateVersion = 1
 //
 // Advance consumes the messages in the run's inbox, even messages that have no effect. If Advance
 // reaches its work limit, it leaves the remaining messages for the next transition.
+//
+// A timer or event may have to wait for the event matcher or for another run. The run then remains
+// due although its transition changes nothing, and the caller must call Advance again later.
 func Advance(d *Definition, r *model.Run, w Env) *Transition {
 	return AdvanceUpTo(d, r, w, MaxStartsPerTransition)
 }
@@ -42,7 +45,7 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	for again := true; again; {
 		phase := ev.status.State
 		ev.advancePhase()
-		again = phase != ev.status.State || ev.offerSignals()
+		again = phase != ev.status.State || ev.offerSignals() || ev.deliverPostponedEvent()
 	}
 	ev.finishSignalExchange()
 	ev.forwardPause()
@@ -62,16 +65,6 @@ func (ev *evaluator) consumeInbox() {
 	settled, raceHasEvent := false, false
 	for i := range ev.run.Inbox {
 		m := &ev.run.Inbox[i]
-		// A late event stays in the inbox until its timer has fired. It must not block other
-		// messages, because the timer may be held for one of them.
-		if ev.isLateEvent(m) {
-			if ev.onlyLateEventsFrom(i) {
-				ev.transition.ConsumedMessageCount = i
-				return
-			}
-			ev.send(ev.run.ID, *m)
-			continue
-		}
 		// The waits of a race receive one event per transition. The steps that follow a wait can
 		// then finish its branch before a newer event finishes another branch.
 		isRaceEvent := ev.isEventForRace(m)
@@ -86,7 +79,7 @@ func (ev *evaluator) consumeInbox() {
 		// Unless the timer fires first, the jobs appear to have been cancelled by a user.
 		if !settled && m.State == job.StepCancelled {
 			if s := ev.def.ownStep(m.Step); s != nil && ev.isRunningWithoutStopRequest(s) {
-				ev.events.cancelledStep = s
+				ev.order.cancelledStep = s
 			}
 			ev.fireTimers()
 			ev.settle()
@@ -248,7 +241,7 @@ func (ev *evaluator) setWakeTime() {
 	status := ev.status
 	switch status.WakeAt = 0; {
 	case status.State.Ended() || status.State == job.RunPending:
-	case ev.needsNextTransition:
+	case ev.needsNextTransition || ev.hasPostponedEvent() && status.SignalSync == 0:
 		status.WakeAt = model.WakeImmediately
 	case !ev.isPaused() && status.SignalSync == 0:
 		status.WakeAt = status.Deadline

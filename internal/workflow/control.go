@@ -20,8 +20,6 @@ func (ev *evaluator) handleMessage(m *model.RunMessage) {
 		ev.handleAwaitSignal(m)
 	case model.RunAbandonSignal:
 		ev.pruneSignalQueue(m.Name)
-	case model.RunSignalTimeout:
-		ev.handleSignalTimeout(m)
 	case model.RunSignalSync:
 		ev.handleSignalSync(m)
 	case model.RunVote:
@@ -165,22 +163,24 @@ func (ev *evaluator) fireTimers() {
 	if ev.isPaused() || status.State.Ended() {
 		return
 	}
-	if status.Deadline > 0 && status.Deadline <= ev.now && !ev.isHeldForEvents(nil, status.Deadline) {
+	if status.Deadline > 0 && status.Deadline <= ev.now && !ev.isTimerHeld(nil, status.Deadline) {
 		text := fmt.Sprintf("the run exceeded its timeout of %s", ev.def.Timeout)
 		if ev.requestStop(model.StopCancel, text) && status.Outcome == 0 {
 			status.Outcome, status.Error = job.RunTimedOut, &job.RunError{Kind: timeoutErrorKind, Message: text}
 		}
 	}
+	if status.SignalSync != 0 { // the iteration stands still until its owner replies
+		return
+	}
 	var due []*step
-	horizon := ev.timerHorizon()
 	for _, s := range ev.def.steps {
-		if ev.hasTimer(s) && ev.state(s).Until <= horizon {
+		if ev.hasTimer(s) && ev.state(s).Until <= ev.now {
 			due = append(due, s)
 		}
 	}
 	slices.SortStableFunc(due, func(a, b *step) int { return cmp.Compare(ev.state(a).Until, ev.state(b).Until) })
 	for _, s := range due {
-		if ev.isHeldForEvents(s, ev.state(s).Until) {
+		if ev.isTimerHeld(s, ev.state(s).Until) {
 			continue
 		}
 		if ev.state(s).State == job.StepRunning {

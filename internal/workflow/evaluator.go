@@ -33,7 +33,7 @@ type evaluator struct {
 	startBytesLeft, startsLeft int
 	needsNextTransition        bool
 	signals                    signalProgress
-	events                     eventProgress
+	order                      orderProgress
 }
 
 // stepChange describes what the current transition has done to a step.

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"math"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -18,16 +19,17 @@ import (
 // Where branches or loop items join, the run continues with the latest of their cursors. Later
 // steps therefore do not receive the same events again.
 
-// EventEnv is an Env in which events reach waiting steps asynchronously.
+// EventEnv is an Env in which events reach waiting steps asynchronously, and runs can lag behind
+// each other.
 type EventEnv interface {
 	Env
 	// MayTimeOut reports whether a timer that can stop the waiting step st is allowed to fire. It is
 	// called after the timer's deadline has passed. It returns true only if it is certain that no
 	// event matched up to the deadline.
-	//
-	// If MayTimeOut returns false, the step keeps waiting. The Env must then either deliver the
-	// event later or advance the run again.
 	MayTimeOut(st *model.RunStep, deadline job.Time) bool
+	// RunWithDefinition is like Run, but also returns the definition that the run executes. It
+	// returns nil if the run or its definition no longer exists.
+	RunWithDefinition(id job.ID) (*Definition, *model.Run, Env)
 }
 
 func (s *step) waitsForEvent() bool {
@@ -141,7 +143,7 @@ func (s *step) isInRace() bool {
 // or an error from evaluating the step's event filter.
 func (ev *evaluator) handleEvent(m *model.RunMessage) {
 	s := ev.def.ownStep(m.Step)
-	if s == nil || !s.waitsForEvent() || !ev.isWaiting(s) || ev.isStoppedByRun(s) {
+	if s == nil || !s.waitsForEvent() || !ev.isWaiting(s) || ev.state(s).PostponedEventAt != 0 || ev.isStoppedByRun(s) {
 		return
 	}
 	switch st := ev.state(s); {
@@ -149,14 +151,67 @@ func (ev *evaluator) handleEvent(m *model.RunMessage) {
 	case m.Error != nil:
 		ev.skipEventsBeforeWait(s)
 		ev.failWait(s, job.StepFailed, m.Error.Kind, m.Error.Message)
-	case !ev.isPaused() && st.Until > 0 && st.Until <= ev.now && eventTime(m.Payload, st) > st.Until:
-		s.handler.(*waitStep).timeOut(ev, s) //nolint:forcetypeassert // checked by waitsForEvent
 	default:
-		ev.completeWait(s, m.Payload)
-		ev.events.timerBlockers = append(ev.events.timerBlockers, s)
-		if id, err := job.ParseEventID(stringField(m.Payload, "id")); err == nil {
-			ev.mutableStep(s).EventCursor = new(model.EventCursor(id))
+		at := max(eventTime(m.Payload, st), 1)
+		if s.isInRace() && ev.hasPostponedEvent() || ev.isEventHeld(s, at) {
+			ev.mutableStep(s).PostponedEventAt = at
+			ev.putItem(postponedEventStep(s), 0, model.RunItem{State: job.StepCompleted, Output: m.Payload})
+		} else {
+			ev.deliverEvent(s, m.Payload)
 		}
+	}
+}
+
+// deliverEvent completes a wait step, and moves its cursor to the event.
+func (ev *evaluator) deliverEvent(s *step, event job.JSON) {
+	ev.completeWait(s, event)
+	if id, err := job.ParseEventID(stringField(event, "id")); err == nil {
+		ev.mutableStep(s).EventCursor = new(model.EventCursor(id))
+	}
+}
+
+// postponedEventStep names the row that holds the postponed event of s. The event does not stay in
+// the inbox, where it would block the messages that its timer may be waiting for.
+func postponedEventStep(s *step) string { return s.id + ".event" }
+
+func (v *runView) hasPostponedEvent() bool {
+	return v.def.waitsForEvents && slices.ContainsFunc(v.stepStates, func(st *model.RunStep) bool { return st != nil && st.PostponedEventAt != 0 })
+}
+
+// deliverPostponedEvent delivers the oldest postponed event that is no longer held, and reports
+// whether there was one. The caller must advance the steps before it delivers the next event.
+func (ev *evaluator) deliverPostponedEvent() bool {
+	if !ev.hasPostponedEvent() || ev.signalsUnsettled() || ev.mustYield() {
+		return false
+	}
+	var oldest *step
+	var oldestEvent job.JSON
+	var oldestID job.EventID
+	for _, s := range ev.def.steps {
+		st := ev.state(s)
+		if st == nil || st.PostponedEventAt == 0 || oldest != nil && st.PostponedEventAt > ev.state(oldest).PostponedEventAt || ev.isEventHeld(s, st.PostponedEventAt) {
+			continue
+		}
+		row := ev.scanItem(postponedEventStep(s), 0)
+		if row == nil { // the read failed, so the transition will be discarded
+			return false
+		}
+		id, _ := job.ParseEventID(stringField(row.Output, "id"))
+		if oldest == nil || st.PostponedEventAt < ev.state(oldest).PostponedEventAt || id.Less(oldestID) {
+			oldest, oldestEvent, oldestID = s, row.Output, id
+		}
+	}
+	if oldest != nil {
+		ev.deliverEvent(oldest, oldestEvent)
+	}
+	return oldest != nil
+}
+
+// discardPostponedEvent deletes the postponed event of a step that has ended, if it has one.
+func (ev *evaluator) discardPostponedEvent(s *step) {
+	if st := ev.mutableStep(s); st.PostponedEventAt != 0 {
+		st.PostponedEventAt = 0
+		ev.putItem(postponedEventStep(s), 0, model.RunItem{State: job.StepCompleted, Removed: true})
 	}
 }
 

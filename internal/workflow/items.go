@@ -13,6 +13,7 @@ import (
 //	~ID        1…    the compensation of that item or execution
 //	ID.output  0     a large output
 //	ID.output  1     the small fields of that output
+//	ID.event   0     an event that a wait step has received before an earlier timer fired
 //	.output    0     the large output of a run whose "finally" steps are in progress
 //	?NAME      0…    the queue of iterations that wait for the signal NAME
 //	?          ID    the mark of an iteration that is busy with a signal
@@ -126,10 +127,15 @@ func (v *runView) eachItem(step string, last int64, f func(*model.RunItem) bool)
 // eachIteration calls f for each running iteration of s, a step with a loop body. If f returns
 // false, eachIteration stops and returns false.
 func (v *runView) eachIteration(s *step, f func(*runView) bool) bool {
-	visit := func(id job.ID) bool {
+	return v.eachChildID(s, func(id job.ID) bool {
 		r, w := v.env.Run(id)
 		return r == nil || f(newRunView(s.body(), r, w))
-	}
+	})
+}
+
+// eachChildID calls visit for each child run whose result s has yet to receive. If visit returns
+// false, eachChildID stops and returns false.
+func (v *runView) eachChildID(s *step, visit func(job.ID) bool) bool {
 	more := true
 	switch st := v.state(s); {
 	case st == nil || st.State != job.StepRunning || st.InHandler():

@@ -212,38 +212,6 @@ func (ev *evaluator) handleSignalSync(m *model.RunMessage) {
 	}
 }
 
-// handleSignalTimeout handles the timeout message of a loop iteration that waits for a signal. The
-// message makes a round trip, so that a signal already in flight can arrive first:
-//   - The iteration sends the message to the run that owns the loop.
-//   - That run sends the message back.
-//   - If the step is still waiting, the iteration times it out.
-func (ev *evaluator) handleSignalTimeout(m *model.RunMessage) {
-	s := ev.def.ownStep(m.Step)
-	switch {
-	case !ev.def.isLoopBody():
-		ev.signals.syncRequests = append(ev.signals.syncRequests, *m)
-	case s == nil || !ev.isWaiting(s) || ev.state(s).AttemptID != m.AttemptID:
-	case len(ev.status.Signals) > 0 || ev.signals.mayBeBusy: // a signal for s may still be undelivered
-		ev.mutableStep(s).Until = ev.timerAfter(0)
-	default:
-		s.handler.(*waitStep).timeOut(ev, s) //nolint:forcetypeassert // only a wait step sends the message
-	}
-}
-
-// timerHorizon returns the time up to which step timers may fire. A timer must not overtake a
-// signal that arrived earlier and has yet to be delivered.
-func (ev *evaluator) timerHorizon() job.Time {
-	if ev.status.SignalSync != 0 {
-		return 0
-	}
-	for _, signal := range ev.status.Signals {
-		if ev.longestWaiter(signal.Name) != nil {
-			return min(ev.now, signal.At-1)
-		}
-	}
-	return ev.now
-}
-
 // finishSignalExchange sends the messages that must follow all other messages of the transition.
 func (ev *evaluator) finishSignalExchange() {
 	for _, m := range ev.signals.syncRequests {
@@ -268,8 +236,8 @@ func (ev *evaluator) finishSignalExchange() {
 
 // ownerIsGone reports whether the owner of a loop iteration was aborted or deleted, and so may
 // never reply.
-func (ev *evaluator) ownerIsGone() bool {
-	owner := ev.rootView()
+func (v *runView) ownerIsGone() bool {
+	owner := v.rootView()
 	return owner.def.isLoopBody() || owner.status.State.Ended()
 }
 

@@ -115,19 +115,7 @@ func (w *waitStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *
 	return nil
 }
 
-// The expire method handles the timeout of a "wait" step. It postpones the timeout if the awaited
-// signal may still be in flight to a loop iteration; see handleSignalTimeout.
 func (w *waitStep) expire(ev *evaluator, s *step) {
-	if w.event != nil || !ev.def.isLoopBody() {
-		w.timeOut(ev, s)
-		return
-	}
-	st := ev.mutableStep(s)
-	st.Until = 0
-	ev.sendToOwner(model.RunMessage{Kind: model.RunSignalTimeout, Step: s.id, AttemptID: st.AttemptID})
-}
-
-func (w *waitStep) timeOut(ev *evaluator, s *step) {
 	ev.abandonSignal(s)
 	ev.skipEventsBeforeWait(s)
 	if !w.continueOnTimeout {

@@ -34,11 +34,6 @@ type runEnv struct {
 	// read of the parent must also discard the child's transition, so the second runEnv forwards
 	// its errors to the child's runEnv.
 	forwardErrorsTo *runEnv
-	// hasUnregisteredEventWait is set if a timer that can stop a waiting step has expired, but the
-	// leader has not yet started to match events for the step.
-	hasUnregisteredEventWait bool
-	// hasHeldTimer is set if MayTimeOut has returned false.
-	hasHeldTimer bool
 }
 
 // MayTimeOut implements workflow.EventEnv.
@@ -48,9 +43,30 @@ func (e *runEnv) MayTimeOut(st *model.RunStep, deadline job.Time) bool {
 		return false
 	}
 	ok, registered := e.term.eventWaits.mayTimeOut(e.run.ID, st, deadline)
-	e.hasHeldTimer = e.hasHeldTimer || !ok
-	e.hasUnregisteredEventWait = e.hasUnregisteredEventWait || !registered
+	if !registered {
+		e.term.requestActionSync(e.run.Namespace, e.run.ID)
+	}
 	return ok
+}
+
+// RunWithDefinition implements workflow.EventEnv.
+func (e *runEnv) RunWithDefinition(id job.ID) (*workflow.Definition, *model.Run, workflow.Env) {
+	if e.memoryOnly {
+		e.recordFirstErr(errNeedsStorage)
+		return nil, nil, nil
+	}
+	var d *workflow.Definition
+	r, err := e.term.Machine.WorkflowRun(e.ctx, id)
+	if err == nil {
+		d, err = e.term.Definitions.ForRun(e.ctx, r)
+	}
+	if err != nil {
+		if !isPermanentTransitionError(err) { // a run that cannot continue must not abort its relatives
+			e.recordFirstErr(ignoreNotFound(err))
+		}
+		return nil, nil, nil
+	}
+	return d, r, e.envFor(r)
 }
 
 // Now implements workflow.Env.
@@ -84,7 +100,12 @@ func (e *runEnv) Run(id job.ID) (*model.Run, workflow.Env) {
 		}
 		return nil, nil
 	}
-	return r, &runEnv{term: e.term, ctx: e.ctx, run: r, now: e.now, storeFlushed: e.storeFlushed, forwardErrorsTo: e}
+	return r, e.envFor(r)
+}
+
+// envFor returns the runEnv through which e's transition reads another run.
+func (e *runEnv) envFor(r *model.Run) *runEnv {
+	return &runEnv{term: e.term, ctx: e.ctx, run: r, now: e.now, storeFlushed: e.storeFlushed, forwardErrorsTo: e}
 }
 
 func (e *runEnv) recordFirstErr(err error) {

@@ -2,6 +2,8 @@ package runs
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -20,6 +23,16 @@ func (h *harness) stallMatchers() func() {
 	slot := h.service.activeTerm.Load().eventWaits.matchSemaphore
 	slot <- struct{}{}
 	return func() { <-slot }
+}
+
+// delayCommits makes each proposal of the next leader take d.
+func (h *harness) delayCommits(d time.Duration) {
+	h.configure = func(c *Config) {
+		c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+			ctxutil.Sleep(ctx, d)
+			return h.Propose(ctx, items...)
+		}
+	}
 }
 
 func TestCommitTimeDecidesBetweenEventAndTimer(t *testing.T) {
@@ -63,6 +76,239 @@ func TestCommitTimeDecidesBetweenEventAndTimer(t *testing.T) {
 	}
 }
 
+// nestedTimerShapes returns workflows in which a timer of one minute competes with the given wait.
+// In most of them, the two are in different runs. The workflows "waits" and "sleeps" are children.
+// The job "in_time" is submitted if the wait completes, and "expired" if the rival delay does.
+func nestedTimerShapes(wait string) (shapes, children map[string]string) {
+	const inTime, expired = "{job: in_time}", "{job: expired}"
+	loop := func(steps string) string { return "{foreach: [1], steps: [" + steps + "]}" }
+	race := func(paid, rival string) string {
+		return "steps: [{id: race, mode: race, parallel: {paid: [" + paid + ", {set: 1}], expired: [" + rival + "]}}, " +
+			`{if: "${{ has(steps.race.output.paid) }}", steps: [` + inTime + "], else: [" + expired + "]}]"
+	}
+	return map[string]string{
+		"same run":              race(wait, "{delay: 1m}"),
+		"wait in loop":          race(loop(wait), "{delay: 1m}"),
+		"wait in nested loops":  race(loop(loop(wait)), "{delay: 1m}"),
+		"wait in child":         race("{workflow: waits}", "{delay: 1m}"),
+		"delay in loop":         race(wait, loop("{delay: 1m}")),
+		"delay in child":        race(wait, "{workflow: sleeps}"),
+		"both nested":           race(loop("{workflow: waits}"), loop("{workflow: sleeps}")),
+		"loop timeout":          "steps: [{timeout: 1m, foreach: [1], steps: [" + wait + "], catch: [{steps: [" + expired + "]}]}, " + inTime + "]",
+		"retried group timeout": "steps: [{timeout: 1m, retry: {max_attempts: 2, except: [timeout]}, steps: [" + wait + "], catch: [{steps: [" + expired + "]}]}, " + inTime + "]",
+		"child timeout":         "steps: [{timeout: 1m, workflow: waits, catch: [{steps: [" + expired + "]}]}, " + inTime + "]",
+	}, map[string]string{"waits": "steps: [" + wait + "]", "sleeps": "steps: [{delay: 1m}]"}
+}
+
+// runNestedTimerTest runs f for each shape. It then checks which job the run has submitted.
+func runNestedTimerTest(t *testing.T, wait, wantJob string, f func(h *harness, id job.ID)) {
+	t.Helper()
+	shapes, children := nestedTimerShapes(wait)
+	for shape, source := range shapes {
+		t.Run(shape, func(t *testing.T) {
+			runTestOnce(t, "{workflow: w, steps: [{log: replaced}]}", true, func(h *harness) {
+				for name, child := range children {
+					h.setWorkflow(name, child)
+				}
+				h.setWorkflow("w", source)
+				id := h.startRun("{}")
+				time.Sleep(30 * time.Second)
+				f(h, id)
+				time.Sleep(10 * time.Second)
+				if jobs := h.executePendingJobs(); len(jobs) != 1 || jobs[0].Type != wantJob {
+					h.t.Errorf("%d jobs were submitted, want only %s; the steps are %+v", len(jobs), wantJob, h.getRun(id).Steps)
+				}
+			})
+		})
+	}
+}
+
+func TestCommitTimeDecidesAcrossRuns(t *testing.T) {
+	for want, emitAfter := range map[string]time.Duration{"in_time": 0, "expired": 35 * time.Second} {
+		t.Run(want, func(t *testing.T) {
+			runNestedTimerTest(t, waitForPaid, want, func(h *harness, _ job.ID) {
+				catchUp := h.stallMatchers()
+				time.Sleep(emitAfter)
+				h.emitEvent("order.paid", "1")
+				time.Sleep(40*time.Second - emitAfter)
+				catchUp()
+			})
+		})
+	}
+}
+
+func TestLoserInAnotherRunStartsNoStep(t *testing.T) {
+	const forbidden = "{id: forbidden, job: one}"
+	loop := func(steps string) string { return "{foreach: [1], steps: [" + steps + "]}" }
+	race := func(a, b string) string { return "{mode: race, parallel: {a: [" + a + "], b: [" + b + "]}}" }
+	for name, tc := range map[string]struct {
+		step      string
+		emitAfter time.Duration
+	}{
+		"delay after event":        {race(loop(waitForPaid), loop(loop("{delay: 1m}, "+forbidden))), 50 * time.Second},
+		"event after delay":        {race(loop(loop(waitForPaid+", "+forbidden)), loop("{delay: 1m}")), 70 * time.Second},
+		"event after loop timeout": {"{timeout: 1m, foreach: [1], steps: [" + loop(waitForPaid+", "+forbidden) + "]}", 70 * time.Second},
+		"delay after delay":        {"{mode: race, parallel: {a: [" + waitForPaid + "], b: [{delay: 70s}, " + forbidden + "], c: [" + loop("{delay: 1m}") + "]}}", 80 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTestInBothModes(t, "{workflow: w, steps: ["+tc.step+"]}", func(h *harness) {
+				id := h.startRun("{}")
+				synctest.Wait()
+				catchUp := h.stallMatchers()
+				time.Sleep(tc.emitAfter)
+				h.emitEvent("order.paid", "1")
+				time.Sleep(90*time.Second - tc.emitAfter)
+				catchUp()
+				time.Sleep(10 * time.Second)
+				if state, started := h.getRun(id).State, h.findRunWithStep(id, "forbidden") != nil; !state.Ended() || started {
+					h.t.Errorf("the run is %s, and the loser's next step started = %t; want ended and false", state, started)
+				}
+			})
+		})
+	}
+}
+
+func TestTimerWaitsForIterationToStart(t *testing.T) {
+	runTestOnce(t, "{workflow: w, timeout: 1m, steps: [{foreach: [1], steps: ["+waitForPaid+"]}]}", false, func(h *harness) {
+		h.stopTerm()
+		id := h.startRun("{}")
+		first, err := (&leaderTerm{Service: h.service}).loadRunAndPlanTransition(h.t.Context(), newShard(), id, disk.OK)
+		if err != nil {
+			h.t.Fatal(err)
+		}
+		h.MustApply(first.command)
+		h.emitEvent("order.paid", "1")
+		time.Sleep(2 * time.Minute)
+		h.delayCommits(time.Second)
+		h.startTerm()
+		time.Sleep(time.Minute)
+		h.wantCompleted(id)
+	})
+}
+
+func TestCancelledParentHoldsNoCleanupTimer(t *testing.T) {
+	const cleanup = "[{foreach: [1], steps: [{delay: 1s}, {wait: {event: {type: order.paid}, timeout: 1s, on_timeout: continue}}]}, {delay: 1s}]"
+	runTestOnce(t, "{workflow: w, steps: [{timeout: 1m, workflow: child}]}", true, func(h *harness) {
+		h.setWorkflow("undo", "steps: "+cleanup)
+		h.setWorkflow("child", "on_failure: compensate, finally: "+cleanup+
+			", steps: [{job: one, compensate: {workflow: undo}}, {foreach: [1], steps: [{delay: 1h, finally: "+cleanup+"}]}]")
+		id := h.startRun("{}")
+		h.executePendingJobs()
+		time.Sleep(2 * time.Minute)
+		h.wantWaitOutcome(id, job.RunFailed, "exceeded its timeout")
+	})
+}
+
+// findRunWithStep returns the run in which a step has started, or nil. It searches the given run
+// and its descendants, but only the first item of each loop.
+func (h *harness) findRunWithStep(id job.ID, step string) *model.Run {
+	r := h.getRun(id)
+	for i := range r.Steps {
+		st := &r.Steps[i]
+		child := st.Run
+		if st.Loop != nil {
+			child = h.getRunItem(id, st.ID, 1).Child
+		}
+		if st.ID == step {
+			return r
+		}
+		if child != 0 {
+			if found := h.findRunWithStep(child, step); found != nil {
+				return found
+			}
+		}
+	}
+	return nil
+}
+
+func TestTimerDoesNotOvertakeSignalOrVote(t *testing.T) {
+	for wait, m := range map[string]model.RunMessage{
+		"{id: w, wait: go}":     {Kind: model.RunSignal, Name: "go"},
+		"{id: w, approval: ok}": {Kind: model.RunVote, Step: "w", Approve: true},
+	} {
+		t.Run(m.Kind.String(), func(t *testing.T) {
+			runNestedTimerTest(t, wait, "in_time", func(h *harness, id job.ID) {
+				to := h.findRunWithStep(id, "w")
+				for m.Kind == model.RunSignal && to.LoopStep != "" {
+					to = h.getRun(to.Parent.Run)
+				}
+				h.stopTerm()
+				h.MustApply(&command.TellRun{Run: to.ID, Message: m})
+				time.Sleep(time.Minute)
+				h.startTerm()
+			})
+		})
+	}
+}
+
+func TestWaitInLoopReceivesSignalBeforeItsTimeout(t *testing.T) {
+	runTestInBothModes(t, "{workflow: w, steps: [{foreach: [1, 2, 3, 4], limit: 4, steps: [{wait: {signal: go, timeout: 1m}}]}]}", func(h *harness) {
+		id := h.startRun("{}")
+		synctest.Wait()
+		h.stopTerm()
+		for range 4 {
+			h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go"}})
+		}
+		time.Sleep(2 * time.Minute)
+		h.startTerm()
+		time.Sleep(5 * time.Second)
+		h.wantCompleted(id)
+	})
+}
+
+// Every iteration finds its event immediately, so the loop always has work that precedes the timer.
+func TestNewIterationsDoNotHoldTimer(t *testing.T) {
+	runTestOnce(t, `{workflow: w, timeout: 1m, steps: [{id: items, foreach: "${{ range(1000) }}", limit: 2, steps: [`+waitForPaid+`]}]}`, false, func(h *harness) {
+		h.stopTerm()
+		h.delayCommits(time.Second)
+		h.startTerm()
+		id := h.startRun("{}")
+		time.Sleep(55 * time.Second)
+		h.emitEvent("order.paid", "1")
+		time.Sleep(time.Minute)
+		if r := h.getRun(id); r.State != job.RunTimedOut {
+			h.t.Errorf("the run is %s after %d items, want timed out", r.State, r.Step("items").Loop.Completed)
+		}
+	})
+}
+
+func TestLateEventsInOversizedInbox(t *testing.T) {
+	const waits = 24
+	branches := "slow: [{delay: 5s}, {delay: 1h}], unchecked: [" + waitForPaid + "]"
+	for i := range waits {
+		branches += fmt.Sprintf(", b%d: [{id: w%[1]d, wait: {event: {type: order.lost}}}]", i)
+	}
+	runTestOnce(t, "{workflow: w, steps: [{id: race, mode: race, parallel: {"+branches+"}}]}", false, func(h *harness) {
+		id := h.startRun("{}")
+		synctest.Wait()
+		catchUp := h.stallMatchers()
+		time.Sleep(8 * time.Second)
+		before := h.getRun(id).TransitionCount
+		h.SetRejectHook(func([]command.Item) error { // ends an endless series of transitions
+			if h.getRun(id).TransitionCount > before+waits {
+				return errors.New("too many transitions")
+			}
+			return nil
+		})
+		var events []command.Command
+		for i := range waits { // the oldest event is for the last branch
+			event := fmt.Sprintf(`{"id":"%s","time":"%s","data":"%s"}`, job.EventID{Index: 1000, N: uint32(i)}, h.service.wallNow(), strings.Repeat("x", maxInboxBytesPerTransition/(waits-4)))
+			events = append(events, &command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunEvent, Step: fmt.Sprint("w", waits-1-i), Payload: job.JSON(event)}})
+		}
+		h.MustApply(events...)
+		synctest.Wait()
+		if r := h.getRun(id); r.State.Ended() || r.TransitionCount > before+waits {
+			h.t.Errorf("the run is %s after %d transitions, want it to wait for its timer", r.State, r.TransitionCount-before)
+		}
+		h.SetRejectHook(nil)
+		catchUp()
+		h.wantCompleted(id)
+		if got := h.getRun(id).Step(fmt.Sprint("w", waits-1)).State; got != job.StepCompleted {
+			h.t.Errorf("the wait with the oldest event is %s, want completed", got)
+		}
+	})
+}
+
 // A wait's deadline is computed before its transition is committed, but an event of the same
 // transition gets the time of the commit.
 func TestSlowCommitDoesNotHideEmittedEventFromWait(t *testing.T) {
@@ -81,12 +327,7 @@ func TestSlowCommitDoesNotHideEmittedEventFromWait(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runTestInBothModes(t, "{workflow: w, steps: [{delay: 1s}, "+tc.step+"]}", func(h *harness) {
 				h.stopTerm()
-				h.configure = func(c *Config) {
-					c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-						ctxutil.Sleep(ctx, 5*time.Second)
-						return h.Propose(ctx, items...)
-					}
-				}
+				h.delayCommits(5 * time.Second)
 				h.startTerm()
 				id := h.startRun("{}")
 				time.Sleep(2 * time.Minute)
@@ -135,7 +376,8 @@ func TestHeldTimerDelaysNoOtherTimer(t *testing.T) {
 
 func TestPostponedEventBlocksNoOtherMessage(t *testing.T) {
 	const source = `{workflow: w, steps: [{parallel: {other: [{id: unrelated, wait: go}],
-		race: [{mode: race, parallel: {paid: [{id: paid, wait: {event: {type: order.paid}}}], slow: [{delay: 5s}, {delay: 1h}]}}]}}]}`
+		race: [{mode: race, parallel: {paid: [{id: paid, wait: {event: {type: order.paid}}}], slow: [{delay: 5s}, {delay: 1h}],
+			unchecked: [{wait: {event: {type: order.lost}}}]}}]}}]}`
 	runTestInBothModes(t, source, func(h *harness) {
 		id := h.startRun("{}")
 		synctest.Wait()

@@ -217,11 +217,11 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	if x, err = t.computeTransitionThatFits(ctx, r, e); x != nil && !x.runAfter.State.Ended() {
 		t.loopListCache.put(id, loopCache, t.LoopListCacheBytes)
 	}
-	if x == nil && err == nil && e.hasHeldTimer {
-		t.scheduleNextTimer(r, now)
-	}
-	if x == nil && err == nil && e.hasUnregisteredEventWait {
-		err = t.syncCommittedRun(ctx, r, now)
+	if x == nil && err == nil {
+		t.pollHeldRun(r, now)
+		if s.takeActionSync(id) {
+			err = t.syncCommittedRun(ctx, r, now)
+		}
 	}
 	if s.recordAndCheckPanicLimit(id, err) || isPermanentTransitionError(err) {
 		return t.buildAbortTransition(ctx, r, err)

@@ -26,6 +26,10 @@ const (
 	wakeupPageSize = 1000
 	// runRetryDelay is the delay before a run is processed again after an error.
 	runRetryDelay = 5 * time.Second
+	// A held run is polled every fastPollInterval at first, and every slowPollInterval once it is
+	// overdue by that much.
+	fastPollInterval = 20 * job.Millisecond
+	slowPollInterval = job.Second
 )
 
 // wakeupQueue holds the runs that are due to wake up within wakeupLookahead.
@@ -92,18 +96,16 @@ func (t *leaderTerm) enqueueRunAfterDelay(id job.ID) {
 	time.AfterFunc(runRetryDelay, func() { t.enqueueRun(id) })
 }
 
-// scheduleNextTimer schedules a wake-up for the first timer of r that has not expired. It is needed
-// while an expired timer is held for the event matcher, because r.WakeAt then stays in the past.
-func (t *leaderTerm) scheduleNextTimer(r *model.Run, now job.Time) {
-	next := r.Deadline
-	for i := range r.Steps {
-		if until := r.Steps[i].Until; until > now && (next <= now || until < next) {
-			next = until
-		}
+// pollHeldRun schedules another look at a run that is due but cannot advance. A timer or event of
+// such a run is waiting for the event matcher or for another run. Polling writes nothing to the log.
+//
+// The wake-up time is a multiple of the interval, so that repeated calls lead to a single poll.
+func (t *leaderTerm) pollHeldRun(r *model.Run, now job.Time) {
+	interval := job.Time(slowPollInterval)
+	if now.Sub(r.WakeAt) < slowPollInterval {
+		interval = job.Time(fastPollInterval)
 	}
-	if next > now {
-		t.wakeups.schedule(next, now, r.ID)
-	}
+	t.wakeups.schedule(now-now%interval+interval, now, r.ID)
 }
 
 // wakeupLoop enqueues each run when its wake-up time arrives.

@@ -1,0 +1,244 @@
+package workflow
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// An event, signal or vote can reach its step long after it was committed, and the step's result
+// reaches the enclosing runs later still. One rule keeps that lag from changing the outcome: a timer
+// fires, and an event takes effect, only when no competing step has anything earlier in progress.
+// The competing steps can be in the same run, in its ancestors or in their descendants.
+//
+// The rule cannot deadlock, because a timer or event waits only for strictly earlier timers, and for
+// work that depends on no timer. It cannot hold a timer forever either. A run that was created after
+// the deadline is ignored, and every other run has a finite number of steps.
+//
+// In this file, a timer is identified by its step, and nil means the run's timeout.
+
+// maxOrderedRuns limits the child runs that one transition reads in order to apply the rule. Any
+// further child runs are ignored.
+const maxOrderedRuns = 1000
+
+// orderProgress is the part of an evaluator's state that orders timers and events.
+type orderProgress struct {
+	// committed is a view of the run before this transition, or nil until it is needed.
+	committed *runView
+	runsRead  int
+	// cancelledStep is a step whose work was cancelled although the run has no record of requesting
+	// that. An earlier leader may have fired a timer that stops the step, so such a timer is not held.
+	cancelledStep *step
+}
+
+// timerCanStop reports whether a timer can stop step s. That is true of the run's timeout, the
+// timeouts of s and its enclosing steps, and every timer in a rival branch of an enclosing race.
+// Nothing outside a "finally" list can stop the steps in it.
+func timerCanStop(timer, s *step) bool {
+	if timer == nil {
+		return !s.inFinally
+	}
+	for ; s != timer; s = s.parentGroup {
+		if s.parentGroup == nil || s.stage() == finallyStage {
+			return false
+		}
+		if s.parentGroup.isRace && s.stage() == workStage && timer.isInRivalBranchOf(s) {
+			return true
+		}
+	}
+	return true
+}
+
+// isInRivalBranchOf reports whether s is, at any depth, in another branch of other's parent.
+func (s *step) isInRivalBranchOf(other *step) bool {
+	for s != nil && s.parentGroup != other.parentGroup {
+		s = s.parentGroup
+	}
+	return s != nil && s.stage() == workStage && s.branchIndex != other.branchIndex
+}
+
+// competes reports whether one of two steps of a run can stop the other. If a is nil, it stands for
+// the whole run.
+func competes(a, b *step) bool {
+	return timerCanStop(a, b) || a != nil && timerCanStop(b, a)
+}
+
+// isTimerHeld reports whether an expired timer must not fire yet. The run then remains due.
+func (ev *evaluator) isTimerHeld(timer *step, deadline job.Time) bool {
+	cancelled := ev.order.cancelledStep
+	if cancelled != nil && timerCanStop(timer, cancelled) && (timer == nil || !timer.waitsForEvent()) {
+		return false
+	}
+	return (&orderCheck{ev: ev, at: deadline, forTimer: true}).isHeld(timer)
+}
+
+// isEventHeld reports whether the step s must not receive an event with the given time yet.
+func (ev *evaluator) isEventHeld(s *step, at job.Time) bool {
+	return (&orderCheck{ev: ev, at: at}).isHeld(s)
+}
+
+// orderCheck searches for work that must precede one timer or event.
+type orderCheck struct {
+	ev *evaluator
+	// at is the deadline of the timer or the time of the event.
+	at job.Time
+	// forTimer is set for a timer. An event does not wait for other events, signals or votes.
+	forTimer bool
+}
+
+// isHeld reports whether anything must precede the timer or event of step s.
+func (c *orderCheck) isHeld(s *step) bool {
+	ev := c.ev
+	if s != nil && c.hasEarlierTimer(ev.runView, s) {
+		return true
+	}
+	// Inputs and child runs are checked in the committed state. An input or result that this
+	// transition consumes therefore still holds the timer, and the steps that follow it start first.
+	if ev.order.committed == nil {
+		ev.order.committed = newRunView(ev.def, ev.run, ev.env)
+	}
+	v := ev.order.committed
+	held, _ := c.searchChildren(v, s, nil)
+	return c.hasPendingInput(v, s) || held || c.isHeldByAncestor(v, s)
+}
+
+// isHeldByAncestor continues the search for step s of v in the enclosing runs.
+func (c *orderCheck) isHeldByAncestor(v *runView, s *step) bool {
+	for v.run.Parent != nil && (s == nil || !s.isCleanup()) {
+		ref := v.run.Parent
+		if v = v.otherRun(ref.Run); v == nil || v.status.State.Ended() {
+			return false
+		}
+		if s = v.def.ownStep(ref.Step); s == nil {
+			return false
+		}
+		var held bool
+		held, v = c.searchChildren(v, s, s) // the other items of a loop are not rivals
+		isCancelling := v.state(s) != nil && v.state(s).StopSent == model.StopCancel
+		if c.hasPendingInput(v, s) || held || isCancelling || v.status.SignalSync != 0 || c.hasEarlierTimer(v, s) {
+			return true
+		}
+	}
+	return false
+}
+
+// searchChildren reports whether a step of v that competes with s has a child run in which
+// something must happen first. It ignores the step "except", which may be nil.
+//
+// Runs advance concurrently, so a result can move from a child to v during the search. The second
+// result is a view of v from after the search.
+func (c *orderCheck) searchChildren(v *runView, s, except *step) (found bool, current *runView) {
+	if _, isAsync := v.env.(EventEnv); !isAsync {
+		return false, v
+	}
+	searched, order := false, &c.ev.order
+	for _, other := range v.def.steps {
+		st := v.state(other)
+		mayHaveChildren := st != nil && st.State == job.StepRunning && (other.startsRuns() || other.compensatedStep != nil)
+		if !mayHaveChildren || other == except || !competes(s, other) || order.runsRead >= maxOrderedRuns {
+			continue
+		}
+		searched = true
+		v.eachChildID(other, func(id job.ID) bool {
+			if order.runsRead < maxOrderedRuns {
+				order.runsRead++
+				found = c.isUnsettled(v.otherRun(id)) || found // continue, so that all waits are checked concurrently
+			}
+			return order.runsRead < maxOrderedRuns
+		})
+	}
+	if searched {
+		if r, w := v.env.Run(v.run.ID); r != nil && r.TransitionCount != v.run.TransitionCount {
+			v = newRunView(v.def, r, w)
+		}
+	}
+	return found, v
+}
+
+// isUnsettled reports whether something must happen first in a child run or its descendants. The
+// parent has not received the child's result. child may be nil.
+func (c *orderCheck) isUnsettled(child *runView) bool {
+	if child == nil || child.run.CreatedAt > c.at {
+		return false
+	}
+	if child.run.TransitionCount == 0 { // its first steps may be waits whose input is already committed
+		return c.forTimer && child.status.State == job.RunRunning
+	}
+	held, child := c.searchChildren(child, nil, nil)
+	return child.status.State.Ended() || c.hasPendingInput(child, nil) || held || child.status.SignalSync != 0 || c.hasEarlierTimer(child, nil)
+}
+
+// hasEarlierTimer reports whether v has an earlier timer that competes with s and has yet to fire.
+func (c *orderCheck) hasEarlierTimer(v *runView, s *step) bool {
+	isEarlier := func(deadline job.Time) bool { return deadline > 0 && deadline < c.at && deadline <= c.ev.now }
+	if v.isPaused() {
+		return false
+	}
+	return isEarlier(v.status.Deadline) && (s == nil || timerCanStop(nil, s)) || slices.ContainsFunc(v.def.steps, func(other *step) bool {
+		return v.hasTimer(other) && isEarlier(v.state(other).Until) && competes(s, other)
+	})
+}
+
+// hasPendingInput reports whether a waiting step of v may yet receive an event, signal or vote that
+// was committed in time for the timer. Event matching can lag for long, so an event wait counts only
+// if it competes with s.
+func (c *orderCheck) hasPendingInput(v *runView, s *step) (found bool) {
+	if !c.forTimer {
+		return false
+	}
+	env, isAsync := v.env.(EventEnv)
+	for _, wait := range v.def.steps {
+		switch st := v.state(wait); {
+		case !v.isWaiting(wait):
+		case wait.waitsForUser():
+			found = found || c.hasPendingMessage(v, st)
+		case !wait.waitsForEvent() || !competes(s, wait):
+		case st.PostponedEventAt != 0:
+			found = found || st.PostponedEventAt <= c.at
+		case isAsync && !env.MayTimeOut(st, c.at):
+			found = true
+		}
+	}
+	return found
+}
+
+// hasPendingMessage reports whether a signal or vote that was committed in time is on its way to
+// the waiting step st of v.
+func (c *orderCheck) hasPendingMessage(v *runView, st *model.RunStep) bool {
+	hasSignal := func(r *model.Run) bool {
+		return slices.ContainsFunc(r.Signals, func(s job.Signal) bool { return s.Name == st.Signal && s.At <= c.at }) ||
+			slices.ContainsFunc(r.Inbox, func(m model.RunMessage) bool {
+				return m.Kind == model.RunSignal && m.Name == st.Signal && m.At <= c.at
+			})
+	}
+	if st.Signal != "" && v.def.isLoopBody() && !v.ownerIsGone() && hasSignal(v.rootView().run) {
+		return true
+	}
+	// Read the run after its owner, which may just have passed the signal on. v may also have only
+	// the first part of a large inbox.
+	r, _ := v.env.Run(v.run.ID)
+	if r == nil {
+		return false
+	}
+	current := r.Step(st.ID)
+	return current == nil || current.State != job.StepWaiting || hasSignal(r) ||
+		slices.ContainsFunc(r.Inbox, func(m model.RunMessage) bool { return m.Kind == model.RunVote && m.Step == st.ID && m.At <= c.at })
+}
+
+// otherRun returns a view of any run. It returns nil if the run is unavailable, or if v's Env is
+// not an EventEnv. Without lag, different runs need no ordering.
+func (v *runView) otherRun(id job.ID) *runView {
+	if env, isAsync := v.env.(EventEnv); isAsync {
+		if d, r, w := env.RunWithDefinition(id); r != nil {
+			return newRunView(d, r, w)
+		}
+	}
+	return nil
+}
+
+// isRunningWithoutStopRequest reports whether s is running, and its work has not been asked to stop.
+func (v *runView) isRunningWithoutStopRequest(s *step) bool {
+	st := v.state(s)
+	return st != nil && st.State == job.StepRunning && st.Stopping == 0 && st.StopSent == 0
+}
