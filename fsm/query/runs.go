@@ -203,7 +203,7 @@ func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...a
 // are left out. QueuedRetry is empty if it is set.
 func runSummary(r *model.Run) *model.Run {
 	s := &model.Run{
-		ID: r.ID, Namespace: r.Namespace, RunStatus: model.RunStatus{State: r.State},
+		ID: r.ID, Namespace: r.Namespace, RunStatus: model.RunStatus{State: r.State, CompensationRequested: r.CompensationRequested},
 		RunSpec: model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: r.LoopStep, Parent: r.Parent, ConcurrencyKey: r.ConcurrencyKey},
 	}
 	if r.QueuedRetry != nil {

@@ -275,6 +275,10 @@ type RunStatus struct {
 	// restored when the failed compensations are retried.
 	OutcomeBeforeRollback job.RunState  `json:"-" msg:"bo,omitempty"`
 	ErrorBeforeRollback   *job.RunError `json:"-" msg:"be,omitempty"`
+	// FailedRollbacks lists child runs, at any depth, whose own rollback failed. It includes this
+	// run if it is such a child. A retry may have completed a listed rollback since; see
+	// Run.HasFailedRollback.
+	FailedRollbacks []job.ID `json:"-" msg:"fr,omitempty"`
 	// Seed holds the random bytes from which the uuid function derives its results. It is nil until
 	// the function is first called.
 	Seed []byte `json:"-" msg:"sd,omitempty"`
@@ -560,10 +564,11 @@ type RunMessage struct {
 	// Only steps without a job or child run need this field. For other steps, the ID of the job or
 	// child run identifies the attempt.
 	AttemptID int `msg:"ts,omitempty"`
-	// OutputOmitted, Flags and EventCursor are copied from the RunStatus of the finished child run.
-	OutputOmitted bool         `msg:"oo,omitempty"`
-	Flags         ResultFlags  `msg:"f,omitempty"`
-	EventCursor   *EventCursor `msg:"ec,omitempty"`
+	// These fields are copied from the RunStatus of the finished child run.
+	FailedRollbacks []job.ID     `msg:"fr,omitempty"`
+	OutputOmitted   bool         `msg:"oo,omitempty"`
+	Flags           ResultFlags  `msg:"f,omitempty"`
+	EventCursor     *EventCursor `msg:"ec,omitempty"`
 	// The meaning of Name, Payload, Text and Approve depends on Kind. For RunStepEnded, Payload is
 	// the step's output.
 	Name    string        `msg:"n,omitempty"`

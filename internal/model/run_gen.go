@@ -1598,8 +1598,8 @@ func (z *RunItem) Msgsize() (s int) {
 func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(20)
-	var zb0001Mask uint32 /* 20 bits */
+	zb0001Len := uint32(21)
+	var zb0001Mask uint32 /* 21 bits */
 	_ = zb0001Mask
 	if z.By == "" {
 		zb0001Len--
@@ -1629,49 +1629,53 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.OutputOmitted == false {
+	if len(z.FailedRollbacks) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Flags == 0 {
+	if z.OutputOmitted == false {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.EventCursor == nil {
+	if z.Flags == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Name == "" {
+	if z.EventCursor == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if len(z.Payload) == 0 {
+	if z.Name == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Text == "" {
+	if len(z.Payload) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Approve == false {
+	if z.Text == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Error == nil {
+	if z.Approve == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Terminate == false {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.JobSteps == nil {
+	if z.Terminate == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.SpilledPayloadRow == 0 {
+	if z.JobSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000
+	}
+	if z.SpilledPayloadRow == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1720,16 +1724,24 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.AttemptID)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "fr"
+			o = append(o, 0xa2, 0x66, 0x72)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.FailedRollbacks)))
+			for za0001 := range z.FailedRollbacks {
+				o = msgp.AppendInt64(o, int64(z.FailedRollbacks[za0001]))
+			}
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "oo"
 			o = append(o, 0xa2, 0x6f, 0x6f)
 			o = msgp.AppendBool(o, z.OutputOmitted)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendUint8(o, uint8(z.Flags))
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -1759,27 +1771,27 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			o = msgp.AppendString(o, z.Name)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendBytes(o, []byte(z.Payload))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendString(o, z.Text)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "y"
 			o = append(o, 0xa1, 0x79)
 			o = msgp.AppendBool(o, z.Approve)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -1792,12 +1804,12 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "tm"
 			o = append(o, 0xa2, 0x74, 0x6d)
 			o = msgp.AppendBool(o, z.Terminate)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			if z.JobSteps == nil {
@@ -1810,7 +1822,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			o = msgp.AppendInt64(o, z.SpilledPayloadRow)
@@ -1911,6 +1923,29 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "AttemptID")
 				return
 			}
+		case "fr":
+			var zb0007 uint32
+			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "FailedRollbacks")
+				return
+			}
+			if cap(z.FailedRollbacks) >= int(zb0007) {
+				z.FailedRollbacks = (z.FailedRollbacks)[:zb0007]
+			} else {
+				z.FailedRollbacks = make([]job.ID, zb0007)
+			}
+			for za0001 := range z.FailedRollbacks {
+				{
+					var zb0008 int64
+					zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "FailedRollbacks", za0001)
+						return
+					}
+					z.FailedRollbacks[za0001] = job.ID(zb0008)
+				}
+			}
 		case "oo":
 			z.OutputOmitted, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -1919,13 +1954,13 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "f":
 			{
-				var zb0007 uint8
-				zb0007, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0009 uint8
+				zb0009, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Flags")
 					return
 				}
-				z.Flags = ResultFlags(zb0007)
+				z.Flags = ResultFlags(zb0009)
 			}
 		case "ec":
 			if msgp.IsNil(bts) {
@@ -1938,14 +1973,14 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.EventCursor == nil {
 					z.EventCursor = new(EventCursor)
 				}
-				var zb0008 uint32
-				zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0010 uint32
+				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "EventCursor")
 					return
 				}
-				for zb0008 > 0 {
-					zb0008--
+				for zb0010 > 0 {
+					zb0010--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "EventCursor")
@@ -1981,13 +2016,13 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "p":
 			{
-				var zb0009 []byte
-				zb0009, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Payload))
+				var zb0011 []byte
+				zb0011, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Payload))
 				if err != nil {
 					err = msgp.WrapError(err, "Payload")
 					return
 				}
-				z.Payload = job.JSON(zb0009)
+				z.Payload = job.JSON(zb0011)
 			}
 		case "t":
 			z.Text, bts, err = msgp.ReadStringBytes(bts)
@@ -2061,7 +2096,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunMessage) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.By) + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3
+	s = 3 + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.By) + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.ArrayHeaderSize + (len(z.FailedRollbacks) * (msgp.Int64Size)) + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {
@@ -2592,8 +2627,8 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(32)
-	var zb0001Mask uint32 /* 32 bits */
+	zb0001Len := uint32(33)
+	var zb0001Mask uint64 /* 33 bits */
 	_ = zb0001Mask
 	if z.StateVersion == 0 {
 		zb0001Len--
@@ -2715,9 +2750,13 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if len(z.Seed) == 0 {
+	if len(z.FailedRollbacks) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
+	}
+	if len(z.Seed) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2934,6 +2973,14 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+			// string "fr"
+			o = append(o, 0xa2, 0x66, 0x72)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.FailedRollbacks)))
+			for za0002 := range z.FailedRollbacks {
+				o = msgp.AppendInt64(o, int64(z.FailedRollbacks[za0002]))
+			}
+		}
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -3288,6 +3335,29 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "fr":
+			var zb0018 uint32
+			zb0018, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "FailedRollbacks")
+				return
+			}
+			if cap(z.FailedRollbacks) >= int(zb0018) {
+				z.FailedRollbacks = (z.FailedRollbacks)[:zb0018]
+			} else {
+				z.FailedRollbacks = make([]job.ID, zb0018)
+			}
+			for za0002 := range z.FailedRollbacks {
+				{
+					var zb0019 int64
+					zb0019, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "FailedRollbacks", za0002)
+						return
+					}
+					z.FailedRollbacks[za0002] = job.ID(zb0019)
+				}
+			}
 		case "sd":
 			z.Seed, bts, err = msgp.ReadBytesBytes(bts, z.Seed)
 			if err != nil {
@@ -3336,7 +3406,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	} else {
 		s += z.ErrorBeforeRollback.Msgsize()
 	}
-	s += 3 + msgp.BytesPrefixSize + len(z.Seed)
+	s += 3 + msgp.ArrayHeaderSize + (len(z.FailedRollbacks) * (msgp.Int64Size)) + 3 + msgp.BytesPrefixSize + len(z.Seed)
 	return
 }
 

@@ -32,6 +32,13 @@ func (r *Run) HasUnprocessedRetry() bool {
 	return r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(RunRetry)
 }
 
+// HasFailedRollback reports whether r is a child run whose own rollback failed and has not completed
+// since. The result is false once the parent has requested a rollback of r, because the parent then
+// repeats the failed compensations and reports their result.
+func (r *Run) HasFailedRollback() bool {
+	return slices.Contains(r.FailedRollbacks, r.ID) && r.Flags.Has(HasUncompensatedWork) && !r.CompensationRequested
+}
+
 // ClientView returns the run as clients must see it. If r has an unprocessed or queued retry, the
 // result is a copy that is pending, has no result and has the retry's input. Otherwise, it is r.
 func (r *Run) ClientView() *Run {
@@ -74,10 +81,10 @@ func (r *Run) Step(id string) *RunStep {
 
 // IsSuperseded reports whether the child run r can be deleted before its parent. This is true if r
 // has finished and the parent's step has moved on to a later repetition or attempt. It is false if
-// a rollback may still need r.
+// a rollback may still need r, or if a rollback failed in r or in one of its descendants.
 func (r *Run) IsSuperseded(parent *Run) bool {
 	st := parent.Step(r.Parent.Step)
-	if st == nil || st.Run == r.ID || r.Parent.Item > 0 || !r.State.Ended() || len(r.Inbox) > 0 {
+	if st == nil || st.Run == r.ID || r.Parent.Item > 0 || !r.State.Ended() || len(r.Inbox) > 0 || len(r.FailedRollbacks) > 0 {
 		return false
 	}
 	return st.CompensationCount == 0 || !r.Flags.Has(HasUncompensatedWork)

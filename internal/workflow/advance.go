@@ -218,6 +218,7 @@ func (ev *evaluator) advanceFinallySteps() {
 			status.Output, status.OutputOmitted = row.Output, row.OutputOmitted
 		}
 	}
+	ev.reportFailedRollbacks()
 	ev.endRun(status.Outcome)
 }
 

@@ -270,11 +270,12 @@ func asFailure(e *job.RunError) *job.Failure {
 // fails the step.
 func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunError) {
 	st := ev.mutableStep(s)
+	rollbackFailed := e.Kind == model.CompensationFailedErrorKind // a new attempt would start on top of the uncompensated work
 	state, e = applyOwnTimeout(s, st, state, e)
 	if !wasStopped(state, e) {
 		st.ConsecutiveFailures++
 	}
-	if wasStopped(state, e) || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(e)) {
+	if wasStopped(state, e) || rollbackFailed || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(e)) {
 		ev.failStep(s, state, e)
 		return
 	}

@@ -2,6 +2,8 @@ package workflow
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -105,18 +107,22 @@ func (v *runView) rollbackFlags() (flags model.ResultFlags) {
 	return flags
 }
 
-// handleCompensate rolls back a finished child run at the request of its parent.
+// handleCompensate rolls back a finished child run at the request of its parent. A run with a
+// concurrency key becomes pending instead, and rolls back when it is admitted.
 func (ev *evaluator) handleCompensate() {
 	status := ev.status
 	if !status.State.Ended() {
 		return
 	}
-	ev.reopenRun(job.RunCompensating)
 	status.CompensationRequested = true
 	if status.Outcome == job.RunCompleted && !ev.def.isLoopBody() {
 		status.Outcome, status.Reason, status.Output = job.RunCancelled, "the parent run requested compensation", nil
 	}
-	ev.reopenFailedCompensations()
+	if ev.run.ConcurrencyKey != "" {
+		ev.reopenRun(job.RunPending)
+	} else {
+		ev.reopenForRollback()
+	}
 }
 
 // advanceRollback compensates the steps one at a time, in reverse order of completion.
@@ -260,6 +266,53 @@ func (ev *evaluator) finishRollback() {
 	}
 	status.OutcomeBeforeRollback, status.ErrorBeforeRollback = status.Outcome, status.Error
 	status.Outcome, status.Error = job.RunFailed, &job.RunError{Step: cause.Step, Item: cause.Item, Kind: model.CompensationFailedErrorKind, Message: text}
+	if ev.run.Parent != nil && !status.CompensationRequested && !slices.Contains(status.FailedRollbacks, ev.run.ID) {
+		status.FailedRollbacks = append([]job.ID{ev.run.ID}, status.FailedRollbacks...)
+	}
+}
+
+// maxFailedRollbacks limits how many failed rollbacks of descendants a run tracks. The list is part
+// of the run's status, which every transition writes to the log.
+const maxFailedRollbacks = 100
+
+// addFailedRollbacks records the failed rollbacks that a finished child run has reported.
+func (ev *evaluator) addFailedRollbacks(runs []job.ID) {
+	for _, id := range runs {
+		if list := ev.status.FailedRollbacks; len(list) < maxFailedRollbacks && !slices.Contains(list, id) {
+			ev.status.FailedRollbacks = append(slices.Clip(list), id)
+		}
+	}
+}
+
+// reportFailedRollbacks fails a top-level run that is about to end, if a descendant still has a
+// failed rollback. The steps cannot report such a failure reliably, because a race, a timeout, a
+// catch handler or an earlier error can replace the child's error.
+func (ev *evaluator) reportFailedRollbacks() {
+	status := ev.status
+	if ev.run.Parent != nil {
+		return
+	}
+	var remaining []job.ID
+	for _, id := range status.FailedRollbacks {
+		if child, _ := ev.env.Run(id); child != nil && child.HasFailedRollback() {
+			remaining = append(remaining, id)
+		}
+	}
+	if status.FailedRollbacks = remaining; remaining == nil {
+		return
+	}
+	e := &job.RunError{
+		Kind:    model.CompensationFailedErrorKind,
+		Message: fmt.Sprintf("the rollback of child run %d failed; retry that run to repeat its failed compensations", remaining[0]),
+	}
+	if len(remaining) > 1 {
+		e.Message += fmt.Sprintf("; these child runs need a retry too: %v", remaining[1:])
+	}
+	if original := status.Error; original != nil {
+		e.Step, e.Item = original.Step, original.Item
+		e.Message += "; this run's earlier error was: " + original.Message
+	}
+	status.Outcome, status.Error, status.Output, status.OutputOmitted = job.RunFailed, TruncateError(e), nil, false
 }
 
 // hasStartedRollback reports whether the run has started to compensate any step.
@@ -272,8 +325,10 @@ func (v *runView) hasStartedRollback() bool {
 	return false
 }
 
-// reopenFailedCompensations prepares the unsuccessful compensations to run again.
-func (ev *evaluator) reopenFailedCompensations() {
+// reopenForRollback moves the run to the compensation phase, and prepares any unsuccessful
+// compensations to run again.
+func (ev *evaluator) reopenForRollback() {
+	ev.reopenRun(job.RunCompensating)
 	if status := ev.status; status.OutcomeBeforeRollback != 0 {
 		status.Outcome, status.Error = status.OutcomeBeforeRollback, status.ErrorBeforeRollback
 		status.OutcomeBeforeRollback, status.ErrorBeforeRollback = 0, nil

@@ -13,6 +13,7 @@ import (
 func (ev *evaluator) handleMessage(m *model.RunMessage) {
 	switch m.Kind {
 	case model.RunStepEnded:
+		ev.addFailedRollbacks(m.FailedRollbacks)
 		ev.handleStepEnded(m)
 	case model.RunSignal:
 		ev.handleSignal(m)
@@ -125,6 +126,7 @@ func (ev *evaluator) cancel(m *model.RunMessage) {
 		ev.resume()
 	}
 	switch {
+	case status.CompensationRequested: // a rollback cannot be cancelled, even while it waits for a concurrency slot
 	case status.State == job.RunPending:
 		ev.cancelQueuedRetry(m)
 		status.Reason = m.Text

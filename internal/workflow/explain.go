@@ -24,7 +24,9 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 	v := newRunView(d, r, w)
 	switch r.State {
 	case job.RunPending:
-		if r.QueuedRetry != nil {
+		if r.CompensationRequested {
+			addLine("The parent run requested a rollback of this run, and the rollback is queued.")
+		} else if r.QueuedRetry != nil {
 			addLine("The run was retried, and the retry is queued.")
 			if r.QueuedRetry.Input != nil {
 				addLine("The retry has a new input, which is discarded if the retry is cancelled before it starts.")
@@ -54,7 +56,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 				addLine("Its retry was cancelled before it started%s.", describeActor("", r.Reason))
 			}
 		}
-		if r.Parent == nil && d.CheckRetry(r, new(model.RunMessage)) == nil {
+		if (r.Parent == nil || r.HasFailedRollback()) && d.CheckRetry(r, new(model.RunMessage)) == nil {
 			lines = append(lines, d.retryAdvice(r))
 		}
 		return lines

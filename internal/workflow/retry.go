@@ -72,14 +72,15 @@ func (ev *evaluator) cancelQueuedRetry(m *model.RunMessage) {
 	status.Error = &job.RunError{Kind: job.StepCancelled.String(), Message: text}
 }
 
-// admit starts a pending run, or its queued retry.
+// admit starts a pending run, or its queued retry or rollback.
 func (ev *evaluator) admit() {
-	if ev.status.State != job.RunPending {
-		return
-	}
-	if m := ev.dequeueRetry(); m != nil {
-		_ = ev.reopenForRetry(m) // handleRetry has checked m, and the steps have not changed since
-	} else {
+	switch {
+	case ev.status.State != job.RunPending:
+	case ev.status.QueuedRetry != nil:
+		_ = ev.reopenForRetry(ev.dequeueRetry()) // handleRetry has checked the retry, and the steps have not changed since
+	case ev.status.CompensationRequested:
+		ev.reopenForRollback()
+	default:
 		ev.startRun()
 	}
 }
@@ -104,8 +105,7 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 			return job.Errorf(job.Conflict, "compensated", "the run cannot be resumed, because its steps have been compensated").
 				WithHint("start a new run; if a compensation failed, retry the run without options to repeat that compensation")
 		}
-		ev.reopenRun(job.RunCompensating)
-		ev.reopenFailedCompensations()
+		ev.reopenForRollback()
 		return nil
 	}
 	if changesInput {

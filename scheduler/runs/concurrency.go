@@ -17,7 +17,7 @@ import (
 )
 
 // A workflow run with a concurrency key stays pending until it receives a RunAdmit message. The
-// leader rechecks a key whenever a run with that key is created, is retried or finishes. Each check
+// leader rechecks a key whenever a run with that key is created, is reopened or finishes. Each check
 // counts the key's active runs in the database. The leader keeps no separate counter, because a
 // counter could drift from the stored state.
 
@@ -90,15 +90,22 @@ func (q *concurrencyRecheckQueue) take() (list []runConcurrencyKey, needsFlush b
 	return list, needsFlush
 }
 
-// awaitsConcurrencySlot reports whether r is still waiting for a concurrency slot, either to start
-// or to be retried. Once the inbox holds a RunAdmit message, the slot has been granted.
+// awaitsConcurrencySlot reports whether r is still waiting for a concurrency slot, to start, to be
+// retried or to be rolled back. Once the inbox holds a RunAdmit message, the slot has been granted.
 func awaitsConcurrencySlot(r *model.Run) bool {
 	return r.State == job.RunPending && !r.HasMessage(model.RunAdmit)
 }
 
-// recheckKeyOfQueuedRetry schedules a recheck of r's concurrency key if a retry is waiting for it.
-func (t *leaderTerm) recheckKeyOfQueuedRetry(r *model.Run) {
-	if r.QueuedRetry != nil {
+// isReopenedAndPending reports whether r had finished, and is now pending because of a retry or a
+// rollback.
+func isReopenedAndPending(r *model.Run) bool {
+	return r.State == job.RunPending && (r.QueuedRetry != nil || r.CompensationRequested)
+}
+
+// recheckKeyOfReopenedRun schedules a recheck of r's concurrency key if a retry or a rollback of r
+// is waiting for it.
+func (t *leaderTerm) recheckKeyOfReopenedRun(r *model.Run) {
+	if isReopenedAndPending(r) {
 		t.concurrencyRechecks.add(concurrencyKeyOf(r), true)
 	}
 }
@@ -191,7 +198,7 @@ const (
 // If many runs are waiting, the result may omit the newest runs. It still contains enough waiting
 // runs to fill every free slot. It also contains all active runs: runs are admitted in order, so
 // an active run is older than every run that is waiting for its first start. It can be newer than a
-// queued retry.
+// queued retry or rollback.
 func (t *leaderTerm) openRunsForKey(ctx context.Context, k runConcurrencyKey) ([]*model.Run, error) {
 	read := func(limit int) ([]*model.Run, error) {
 		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, k.workflow, k.key, limit)
@@ -201,7 +208,7 @@ func (t *leaderTerm) openRunsForKey(ctx context.Context, k runConcurrencyKey) ([
 		d, err := t.Definitions.Get(ctx, k.workflow, w.Version)
 		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
 			head, err := read(waitingRunsPageSize + d.Concurrency.Limit)
-			if n := len(head); err != nil || n > d.Concurrency.Limit && head[n-1].State == job.RunPending && head[n-1].QueuedRetry == nil && len(head[n-1].Inbox) == 0 {
+			if n := len(head); err != nil || n > d.Concurrency.Limit && head[n-1].State == job.RunPending && !isReopenedAndPending(head[n-1]) && len(head[n-1].Inbox) == 0 {
 				return head, err
 			}
 		}
@@ -211,6 +218,9 @@ func (t *leaderTerm) openRunsForKey(ctx context.Context, k runConcurrencyKey) ([
 
 // admitRunsForKey admits the waiting runs of a concurrency key until the key reaches its limit. The
 // workflow's when_full policy determines what happens to the excess runs.
+//
+// The policy ignores a child run that its parent is rolling back. Such a run waits for a slot, is
+// never cancelled and replaces no other run.
 func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) error {
 	open, err := t.openRunsForKey(ctx, k)
 	if err != nil || len(open) == 0 {
@@ -221,29 +231,39 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: model.RunMessage{Kind: kind, Text: text}}})
 	}
 	running, queued := 0, false
-	var active job.ID // a run that holds a slot; open[0] may be a queued retry
+	var active job.ID // a run that holds a slot; open[0] may be a queued retry or rollback
+	var newest job.ID // the newest run to which the policy applies
+	newer := 0        // the number of such runs that the second loop has not reached
 	for _, r := range open {
+		if !r.CompensationRequested {
+			newer, newest = newer+1, r.ID
+		}
 		if !awaitsConcurrencySlot(r) {
 			running, active = running+1, cmp.Or(active, r.ID)
 		}
 	}
-	for i, r := range open {
+	for _, r := range open {
 		d, err := t.Definitions.ForRun(ctx, r)
 		limit, whenFull := 1, job.QueueWhenFull
 		if err == nil && d.Concurrency != nil {
 			limit, whenFull = d.Concurrency.Limit, d.Concurrency.WhenFull
 		}
+		if r.CompensationRequested {
+			whenFull = job.QueueWhenFull
+		} else {
+			newer--
+		}
 		switch waits := awaitsConcurrencySlot(r); {
-		case whenFull == job.CancelOldest && i < len(open)-limit:
+		case whenFull == job.CancelOldest && newer >= limit:
 			if r.State != job.RunStopping && !r.HasMessage(model.RunCancel) {
-				send(r, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", open[len(open)-1].ID))
+				send(r, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", newest))
 			}
 		case !waits:
 		case running < limit && !queued:
 			send(r, model.RunAdmit, "")
 			running, active = running+1, cmp.Or(active, r.ID)
-		case whenFull == job.KeepNewest && i < len(open)-1:
-			send(r, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", open[len(open)-1].ID))
+		case whenFull == job.KeepNewest && newer > 0:
+			send(r, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", newest))
 		case whenFull == job.DropWhenFull:
 			send(r, model.RunCancel, fmt.Sprintf("dropped because run %d is active with the same concurrency key", cmp.Or(active, open[0].ID)))
 		default:

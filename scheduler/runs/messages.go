@@ -21,7 +21,7 @@ func (d *Definitions) RouteMessage(ctx context.Context, r *model.Run, m *model.R
 	if r.LoopStep != "" && m.Kind != model.RunVote && m.Kind != model.RunCancel {
 		return 0, d.iterationError(ctx, r, m.Kind)
 	}
-	if r.Parent != nil && m.Kind == model.RunRetry {
+	if r.Parent != nil && m.Kind == model.RunRetry && !r.HasFailedRollback() {
 		return 0, d.childRunError(ctx, r, "retried", "retry run %d instead, or start a new run of workflow "+r.Workflow)
 	}
 	if m.Kind != model.RunVote {

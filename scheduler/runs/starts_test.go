@@ -69,18 +69,19 @@ func TestItemThatFailsInTheFirstTransitionIsKept(t *testing.T) {
 }
 
 func TestCompensationOfADeletedWorkflowFails(t *testing.T) {
-	// Branch b fails, so the run ends with that branch's error. Such a run does not prevent the
-	// test from deleting the workflow "other".
-	runTestInBothModes(t, "{workflow: w, steps: [{parallel: {a: [{workflow: middle}], b: [{job: first}]}}]}", func(h *harness) {
+	// A terminated run does not prevent the test from deleting the workflow "other".
+	runTestInBothModes(t, "{workflow: w, steps: [{id: a, workflow: middle, on_error: continue}, {wait: never}]}", func(h *harness) {
 		h.setWorkflow("middle", "on_failure: compensate, steps: [{workflow: other}, {job: two}]")
 		h.setWorkflow("other", "steps: [{job: one, compensate: {job: undo}}]")
-		h.failingJobTypes["first"], h.failingJobTypes["two"], h.failingJobTypes["undo"] = true, true, true
-		id := h.startRun("{}")
-		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
+		h.failingJobTypes["two"], h.failingJobTypes["undo"] = true, true
+		id := h.startRunOf("w", "{}")
+		middle := h.getRun(id).Step("a").Run
+		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel, Terminate: true}})
+		h.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 		h.MustApply(&command.DeleteWorkflow{Name: "other"})
-		h.failingJobTypes["first"], h.failingJobTypes["undo"] = false, false
-		h.retryRun(id)
-		h.executeJobsAndWantOutcome(id, job.RunFailed, "compensation failed for")
+		h.failingJobTypes["undo"] = false
+		h.retryRun(middle)
+		h.executeJobsAndWantOutcome(middle, job.RunFailed, "compensation failed for")
 	})
 }
 

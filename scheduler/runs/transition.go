@@ -179,7 +179,7 @@ func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 	if x.runAfter.WakeAt != 0 && !x.runAfter.State.Ended() {
 		t.wakeups.schedule(x.runAfter.WakeAt, t.wallNow(), x.runBefore.ID)
 	}
-	t.recheckKeyOfQueuedRetry(x.runAfter)
+	t.recheckKeyOfReopenedRun(x.runAfter)
 	t.syncActionsAndEventWaits(ctx, x.runAfter, x.leaderActions)
 	if x.runAfter.PausedAt == 0 {
 		t.actions.requeueHeld(x.runBefore.ID)
@@ -202,7 +202,7 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	}
 	now := t.wallNow()
 	if len(r.Inbox) == 0 && r.TransitionCount > 0 && (r.WakeAt == 0 || r.WakeAt > now || r.State.Ended()) || len(r.Inbox) == 0 && awaitsConcurrencySlot(r) {
-		t.recheckKeyOfQueuedRetry(r) // afterCommit is not called if the outcome of a proposal is unknown
+		t.recheckKeyOfReopenedRun(r) // afterCommit is not called if the outcome of a proposal is unknown
 		if s.takeActionSync(id) {
 			return nil, t.syncCommittedRun(ctx, r, now)
 		}

@@ -69,7 +69,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Summary: "Retry a run",
 			Description: "Resumes the run from the point of failure. Completed steps and loop items keep their results and do not run again, " +
 				"unless you set the `from` field to restart at or before a completed step. If the run has been rolled back, a retry repeats only the compensations that failed. " +
-				"Returns 409 (run_is_child) if the run has a parent. Retry the top-level run instead. " +
+				"Returns 409 (run_is_child) if the run has a parent, unless the run's own rollback failed. Retry the top-level run instead. " +
 				"The run is pending until the retry starts, for example while its concurrency key is full. " +
 				"If the workflow's concurrency policy drops the retry, the run ends as cancelled, and its reason field explains why. " +
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +

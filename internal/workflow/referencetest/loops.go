@@ -103,7 +103,7 @@ func (at position) attempts(s *Step, rec *record) result {
 		x := rec.current()
 		at.cursor = at.furthest(rec.executions[:len(rec.executions)-1])
 		r := at.timed(s, func(at position) result { return at.execute(s, rec, x) })
-		if !r.failed() || x.invalidOutput != nil || !s.Retry.allows(n, r.err) {
+		if !r.failed() || x.invalidOutput != nil || x.failed() && x.err.Kind == rollbackFailed.err.Kind || !s.Retry.allows(n, r.err) {
 			return r
 		}
 		if !at.sleep(s.Retry.Delay) || !at.mayStart() {

@@ -79,6 +79,9 @@ func (r *record) rollBack() bool {
 
 func (x *execution) rollBack(s *Step) bool {
 	if !x.ownCompensation(s) {
+		if x.child != nil {
+			x.child.rolledBackByParent = true
+		}
 		return x.nested().rollBack()
 	}
 	at := x.at
@@ -86,4 +89,10 @@ func (x *execution) rollBack(s *Step) bool {
 		at.output = x.invalidOutput
 	}
 	return at.work(s, s.Compensate.With, func() bool { return false }).state == completed
+}
+
+// hasFailedRollback reports whether the child run's own rollback failed, and its parent has not
+// taken over the failed compensations.
+func (r *run) hasFailedRollback() bool {
+	return r.rollbackStarted && !r.rolledBack && !r.rolledBackByParent
 }

@@ -37,6 +37,8 @@ func failure(state, kind string, s *Step) result {
 
 var stoppedResult = result{state: cancelled, err: &Error{Kind: "stopped"}}
 
+var rollbackFailed = result{state: failed, err: &Error{Kind: "compensation_failed"}}
+
 func (r result) stopped() bool { return r.err == stoppedResult.err }
 
 func (r result) failed() bool {
@@ -54,6 +56,8 @@ type interpreter struct {
 	// endedExecutions counts the executions that have ended. The count is used to set
 	// execution.order.
 	endedExecutions int
+	// children holds the child runs at every depth.
+	children []*run
 	// terminated is set once the top-level run has been terminated.
 	terminated bool
 }
@@ -83,7 +87,9 @@ type run struct {
 	// parent rolls the run back. rolledBack is set if all compensations of the run's own rollback
 	// have succeeded.
 	rollbackStarted, rolledBack bool
-	signals                     []Command
+	// rolledBackByParent is set once the parent's rollback has reached this run.
+	rolledBackByParent bool
+	signals            []Command
 	// feedAtStart is the length of the feed when the run first started.
 	feedAtStart int
 	// waiting holds the wait and approval steps, longest waiting first.
@@ -131,6 +137,9 @@ func (in *interpreter) newRun(w *Workflow, input string) *run {
 func (r *run) start() (finished func() bool) {
 	return r.spawn(func() {
 		r.execute()
+		if slices.ContainsFunc(r.children, (*run).hasFailedRollback) {
+			r.result = rollbackFailed
+		}
 		err := cmp.Or(r.result.err, &Error{})
 		r.observe(RunEnded(r.result.state, err.Kind, encode(r.result.output)))
 	})
@@ -190,7 +199,7 @@ func (r *run) execute() {
 	if r.result.state != completed && r.workflow.OnFailure == "compensate" && r.frame.compensable() {
 		r.rollbackStarted = true
 		if r.rolledBack = r.frame.rollBack(); !r.rolledBack {
-			r.result = result{state: failed, err: &Error{Kind: "compensation_failed"}}
+			r.result = rollbackFailed
 		}
 	}
 	if !onlyCompensations {
@@ -229,6 +238,7 @@ func (at position) child(s *Step, x *execution) result {
 	isNew := x.child == nil || x.child.rolledBack
 	if isNew {
 		x.child = at.newRun(s.Child, s.Value.eval(at).(string))
+		at.children = append(at.children, x.child)
 	} else {
 		x.child.reset()
 	}
