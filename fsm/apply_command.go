@@ -77,6 +77,7 @@ var commandHandlers = [...]commandHandler{
 	command.KindDeleteWorkflow:   handlerWithoutResult((*entryApplier).deleteWorkflow),
 	command.KindStartRun:         handlerWithResult((*entryApplier).startRun),
 	command.KindTellRun:          handlerWithResult((*entryApplier).sendRunMessage),
+	command.KindClaimRequest:     handlerWithoutResult((*entryApplier).claimRequest),
 	command.KindAdvanceRun:       handlerWithResult((*entryApplier).advanceRun),
 	command.KindDeleteRuns:       handlerWithResult((*entryApplier).deleteRuns),
 	command.KindSeenEvents:       handlerWithoutResult((*entryApplier).advanceTriggerCursors),

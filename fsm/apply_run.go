@@ -340,6 +340,22 @@ func (a *entryApplier) sendRunMessage(c *command.TellRun, r *command.Result) err
 	return a.appendToInbox(old.ID, &m, m.Kind.String())
 }
 
+// claimRequest records that the request of a call or notify step may be sent from now on.
+func (a *entryApplier) claimRequest(c *command.ClaimRequest) error {
+	old, err := a.requireRun(c.Run)
+	if err != nil {
+		return err
+	}
+	if s := old.Step(c.Step); s == nil || s.AttemptID != c.AttemptID || !s.Unsent {
+		return reject(job.Errorf(job.Conflict, "wrong_state", "step %s of run %d has no unsent request for attempt %d", c.Step, c.Run, c.AttemptID))
+	}
+	next := new(*old)
+	next.Steps = slices.Clone(old.Steps)
+	next.Step(c.Step).Unsent = false
+	a.tables.Runs.Put(next.ID, next)
+	return nil
+}
+
 // advanceRun applies a transition to a workflow run. It also starts and cancels the jobs and child
 // runs that the transition specifies.
 func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) error {

@@ -81,6 +81,7 @@ const (
 	KindForgetSticky
 	KindReportTicks
 	KindEmitEvent
+	KindClaimRequest
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -177,6 +178,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindForgetSticky:     {"forget_sticky", newCommand[ForgetSticky], createsNoRows, schema.VersionPlacement, allowAlways},
 	KindReportTicks:      {"report_ticks", newCommand[ReportTicks], createsRows, schema.VersionLocalSchedules, allowNever},
 	KindEmitEvent:        {"emit_event", newCommand[EmitEvent], createsRows, schema.VersionCustomEvents, allowNever},
+	KindClaimRequest:     {"claim_request", newCommand[ClaimRequest], createsNoRows, schema.VersionCustomEvents, allowNever},
 }
 
 func newCommand[T any, P interface {

@@ -76,6 +76,18 @@ type TellRun struct {
 // Kind implements Command.
 func (*TellRun) Kind() Kind { return KindTellRun }
 
+// ClaimRequest records that the leader is about to send the request of a call or notify step. It
+// clears model.RunStep.Unsent, and is rejected unless that flag is set for the given attempt. An
+// attempt can therefore be claimed only once. The command is not a transition and emits no event.
+type ClaimRequest struct {
+	Run       job.ID `msg:"r"`
+	Step      string `msg:"s"`
+	AttemptID int    `msg:"a"`
+}
+
+// Kind implements Command.
+func (*ClaimRequest) Kind() Kind { return KindClaimRequest }
+
 // AdvanceRun records a transition of a run, including the jobs and child runs that the transition
 // starts and stops.
 type AdvanceRun struct {

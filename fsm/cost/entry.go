@@ -207,6 +207,8 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 		}
 	case *command.TellRun:
 		e.addChangedRunCost(cost, c.Run)
+	case *command.ClaimRequest:
+		e.addChangedRunCost(cost, c.Run)
 	case *command.DeleteRuns:
 		for _, id := range c.Runs {
 			e.addRelatedRunCost(cost, id)

@@ -312,6 +312,9 @@ type RunStep struct {
 	StartCount int `json:"start_count,omitempty" msg:"n,omitempty"`
 	// AttemptID identifies the step's latest attempt. It is unique in the run, even across retries.
 	AttemptID int `json:"-" msg:"at,omitempty"`
+	// Unsent is set if the attempt of a call or notify step has certainly not sent its request. The
+	// leader must clear it in the log before it sends the request. See command.ClaimRequest.
+	Unsent bool `json:"-" msg:"us,omitempty"`
 	// Repetitions is the number of completed repetitions of a step with a repeat field.
 	Repetitions int `json:"repetitions,omitempty" msg:"rp,omitempty"`
 	// ConsecutiveFailures is the number of times that the step has failed since it last succeeded.

@@ -3414,8 +3414,8 @@ func (z *RunStatus) Msgsize() (s int) {
 func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(35)
-	var zb0001Mask uint64 /* 35 bits */
+	zb0001Len := uint32(36)
+	var zb0001Mask uint64 /* 36 bits */
 	_ = zb0001Mask
 	if z.Job == 0 {
 		zb0001Len--
@@ -3433,121 +3433,125 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Repetitions == 0 {
+	if z.Unsent == false {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.ConsecutiveFailures == 0 {
+	if z.Repetitions == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Branch == 0 {
+	if z.ConsecutiveFailures == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Catch == 0 {
+	if z.Branch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.CaughtError == nil {
+	if z.Catch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Outcome == 0 {
+	if z.CaughtError == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.IsCleanup == false {
+	if z.Outcome == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.StopSent == 0 {
+	if z.IsCleanup == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Stopping == 0 {
+	if z.StopSent == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.StartedAt == 0 {
+	if z.Stopping == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.FinishedAt == 0 {
+	if z.StartedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.EndOrder == 0 {
+	if z.FinishedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Flags == 0 {
+	if z.EndOrder == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.CompensationCount == 0 {
+	if z.Flags == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.CompensationOrder == 0 {
+	if z.CompensationCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.LastExecution == 0 {
+	if z.CompensationOrder == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.PacedUntil == 0 {
+	if z.LastExecution == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Until == 0 {
+	if z.PacedUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if len(z.Output) == 0 {
+	if z.Until == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.Error == nil {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.OutputOmitted == false {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Signal == "" {
+	if z.OutputOmitted == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Reason == "" {
+	if z.Signal == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Loop == nil {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.JobSteps == nil {
+	if z.Loop == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if len(z.Votes) == 0 {
+	if z.JobSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.WaitStartLogIndex == 0 {
+	if len(z.Votes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.PostponedEventAt == 0 {
+	if z.WaitStartLogIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.EventCursor == nil {
+	if z.PostponedEventAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
+	}
+	if z.EventCursor == nil {
+		zb0001Len--
+		zb0001Mask |= 0x800000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3581,26 +3585,31 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.AttemptID)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "us"
+			o = append(o, 0xa2, 0x75, 0x73)
+			o = msgp.AppendBool(o, z.Unsent)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "rp"
 			o = append(o, 0xa2, 0x72, 0x70)
 			o = msgp.AppendInt(o, z.Repetitions)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "ts"
 			o = append(o, 0xa2, 0x74, 0x73)
 			o = msgp.AppendInt(o, z.ConsecutiveFailures)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "br"
 			o = append(o, 0xa2, 0x62, 0x72)
 			o = msgp.AppendInt(o, z.Branch)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "ca"
 			o = append(o, 0xa2, 0x63, 0x61)
 			o = msgp.AppendInt(o, z.Catch)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "ce"
 			o = append(o, 0xa2, 0x63, 0x65)
 			if z.CaughtError == nil {
@@ -3613,77 +3622,77 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			o = msgp.AppendUint8(o, uint8(z.Outcome))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
 			o = msgp.AppendBool(o, z.IsCleanup)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "ss"
 			o = append(o, 0xa2, 0x73, 0x73)
 			o = msgp.AppendUint8(o, uint8(z.StopSent))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			o = msgp.AppendUint8(o, uint8(z.Stopping))
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.StartedAt))
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "ea"
 			o = append(o, 0xa2, 0x65, 0x61)
 			o = msgp.AppendInt64(o, int64(z.FinishedAt))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendInt(o, z.EndOrder)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendUint8(o, uint8(z.Flags))
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "cc"
 			o = append(o, 0xa2, 0x63, 0x63)
 			o = msgp.AppendInt64(o, z.CompensationCount)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			o = msgp.AppendInt(o, z.CompensationOrder)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "le"
 			o = append(o, 0xa2, 0x6c, 0x65)
 			o = msgp.AppendInt64(o, z.LastExecution)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "pu"
 			o = append(o, 0xa2, 0x70, 0x75)
 			o = msgp.AppendInt64(o, int64(z.PacedUntil))
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Until))
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "ou"
 			o = append(o, 0xa2, 0x6f, 0x75)
 			o = msgp.AppendBytes(o, []byte(z.Output))
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -3696,22 +3705,22 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "oo"
 			o = append(o, 0xa2, 0x6f, 0x6f)
 			o = msgp.AppendBool(o, z.OutputOmitted)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "sg"
 			o = append(o, 0xa2, 0x73, 0x67)
 			o = msgp.AppendString(o, z.Signal)
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
 			if z.Loop == nil {
@@ -3724,7 +3733,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			if z.JobSteps == nil {
@@ -3737,7 +3746,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Votes)))
@@ -3749,17 +3758,17 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendUint64(o, z.WaitStartLogIndex)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "pe"
 			o = append(o, 0xa2, 0x70, 0x65)
 			o = msgp.AppendInt64(o, int64(z.PostponedEventAt))
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -3857,6 +3866,12 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.AttemptID, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "AttemptID")
+				return
+			}
+		case "us":
+			z.Unsent, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Unsent")
 				return
 			}
 		case "rp":
@@ -4184,7 +4199,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunStep) Msgsize() (s int) {
-	s = 3 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3
+	s = 3 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3
 	if z.CaughtError == nil {
 		s += msgp.NilSize
 	} else {

@@ -42,7 +42,10 @@ func ApplyTransition(r *Run, t *RunTransition) *Run {
 	find := next.StepFinder(len(t.ChangedSteps)) // find stays valid in the loop below, because the appends do not reallocate next.Steps and the loop never looks up an appended step
 	for i := range t.ChangedSteps {
 		if old := find(t.ChangedSteps[i].ID); old != nil {
+			// The request may have been claimed after the transition was computed.
+			claimed := old.AttemptID == t.ChangedSteps[i].AttemptID && !old.Unsent
 			*old = t.ChangedSteps[i]
+			old.Unsent = old.Unsent && !claimed
 		} else {
 			next.Steps = append(next.Steps, t.ChangedSteps[i])
 		}

@@ -37,7 +37,7 @@ func (v *runView) engineActions() (actions []Action) {
 		if st == nil || st.State.Ended() || st.InHandler() {
 			continue
 		}
-		action := Action{Step: s.id, Attempt: st.AttemptID}
+		action := Action{Step: s.id, Attempt: st.AttemptID, Unsent: st.Unsent}
 		switch a := s.handler.(type) {
 		case *jobStep:
 			if st.Loop != nil && s.loop.perAgent && !v.isPaused() {

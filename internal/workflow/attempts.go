@@ -44,7 +44,7 @@ func (e *evalError) runError(s *step, prefix string) *job.RunError {
 func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 	st := ev.mutableStep(s)
 	st.State, st.StartedAt, st.Until = job.StepRunning, ev.now, 0
-	st.StartCount, st.AttemptID = st.StartCount+1, ev.nextSequence()
+	st.StartCount, st.AttemptID, st.Unsent = st.StartCount+1, ev.nextSequence(), s.runsOnLeader()
 	st.Job, st.Run, st.JobSteps, st.Error, st.Reason = 0, 0, nil, nil, ""
 	st.Flags &^= model.Resumable
 	st.IsCleanup = s.isCleanup()

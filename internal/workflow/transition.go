@@ -129,12 +129,13 @@ type Cancellation struct {
 // model.RunStepEnded message. It reports a matching event with a model.RunEvent message.
 type Action struct {
 	Step string
-	// Attempt identifies the attempt of the step. Each attempt is executed at most once. If an
-	// attempt started before the current leader was elected, the previous leader may already have
-	// executed it. The current leader therefore fails that attempt with the error kind "unknown"
-	// instead of executing it.
+	// Attempt identifies the attempt of the step. Each attempt is executed at most once.
 	Attempt int
 	Kind    ActionKind
+	// Unsent is a copy of model.RunStep.Unsent. If it is not set for a call or notify step that
+	// started before the current leader was elected, the previous leader may have sent the request.
+	// The current leader then fails the attempt with the error kind "unknown".
+	Unsent bool
 	// Stopping is set if the step is being cancelled, but waits for the action's result because it
 	// has a compensation. A request that is in flight continues. If the request has not been sent,
 	// the leader must not send it, and reports the result job.StepCancelled with UnsentError instead.

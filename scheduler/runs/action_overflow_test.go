@@ -86,7 +86,7 @@ func TestUnsentStepsDoNotBlockOtherRuns(t *testing.T) {
 				if name == "cancel" {
 					h.sendRunMessage(id, model.RunCancel, "")
 				} else {
-					server, requests = h.restartWithSlowServer(8, delayResults), 0
+					server, requests = h.restartWithSlowServer(8, delayResults), steps-requests
 				}
 				time.Sleep(time.Second)
 				for range numShards {

@@ -14,6 +14,7 @@ const (
 	queueEntries actionResource = iota // one per waiting action
 	actionSlots                        // one per started action
 	payloadBytes                       // the rendered payloads of started actions
+	sendPermits                        // one per action whose request may have been sent; see action_claim.go
 	numActionResources
 )
 
@@ -85,6 +86,8 @@ func (q *actionQueue) roomInQuarters(namespaceUsage int, r actionResource) int {
 
 // charge adds n, which may be negative, to the amount of a resource that a uses. It returns the
 // share of a's chain. A share exists only while it uses something.
+//
+// A send permit is included in each slot, and in the queue entry of an action that needs no claim.
 func (q *actionQueue) charge(a *leaderAction, r actionResource, n int) *actionShare {
 	namespace, chain := q.namespaces[a.namespace], q.chains[a.chainRoot]
 	if namespace == nil {
@@ -97,6 +100,9 @@ func (q *actionQueue) charge(a *leaderAction, r actionResource, n int) *actionSh
 	}
 	for s := chain; s != nil; s = s.parent {
 		s.used[r] += n
+		if r == actionSlots || r == queueEntries && !a.needsClaim {
+			s.used[sendPermits] += n
+		}
 	}
 	if chain.used == (actionUsage{}) {
 		delete(q.chains, a.chainRoot)

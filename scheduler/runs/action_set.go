@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"container/list"
 	"context"
-	"hash/maphash"
-	"slices"
 	"strings"
 	"sync"
 
@@ -49,6 +47,9 @@ type leaderAction struct {
 	cancelled bool
 	// stopping is a copy of workflow.Action.Stopping.
 	stopping bool
+	// needsClaim is set if the log records the request as unsent. It changes only while the action
+	// has a slot.
+	needsClaim bool
 	// inherited is set if an earlier leader may have sent the request.
 	inherited bool
 	// hasOverflow is set on one waiting action of a run whose other steps did not all fit into the
@@ -66,7 +67,10 @@ type stepAttempt struct {
 
 func newLeaderAction(r *model.Run, spec *workflow.Action) *leaderAction {
 	// Clone the step's ID, because it may be a substring of the definition's source.
-	a := &leaderAction{stepAttempt: stepAttempt{strings.Clone(spec.Step), spec.Attempt}, kind: spec.Kind, namespace: r.Namespace, run: r.ID, chainRoot: r.ID}
+	a := &leaderAction{
+		stepAttempt: stepAttempt{strings.Clone(spec.Step), spec.Attempt}, kind: spec.Kind, namespace: r.Namespace, run: r.ID, chainRoot: r.ID,
+		stopping: spec.Stopping, needsClaim: spec.Unsent,
+	}
 	if r.Chain != nil {
 		a.chainRoot = cmp.Or(r.Chain.Root, r.ID)
 	}
@@ -86,20 +90,22 @@ type leaderActionSet struct {
 	// held lists the actions that must not be sent, oldest first. The key is the run that prevents
 	// it; see findBlockingRun. A held action has no slot, but still counts as a queue entry.
 	held map[job.ID]*list.List
-	// inherited holds the sorted hashes of the attempts that an earlier leader may have sent. There
-	// can be millions, so it does not hold the attempts themselves. A collision would only fail a
-	// step with an unknown outcome.
-	inherited map[job.ID][]uint64
-	seed      maphash.Seed
+	// inherited holds the LastSequence that each run had when this term began, until the run is first
+	// reconciled.
+	inherited map[job.ID]int
+	// reserved holds the permits of the committed steps that have not been reconciled yet.
+	reserved map[job.ID]permitReservation
+	// lastPlaceholderID is negative. It provides the chain of a run that has no ID yet.
+	lastPlaceholderID job.ID
 }
 
 func newActionSet(cfg *Config) *leaderActionSet {
 	queue := func(slots, bytes int) *actionQueue {
-		return newActionQueue(actionUsage{queueEntries: cfg.MaxConcurrentActions * (BytesPerAction / bytesPerWaitingAction), actionSlots: slots, payloadBytes: bytes})
+		return newActionQueue(actionUsage{queueEntries: cfg.MaxConcurrentActions * (BytesPerAction / bytesPerWaitingAction), actionSlots: slots, sendPermits: slots, payloadBytes: bytes})
 	}
 	return &leaderActionSet{
 		byRun: make(map[job.ID][]*leaderAction), held: make(map[job.ID]*list.List),
-		inherited: make(map[job.ID][]uint64), seed: maphash.MakeSeed(), unsent: queue(cfg.MaxConcurrentActions, 0),
+		inherited: make(map[job.ID]int), reserved: make(map[job.ID]permitReservation), unsent: queue(cfg.MaxConcurrentActions, 0),
 		queues: map[workflow.ActionKind]*actionQueue{
 			workflow.CallAction:   queue(min(cfg.MaxConcurrentActions, cfg.MaxCalls), cfg.MaxActionPayloadBytes),
 			workflow.NotifyAction: queue(min(cfg.MaxConcurrentActions, cfg.MaxNotifyRequests), cfg.MaxActionPayloadBytes),
@@ -125,33 +131,28 @@ func (s *leaderActionSet) queueOf(a *leaderAction) *actionQueue {
 func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.releasePermits(s.reserved[r.ID])
+	delete(s.reserved, r.ID)
+	s.addInherited(r, want)
 	actions, missing := s.keepWanted(r.ID, want)
 	lastWaiting := make(map[*actionQueue]*leaderAction)
-	hasInherited := false
 	for _, a := range actions {
-		hasInherited = hasInherited || a.inherited
 		if a.hasOverflow = false; a.entry != nil {
 			lastWaiting[s.queueOf(a)] = a
 		}
 	}
 	for _, spec := range missing {
-		_, inherited := slices.BinarySearch(s.inherited[r.ID], s.hash(spec))
-		hasInherited = hasInherited || inherited
-		q := s.queueOf(&leaderAction{kind: spec.Kind, stopping: spec.Stopping, inherited: inherited})
+		q := s.queueOf(&leaderAction{kind: spec.Kind, stopping: spec.Stopping})
 		if last := lastWaiting[q]; last != nil && (last.hasOverflow || !q.hasRoom(last, queueEntries)) {
 			last.hasOverflow = true
 			continue
 		}
 		a := newLeaderAction(r, spec)
-		a.stopping, a.inherited = spec.Stopping, inherited
 		q.push(a, false)
 		actions, lastWaiting[q] = append(actions, a), a
 	}
 	if s.byRun[r.ID] = actions; len(actions) == 0 {
 		delete(s.byRun, r.ID)
-	}
-	if !hasInherited {
-		delete(s.inherited, r.ID)
 	}
 }
 
@@ -165,7 +166,7 @@ func (s *leaderActionSet) keepWanted(run job.ID, want []workflow.Action) (kept [
 	for i := range want {
 		switch a := old[stepAttempt{want[i].Step, want[i].Attempt}]; {
 		case want[i].Kind == workflow.EventAction:
-		case a == nil, a.entry != nil && a.stopping != want[i].Stopping: // replace a waiting action that must change queues
+		case a == nil, a.entry != nil && !a.inherited && a.stopping != want[i].Stopping: // replace a waiting action that must change queues
 			missing = append(missing, &want[i])
 		default:
 			delete(old, a.stepAttempt)
@@ -183,24 +184,28 @@ func (s *leaderActionSet) keepWanted(run job.ID, want []workflow.Action) (kept [
 	return kept, missing
 }
 
-// inherit is like reconcile for a run whose requests an earlier leader may have sent. The call and
-// notify steps in the list are never executed.
-func (s *leaderActionSet) inherit(r *model.Run, want []workflow.Action) {
-	var hashes []uint64
-	for i := range want {
-		if want[i].Kind == workflow.CallAction || want[i].Kind == workflow.NotifyAction {
-			hashes = append(hashes, s.hash(&want[i]))
-		}
-	}
-	slices.Sort(hashes)
+// inherit records that an earlier leader may have sent requests of the run r. It must be called
+// before the run is first reconciled.
+func (s *leaderActionSet) inherit(r *model.Run) {
 	s.mu.Lock()
-	s.inherited[r.ID] = hashes
-	s.mu.Unlock()
-	s.reconcile(r, want)
+	defer s.mu.Unlock()
+	s.inherited[r.ID] = r.LastSequence
 }
 
-func (s *leaderActionSet) hash(spec *workflow.Action) uint64 {
-	return maphash.Comparable(s.seed, stepAttempt{spec.Step, spec.Attempt})
+// addInherited adds the actions of r that an earlier leader may have sent, so that they are never
+// sent again. They bypass the limit on queue entries, because that leader's send permits have
+// already limited their number. The caller must hold s.mu.
+func (s *leaderActionSet) addInherited(r *model.Run, want []workflow.Action) {
+	lastAttempt := s.inherited[r.ID]
+	delete(s.inherited, r.ID)
+	for i := range want {
+		if spec := &want[i]; spec.Attempt <= lastAttempt && !spec.Unsent && (spec.Kind == workflow.CallAction || spec.Kind == workflow.NotifyAction) {
+			a := newLeaderAction(r, spec)
+			a.inherited = true
+			s.unsent.push(a, false)
+			s.byRun[r.ID] = append(s.byRun[r.ID], a)
+		}
+	}
 }
 
 // hasOverflow returns a.hasOverflow.

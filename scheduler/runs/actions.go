@@ -18,7 +18,7 @@ import (
 
 // An action is a step that the leader executes itself, such as a call or a notification. The action
 // starts after its step is committed and runs at most once. If the leader fails while the action is
-// in flight, the next leader fails the step with an unknown outcome.
+// in flight, the next leader fails the step with an unknown outcome; see action_claim.go.
 //
 // A small expression can produce a large payload, and a loop can start thousands of steps. A
 // waiting action therefore holds no payload. The payload is rendered from the stored run when the
@@ -102,10 +102,7 @@ func (t *leaderTerm) startAction(ctx, actionCtx context.Context, a *leaderAction
 		if t.actions.hasOverflow(a) {
 			t.requestActionSync(a.namespace, a.run)
 		}
-		wg.Go(func() {
-			defer t.actions.release(a)
-			t.executeAction(actionCtx, a, rendered)
-		})
+		wg.Go(func() { t.claimAndExecuteAction(actionCtx, a, rendered) })
 	}
 }
 
@@ -187,10 +184,16 @@ func (a *leaderAction) resultCommand(output job.JSON, failed *job.RunError) comm
 	return command.Item{Namespace: a.namespace, Command: &command.TellRun{Run: a.run, Message: m}}
 }
 
+// unknownOutcomeCommand returns the command that fails a step whose request another leader may have
+// sent.
+func (a *leaderAction) unknownOutcomeCommand() command.Item {
+	return a.resultCommand(nil, &job.RunError{Kind: "unknown", Message: "the leader changed while the step was running, so its outcome is unknown"})
+}
+
 // unsentCommand returns the command that ends a step whose request this leader never sent.
 func (a *leaderAction) unsentCommand() command.Item {
 	if a.inherited {
-		return a.resultCommand(nil, &job.RunError{Kind: "unknown", Message: "the leader changed while the step was running, so its outcome is unknown"})
+		return a.unknownOutcomeCommand()
 	}
 	m := model.RunMessage{Kind: model.RunStepEnded, Step: a.step, AttemptID: a.attempt, State: job.StepCancelled, Error: workflow.UnsentError(a.step)}
 	return command.Item{Namespace: a.namespace, Command: &command.TellRun{Run: a.run, Message: m}}
@@ -206,8 +209,8 @@ func (t *leaderTerm) proposeActionResults(ctx context.Context, results ...comman
 // takeOverInheritedActions takes over the steps that the previous leader was executing:
 //
 //   - A step that waits for an event or watches agents is resumed.
-//   - A call or notify step is failed with an unknown outcome. That includes a step that was still
-//     queued, because sending is not recorded.
+//   - A call or notify step is queued again if the log records its request as unsent. Otherwise, it
+//     is failed with an unknown outcome.
 //
 // If a run's definition is permanently unreadable, the run is aborted, because its steps could
 // never finish.
@@ -224,6 +227,7 @@ func (t *leaderTerm) takeOverInheritedActions(ctx context.Context) error {
 			}
 			return err
 		}
+		t.actions.inherit(r) // even if the definition cannot be read now
 		d, err := t.Definitions.ForRun(ctx, r)
 		if isPermanentTransitionError(err) {
 			var x *transition
@@ -240,7 +244,7 @@ func (t *leaderTerm) takeOverInheritedActions(ctx context.Context) error {
 		}
 		want := d.EngineActions(r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()})
 		t.eventWaits.setRunWaits(r, want, true)
-		t.actions.inherit(r, want)
+		t.actions.reconcile(r, want)
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (h *harness) wantNoActions() {
 	queues := maps.Clone(s.queues)
 	queues[0] = s.unsent
 	for kind, q := range queues {
-		if q.total.used != (actionUsage{}) || len(s.byRun)+len(s.held)+len(s.inherited)+len(q.namespaces)+len(q.chains)+q.total.waiting.Len() > 0 {
+		if q.total.used != (actionUsage{}) || len(s.byRun)+len(s.held)+len(s.inherited)+len(s.reserved)+len(q.namespaces)+len(q.chains)+q.total.waiting.Len() > 0 {
 			h.t.Errorf("kind %d: usage is %v, with %d runs and %d chains; want none", kind, q.total.used, len(s.byRun), len(q.chains))
 		}
 	}

@@ -29,6 +29,7 @@ const (
 type preparedTransition struct {
 	itemIndex  int
 	transition *transition
+	permits    permitReservation
 }
 
 // Prepare is called by the proposer just before the proposer encodes a log entry. The proposer must
@@ -69,16 +70,19 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 			}
 		}
 		if x != nil {
-			prepared, size = append(prepared, preparedTransition{i, x}), size+x.command.Msgsize()
+			prepared, size = append(prepared, preparedTransition{i, x, t.actions.reservePermits(x)}), size+x.command.Msgsize()
 		}
 	}
 	return func(results []command.Result, err error) {
-		if err != nil {
-			return
-		}
 		for _, p := range prepared {
-			if x := p.transition; p.itemIndex < len(results) && results[p.itemIndex].Transitioned && (x.runAfter.WakeAt != 0 || len(x.leaderActions) > 0 || x.runBefore.NeedsLeader) {
-				t.requestActionSync(x.runBefore.Namespace, results[p.itemIndex].Run)
+			if err != nil || p.itemIndex >= len(results) || !results[p.itemIndex].Transitioned {
+				t.actions.settlePermits(p.permits, 0)
+				continue
+			}
+			x, id := p.transition, results[p.itemIndex].Run
+			t.actions.settlePermits(p.permits, id)
+			if x.runAfter.WakeAt != 0 || len(x.leaderActions) > 0 || x.runBefore.NeedsLeader {
+				t.requestActionSync(x.runBefore.Namespace, id)
 			}
 		}
 	}

@@ -81,6 +81,9 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 	for i, x := range batch {
 		items[i] = x.commandItem()
 	}
+	for _, x := range batch {
+		defer t.actions.settlePermits(t.actions.reservePermits(x), 0) // afterCommit has queued the steps by then
+	}
 	results, err := t.Propose(ctx, items...)
 	if err != nil {
 		return ctx.Err() != nil

@@ -1,0 +1,149 @@
+package runs
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// aroundClaims returns an option that lets f handle the proposal of each claim.
+func aroundClaims(f func(c *command.ClaimRequest, propose func() error) error) func(*Config) {
+	return func(c *Config) {
+		propose := c.Propose
+		c.Propose = func(ctx context.Context, items ...command.Item) (results []command.Result, err error) {
+			claim, ok := items[0].Command.(*command.ClaimRequest)
+			if !ok {
+				return propose(ctx, items...)
+			}
+			err = f(claim, func() (err error) {
+				results, err = propose(ctx, items...)
+				return err
+			})
+			return results, err
+		}
+	}
+}
+
+func TestLeaderChangeFailsOnlySentRequests(t *testing.T) {
+	const steps, slots = 12, 8
+	for kind, step := range map[string]string{
+		"call":   `{call: t, with: slow, needs: [], catch: [{on: [unknown], steps: [{job: lost}]}]}`,
+		"notify": `{notify: {url: "http://example.com", body: slow}, needs: [], catch: [{on: [unknown], steps: [{job: lost}]}]}`,
+	} {
+		for shape, tc := range map[string]struct {
+			steps string
+			runs  int
+			// Concurrent transitions can give the permits and the slots to different steps.
+			maxLostUnsent int64
+		}{
+			"wide": {step + "," + step + "," + step + "," + step, steps / 4, 0},
+			"loop": {fmt.Sprintf(`{foreach: "${{ range(%d) }}", limit: 100, steps: [%s]}`, steps, step), 1, slots / 4},
+			"runs": {step, steps, 0},
+		} {
+			t.Run(kind+"/"+shape, func(t *testing.T) {
+				runTestInBothModes(t, "{workflow: w, steps: ["+tc.steps+"]}", func(h *harness) {
+					first := h.restartWithSlowServer(slots)
+					var ids []job.ID
+					for range tc.runs {
+						ids = append(ids, h.startRun("{}"))
+						synctest.Wait()
+					}
+					h.wantStateSoon(ids[0], job.RunRunning)
+					second := h.restartWithSlowServer(1) // claims one request
+					h.wantStateSoon(ids[0], job.RunRunning)
+					h.wantRequests(second, 1)
+					third := h.restartWithSlowServer(slots)
+					close(third.reply)
+					time.Sleep(10 * time.Second)
+					sent, lost := first.requests.Load()+1, int64(len(h.executeAllJobs()))
+					if lost < sent || lost > sent+tc.maxLostUnsent {
+						h.t.Errorf("%d steps have an unknown outcome, but %d were sent", lost, sent)
+					}
+					h.wantRequests(third, steps-lost)
+					for _, id := range ids {
+						h.wantStateSoon(id, job.RunCompleted)
+					}
+					h.wantNoActions()
+				})
+			})
+		}
+	}
+}
+
+func TestUnqueuedRequestsNeedNoClaim(t *testing.T) {
+	runTestInBothModes(t, `{workflow: w, steps: [{call: t, with: fast}, {job: one}, {call: t, with: fast, repeat: {until: "${{ index == 4 }}", delay: 0s}}]}`, func(h *harness) {
+		server := h.restartWithSlowServer(1, aroundClaims(func(c *command.ClaimRequest, propose func() error) error {
+			h.t.Errorf("step %s was claimed", c.Step)
+			return propose()
+		}))
+		h.executeJobsAndWantOutcome(h.startRun("{}"), job.RunCompleted, "")
+		h.wantNoActions()
+		h.wantRequests(server, 6)
+	})
+}
+
+func TestRequestIsNotSentIfItsClaimIsInDoubt(t *testing.T) {
+	for name, handle := range map[string]func(propose func() error) error{
+		"unknown outcome": func(propose func() error) error { _ = propose(); return job.ErrOutcomeUnknown },
+		"already claimed": func(propose func() error) error { _ = propose(); return propose() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTestOnce(t, wideWorkflow(2, ""), false, func(h *harness) {
+				server := h.restartWithSlowServer(1, aroundClaims(func(_ *command.ClaimRequest, propose func() error) error {
+					return handle(propose)
+				}))
+				close(server.reply)
+				h.executeJobsAndWantOutcome(h.startRun("{}"), job.RunFailed, "outcome is unknown")
+				h.wantRequests(server, 1)
+				h.wantNoActions()
+			})
+		})
+	}
+}
+
+func TestPauseDuringClaimHoldsRequest(t *testing.T) {
+	runTestOnce(t, wideWorkflow(2, ""), false, func(h *harness) {
+		var claims atomic.Int64
+		server := h.restartWithSlowServer(1, aroundClaims(func(c *command.ClaimRequest, propose func() error) error {
+			claims.Add(1)
+			h.MustApply(&command.TellRun{Run: c.Run, Message: model.RunMessage{Kind: model.RunPause}})
+			return propose()
+		}))
+		close(server.reply)
+		id := h.startRun("{}")
+		h.wantStateSoon(id, job.RunPaused)
+		h.wantRequests(server, 1)
+		h.sendRunMessage(id, model.RunResume, "")
+		h.wantStateSoon(id, job.RunCompleted)
+		h.wantRequests(server, 2)
+		h.wantNoActions()
+		if n := claims.Load(); n != 1 {
+			h.t.Errorf("%d claims were proposed, want 1", n)
+		}
+	})
+}
+
+func TestOlderTransitionDoesNotRevertClaim(t *testing.T) {
+	runTestOnce(t, wideWorkflow(2, ""), false, func(h *harness) {
+		h.restartWithSlowServer(1)
+		id := h.startRun("{}")
+		h.wantStateSoon(id, job.RunRunning)
+		h.stopTerm()
+		r := h.getRun(id)
+		if !r.Steps[1].Unsent {
+			h.t.Fatal("the second step is not queued")
+		}
+		h.MustApply(&command.ClaimRequest{Run: id, Step: r.Steps[1].ID, AttemptID: r.Steps[1].AttemptID},
+			&command.AdvanceRun{Run: id, ExpectedTransitionCount: r.TransitionCount, Transition: model.RunTransition{Status: r.RunStatus, ChangedSteps: r.Steps}})
+		server := h.restartWithSlowServer(8)
+		h.wantStateSoon(id, job.RunFailed)
+		h.wantRequests(server, 0)
+	})
+}
