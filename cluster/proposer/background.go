@@ -3,9 +3,11 @@ package proposer
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/memory"
 )
 
 // budgetUnitsPerFullEntry is how many budget units a full log entry costs. All ProposeBackground
@@ -18,7 +20,7 @@ const budgetUnitsPerFullEntry = 1 << 20
 // full log entries, and covers both queued and in-flight commands.
 //
 // A call that does not fit into one entry is proposed in parts. Other calls can run between the
-// parts.
+// parts. Waiting calls take turns by the namespace and kind of their first command.
 func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) ([]command.Result, error) {
 	if _, err := validatedSize(items); err != nil {
 		return nil, err
@@ -64,16 +66,85 @@ func budgetUnitsFor(n, limit int) int64 {
 // proposeBackgroundPart waits until the background budget has at least weight free units, and then
 // proposes the items.
 func (p *Proposer) proposeBackgroundPart(ctx context.Context, items []command.Item, weight int64) ([]command.Result, error) {
-	select {
-	case p.backgroundLock <- struct{}{}:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	err := p.backgroundSemaphore.AcquireWait(ctx, weight)
-	<-p.backgroundLock
-	if err != nil {
+	if err := p.background.acquire(ctx, laneKey{items[0].Namespace, items[0].Command.Kind()}, weight); err != nil {
 		return nil, err
 	}
-	defer p.backgroundSemaphore.Release(weight)
+	defer p.background.units.Release(weight)
 	return p.Propose(ctx, items)
+}
+
+// backgroundBudget is the budget that all ProposeBackground calls share. Callers wait in lanes, and
+// the lanes take turns, so that a backlog in one lane does not delay the others.
+type backgroundBudget struct {
+	units *memory.Pool
+	// turn is held by the one caller that waits for units. This keeps a stream of small calls from
+	// starving a large call.
+	turn chan struct{}
+
+	mu    sync.Mutex
+	lanes map[laneKey]*lane
+}
+
+// laneKey identifies a lane. It includes the command kind, because some services batch the commands
+// of many namespaces. For example, a batch of workflow transitions must not wait behind all the
+// step results of the namespace that happens to come first in the batch.
+type laneKey struct {
+	namespace string
+	kind      command.Kind
+}
+
+// lane exists only while it has callers.
+type lane struct {
+	// front is held by the one caller of the lane that competes for backgroundBudget.turn.
+	front   chan struct{}
+	callers int // guarded by backgroundBudget.mu
+}
+
+func newBackgroundBudget(units int64) *backgroundBudget {
+	return &backgroundBudget{units: memory.NewPool("background", units), turn: make(chan struct{}, 1), lanes: make(map[laneKey]*lane)}
+}
+
+// acquire waits for the caller's turn and then for weight units. It fails only if ctx is done.
+func (b *backgroundBudget) acquire(ctx context.Context, key laneKey, weight int64) error {
+	l := b.join(key)
+	defer b.leave(key, l)
+	if !lock(ctx, l.front) {
+		return context.Cause(ctx)
+	}
+	defer func() { <-l.front }()
+	if !lock(ctx, b.turn) {
+		return context.Cause(ctx)
+	}
+	defer func() { <-b.turn }()
+	return b.units.AcquireWait(ctx, weight)
+}
+
+// lock acquires a channel that is used as a FIFO mutex. It returns false if ctx is done first.
+func lock(ctx context.Context, mutex chan<- struct{}) bool {
+	select {
+	case mutex <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (b *backgroundBudget) join(key laneKey) *lane {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	l := b.lanes[key]
+	if l == nil {
+		l = &lane{front: make(chan struct{}, 1)}
+		b.lanes[key] = l
+	}
+	l.callers++
+	return l
+}
+
+func (b *backgroundBudget) leave(key laneKey, l *lane) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if l.callers--; l.callers == 0 {
+		delete(b.lanes, key)
+	}
 }

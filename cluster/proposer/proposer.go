@@ -11,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -73,11 +72,7 @@ type Proposer struct {
 	metrics *metrics
 	queue   *callQueue
 
-	// backgroundSemaphore is the budget that all ProposeBackground calls share. A caller holds
-	// backgroundLock while it waits for the budget, so only one caller waits at a time. This keeps
-	// a stream of small calls from starving a large call.
-	backgroundSemaphore *memory.Pool
-	backgroundLock      chan struct{}
+	background *backgroundBudget
 
 	callPool          sync.Pool
 	freeEntries       chan *inflightEntry // capacity maxInflightEntries+1: one being filled, the others in flight
@@ -98,8 +93,7 @@ func New(cfg Config) *Proposer {
 		entriesToComplete: make(chan *inflightEntry, maxInflightEntries),
 		inflightEntrySet:  map[*inflightEntry]struct{}{},
 
-		backgroundSemaphore: memory.NewPool("background", maxInflightEntries*budgetUnitsPerFullEntry),
-		backgroundLock:      make(chan struct{}, 1),
+		background: newBackgroundBudget(maxInflightEntries * budgetUnitsPerFullEntry),
 	}
 	p.callPool.New = func() any { return &proposeCall{done: make(chan struct{}, 1)} }
 	for range maxInflightEntries + 1 {
