@@ -142,7 +142,7 @@ func (s *Schema) CheckOrExhaustIfBusy(value []byte, b *budget.Budget) []FieldErr
 }
 
 func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []FieldError) {
-	if !b.Spend(len(value)/4) || min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":"))) > maxJSONObjectsPerDocument {
+	if !chargeDecoding(value, b) {
 		return budgetExceededErrors()
 	}
 	if !wait && budget.IsLargeValue(len(value)) {
@@ -183,6 +183,17 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []F
 		return []FieldError{{"", s.caseVariantDetail}}
 	}
 	return nil
+}
+
+// chargeDecoding charges b for decoding value, and reports whether value may be decoded. Many small
+// objects or elements take several times longer to decode than a string of the same size.
+func chargeDecoding(value []byte, b *budget.Budget) bool {
+	const costPerObject = 10
+	if !b.Spend(len(value) / 4) {
+		return false
+	}
+	objects := min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":")))
+	return objects <= maxJSONObjectsPerDocument && b.Spend(max(0, costPerObject*objects+bytes.Count(value, []byte(","))-len(value)/4))
 }
 
 func budgetExceededErrors() []FieldError {

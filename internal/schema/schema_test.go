@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/internal/budget"
 )
 
 func errorTexts(fieldErrs []FieldError) (list []string) {
@@ -193,6 +195,20 @@ func TestLongBaseURLIsChargedToEverySubschema(t *testing.T) {
 		text := fmt.Sprintf(`{%q: "http://a/%s/", "allOf": [%s]}`, keyword, strings.Repeat("k", 5000), strings.Join(nested, ","))
 		if _, fieldErrs := New([]byte(text)); len(fieldErrs) != 1 || !strings.Contains(fieldErrs[0].Detail, "too complex") {
 			t.Errorf("%s: got errors %v, want one complexity error", keyword, fieldErrs)
+		}
+	}
+}
+
+func TestDecodingIsChargedByShape(t *testing.T) {
+	s := mustCompile(t, `true`)
+	for _, tt := range []struct {
+		element  string
+		min, max int // work units for each element
+	}{{`{"x":1}`, 10, 12}, {`1`, 1, 2}, {`"{{{{{{{{{"`, 3, 4}} {
+		const n = 1000
+		b := budget.Unlimited()
+		if errs := s.CheckWithin([]byte("["+strings.Repeat(tt.element+",", n)+"0]"), b); errs != nil || b.Used() < tt.min*n || b.Used() > tt.max*n {
+			t.Errorf("%d times %s cost %d units with errors %v, want %d to %d each", n, tt.element, b.Used(), errs, tt.min, tt.max)
 		}
 	}
 }
