@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/schema"
 )
 
 // maxFormBytes is the maximum size of the form data that an approver submits with one vote.
@@ -22,7 +23,7 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 		return
 	}
 	a, ok := s.handler.(*approvalStep)
-	if !ok || a.checkVote(ev.state(s), m) != nil {
+	if !ok || a.checkVote(ev.state(s), m, ev.validate) != nil {
 		return
 	}
 	form := m.Payload
@@ -73,7 +74,7 @@ func approvalOutputJSON(votes []job.Vote) job.JSON {
 
 // checkVote returns an error if the voter is not an approver, has already voted or has sent an
 // invalid form.
-func (a *approvalStep) checkVote(st *model.RunStep, m *model.RunMessage) *job.Error {
+func (a *approvalStep) checkVote(st *model.RunStep, m *model.RunMessage, validate func(*schema.Schema, []byte) []schema.FieldError) *job.Error {
 	if len(a.By) > 0 && !slices.Contains(a.By, m.By) {
 		return job.Errorf(job.Forbidden, "not_an_approver", "%s is not an approver for this step", firstNonEmpty(m.By, "an anonymous user"))
 	}
@@ -81,7 +82,7 @@ func (a *approvalStep) checkVote(st *model.RunStep, m *model.RunMessage) *job.Er
 		return job.Errorf(job.Conflict, "already_voted", "%s has already voted on this step", firstNonEmpty(m.By, "an anonymous user"))
 	}
 	if a.formSchema != nil && m.Approve {
-		if fieldErrs := a.formSchema.schema.Check(a.formSchema.applyDefaults(a.formOrEmptyObject(m))); len(fieldErrs) > 0 {
+		if fieldErrs := validate(a.formSchema.schema, a.formSchema.applyDefaults(a.formOrEmptyObject(m))); len(fieldErrs) > 0 {
 			return job.Errorf(job.Invalid, "invalid_form", "%s%s", describePointer(fieldErrs[0].Pointer, "the form "), fieldErrs[0].Detail)
 		}
 	}
@@ -128,7 +129,7 @@ func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID
 	}
 	st := waiting[0].state(s)
 	m.AttemptID = st.AttemptID
-	return waiting[0].run.ID, s.handler.(*approvalStep).checkVote(st, m) //nolint:forcetypeassert // checked by Approval
+	return waiting[0].run.ID, s.handler.(*approvalStep).checkVote(st, m, (*schema.Schema).Check) //nolint:forcetypeassert // checked by Approval
 }
 
 func ambiguousVoteError(s *step, waiting []*runView) *job.Error {

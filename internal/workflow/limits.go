@@ -2,12 +2,14 @@ package workflow
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/schema"
 	"github.com/orrery-io/orrery/internal/selector"
 )
 
@@ -60,14 +62,33 @@ const (
 	copiedBytesPerCostUnit  = 10
 )
 
-// InlineEnv is an Env with a single work budget. It is for a caller that must not be delayed by
-// expensive expressions, such as the proposer.
+// InlineEnv is an Env with smaller work budgets. It is for a caller that must not be delayed by
+// expensive expressions or schemas, such as the proposer.
 type InlineEnv interface {
 	Env
 	// InlineBudget returns the work budget that Advance uses for all expressions and schemas. If
 	// it returns nil, the usual limits apply. If the budget runs out, the caller must discard the
 	// transition.
 	InlineBudget() *budget.Budget
+	// ValidationBudget is like InlineBudget, but applies only to validating outputs and forms. With
+	// either budget, Advance exhausts the budget instead of waiting for another validation.
+	ValidationBudget() *budget.Budget
+}
+
+// validate checks an output or a form against its schema.
+func (ev *evaluator) validate(s *schema.Schema, value []byte) []schema.FieldError {
+	var b *budget.Budget
+	if inline, ok := ev.env.(InlineEnv); ok {
+		b = cmp.Or(inline.InlineBudget(), inline.ValidationBudget())
+	}
+	if b == nil {
+		return s.CheckWithin(value, ev.transitionBudget)
+	}
+	fieldErrs := s.CheckOrExhaustIfBusy(value, b)
+	if b.Err() != nil { // the transition will be discarded, so stop its other work too
+		ev.transitionBudget.Spend(ev.transitionBudget.Remaining() + 1)
+	}
+	return fieldErrs
 }
 
 func inlineBudget(w Env) *budget.Budget {

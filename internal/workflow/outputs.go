@@ -285,11 +285,7 @@ func (ev *evaluator) checkOutputSchema(s *step, output job.JSON) string {
 	if len(output) > job.MaxPayloadBytes { // validation would exceed its memory limit
 		return fmt.Sprintf(`the output is %d bytes, but "returns" can validate at most %d; remove "returns" from the step, or return less data`, len(output), job.MaxPayloadBytes)
 	}
-	check := s.outputSchema.schema.CheckWithin
-	if inlineBudget(ev.env) != nil {
-		check = s.outputSchema.schema.CheckOrExhaustIfBusy
-	}
-	fieldErrs := check(orNull(output), ev.transitionBudget)
+	fieldErrs := ev.validate(s.outputSchema.schema, orNull(output))
 	if len(fieldErrs) == 0 {
 		return ""
 	}

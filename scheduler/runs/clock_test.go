@@ -34,7 +34,7 @@ func TestImmediateTransitionIgnoresClock(t *testing.T) {
 		h.setClockOffset(time.Hour)
 		h.stopTerm()
 		h.executePendingJobs()
-		last, err := (&leaderTerm{Service: h.service}).loadRunAndPlanTransition(h.t.Context(), newShard(), id, disk.OK)
+		last, err := (&leaderTerm{Service: h.service}).loadRunAndPlanTransition(h.t.Context(), newShard(), id, disk.OK, nil)
 		if err != nil || last == nil || last.runAfter.State.Ended() {
 			h.t.Fatalf("transition = %+v, %v; want one that leaves the run unfinished", last, err)
 		}

@@ -105,13 +105,13 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage
 //
 // Parked runs are not polled. Polling many runs would keep the shard too busy to process a
 // cancellation.
-func (s *runShard) parkForDisk(id job.ID, level disk.Level) {
+func (s *runShard) parkForDisk(r queuedRun, level disk.Level) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.parkedRunsByDiskLevel[level] == nil {
-		s.parkedRunsByDiskLevel[level] = make(map[job.ID]struct{})
+		s.parkedRunsByDiskLevel[level] = make(map[queuedRun]struct{})
 	}
-	s.parkedRunsByDiskLevel[level][id] = struct{}{}
+	s.parkedRunsByDiskLevel[level][r] = struct{}{}
 }
 
 // resumeParkedLoop queues the parked workflow runs again when disk space becomes available. It
@@ -124,8 +124,8 @@ func (t *leaderTerm) resumeParkedLoop(ctx context.Context, _ uint64) error {
 				parked := s.parkedRunsByDiskLevel[level]
 				s.parkedRunsByDiskLevel[level] = nil
 				s.mu.Unlock()
-				for id := range parked {
-					t.enqueueRun(id)
+				for r := range parked {
+					s.enqueue(r.namespace, r.id)
 				}
 			}
 		}

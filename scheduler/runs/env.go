@@ -29,6 +29,8 @@ type runEnv struct {
 	memoryOnly bool
 	// inlineBudget is the work budget for a transition that is computed in Service.Prepare.
 	inlineBudget *budget.Budget
+	// validationBudget limits validation in a transition that a shard computes. See background.go.
+	validationBudget *budget.Budget
 	// forwardErrorsTo, if set, is another runEnv to which this runEnv copies its errors. For
 	// example, the transition of a child run uses a second runEnv to read the parent run. A failed
 	// read of the parent must also discard the child's transition, so the second runEnv forwards
@@ -74,6 +76,9 @@ func (e *runEnv) Now() job.Time { return e.now }
 
 // InlineBudget implements workflow.InlineEnv.
 func (e *runEnv) InlineBudget() *budget.Budget { return e.inlineBudget }
+
+// ValidationBudget implements workflow.InlineEnv.
+func (e *runEnv) ValidationBudget() *budget.Budget { return e.validationBudget }
 
 // LoopCache implements workflow.Env.
 func (e *runEnv) LoopCache() *workflow.LoopCache { return e.loopCache }

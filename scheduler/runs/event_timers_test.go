@@ -172,7 +172,7 @@ func TestTimerWaitsForIterationToStart(t *testing.T) {
 	runTestOnce(t, "{workflow: w, timeout: 1m, steps: [{foreach: [1], steps: ["+waitForPaid+"]}]}", false, func(h *harness) {
 		h.stopTerm()
 		id := h.startRun("{}")
-		first, err := (&leaderTerm{Service: h.service}).loadRunAndPlanTransition(h.t.Context(), newShard(), id, disk.OK)
+		first, err := (&leaderTerm{Service: h.service}).loadRunAndPlanTransition(h.t.Context(), newShard(), id, disk.OK, nil)
 		if err != nil {
 			h.t.Fatal(err)
 		}

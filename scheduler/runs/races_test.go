@@ -147,7 +147,7 @@ func TestOnlyOneConcurrentTransitionCommits(t *testing.T) {
 		term := &leaderTerm{Service: New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions}), wakeups: newWakeupQueue()}
 		var transitions []*transition
 		for range 2 {
-			next, err := term.loadRunAndPlanTransition(h.t.Context(), newShard(), id, disk.OK)
+			next, err := term.loadRunAndPlanTransition(h.t.Context(), newShard(), id, disk.OK, nil)
 			if err != nil || next == nil {
 				h.t.Fatal(next, err)
 			}

@@ -152,7 +152,9 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 		{Name: "parked", Lead: t.resumeParkedLoop},
 	}
 	for i := range t.shards {
-		services = append(services, leader.Service{Name: "transitions", Lead: func(ctx context.Context, _ uint64) error { return t.shardLoop(ctx, t.shards[i]) }})
+		services = append(services,
+			leader.Service{Name: "transitions", Lead: func(ctx context.Context, _ uint64) error { return t.shardLoop(ctx, t.shards[i]) }},
+			leader.Service{Name: "background", Lead: func(ctx context.Context, _ uint64) error { return t.backgroundLoop(ctx, t.shards[i]) }})
 	}
 	s.activeTerm.Store(t)
 	defer s.activeTerm.CompareAndSwap(t, nil)
@@ -186,16 +188,7 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 	}
 }
 
-// enqueueRun adds a run to its shard's queue, so that its next transition is computed.
-func (t *leaderTerm) enqueueRun(id job.ID) {
-	namespace := ""
-	if r := t.Machine.RunInMemory(id); r != nil {
-		namespace = r.Namespace
-	}
-	t.enqueueRunInNamespace(namespace, id)
-}
-
-// enqueueRunInNamespace is like enqueueRun for a caller that already has the run's namespace.
+// enqueueRunInNamespace adds a run to its shard's queue, so that its next transition is computed.
 func (t *leaderTerm) enqueueRunInNamespace(namespace string, id job.ID) {
 	t.shardOf(id).enqueue(namespace, id)
 }

@@ -25,9 +25,8 @@ type queuedRun struct {
 	id        job.ID
 }
 
-// runShard holds the queue for a subset of the runs. One goroutine computes the transitions of
-// those runs.
-type runShard struct {
+// runQueue is a queue of runs in which namespaces take turns. It is safe for concurrent use.
+type runQueue struct {
 	mu        sync.Mutex
 	queuedIDs map[job.ID]struct{}
 	// queuesByNamespace holds the queued run IDs of each namespace, oldest first.
@@ -35,6 +34,20 @@ type runShard struct {
 	queuesByNamespace   map[string][]job.ID
 	namespaceRoundRobin []string
 	wakeup              chan struct{}
+}
+
+func newRunQueue() *runQueue {
+	return &runQueue{queuedIDs: make(map[job.ID]struct{}), queuesByNamespace: make(map[string][]job.ID), wakeup: make(chan struct{}, 1)}
+}
+
+// runShard holds the queue for a subset of the runs. One goroutine computes the transitions of
+// those runs. The queue's mutex also guards the shard's sets of runs.
+type runShard struct {
+	*runQueue
+	background *backgroundWorker
+	// tookResult is set if the last run came from the background worker. Only the shard's goroutine
+	// uses it.
+	tookResult bool
 	// runsNeedingActionSync holds the runs whose last transition bypassed the shard, because
 	// Service.Prepare added it directly to the log. After a normal transition, the shard registers
 	// the run's actions, event waits and wake-up time. For these runs, the shard still has to do
@@ -49,7 +62,7 @@ type runShard struct {
 
 	// parkedRunsByDiskLevel holds the workflow runs that are waiting for disk space. The array is
 	// indexed by the disk level at which each run began to wait.
-	parkedRunsByDiskLevel [disk.Full + 1]map[job.ID]struct{}
+	parkedRunsByDiskLevel [disk.Full + 1]map[queuedRun]struct{}
 	// panicCounts counts the consecutive panics of each run. Only the shard's goroutine uses it.
 	panicCounts map[job.ID]int
 	// nextBulkStartAt is the earliest time at which throttled bulk loops may start more items. Each
@@ -59,27 +72,26 @@ type runShard struct {
 
 func newShard() *runShard {
 	return &runShard{
-		queuedIDs: make(map[job.ID]struct{}), wakeup: make(chan struct{}, 1), runsNeedingActionSync: make(map[job.ID]struct{}),
-		queuesByNamespace: make(map[string][]job.ID), throttledRuns: make(map[job.ID]struct{}), panicCounts: make(map[job.ID]int),
+		runQueue: newRunQueue(), background: newBackgroundWorker(), runsNeedingActionSync: make(map[job.ID]struct{}),
+		throttledRuns: make(map[job.ID]struct{}), panicCounts: make(map[job.ID]int),
 		splittingRuns: make(map[job.ID]struct{}),
 	}
 }
 
-// enqueue queues a run for a transition, unless the run is already queued. If the caller does not
-// know the run's namespace, it passes an empty string. All such runs share one queue.
-func (s *runShard) enqueue(namespace string, id job.ID) {
-	s.mu.Lock()
-	_, queued := s.queuedIDs[id]
+// enqueue queues a run for a transition, unless the run is already queued.
+func (q *runQueue) enqueue(namespace string, id job.ID) {
+	q.mu.Lock()
+	_, queued := q.queuedIDs[id]
 	if !queued {
-		s.queuedIDs[id] = struct{}{}
-		if len(s.queuesByNamespace[namespace]) == 0 {
-			s.namespaceRoundRobin = append(s.namespaceRoundRobin, namespace)
+		q.queuedIDs[id] = struct{}{}
+		if len(q.queuesByNamespace[namespace]) == 0 {
+			q.namespaceRoundRobin = append(q.namespaceRoundRobin, namespace)
 		}
-		s.queuesByNamespace[namespace] = append(s.queuesByNamespace[namespace], id)
+		q.queuesByNamespace[namespace] = append(q.queuesByNamespace[namespace], id)
 	}
-	s.mu.Unlock()
+	q.mu.Unlock()
 	if !queued {
-		chanutil.Notify(s.wakeup)
+		chanutil.Notify(q.wakeup)
 	}
 }
 
@@ -102,13 +114,13 @@ func (s *runShard) takeActionSync(id job.ID) bool {
 	return is
 }
 
-// waitForWork blocks until a run is queued. It returns false when ctx has ended.
+// waitForWork blocks until a run is queued or a background result is ready. It returns false when ctx has ended.
 func (s *runShard) waitForWork(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		s.mu.Lock()
 		queued := len(s.namespaceRoundRobin) > 0
 		s.mu.Unlock()
-		if queued {
+		if results, _ := s.background.backlog(); queued || results > 0 {
 			return true
 		}
 		select {
@@ -119,27 +131,46 @@ func (s *runShard) waitForWork(ctx context.Context) bool {
 	return false
 }
 
+// next is like dequeue, but alternates between the queue and the results of the background worker.
+// The computation is nil for a run from the queue.
+func (s *runShard) next(taken []queuedRun) (queuedRun, *computation, bool) {
+	if results, _ := s.background.backlog(); s.tookResult || results == 0 {
+		if r, ok := s.dequeue(taken); ok {
+			s.tookResult = false
+			return r, nil, true
+		}
+	}
+	c, skipped := s.background.take(taken)
+	if c == nil {
+		return queuedRun{}, nil, false
+	}
+	if s.tookResult = true; skipped {
+		s.enqueue(c.run.namespace, c.run.id)
+	}
+	return c.run, c, true
+}
+
 // dequeue removes and returns the next run. Namespaces take turns, and each namespace yields its
 // oldest queued run. dequeue returns false if the queue is empty.
 //
 // The argument lists the runs that are already in the current batch. If the next run is among them,
 // dequeue also returns false, because a batch can hold only one transition per run.
-func (s *runShard) dequeue(taken []queuedRun) (queuedRun, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.namespaceRoundRobin) == 0 {
+func (q *runQueue) dequeue(taken []queuedRun) (queuedRun, bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.namespaceRoundRobin) == 0 {
 		return queuedRun{}, false
 	}
-	namespace := s.namespaceRoundRobin[0]
-	ids := s.queuesByNamespace[namespace]
+	namespace := q.namespaceRoundRobin[0]
+	ids := q.queuesByNamespace[namespace]
 	if slices.ContainsFunc(taken, func(r queuedRun) bool { return r.id == ids[0] }) {
 		return queuedRun{}, false
 	}
-	delete(s.queuedIDs, ids[0])
-	if s.namespaceRoundRobin = s.namespaceRoundRobin[1:]; len(ids) == 1 {
-		delete(s.queuesByNamespace, namespace)
+	delete(q.queuedIDs, ids[0])
+	if q.namespaceRoundRobin = q.namespaceRoundRobin[1:]; len(ids) == 1 {
+		delete(q.queuesByNamespace, namespace)
 	} else {
-		s.queuesByNamespace[namespace], s.namespaceRoundRobin = ids[1:], append(s.namespaceRoundRobin, namespace)
+		q.queuesByNamespace[namespace], q.namespaceRoundRobin = ids[1:], append(q.namespaceRoundRobin, namespace)
 	}
 	return queuedRun{namespace, ids[0]}, true
 }

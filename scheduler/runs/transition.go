@@ -46,7 +46,7 @@ func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken
 	var batch []*transition
 	size, runBytes := 0, 0
 	for start := time.Now(); len(taken) < maxRunsPerBatch && size <= maxBatchBytes && runBytes <= maxBatchRunRowBytes && time.Since(start) < maxBatchComputeTime; {
-		r, ok := s.dequeue(taken)
+		r, computed, ok := s.next(taken)
 		if !ok {
 			break
 		}
@@ -56,13 +56,13 @@ func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken
 			continue
 		}
 		level := t.DiskLevel()
-		x, err := t.loadRunAndPlanTransition(ctx, s, id, level)
+		x, err := t.loadRunAndPlanTransition(ctx, s, id, level, computed)
 		switch {
 		case err != nil && ctx.Err() == nil:
 			t.log.ErrorContext(ctx, "failed to compute run transition; retrying", obs.RunID(id), obs.Err(err))
-			t.enqueueRunAfterDelay(id)
+			t.enqueueRunAfterDelay(r.namespace, id)
 		case err == nil && x != nil && mustWaitForDisk(x, level):
-			s.parkForDisk(id, level)
+			s.parkForDisk(r, level)
 		case err == nil && x != nil && t.cancelsTooLargeForEntry(ctx, x.command):
 			t.commitInBackground(ctx, s, x)
 		case err == nil && x != nil:
@@ -123,7 +123,7 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 			continue
 		}
 		t.log.ErrorContext(ctx, "run transition was rejected; retrying", obs.RunID(x.runBefore.ID), obs.Err(err))
-		t.enqueueRunAfterDelay(x.runBefore.ID)
+		t.enqueueRunAfterDelay(x.runBefore.Namespace, x.runBefore.ID)
 	}
 	return t.commitTransitions(ctx, s, aborts)
 }
@@ -180,7 +180,7 @@ func (t *transition) commandItem() command.Item {
 // transition was committed.
 func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 	if x.runAfter.WakeAt != 0 && !x.runAfter.State.Ended() {
-		t.wakeups.schedule(x.runAfter.WakeAt, t.wallNow(), x.runBefore.ID)
+		t.wakeups.schedule(x.runAfter.WakeAt, t.wallNow(), x.runBefore.Namespace, x.runBefore.ID)
 	}
 	t.recheckKeyOfReopenedRun(x.runAfter)
 	t.syncActionsAndEventWaits(ctx, x.runAfter, x.leaderActions)
@@ -190,8 +190,8 @@ func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 }
 
 // loadRunAndPlanTransition loads a run and returns its next transition, or nil if there is nothing
-// to do.
-func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, id job.ID, level disk.Level) (x *transition, err error) {
+// to do now. c is the background worker's result for the run, or nil.
+func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, id job.ID, level disk.Level, c *computation) (x *transition, err error) {
 	r, err := t.Machine.WorkflowRun(ctx, id)
 	if err != nil {
 		if job.KindOf(err) == job.NotFound {
@@ -215,11 +215,17 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	if change := workflow.Terminate(r, e); change != nil {
 		return t.wrapAbort(e, change)
 	}
-	loopCache := t.loopListCache.take(id)
-	e.loopCache = loopCache
-	if x, err = t.computeTransitionThatFits(ctx, r, e); x != nil && !x.runAfter.State.Ended() {
-		t.loopListCache.put(id, loopCache, t.LoopListCacheBytes)
+	if s.background.skip(id) {
+		return nil, nil //nolint:nilnil // the run returns with the worker's result
 	}
+	if !c.isCurrent(r) {
+		c = t.compute(ctx, r, level, budget.WithLimit(maxShardValidationCost))
+	}
+	if errors.Is(c.err, errNeedsBackground) {
+		s.background.add(r)
+		return nil, nil //nolint:nilnil // as above
+	}
+	x, err = c.transition, c.err
 	if x == nil && err == nil {
 		t.pollHeldRun(r, now)
 		if s.takeActionSync(id) {
@@ -293,6 +299,9 @@ func (t *leaderTerm) computeWithStartLimit(ctx context.Context, d *workflow.Defi
 	change := workflow.AdvanceUpTo(d, prefix, e, starts)
 	if e.firstErr != nil {
 		return nil, e.firstErr
+	}
+	if e.validationBudget.Err() != nil {
+		return nil, errNeedsBackground
 	}
 	next := model.ApplyTransition(r, &change.RunTransition)
 	x := &transition{runBefore: r, runAfter: next, leaderActions: change.Actions}

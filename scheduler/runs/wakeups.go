@@ -63,11 +63,11 @@ func (w *wakeupHeap) Pop() any {
 //
 // A wake-up is due soon if it is before q.loadedThrough or within wakeupLookahead of the current
 // time. The second condition matters if the clock has jumped forward since the last load.
-func (q *wakeupQueue) schedule(when, now job.Time, id job.ID) {
+func (q *wakeupQueue) schedule(when, now job.Time, namespace string, id job.ID) {
 	q.mu.Lock()
 	first := false
 	if when < max(q.loadedThrough, now.Add(wakeupLookahead)) {
-		heap.Push(&q.heap, query.DueRun{ID: id, WakeAt: when})
+		heap.Push(&q.heap, query.DueRun{ID: id, Namespace: namespace, WakeAt: when})
 		first = q.heap[0].ID == id
 	}
 	q.mu.Unlock()
@@ -78,22 +78,22 @@ func (q *wakeupQueue) schedule(when, now job.Time, id job.ID) {
 
 // popDue removes and returns a run that is due. If none is due, it returns zero and how long to
 // wait.
-func (q *wakeupQueue) popDue(now job.Time) (id job.ID, wait time.Duration) {
+func (q *wakeupQueue) popDue(now job.Time) (due query.DueRun, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.heap) == 0 {
-		return 0, time.Hour
+		return due, time.Hour
 	}
 	if left := q.heap[0].WakeAt.Sub(now); left > 0 {
-		return 0, min(left.Duration(), time.Second) // wait at most a second, in case the wall clock jumps
+		return due, min(left.Duration(), time.Second) // wait at most a second, in case the wall clock jumps
 	}
-	return heap.Pop(&q.heap).(query.DueRun).ID, 0 //nolint:forcetypeassert // the heap holds only DueRun values
+	return heap.Pop(&q.heap).(query.DueRun), 0 //nolint:forcetypeassert // the heap holds only DueRun values
 }
 
 // enqueueRunAfterDelay enqueues a run after runRetryDelay. It uses a monotonic timer, so changes to
 // the wall clock do not affect the delay.
-func (t *leaderTerm) enqueueRunAfterDelay(id job.ID) {
-	time.AfterFunc(runRetryDelay, func() { t.enqueueRun(id) })
+func (t *leaderTerm) enqueueRunAfterDelay(namespace string, id job.ID) {
+	time.AfterFunc(runRetryDelay, func() { t.enqueueRunInNamespace(namespace, id) })
 }
 
 // pollHeldRun schedules another look at a run that is due but cannot advance. A timer or event of
@@ -105,15 +105,15 @@ func (t *leaderTerm) pollHeldRun(r *model.Run, now job.Time) {
 	if now.Sub(r.WakeAt) < slowPollInterval {
 		interval = job.Time(fastPollInterval)
 	}
-	t.wakeups.schedule(now-now%interval+interval, now, r.ID)
+	t.wakeups.schedule(now-now%interval+interval, now, r.Namespace, r.ID)
 }
 
 // wakeupLoop enqueues each run when its wake-up time arrives.
 func (t *leaderTerm) wakeupLoop(ctx context.Context, _ uint64) error {
 	for {
-		id, wait := t.wakeups.popDue(t.wallNow())
-		if id != 0 {
-			t.enqueueRun(id)
+		due, wait := t.wakeups.popDue(t.wallNow())
+		if due.ID != 0 {
+			t.enqueueRunInNamespace(due.Namespace, due.ID)
 			continue
 		}
 		timer := time.NewTimer(wait)
@@ -166,9 +166,9 @@ func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horiz
 		now := t.wallNow()
 		for _, r := range list {
 			if r.WakeAt <= now {
-				t.enqueueRun(r.ID)
+				t.enqueueRunInNamespace(r.Namespace, r.ID)
 			} else {
-				t.wakeups.schedule(r.WakeAt, now, r.ID)
+				t.wakeups.schedule(r.WakeAt, now, r.Namespace, r.ID)
 			}
 			*after = r
 		}
