@@ -88,6 +88,12 @@ var scenarios = []weightedGenerator{
 		g.put("/v1/workflows/endless", g.workflowWithMarkerStep("endless", jsonObject{"workflow": "endless", "wait": false}))
 		g.post("/v1/workflows/endless/runs", nil)
 	}},
+	{0, func(g *opBuilder) { // a run starts more calls than it has slots, so some are claimed when they leave the queue
+		calls := slices.Repeat([]any{jsonObject{"call": "orphan", "needs": []any{}, "on_error": "continue"}}, 400)
+		g.put("/v1/workflows/wide", g.workflowWithMarkerStep("wide", jsonObject{"steps": calls}))
+		g.post("/v1/workflows/wide/runs", nil)
+		g.sleep(time.Second)
+	}},
 	{1, func(g *opBuilder) { // a custom event triggers a run; the run then emits another event and waits for it
 		workflow := g.workflowWithMarkerStep("relay", jsonObject{"emit": jsonObject{"type": "relay.sent", "data": "${{ run.id }}"}},
 			jsonObject{"wait": jsonObject{"event": jsonObject{"type": "relay.sent", "if": "event.data == run.id"}, "timeout": "2s"}})
