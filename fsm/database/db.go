@@ -30,6 +30,9 @@ type DB struct {
 	schemaVersion atomic.Int64
 	readOnly      bool // see OpenReadOnly
 
+	commitCount   atomic.Uint64 // transactions committed since the database was opened
+	lastPageUsage atomic.Pointer[pageUsage]
+
 	writerPool         *sql.DB
 	writerConn         *sql.Conn // the writer's only connection
 	writerDriverConn   driver.Conn

@@ -64,10 +64,24 @@ func (d *DB) Shrink() error {
 	})
 }
 
-// UsedAndFreeBytes returns the total size of the database's used pages and of its free pages.
+// pageUsage is a result of UsedAndFreeBytes. It is valid while DB.commitCount equals commitCount.
+type pageUsage struct {
+	commitCount          uint64
+	usedBytes, freeBytes int64
+}
+
+// UsedAndFreeBytes returns the total size of the database's used pages and of its free pages. The
+// result is cached until the next commit, because even an idle node asks ten times a second.
 func (d *DB) UsedAndFreeBytes(ctx context.Context) (used, free int64, err error) {
+	commitCount := d.commitCount.Load() // load it first, so that a commit during the query invalidates the result
+	if u := d.lastPageUsage.Load(); u != nil && u.commitCount == commitCount {
+		return u.usedBytes, u.freeBytes, nil
+	}
 	err = d.lookupPool.QueryRowContext(ctx, `SELECT (page_count - freelist_count) * page_size, freelist_count * page_size
 FROM pragma_page_count, pragma_freelist_count, pragma_page_size`).Scan(&used, &free)
+	if err == nil {
+		d.lastPageUsage.Store(&pageUsage{commitCount, used, free})
+	}
 	return used, free, err
 }
 

@@ -94,6 +94,7 @@ func (d *DB) runStampedTransaction(o WriteOptions, f func(*Tx) error) (err error
 		return err
 	}
 	d.lastCommitStamp = next
+	d.commitCount.Add(1)
 	d.schemaVersion.Store(int64(tx.SchemaVersion))
 	if cap(d.encodeBuf) > 1<<20 {
 		d.encodeBuf = nil

@@ -214,12 +214,6 @@ func (b *Budget) measureFreeSpace() (int64, error) {
 }
 
 func (b *Budget) updateLevel(ctx context.Context) {
-	// For temporary files, use the larger of the scratch directory's current and previous sizes.
-	// When a database copy is deleted, the file disappears before the file system frees its space.
-	// That space would otherwise briefly count as neither free nor temporary.
-	previous := b.scratchBytes
-	b.scratchBytes = dirSize(b.cfg.ScratchDir)
-	temporary := max(previous, b.scratchBytes)
 	free, err := b.measureFreeSpace()
 	reserve := b.ReserveBytes()
 	var db DatabaseUsage
@@ -234,7 +228,13 @@ func (b *Budget) updateLevel(ctx context.Context) {
 			free, err = b.measureFreeSpace()
 		}
 	}
-	temporary = max(temporary, dirSize(b.cfg.ScratchDir)) // a copy may have been created or deleted since the first measurement
+	// For temporary files, use the larger of the scratch directory's current and previous sizes.
+	// When a database copy is deleted, the file disappears before the file system frees its space.
+	// That space would otherwise briefly count as neither free nor temporary. Measure the directory
+	// after the free space, so that a copy that is growing is counted in full.
+	previous := b.scratchBytes
+	b.scratchBytes = dirSize(b.cfg.ScratchDir)
+	temporary := max(previous, b.scratchBytes)
 	if target := max(needed+reserve/2-db.FreePageBytes-temporary, reserve); err == nil && free < target && b.cfg.DeleteExpendableFiles != nil {
 		b.cfg.DeleteExpendableFiles(ctx, target)
 		free, err = b.measureFreeSpace()
