@@ -13,8 +13,15 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// schemaObject is a row of sqlite_schema, such as a table or an index. Its SQL text is normalized.
+// schemaObject is a row of sqlite_schema, such as a table or an index.
 type schemaObject struct{ Kind, Name, table, sql string }
+
+// matches reports whether two objects are the same, apart from comments and whitespace. It
+// normalizes the SQL text only if it differs, because normalization is slow.
+func (o schemaObject) matches(other schemaObject) bool {
+	return o.Kind == other.Kind && o.Name == other.Name && o.table == other.table &&
+		(o.sql == other.sql || normalizeSQL(o.sql) == normalizeSQL(other.sql))
+}
 
 // sqlListSchemaObjects reports the kind "malformed object" if a row holds a blob instead of text.
 // SQLite accepts such a row, and Go scans it like text, but SQL comparisons no longer match it.
@@ -32,7 +39,6 @@ func readSchemaObjects(ctx context.Context, q Queryer) (list []schemaObject, err
 		if err := rows.Scan(&o.Kind, &o.Name, &o.table, &o.sql); err != nil {
 			return nil, err
 		}
-		o.sql = normalizeSQL(o.sql)
 		list = append(list, o)
 	}
 	return list, rows.Err()
@@ -125,12 +131,12 @@ func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration,
 		switch {
 		case i < 0:
 			return fmt.Sprintf("unexpected %s %.40q", o.Kind, o.Name), nil
-		case want[i] != o:
+		case !want[i].matches(o):
 			return fmt.Sprintf("%s %s does not match schema version %d", o.Kind, o.Name, version), nil
 		}
 	}
 	for _, w := range want {
-		if !slices.Contains(have, w) {
+		if !slices.ContainsFunc(have, w.matches) {
 			return fmt.Sprintf("missing %s %s", w.Kind, w.Name), nil
 		}
 	}
