@@ -16,5 +16,5 @@
 // (flagtypes), server configuration (config), YAML definitions (definitions) and garbage collector
 // tuning (gctune), and implement the larger commands (bench, conformance, demo, filecopy, top).
 //
-// Script tests that run the real program are in testdata/cli at the root of the repository.
+// Script tests that use real nodes and agents are in testdata/cli at the root of the repository.
 package cli

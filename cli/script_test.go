@@ -2,7 +2,9 @@ package cli
 
 import (
 	"bufio"
+	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -32,9 +34,11 @@ type parallelTestMain struct{ m *testing.M }
 
 func (p parallelTestMain) Run() int { return testenv.RunMainWithParallelism(p.m, 6) }
 
-// TestScripts runs the scripts in testdata/cli against real processes. In addition to the standard
+// TestScripts runs the scripts in testdata/cli against real nodes and agents. In addition to the standard
 // testscript commands, scripts can use:
 //
+//	cli ARGS...                      run orrery in the test process (see runInTestProcess);
+//	                                 exits and until also accept cli in place of orrery
 //	start NAME LINE orrery ARGS...   start a process and wait for an output line that
 //	                                 starts with LINE; addresses in that line are
 //	                                 stored in $ORRERY_ADDR and $CLUSTER
@@ -67,7 +71,7 @@ func TestScripts(t *testing.T) {
 		Dir: dir, Files: files,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"start": cmdStartProcess, "signal": cmdSignalAndWaitForLine, "halt": cmdSignalAndWaitForExit, "ends": cmdWaitForExit, "exits": cmdExpectExitCode, "until": cmdPollUntilOutput, "let": cmdCaptureVariable, "freeport": cmdFindFreePorts,
-			"certificate": cmdCreateCertificate,
+			"certificate": cmdCreateCertificate, "cli": cmdRunInTestProcess,
 		},
 		Setup: func(env *testscript.Env) error {
 			env.Values[scriptProcessesEnvKey{}] = map[string]*scriptProcess{}
@@ -106,6 +110,23 @@ func newExecCmdForScript(ts *testscript.TestScript, args []string) *exec.Cmd {
 		cmd.Env = append(cmd.Env, name+"="+ts.Getenv(name))
 	}
 	return cmd
+}
+
+// runInTestProcess runs a command line with the script's environment variables, and returns its
+// exit code. This saves starting a process, which costs much more CPU time than most commands do.
+//
+// The command does not run in the script's directory. Use a real process for a command that uses
+// files, stdin or signals.
+func runInTestProcess(ts *testscript.TestScript, args []string, stdout, stderr io.Writer) int {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	return Run(ctx, Env{In: strings.NewReader(""), Out: stdout, Err: stderr, Getenv: ts.Getenv}, args)
+}
+
+func cmdRunInTestProcess(ts *testscript.TestScript, neg bool, args []string) {
+	if code := runInTestProcess(ts, args, ts.Stdout(), ts.Stderr()); (code != 0) != neg {
+		ts.Fatalf("unexpected exit code %d", code)
+	}
 }
 
 func cmdStartProcess(ts *testscript.TestScript, neg bool, args []string) {
@@ -230,7 +251,9 @@ func cmdExpectExitCode(ts *testscript.TestScript, neg bool, args []string) {
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
 	got := 0
-	if err := ts.Exec(args[1], args[2:]...); err != nil {
+	if args[1] == "cli" {
+		got = runInTestProcess(ts, args[2:], ts.Stdout(), ts.Stderr())
+	} else if err := ts.Exec(args[1], args[2:]...); err != nil {
 		exit, ok := errors.AsType[*exec.ExitError](err)
 		if !ok {
 			ts.Fatalf("%v", err)
@@ -238,8 +261,20 @@ func cmdExpectExitCode(ts *testscript.TestScript, neg bool, args []string) {
 		got = exit.ExitCode()
 	}
 	if got != want {
-		ts.Fatalf("got exit code %d, want %d:\n%s%s", got, want, ts.ReadFile("stdout"), ts.ReadFile("stderr"))
+		ts.Fatalf("got exit code %d, want %d", got, want)
 	}
+}
+
+// combinedOutput runs a program, or cli, and returns its stdout and stderr.
+func combinedOutput(ts *testscript.TestScript, args []string) ([]byte, error) {
+	if args[0] != "cli" {
+		return newExecCmdForScript(ts, args).CombinedOutput()
+	}
+	var out testenv.LogBuffer
+	if code := runInTestProcess(ts, args[1:], &out, &out); code != 0 {
+		return []byte(out.String()), fmt.Errorf("exit status %d", code)
+	}
+	return []byte(out.String()), nil
 }
 
 func cmdPollUntilOutput(ts *testscript.TestScript, neg bool, args []string) {
@@ -250,7 +285,7 @@ func cmdPollUntilOutput(ts *testscript.TestScript, neg bool, args []string) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		out, err := newExecCmdForScript(ts, args[1:]).CombinedOutput()
+		out, err := combinedOutput(ts, args[1:])
 		if strings.Contains(string(out), args[0]) != neg && (err == nil || !neg) {
 			_, _ = ts.Stdout().Write(out)
 			return
