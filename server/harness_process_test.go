@@ -135,6 +135,8 @@ func runChildNode(ctx context.Context) error {
 			return err
 		}
 		debug.SetMemoryLimit(memory.New(cfg.Memory).HeapLimit()) // limit the heap, as the CLI does
+	} else {
+		testenv.ReduceGCFrequency()
 	}
 	if text := os.Getenv(bootstrapExpectEnv); text != "" {
 		var err error

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"testing"
 )
@@ -39,7 +40,7 @@ func RequireProgram(tb testing.TB, name string) {
 }
 
 // RunMainWithParallelism runs a package's tests, allows at least n of them to run in parallel, and
-// returns the exit code. An explicit -parallel flag overrides n.
+// returns the exit code. An explicit -parallel flag overrides n. It also calls ReduceGCFrequency.
 //
 // Call it from TestMain if the tests mostly wait for other processes, disks or timeouts. With such
 // tests, the default of one test per CPU would leave a small machine mostly idle.
@@ -49,5 +50,15 @@ func RunMainWithParallelism(m *testing.M, n int) int {
 	if err := flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))); err != nil {
 		panic(err)
 	}
+	ReduceGCFrequency()
 	return m.Run()
+}
+
+// ReduceGCFrequency lets the heap grow to five times its live size, as `orrery server` does for a
+// small heap. Tests allocate much more than they retain, so Go's default collects too often. It
+// does nothing if GOGC is set.
+func ReduceGCFrequency() {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+	}
 }
