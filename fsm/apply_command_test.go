@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // TestEveryCommandHasHandler checks that every command kind has a handler, and that the handler
@@ -18,9 +19,11 @@ func TestEveryCommandHasHandler(t *testing.T) {
 	if n := len(command.Kinds()) + 1; len(commandHandlers) != n {
 		t.Errorf("got %d handlers, want %d", len(commandHandlers), n)
 	}
-	for _, k := range command.Kinds() {
-		h := newHarness(t, Config{})
-		h.setSetting("lease", 20_000) // migrates to the newest schema as a side effect
+	h := newHarnessWithLatestSchema(t)
+	for i, k := range command.Kinds() {
+		if i > 0 && testenv.IsLongRun() { // apply every command to an empty database
+			h = newHarnessWithLatestSchema(t)
+		}
 		h.apply(command.New(k))
 	}
 }

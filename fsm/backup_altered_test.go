@@ -342,8 +342,11 @@ func TestBackupWithNonTextKeysIsRejected(t *testing.T) {
 						t.Fatal(err)
 					}
 				})
-				if _, err := validateBackup(t, path); (err == nil) != (changed == 0) {
-					t.Errorf("changed %d keys and got error %v; want an error only if keys were changed", changed, err)
+				if changed == 0 {
+					return // TestAlteredBackups checks that an unchanged backup is accepted
+				}
+				if _, err := validateBackup(t, path); err == nil {
+					t.Errorf("a backup with %d changed keys was accepted", changed)
 				}
 			})
 		}

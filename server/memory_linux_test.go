@@ -302,15 +302,17 @@ func TestLowMemoryResidentRows(t *testing.T) {
 		return ok && e.Code == "resident_memory_full"
 	}
 	accepted := 0
+	payload := json.RawMessage(randomPayload(job.MaxPayloadBytes))
 	for i := range 60 {
 		_, err := n.client.PutSchedule(timeoutContext(t), fmt.Sprintf("s%d", i), api.ScheduleDefinition{
-			Expressions: []string{"@daily"}, Template: api.ScheduleTemplate{Type: "none", Payload: json.RawMessage(randomPayload(job.MaxPayloadBytes))},
+			Expressions: []string{"@daily"}, Template: api.ScheduleTemplate{Type: "none", Payload: payload},
 		}, client.Precondition{})
-		switch {
-		case err == nil:
+		if err == nil {
 			accepted++
-		case !full(err):
+		} else if !full(err) {
 			t.Fatal(err)
+		} else if !testenv.IsLongRun() {
+			break
 		}
 	}
 	if accepted < 10 || accepted == 60 {
@@ -328,6 +330,9 @@ func TestLowMemoryResidentRows(t *testing.T) {
 	}
 	var rejected atomic.Int64
 	runConcurrently(260, 8, func(i int) {
+		if rejected.Load() > 0 && !testenv.IsLongRun() {
+			return
+		}
 		// A rejected agent keeps trying to connect, so stop the agent as soon as it logs the
 		// rejection.
 		ctx, cancel := context.WithCancel(timeoutContext(t))

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -22,13 +23,14 @@ type twinState struct {
 	PerWriter map[string]int `json:"own"`
 }
 
-// TestConcurrentTwinUpdatesSurviveFailover kills the leader while 64 writers change one agent's
+// TestConcurrentTwinUpdatesSurviveFailover kills the leader while many writers change one agent's
 // desired state through three nodes. Each writer merge-patches its own field, and increments a
 // shared counter with If-Match. No acknowledged update may be lost, and the agent's reported state
 // must converge.
 func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	t.Parallel()
-	const writers, rounds = 64, 2
+	const rounds = 2
+	writers := testenv.NormalOrLong(18, 64) // the number of conflicts grows with the square of this number
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	cluster := newTestCluster(t)
