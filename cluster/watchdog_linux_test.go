@@ -88,7 +88,7 @@ func TestWatchdog(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWatchdogChild$")
-			cmd.Env = append(os.Environ(), childModeEnv+"="+mode)
+			cmd.Env = append(os.Environ(), childModeEnv+"="+mode, "TMPDIR="+t.TempDir()) // a killed child cannot remove its own files
 			out, err := cmd.StdoutPipe()
 			if err != nil {
 				t.Fatal(err)
