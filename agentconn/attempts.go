@@ -98,7 +98,7 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 			t.states[a] = attemptRunning
 		}
 	case m.Reject != nil:
-		t.release(wire.HeldAttempt{Job: m.Reject.Job, Fence: m.Reject.Fence})
+		t.untrack(wire.HeldAttempt{Job: m.Reject.Job, Fence: m.Reject.Fence})
 	case m.Heartbeat != nil:
 		for a, h := range t.states {
 			if h == attemptQueued || h == attemptRunning {
@@ -176,8 +176,8 @@ func (t *attemptTracker) markHeld(list []wire.HeldAttempt) {
 	}
 }
 
-// release stops tracking attempts that the agent no longer holds.
-func (t *attemptTracker) release(list ...wire.HeldAttempt) {
+// untrack stops tracking attempts that the agent no longer holds.
+func (t *attemptTracker) untrack(list ...wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
 		if _, unverified := t.unverifiedClaims[a]; !unverified && t.states[a] == attemptResultPending {

@@ -58,6 +58,6 @@ func (h *Hub) BroadcastNodeURLsIfChanged() {
 		return
 	}
 	for _, s := range h.listSessions() {
-		s.sendToAgent([]wire.Message{{Nodes: &wire.Nodes{URLs: nodes}}})
+		s.sendToAgent([]wire.Message{{Nodes: &wire.NodeURLs{URLs: nodes}}})
 	}
 }

@@ -25,7 +25,7 @@ const (
 // valid, and otherwise the reason for closing the session.
 func validateHello(h *wire.Hello) *closeReason {
 	if h.ProtocolVersion != wire.ProtocolVersion {
-		return protocolViolation("protocol_version", fmt.Sprintf("this node supports agent protocol version %d, not %d; use a compatible agent version", wire.ProtocolVersion, h.ProtocolVersion),
+		return protocolViolationReason("protocol_version", fmt.Sprintf("this node supports agent protocol version %d, not %d; use a compatible agent version", wire.ProtocolVersion, h.ProtocolVersion),
 			websocket.StatusPolicyViolation, true)
 	}
 	if h.Name == "" {
@@ -35,7 +35,7 @@ func validateHello(h *wire.Hello) *closeReason {
 		h.Queues = []string{job.DefaultQueue}
 	}
 	if problem := describeHelloError(h); problem != "" {
-		return protocolViolation("invalid_hello", "hello."+problem, websocket.StatusPolicyViolation, true)
+		return protocolViolationReason("invalid_hello", "hello."+problem, websocket.StatusPolicyViolation, true)
 	}
 	return nil
 }

@@ -142,7 +142,7 @@ func TestSessionLifecycle(t *testing.T) {
 		sent := []wire.Message{
 			{Ack: &wire.Ack{Job: 1, Fence: 7}},
 			{Ack: &wire.Ack{Job: 2, Fence: 7}},
-			{Start: &wire.Start{Job: 1, Fence: 7, ElapsedMillis: 1000}},
+			{Start: &wire.AttemptStarted{Job: 1, Fence: 7, ElapsedMillis: 1000}},
 			{Result: &wire.Result{Job: 1, Fence: 7, Outcome: "completed", Result: job.JSON(`{"b":1}`)}},
 			{Reject: &wire.Reject{Job: 2, Fence: 7, Reason: "no"}},
 			{Heartbeat: &wire.Heartbeat{Seq: 2, Gauges: map[string]float64{"cpu": 0.5}}},

@@ -2,8 +2,8 @@ package agentconn
 
 import "github.com/orrery-io/orrery/api/job"
 
-// Limits returns the limits on the data that agents send.
-func Limits() []job.SystemLimit {
+// SystemLimits returns the limits on the data that agents send.
+func SystemLimits() []job.SystemLimit {
 	return []job.SystemLimit{
 		{Name: "agent_capabilities", Value: maxCapabilities, Unit: job.UnitCount, Description: "Maximum number of job types that an agent can handle."},
 		{Name: "agent_queues", Value: maxQueuesPerAgent, Unit: job.UnitCount, Description: "Maximum number of queues that an agent can take jobs from."},

@@ -88,8 +88,8 @@ type LogSubscriber struct {
 // Done returns a channel that is closed when the subscriber is closed.
 func (s *LogSubscriber) Done() <-chan struct{} { return s.done }
 
-// Publish queues an update that was received from another node. It does not block.
-func (s *LogSubscriber) Publish(u LogUpdate) {
+// Enqueue queues an update that was received from another node. It does not block.
+func (s *LogSubscriber) Enqueue(u LogUpdate) {
 	s.mu.Lock()
 	s.droppedLines += u.DroppedLines
 	s.mu.Unlock()

@@ -11,14 +11,14 @@ import "github.com/orrery-io/orrery/internal/wire"
 // The node therefore resends the reject before each heartbeat and with each announcement of the
 // session. It stops when the leader acknowledges a heartbeat that was sent after the reject.
 
-// maxRejectsWithReason limits the memory used by rejectTracker. Once the tracker holds this many
+// maxRejectsWithReason limits the memory used by unackedRejects. Once the tracker holds this many
 // reject messages, it stores further ones without their reason text. It holds at most
 // maxTrackedAttempts messages in total.
 const maxRejectsWithReason = 4096
 
-// rejectTracker holds the reject messages that the leader may not have received yet. It is guarded
+// unackedRejects holds the reject messages that the leader may not have received yet. It is guarded
 // by session.upstreamMu.
-type rejectTracker struct {
+type unackedRejects struct {
 	unacked []trackedReject
 }
 
@@ -35,7 +35,7 @@ type trackedReject struct {
 //
 // A reject counts as acknowledged once the leader acknowledges a heartbeat that was sent after it.
 // lastAcked is the sequence number of the latest acknowledged heartbeat.
-func (r *rejectTracker) trackAndInsertUnacked(msgs []wire.Message, lastAcked uint64) []wire.Message {
+func (r *unackedRejects) trackAndInsertUnacked(msgs []wire.Message, lastAcked uint64) []wire.Message {
 	done := 0
 	for done < len(r.unacked) && r.unacked[done].followingHeartbeatSeq != 0 && r.unacked[done].followingHeartbeatSeq <= lastAcked {
 		done++
@@ -81,7 +81,7 @@ func (r *rejectTracker) trackAndInsertUnacked(msgs []wire.Message, lastAcked uin
 }
 
 // unackedMessages returns the unacknowledged rejects as messages.
-func (r *rejectTracker) unackedMessages() []wire.Message {
+func (r *unackedRejects) unackedMessages() []wire.Message {
 	var msgs []wire.Message
 	for _, reject := range r.unacked {
 		msgs = append(msgs, wire.Message{Reject: reject.reject})

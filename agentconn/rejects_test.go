@@ -11,7 +11,7 @@ import (
 
 func TestRejectsAreResentUntilAcked(t *testing.T) {
 	t.Parallel()
-	var r rejectTracker
+	var r unackedRejects
 	reject := func(id job.ID) wire.Message { return wire.Message{Reject: &wire.Reject{Job: id, Fence: 1}} }
 	beat := func(seq uint64) wire.Message { return wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq}} }
 	ack := wire.Message{Ack: &wire.Ack{Job: 9, Fence: 1}}

@@ -15,7 +15,7 @@ func (s *session) handleMessages(msgs []wire.Message) *closeReason {
 		return r
 	}
 	if !s.trackAttempts(forLeader) {
-		return protocolViolation("too_many_attempts", "the agent reported more attempts than can be assigned to one agent", websocket.StatusPolicyViolation, true)
+		return protocolViolationReason("too_many_attempts", "the agent reported more attempts than can be assigned to one agent", websocket.StatusPolicyViolation, true)
 	}
 	if forSubscribers {
 		s.publishToLogSubscribers(forLeader)
@@ -91,7 +91,7 @@ func (s *session) forwardToLeader(msgs []wire.Message) {
 	if rejects := s.takeQueuedRejects(); len(rejects) > 0 {
 		msgs = slices.Concat(rejects, msgs)
 	}
-	if out := s.bufferLogsAndProgress(s.rejectTracker.trackAndInsertUnacked(msgs, s.lastAckedHeartbeat())); len(out) > 0 {
+	if out := s.bufferLogsAndProgress(s.unackedRejects.trackAndInsertUnacked(msgs, s.lastAckedHeartbeat())); len(out) > 0 {
 		s.sendToLeader(wire.Envelope{Messages: out})
 	}
 }

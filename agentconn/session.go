@@ -29,7 +29,7 @@ type session struct {
 	conn       *websocket.Conn
 	socket     *discardLimitedConn // underlies conn; used for deadlines and forced closes
 	wireFormat wire.Format
-	sessionOrigin
+	sessionRequestInfo
 
 	sessionIdentity
 
@@ -44,7 +44,7 @@ type session struct {
 	announcedHello    *wire.Hello // nil until the hello arrives; replaced, never modified in place
 	closeSentToLeader bool        // set after CloseSessionError, which must be the last envelope
 	logBatcher
-	rejectTracker rejectTracker
+	unackedRejects unackedRejects
 
 	mu        sync.Mutex
 	attempts  attemptTracker
@@ -80,8 +80,8 @@ type sessionIdentity struct {
 	agentSlots int
 }
 
-// sessionOrigin holds the details of the HTTP request that opened a session.
-type sessionOrigin struct {
+// sessionRequestInfo holds the details of the HTTP request that opened a session.
+type sessionRequestInfo struct {
 	remoteAddr string
 	// namespace is the agent's namespace, or "" for the default namespace.
 	namespace string
@@ -113,8 +113,8 @@ type closeReason struct {
 	skipCloseHandshake bool
 }
 
-// protocolViolation returns a closeReason that sends the agent an error before closing.
-func protocolViolation(code, reason string, status websocket.StatusCode, fatal bool) *closeReason {
+// protocolViolationReason returns a closeReason that sends the agent an error before closing.
+func protocolViolationReason(code, reason string, status websocket.StatusCode, fatal bool) *closeReason {
 	return &closeReason{code: code, reason: reason, webSocketStatus: status, finalMessage: wire.Message{
 		Error: &wire.Error{Code: code, Message: reason, Fatal: fatal},
 	}}
@@ -196,7 +196,7 @@ func (s *session) readLoop(ctx context.Context) {
 // openSession announces the new session to the leader.
 func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason {
 	if m.Hello == nil {
-		return protocolViolation("hello_expected", "the first message must be hello, not "+m.Kind().String(), websocket.StatusPolicyViolation, true)
+		return protocolViolationReason("hello_expected", "the first message must be hello, not "+m.Kind().String(), websocket.StatusPolicyViolation, true)
 	}
 	if r := validateHello(m.Hello); r != nil {
 		return r
@@ -225,7 +225,7 @@ func (s *session) announceToLeader() {
 	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
 	hello.HeldAttempts, hello.UnackedResults = snapshot.queuedOrRunningAttempts, snapshot.pendingResults
 	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // so that a new leader numbers its dispatches above those already sent
-	s.sendToLeader(wire.Envelope{OpenSessionHello: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.rejectTracker.unackedMessages()})
+	s.sendToLeader(wire.Envelope{OpenSessionHello: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.unackedMessages()})
 }
 
 // sendToLeader fills in the envelope's session, node and agent, and sends it to the leader.
@@ -246,7 +246,7 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 		if s.wireFormat.IsBinary() {
 			want = "binary"
 		}
-		return nil, protocolViolation("wrong_frame_type", "with "+s.wireFormat.Subprotocol()+" frames must be "+want+" messages", websocket.StatusUnsupportedData, true)
+		return nil, protocolViolationReason("wrong_frame_type", "with "+s.wireFormat.Subprotocol()+" frames must be "+want+" messages", websocket.StatusUnsupportedData, true)
 	}
 	buf := s.hub.getBuffer()
 	defer s.hub.putBuffer(buf)
@@ -259,9 +259,9 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	msgs, err := wire.DecodeFrame(s.wireFormat, *buf, wire.DecodeLimits{MaxBytes: wire.MaxFrameSize})
 	switch {
 	case errors.Is(err, wire.ErrTooLarge):
-		return nil, protocolViolation("frame_too_large", err.Error(), websocket.StatusMessageTooBig, true)
+		return nil, protocolViolationReason("frame_too_large", err.Error(), websocket.StatusMessageTooBig, true)
 	case err != nil:
-		return nil, protocolViolation("malformed_frame", err.Error(), websocket.StatusInvalidFramePayloadData, true)
+		return nil, protocolViolationReason("malformed_frame", err.Error(), websocket.StatusInvalidFramePayloadData, true)
 	}
 	s.hub.metrics.messagesIn.Add(float64(len(msgs)))
 	return msgs, nil
@@ -310,9 +310,9 @@ func (s *session) closeReasonForReadError(err error) *closeReason {
 	case status != -1:
 		return &closeReason{code: "closed", reason: "the agent closed the connection with status " + status.String(), skipCloseHandshake: true}
 	case errors.Is(err, os.ErrDeadlineExceeded) && s.announcedHello == nil:
-		return protocolViolation("hello_timeout", "the agent did not send a hello within "+s.hub.cfg.HelloTimeout.String(), websocket.StatusPolicyViolation, false)
+		return protocolViolationReason("hello_timeout", "the agent did not send a hello within "+s.hub.cfg.HelloTimeout.String(), websocket.StatusPolicyViolation, false)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return protocolViolation("heartbeat_timeout", "timed out waiting for a heartbeat from the agent", websocket.StatusPolicyViolation, false)
+		return protocolViolationReason("heartbeat_timeout", "timed out waiting for a heartbeat from the agent", websocket.StatusPolicyViolation, false)
 	case errors.Is(err, token.ErrRevoked):
 		return &closeReason{code: "token_revoked", reason: "the agent's token was revoked", skipCloseHandshake: true}
 	default:
@@ -337,7 +337,7 @@ func (s *session) cleanUp(ctx context.Context) {
 		s.takeAndTrackQueuedRejects()
 		last := wire.Envelope{
 			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agentKey,
-			Messages: s.rejectTracker.unackedMessages(), CloseSessionError: &wire.Error{Code: r.code, Message: r.reason}, UnackedDispatches: s.listTrackedAttempts(),
+			Messages: s.unackedRejects.unackedMessages(), CloseSessionError: &wire.Error{Code: r.code, Message: r.reason}, UnackedDispatches: s.listTrackedAttempts(),
 		}
 		s.hub.closedSessions.add(last, time.Now())
 		s.sendToLeader(last)

@@ -285,7 +285,7 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 
 		send(
 			wire.Message{Ack: &wire.Ack{Job: 4, Fence: 5}}, wire.Message{Ack: &wire.Ack{Job: 5, Fence: 5}}, wire.Message{Ack: &wire.Ack{Job: 6, Fence: 5}},
-			wire.Message{Start: &wire.Start{Job: 4, Fence: 5}}, wire.Message{Reject: &wire.Reject{Job: 5, Fence: 5}}, resultMessage(1, 2),
+			wire.Message{Start: &wire.AttemptStarted{Job: 4, Fence: 5}}, wire.Message{Reject: &wire.Reject{Job: 5, Fence: 5}}, resultMessage(1, 2),
 		)
 		expect("acks, start, reject, result",
 			[]wire.HeldAttempt{{Job: 2, Fence: 2, NotStarted: true}, {Job: 4, Fence: 5}, {Job: 6, Fence: 5, NotStarted: true}},
@@ -495,7 +495,7 @@ func TestLogSubscriber(t *testing.T) {
 		a.mustReadFrame(t)
 		a.send(
 			t, logMessage(1, 3, "dropped"), progressMessage(1, 3, 3), logMessage(1, 4, "never dispatched"), progressMessage(1, 4, 4),
-			wire.Message{Ack: &wire.Ack{Job: 1, Fence: 5}}, wire.Message{Start: &wire.Start{Job: 1, Fence: 6}},
+			wire.Message{Ack: &wire.Ack{Job: 1, Fence: 5}}, wire.Message{Start: &wire.AttemptStarted{Job: 1, Fence: 6}},
 			wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 7}}, UnackedResults: []wire.HeldAttempt{{Job: 1, Fence: 9}}}},
 		)
 		a.send(t, logMessage(1, 8, "claimed"), logMessage(1, 9, "claimed"), logMessage(1, 5, "claimed"), logMessage(1, 6, "claimed"), progressMessage(1, 7, 7), logMessage(1, 2, "assigned"))

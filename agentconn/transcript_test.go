@@ -79,7 +79,9 @@ func TestProtocolTranscripts(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			forEachFormat(t, func(t *testing.T, f wire.Format) {
-				r := &transcriptReplay{hubFixture: newHubFixture(t, func(c *Config) { c.StopTimeout = time.Minute })}
+				// After a bye, the hub reads from the agent for half of CloseTimeout. The default is
+				// too short for a busy machine.
+				r := &transcriptReplay{hubFixture: newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 12*time.Second, time.Minute })}
 				r.agent = r.dial(t, f)
 				for _, s := range parseTranscript(t, file) {
 					if !r.runStep(t, s) {
@@ -320,7 +322,7 @@ func errorCodesInSource(t *testing.T) []string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range regexp.MustCompile(`(?:protocolViolation\(|http\.Status\w+, |return )"([a-z]+(?:_[a-z]+)*)",`).FindAllSubmatch(b, -1) {
+		for _, m := range regexp.MustCompile(`(?:protocolViolationReason\(|http\.Status\w+, |return )"([a-z]+(?:_[a-z]+)*)",`).FindAllSubmatch(b, -1) {
 			all = append(all, string(m[1]))
 		}
 	}

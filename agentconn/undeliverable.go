@@ -63,7 +63,7 @@ func (s *session) rejectUnencodableDispatch(d *wire.Dispatch) {
 		return
 	}
 	s.mu.Lock()
-	s.attempts.release(wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
+	s.attempts.untrack(wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
 	s.queueReject(d, rejectReasonUnencodable)
 	s.mu.Unlock()
 	s.sendQueuedRejects()
@@ -91,12 +91,12 @@ func (s *session) sendQueuedRejects() {
 }
 
 // takeAndTrackQueuedRejects empties the queue of reject messages and returns them. It also adds
-// them to the rejectTracker, which resends them just as it resends the rejects that come from the
+// them to the unackedRejects, which resends them just as it resends the rejects that come from the
 // agent. The caller must hold s.upstreamMu.
 func (s *session) takeAndTrackQueuedRejects() []wire.Message {
 	out := s.takeQueuedRejects()
 	if len(out) > 0 {
-		s.rejectTracker.trackAndInsertUnacked(out, s.lastAckedHeartbeat())
+		s.unackedRejects.trackAndInsertUnacked(out, s.lastAckedHeartbeat())
 	}
 	return out
 }
@@ -135,12 +135,12 @@ func (c *closedSessionCache) add(env wire.Envelope, now time.Time) {
 	s := closedSession{env, now}
 	c.sessions = append(c.sessions, s)
 	c.totalAttemptCount += s.attemptCount()
-	c.trim(now)
+	c.evictExpired(now)
 }
 
-// trim evicts expired sessions. It also evicts the oldest sessions until the cache is within its
+// evictExpired evicts expired sessions. It also evicts the oldest sessions until the cache is within its
 // limits. The newest session is kept even if it alone exceeds maxClosedSessionAttempts.
-func (c *closedSessionCache) trim(now time.Time) {
+func (c *closedSessionCache) evictExpired(now time.Time) {
 	n := 0
 	for rest := len(c.sessions); rest > 0; rest-- {
 		if old := &c.sessions[n]; now.Sub(old.closedAt) < closedSessionTTL && rest <= maxClosedSessions && (c.totalAttemptCount <= maxClosedSessionAttempts || rest == 1) {
@@ -157,7 +157,7 @@ func (c *closedSessionCache) trim(now time.Time) {
 func (c *closedSessionCache) finalEnvelopes(now time.Time) []wire.Envelope {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.trim(now)
+	c.evictExpired(now)
 	var all []wire.Envelope
 	for i := range c.sessions {
 		all = append(all, c.sessions[i].finalEnvelope)

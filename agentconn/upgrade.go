@@ -41,11 +41,11 @@ func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	h.delayAbusiveHost(r.RemoteAddr)
 	s := &session{
-		hub:           h,
-		sessionOrigin: sessionOrigin{remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader)},
-		writerDone:    make(chan struct{}),
-		readerDone:    make(chan struct{}),
-		heartbeats:    heartbeatState{silenceTimeout: welcomeTimeout},
+		hub:                h,
+		sessionRequestInfo: sessionRequestInfo{remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader)},
+		writerDone:         make(chan struct{}),
+		readerDone:         make(chan struct{}),
+		heartbeats:         heartbeatState{silenceTimeout: welcomeTimeout},
 	}
 	recorder := &hijackRecorder{ResponseWriter: w}
 	conn, err := websocket.Accept(recorder, r, &websocket.AcceptOptions{

@@ -62,12 +62,12 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 	case wire.KindCheckpoint:
 		id, fence = m.Checkpoint.Job, m.Checkpoint.Fence
 		if n := len(m.Checkpoint.Data); n > job.MaxCheckpointBytes {
-			return protocolViolation("invalid_message", fmt.Sprintf("checkpoint has %d bytes; the limit is %d", n, job.MaxCheckpointBytes), websocket.StatusPolicyViolation, true)
+			return protocolViolationReason("invalid_message", fmt.Sprintf("checkpoint has %d bytes; the limit is %d", n, job.MaxCheckpointBytes), websocket.StatusPolicyViolation, true)
 		}
 	case wire.KindStep:
 		id, fence = m.Step.Job, m.Step.Fence
 		if problem := describeDurableStepError(m.Step); problem != "" {
-			return protocolViolation("invalid_message", problem, websocket.StatusPolicyViolation, true)
+			return protocolViolationReason("invalid_message", problem, websocket.StatusPolicyViolation, true)
 		}
 	case wire.KindHeartbeat:
 		return s.validateHeartbeat(m.Heartbeat)
@@ -78,7 +78,7 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 	case wire.KindTwin:
 		return validateTwin(m.Twin)
 	case wire.KindSchedules:
-		*m.Schedules = wire.Schedules{ListVersion: sanitizeText(m.Schedules.ListVersion, maxErrorKindBytes)}
+		*m.Schedules = wire.ScheduleSync{ListVersion: sanitizeText(m.Schedules.ListVersion, maxErrorKindBytes)}
 		return nil
 	case wire.KindTicks:
 		return validateTicks(m.Ticks)
@@ -89,10 +89,10 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 		m.Bye.Reason = sanitizeText(m.Bye.Reason, maxReasonBytes)
 		return nil
 	default: // a kind without a validation rule must not reach the leader
-		return protocolViolation("unexpected_message", "this node cannot validate messages of kind "+kind.String(), websocket.StatusInternalError, false)
+		return protocolViolationReason("unexpected_message", "this node cannot validate messages of kind "+kind.String(), websocket.StatusInternalError, false)
 	}
 	if !isValidAttempt(id, fence) {
-		return protocolViolation("invalid_message", kind.String()+" must include a job and a fence", websocket.StatusPolicyViolation, true)
+		return protocolViolationReason("invalid_message", kind.String()+" must include a job and a fence", websocket.StatusPolicyViolation, true)
 	}
 	return nil
 }
@@ -100,10 +100,10 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 func (s *session) validateHeartbeat(h *wire.Heartbeat) *closeReason {
 	sanitizeGauges(h)
 	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
-		return protocolViolation("invalid_message", "each entry in heartbeat.held and heartbeat.outbox must include a job ID and a fencing token", websocket.StatusPolicyViolation, true)
+		return protocolViolationReason("invalid_message", "each entry in heartbeat.held and heartbeat.outbox must include a job ID and a fencing token", websocket.StatusPolicyViolation, true)
 	}
 	if h.HighestDispatchSeq == 0 && s.usesDispatchNumbers() {
-		return protocolViolation("invalid_message", "heartbeat.last_dispatch_seq must be the highest dispatch_seq that the agent has received; "+
+		return protocolViolationReason("invalid_message", "heartbeat.last_dispatch_seq must be the highest dispatch_seq that the agent has received; "+
 			"use a compatible agent version", websocket.StatusPolicyViolation, true)
 	}
 	return nil
@@ -140,7 +140,7 @@ func describeDurableStepError(m *wire.Step) string {
 func validateTwin(m *wire.Twin) *closeReason {
 	m.Error = sanitizeText(m.Error, maxTwinErrorBytes)
 	if problem := model.ValidateTwinState(m.Reported); problem != "" && len(m.Reported) > 0 {
-		return protocolViolation("invalid_message", "twin.reported "+problem, websocket.StatusPolicyViolation, true)
+		return protocolViolationReason("invalid_message", "twin.reported "+problem, websocket.StatusPolicyViolation, true)
 	}
 	return nil
 }

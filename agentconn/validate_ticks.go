@@ -17,7 +17,7 @@ func isValidTimestamp(ms int64) bool { return ms >= 0 && ms <= maxTimestampMilli
 
 // validateTicks validates and sanitizes a tick report. It returns a non-nil closeReason if the
 // report is invalid.
-func validateTicks(m *wire.Ticks) *closeReason {
+func validateTicks(m *wire.TickReport) *closeReason {
 	problem := ""
 	if len(m.Ticks) > wire.MaxTicksPerReport || job.ValidateName(m.ScheduleName) != "" || !isValidTimestamp(m.NextPlannedMillis) {
 		problem = fmt.Sprintf("must have a valid schedule name, a valid timestamp in next_ms, and at most %d ticks", wire.MaxTicksPerReport)
@@ -26,7 +26,7 @@ func validateTicks(m *wire.Ticks) *closeReason {
 		problem = validateTick(&m.Ticks[i])
 	}
 	if problem != "" {
-		return protocolViolation("invalid_message", "ticks "+problem, websocket.StatusPolicyViolation, true)
+		return protocolViolationReason("invalid_message", "ticks "+problem, websocket.StatusPolicyViolation, true)
 	}
 	return nil
 }

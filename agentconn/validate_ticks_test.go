@@ -31,7 +31,7 @@ func TestValidateTicks(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			j := &wire.TickJob{Type: "t", Attempts: []wire.TickAttempt{{Number: 1, Outcome: "completed"}}}
-			m := &wire.Ticks{ScheduleName: "s", Ticks: []wire.Tick{{PlannedMillis: 1000, Action: "fired", Job: j}}}
+			m := &wire.TickReport{ScheduleName: "s", Ticks: []wire.Tick{{PlannedMillis: 1000, Action: "fired", Job: j}}}
 			tt.change(&m.Ticks[0])
 			got := rejected
 			if validateTicks(m) == nil {

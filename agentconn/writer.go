@@ -56,15 +56,15 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 		case m.Welcome != nil:
 			s.welcomeSent, s.heartbeats.dispatchNumbersRequired = true, m.Welcome.DispatchSeq != 0
 			m.Welcome = s.addNodeInfoToWelcome(*m.Welcome)
-			s.attempts.release(m.Welcome.RevokedAttempts...)
+			s.attempts.untrack(m.Welcome.RevokedAttempts...)
 		case m.HeartbeatAck != nil:
 			s.heartbeats.lastAckedSeq = max(s.heartbeats.lastAckedSeq, m.HeartbeatAck.HeartbeatSeq)
 			s.undeliverableDispatches.pruneBeforeHeartbeat(m.HeartbeatAck.HeartbeatSeq)
-			s.attempts.release(m.HeartbeatAck.RevokedAttempts...)
+			s.attempts.untrack(m.HeartbeatAck.RevokedAttempts...)
 		case m.ResultAck != nil:
-			s.attempts.release(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
+			s.attempts.untrack(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
 		case m.Cancel != nil && m.Cancel.Revoked:
-			s.attempts.release(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
+			s.attempts.untrack(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
 		case m.Nodes != nil && !s.welcomeSent:
 			continue // the welcome will include the node URLs
 		case m.Dispatch != nil && !s.welcomeSent:

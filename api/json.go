@@ -38,8 +38,8 @@ var requestJSONOptions = jsonv2.JoinOptions(
 	)),
 	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
 		jsonv2.UnmarshalFromFunc(decodeDuration), jsonv2.UnmarshalFunc(decodeRawValue),
-		jsonv2.UnmarshalFromFunc(decodeUnique), jsonv2.UnmarshalFromFunc(decodeDependsOn),
-		jsonv2.UnmarshalFromFunc(decodeCatchUp), jsonv2.UnmarshalFromFunc(decodeExpressions),
+		jsonv2.UnmarshalFromFunc(decodeUniquePolicy), jsonv2.UnmarshalFromFunc(decodeDependsOn),
+		jsonv2.UnmarshalFromFunc(decodeCatchUp), jsonv2.UnmarshalFromFunc(decodeScheduleExpressions),
 	)),
 )
 
@@ -71,9 +71,9 @@ func decodeRawValue(data []byte, v *any) error {
 	return nil
 }
 
-// decodeUnique decodes a UniquePolicy from a JSON object. It also accepts the JSON value true as
+// decodeUniquePolicy decodes a UniquePolicy from a JSON object. It also accepts the JSON value true as
 // shorthand for {}.
-func decodeUnique(dec *jsontext.Decoder, p *UniquePolicy) error {
+func decodeUniquePolicy(dec *jsontext.Decoder, p *UniquePolicy) error {
 	type plain UniquePolicy
 	if dec.PeekKind() == 't' {
 		*p = UniquePolicy{}
@@ -100,8 +100,8 @@ func decodeCatchUp(dec *jsontext.Decoder, c *CatchUpConfig) error {
 	return jsonv2.UnmarshalDecode(dec, (*plain)(c))
 }
 
-// decodeExpressions decodes either a list of schedule expressions or a single expression string.
-func decodeExpressions(dec *jsontext.Decoder, e *Expressions) error {
+// decodeScheduleExpressions decodes either a list of schedule expressions or a single expression string.
+func decodeScheduleExpressions(dec *jsontext.Decoder, e *Expressions) error {
 	if dec.PeekKind() == '"' {
 		*e = Expressions{""}
 		return jsonv2.UnmarshalDecode(dec, &(*e)[0])

@@ -180,11 +180,11 @@ func TestMessagePackRowsMatchJSON(t *testing.T) {
 	var j, before model.Job
 	fillEveryField(reflect.ValueOf(&j).Elem())
 	fillEveryField(reflect.ValueOf(&before).Elem())
-	rows, err := model.AppendRows(nil, []*model.Job{&j})
+	rows, err := model.AppendJobRows(nil, []*model.Job{&j})
 	if err != nil || !reflect.DeepEqual(j, before) {
 		t.Fatalf("AppendRows failed or modified the job: %v", err)
 	}
-	got, err := model.DecodeRows(rows)
+	got, err := model.DecodeJobRows(rows)
 	if want := jsonRoundTrip(t, &j); err != nil || !reflect.DeepEqual(got, []*model.Job{want}) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}

@@ -113,7 +113,7 @@ lasts until you run "orrery agents uncordon", or until the time set by --for or 
 				text += untilSuffix(ag.Cordoned.Until)
 			}
 			if ag.Load != nil && ag.Load.Held > 0 {
-				text += "; it has " + textutil.Plural(ag.Load.Held, "job") + " left"
+				text += "; it has " + textutil.FormatCount(ag.Load.Held, "job") + " left"
 			}
 			return text
 		},
@@ -166,7 +166,7 @@ in the meantime.` + extraHelp,
 		resultText: func(ag *api.Agent) string {
 			switch {
 			case ag.PendingStop != nil && ag.Load != nil && ag.Load.Held > 0:
-				return "will stop when its jobs finish; it has " + textutil.Plural(ag.Load.Held, "job") + " left"
+				return "will stop when its jobs finish; it has " + textutil.FormatCount(ag.Load.Held, "job") + " left"
 			case ag.PendingStop != nil && ag.Status.Offline():
 				return "is offline and will receive the request when it reconnects"
 			case ag.Status == job.AgentLeft:

@@ -72,7 +72,7 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 		if err != nil {
 			return err
 		}
-		left, jobs := countDraining(slices.DeleteFunc(agents, func(ag api.Agent) bool {
+		left, jobs := countDrainingAgents(slices.DeleteFunc(agents, func(ag api.Agent) bool {
 			_, found := slices.BinarySearch(ids, ag.ID)
 			return !found
 		}))
@@ -80,7 +80,7 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 			a.out.PrintfUnlessJSON("all agents are drained\n")
 			return nil
 		}
-		if text := textutil.Plural(left, "agent") + " draining, " + textutil.Plural(jobs, "job") + " left\n"; text != before {
+		if text := textutil.FormatCount(left, "agent") + " draining, " + textutil.FormatCount(jobs, "job") + " left\n"; text != before {
 			a.out.PrintfUnlessJSON("%s", text)
 			before = text
 		}
@@ -90,9 +90,9 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 	}
 }
 
-// countDraining returns the number of connected agents that are draining, and the number of jobs
+// countDrainingAgents returns the number of connected agents that are draining, and the number of jobs
 // that they hold.
-func countDraining(agents []api.Agent) (left, jobs int) {
+func countDrainingAgents(agents []api.Agent) (left, jobs int) {
 	for _, ag := range agents {
 		if ag.PendingStop == nil || ag.PendingStop.Action != job.StopDrain || ag.Status.Offline() {
 			continue

@@ -55,7 +55,7 @@ func newAgentsListenCmd(a *app) *cobra.Command {
 					return err
 				}
 				if m.Missing > 0 {
-					a.out.StderrPrintf("… %s dropped\n", textutil.Plural(m.Missing, "message"))
+					a.out.StderrPrintf("… %s dropped\n", textutil.FormatCount(m.Missing, "message"))
 				}
 				switch text := string(m.Data) + string(m.DataBytes); {
 				case a.out.JSONMode:

@@ -23,7 +23,7 @@ type app struct {
 	stdin         io.Reader
 	out           *output.Printer
 	getenv        func(string) string
-	hangupHandler *HangupHandler
+	hangupHandler *SIGHUPHandler
 
 	// daemonOutput and endStartup are nil unless the command has called initDaemonOutput.
 	daemonOutput atomic.Pointer[daemonOutput]

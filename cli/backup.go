@@ -152,8 +152,8 @@ func (a *app) restoreBackup(ctx context.Context, c *client.Client, path string, 
 			return err
 		}
 		question := fmt.Sprintf("All data in cluster %s (%s, applied index %d) will be replaced with the %s backup %s from %s. Continue?",
-			cmp.Or(cl.ClusterID, "(no ID)"), textutil.Plural(len(cl.Servers), "node"), cl.Applied, textutil.FormatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
-		if err := a.confirm(ctx, question); err != nil {
+			cmp.Or(cl.ClusterID, "(no ID)"), textutil.FormatCount(len(cl.Servers), "node"), cl.Applied, textutil.FormatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
+		if err := a.requireConfirmation(ctx, question); err != nil {
 			return err
 		}
 	}

@@ -136,7 +136,7 @@ func batchProgressText(b *api.Batch) string {
 	if b.Progress.Total == 0 {
 		return "no jobs"
 	}
-	return fmt.Sprintf("%d of %s finished (%.4g%%)", b.Progress.Ended, textutil.Plural(b.Progress.Total, "job"), b.Progress.Percent)
+	return fmt.Sprintf("%d of %s finished (%.4g%%)", b.Progress.Ended, textutil.FormatCount(b.Progress.Total, "job"), b.Progress.Percent)
 }
 
 // stateCountsText formats the nonzero counts, such as "3 completed, 1 failed".
@@ -207,10 +207,10 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 	}
 	bad := b.Progress.Ended - b.Jobs[job.Completed]
 	if b.State == job.BatchSucceeded {
-		a.out.PrintfUnlessJSON("batch %d succeeded after %s (%s)\n", id, output.FormatElapsed(b.FinishedAt.Sub(b.CreatedAt).Duration()), textutil.Plural(b.Progress.Total, "job"))
+		a.out.PrintfUnlessJSON("batch %d succeeded after %s (%s)\n", id, output.FormatElapsed(b.FinishedAt.Sub(b.CreatedAt).Duration()), textutil.FormatCount(b.Progress.Total, "job"))
 		return nil
 	}
-	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, textutil.Plural(b.Progress.Total, "job"))}
+	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, textutil.FormatCount(b.Progress.Total, "job"))}
 	if b.State == job.BatchFailed && bad > 0 {
 		e.Hint = fmt.Sprintf("list these jobs with `orrery job ls --batch %d --state failed,timed_out,cancelled,expired`; "+
 			"if you retry them and they all complete, the batch succeeds", id)

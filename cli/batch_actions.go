@@ -125,7 +125,7 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 	case f.printOnlyID:
 		a.out.Printf("%d\n", b.ID)
 	case !a.out.JSONMode:
-		a.out.Printf("batch %d %s (%s)\n", b.ID, batchStatePhrase(last.State), textutil.Plural(last.Progress.Total, "job"))
+		a.out.Printf("batch %d %s (%s)\n", b.ID, batchStatePhrase(last.State), textutil.FormatCount(last.Progress.Total, "job"))
 	}
 	if f.waitForEnd || !a.out.JSONMode && !f.printOnlyID {
 		a.warnStuckBatch(ctx, c, last)
@@ -166,7 +166,7 @@ func (a *app) addRemainingJobs(ctx context.Context, c *client.Client, id job.ID,
 func partialBatchError(id job.ID, n int, err error) error {
 	return exit.Failuref(fmt.Sprintf("the batch is still open; cancel it with `orrery batch cancel %d`, "+
 		"or add the remaining jobs and run `orrery batch close %d`", id, id),
-		"batch %d contains only the first %s: %s", id, textutil.Plural(n, "job"), err)
+		"batch %d contains only the first %s: %s", id, textutil.FormatCount(n, "job"), err)
 }
 
 func newBatchAddCmd(a *app) *cobra.Command {
@@ -201,7 +201,7 @@ from an exec job, pass --from-job and --fence as in the last example.`,
 				}
 				switch {
 				case err != nil && before > 0:
-					return exit.Failuref("the remaining jobs were not added", "added only the first %s: %s", textutil.Plural(before, "job"), err)
+					return exit.Failuref("the remaining jobs were not added", "added only the first %s: %s", textutil.FormatCount(before, "job"), err)
 				case err != nil:
 					return err
 				}
@@ -210,7 +210,7 @@ from an exec job, pass --from-job and --fence as in the last example.`,
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(b, "%s added; batch %d %s (%s)\n", textutil.Plural(from.jobsRead, "job"), id, batchStatePhrase(b.State), textutil.Plural(b.Progress.Total, "job"))
+			return a.out.PrintResult(b, "%s added; batch %d %s (%s)\n", textutil.FormatCount(from.jobsRead, "job"), id, batchStatePhrase(b.State), textutil.FormatCount(b.Progress.Total, "job"))
 		},
 	}
 	f.register(cmd)

@@ -261,7 +261,7 @@ measures latency with one run at a time, then throughput with many concurrent ru
 			if a.out.JSONMode {
 				return a.out.PrintJSON(rep)
 			}
-			a.out.Printf("%s runs/s: %s runs of %s\n", output.FormatThousands(int64(rep.RunsPerSecond)), output.FormatThousands(int64(rep.TotalRuns)), textutil.Plural(int64(rep.StepsPerRun), "step"))
+			a.out.Printf("%s runs/s: %s runs of %s\n", output.FormatThousands(int64(rep.RunsPerSecond)), output.FormatThousands(int64(rep.TotalRuns)), textutil.FormatCount(int64(rep.StepsPerRun), "step"))
 			a.out.Printf("latency of a single run: %.3g ms (p50), %.3g ms (p99)\n", rep.SingleRunP50Millis, rep.SingleRunP99Millis)
 			return a.out.Err()
 		},

@@ -73,9 +73,9 @@ func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 	case name == "":
 		a.out.Printf("node %s has not joined a cluster yet\n", cl.Node)
 	case cl.Leader == "":
-		a.out.Printf("cluster %s, %s, no leader\n", name, textutil.Plural(len(cl.Servers), "node"))
+		a.out.Printf("cluster %s, %s, no leader\n", name, textutil.FormatCount(len(cl.Servers), "node"))
 	default:
-		a.out.Printf("cluster %s, %s, leader %s, term %d\n", name, textutil.Plural(len(cl.Servers), "node"), cl.Leader, cl.Term)
+		a.out.Printf("cluster %s, %s, leader %s, term %d\n", name, textutil.FormatCount(len(cl.Servers), "node"), cl.Leader, cl.Term)
 	}
 	members := membersOrLocalView(cl)
 	if len(members) > 0 && name != "" {
@@ -194,7 +194,7 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 	case cl.ClusterID == "":
 		warnf("%s", cmp.Or(cl.WaitingReason, "the node is waiting for other nodes or for permission to join; see its log for details"))
 	case cl.Leader == "":
-		warnf("no leader: writes are unavailable until %d of the %s can reach each other; start the nodes that are down", majority, textutil.Plural(voters, "voter"))
+		warnf("no leader: writes are unavailable until %d of the %s can reach each other; start the nodes that are down", majority, textutil.FormatCount(voters, "voter"))
 		warnf("if all node addresses have changed, restart one node with --join and the address of another node")
 		warnf("if a majority of the nodes is permanently lost, see `orrery cluster recover --help`")
 	case stale:

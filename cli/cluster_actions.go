@@ -34,7 +34,7 @@ A lost node still counts toward the quorum size, so remove it before another nod
 				return err
 			}
 			if !yes {
-				if err := a.confirm(ctx, removeMemberPrompt(m)); err != nil {
+				if err := a.requireConfirmation(ctx, removeMemberPrompt(m)); err != nil {
 					return err
 				}
 			}
@@ -45,7 +45,7 @@ A lost node still counts toward the quorum size, so remove it before another nod
 			if len(cl.Servers) == 0 { // the response came from the removed node, which no longer lists any members
 				return a.out.PrintResult(cl, "%s was removed from the cluster\n", m.ID)
 			}
-			return a.out.PrintResult(cl, "%s was removed from the cluster; %s left\n", m.ID, textutil.Plural(len(cl.Servers), "node"))
+			return a.out.PrintResult(cl, "%s was removed from the cluster; %s left\n", m.ID, textutil.FormatCount(len(cl.Servers), "node"))
 		}),
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
@@ -156,7 +156,7 @@ warnings. Neither anomalies nor conflicts affect the exit code.`,
 			}
 			if err == nil {
 				a.warnAboutConflicts(ctx, c)
-				err = verificationError(v)
+				err = checkHashesMatch(v)
 			}
 			return err
 		}),
@@ -199,7 +199,7 @@ func (a *app) showVerification(v *api.Verification) error {
 	}
 	switch {
 	case v.Anomalies == nil:
-	case verificationError(v) != nil:
+	case checkHashesMatch(v) != nil:
 		// Verification failed, so advise against repairing the anomalies now. Some repairs involve
 		// restoring a backup. A backup from a diverged node would spread that node's data to all
 		// nodes.
@@ -224,8 +224,8 @@ func (a *app) showVerification(v *api.Verification) error {
 // noMajorityDocs is the section of the documentation that explains how to resolve a divergence.
 const noMajorityDocs = "/docs/operations/troubleshooting#if-no-majority-agrees"
 
-// verificationError returns an error unless every node responded with the same hash.
-func verificationError(v *api.Verification) error {
+// checkHashesMatch returns an error unless every node responded with the same hash.
+func checkHashesMatch(v *api.Verification) error {
 	switch {
 	case len(v.Resyncing) > 0:
 		return exit.Failuref("check the disk, keep db/quarantine-* in the data directory for a bug report, and run `orrery cluster verify` again when the node is ready",
@@ -236,7 +236,7 @@ func verificationError(v *api.Verification) error {
 	case len(v.Inconsistencies) > 0:
 		return exit.Failuref("if a majority of the nodes are healthy and have identical data, stop each affected node, check its disk, "+
 			"move its db directory aside and restart it to fetch a snapshot from the leader",
-			"the database is inconsistent on %s", textutil.Plural(len(v.Inconsistencies), "node"))
+			"the database is inconsistent on %s", textutil.FormatCount(len(v.Inconsistencies), "node"))
 	case !v.Equal:
 		return exit.Failuref("no copy of the data is shared by a majority of the voters, so nothing was changed; keep all data directories, start any voters that are down, and verify again; "+
 			"if the nodes still differ, see "+noMajorityDocs,
@@ -247,7 +247,7 @@ func verificationError(v *api.Verification) error {
 			others = "only one node responded, so nothing was compared"
 		}
 		return exit.Failuref("run `orrery cluster status`, and check the log of each node that did not respond; a node exits if verification finds that its database is damaged",
-			"%s did not respond; %s", textutil.Plural(len(v.Missing), "node"), others)
+			"%s did not respond; %s", textutil.FormatCount(len(v.Missing), "node"), others)
 	}
 	return nil
 }

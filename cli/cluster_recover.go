@@ -104,14 +104,14 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 			"rescue_files": append([]recovery.RescueFile{}, rescueFiles...),
 		})
 	case cfg.DryRun:
-		a.out.Printf("%s%s", recoveryText(r), rescueFilesText(rescueFiles))
+		a.out.Printf("%s%s", dataRecencyText(r), rescueFilesText(rescueFiles))
 		return nil
 	}
 	rescueErr := r.CheckRescueFiles(ctx)
 	if r.Backup != nil && rescueErr == nil {
 		rescueFiles = nil // none is more recent than the backup, so the advice does not apply
 	}
-	a.out.StderrPrintf("%s%s", recoveryText(r), rescueFilesText(rescueFiles))
+	a.out.StderrPrintf("%s%s", dataRecencyText(r), rescueFilesText(rescueFiles))
 	if rescueErr != nil {
 		return exit.Failuref("", "%s", rescueErr)
 	}
@@ -120,7 +120,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 		question, retryHint = "Rebuild the cluster from this backup?", "the backup is unchanged; move the data directory aside and run the command again"
 	}
 	if !yes {
-		if err := a.confirm(ctx, question); err != nil {
+		if err := a.requireConfirmation(ctx, question); err != nil {
 			if failed := r.Cancel(); failed != nil {
 				return exit.Failuref("move the data directory aside", "the rebuild was aborted, but its temporary files could not be removed: %s", failed)
 			}
@@ -154,8 +154,8 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	return nil
 }
 
-// recoveryText describes how recent the node's data is and what may be missing.
-func recoveryText(r *recovery.Recovery) string {
+// dataRecencyText describes how recent the node's data is and what may be missing.
+func dataRecencyText(r *recovery.Recovery) string {
 	if r.Backup != nil {
 		return fmt.Sprintf("The backup of cluster %s is valid. It was created at %s and has data up to term %d, index %d.\n", r.Cluster, localTimeText(r.Backup.CreatedAt), r.LastUsableTerm, r.LastUsableIndex) +
 			"All later changes will be lost: jobs may be missing, and finished jobs and schedule ticks may run again.\n" +

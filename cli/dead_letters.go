@@ -72,13 +72,13 @@ func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
 		return err
 	}
 	if d.OmittedGroupCount > 0 {
-		a.out.Printf("%s not shown\n", textutil.Plural(d.OmittedGroupCount, "group"))
+		a.out.Printf("%s not shown\n", textutil.FormatCount(d.OmittedGroupCount, "group"))
 	}
 	atLeast := ""
 	if d.TotalIsLowerBound {
 		atLeast = "at least "
 	}
-	a.out.Printf("\n%s%s; most recent:\n", atLeast, textutil.Plural(d.Total, "dead letter"))
+	a.out.Printf("\n%s%s; most recent:\n", atLeast, textutil.FormatCount(d.Total, "dead letter"))
 	t = a.out.NewTable("ID", "TYPE", "QUEUE", "ATTEMPT", "AGE", "ERROR")
 	for _, j := range d.Jobs {
 		t.AddRow(j.ID, j.Type, j.Queue, attemptsOfMaxText(j), output.FormatAge(j.FinishedAt, now), failureText(j.Error))
@@ -222,11 +222,11 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 		case f.dryRun && a.out.JSONMode:
 			return a.out.PrintJSON(r)
 		case f.dryRun || r.Matched == 0:
-			a.out.Printf("%s would be %s\n", textutil.Plural(r.Matched, "dead letter"), all)
+			a.out.Printf("%s would be %s\n", textutil.FormatCount(r.Matched, "dead letter"), all)
 			return nil
 		}
-		question := fmt.Sprintf("%s will be %s. Continue?", textutil.Plural(r.Matched, "dead letter"), all)
-		if err := a.confirm(cmd.Context(), question); err != nil {
+		question := fmt.Sprintf("%s will be %s. Continue?", textutil.FormatCount(r.Matched, "dead letter"), all)
+		if err := a.requireConfirmation(cmd.Context(), question); err != nil {
 			return err
 		}
 		sel.DryRun = false
@@ -241,7 +241,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	if a.out.JSONMode {
 		return a.out.PrintJSON(r)
 	}
-	a.out.Printf("%s %s\n", textutil.Plural(r.Changed, "dead letter"), done)
+	a.out.Printf("%s %s\n", textutil.FormatCount(r.Changed, "dead letter"), done)
 	if missed := int64(len(ids)) - r.Changed; missed > 0 {
 		subject := fmt.Sprintf("%d of the %d jobs were", missed, len(ids))
 		if len(ids) == 1 {

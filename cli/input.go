@@ -73,8 +73,8 @@ func checkJSON(b []byte) error {
 	return json.Unmarshal(b, &v)
 }
 
-// confirm prompts the user and returns an error unless the user enters "y" or "yes".
-func (a *app) confirm(ctx context.Context, question string) error {
+// requireConfirmation prompts the user and returns an error unless the user enters "y" or "yes".
+func (a *app) requireConfirmation(ctx context.Context, question string) error {
 	if f, ok := a.stdin.(interface{ Fd() uintptr }); ok && f != nil && !output.IsTerminal(a.stdin) {
 		hint := "use --yes to skip the prompt"
 		if effect, ok := strings.CutSuffix(question, ". Continue?"); ok {

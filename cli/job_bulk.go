@@ -97,7 +97,7 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 			a.out.Printf("%s would be %s\n", matchedJobsText(p), done)
 			return nil
 		}
-		if err := a.confirm(ctx, fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(p), done)); err != nil {
+		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(p), done)); err != nil {
 			return err
 		}
 	}
@@ -113,9 +113,9 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 
 func matchedJobsText(p *api.OperationPreview) string {
 	if p.MatchedIsLowerBound {
-		return "at least " + textutil.Plural(p.Matched, "job")
+		return "at least " + textutil.FormatCount(p.Matched, "job")
 	}
-	return textutil.Plural(p.Matched, "job")
+	return textutil.FormatCount(p.Matched, "job")
 }
 
 // operationLongPollTimeout is how long each poll waits for an operation to finish. Progress is
@@ -145,8 +145,8 @@ func (a *app) followOperation(ctx context.Context, c *client.Client, o *api.Oper
 	if a.out.JSONMode {
 		return a.out.PrintJSON(o)
 	}
-	a.out.Printf("%s %s%s\n", textutil.Plural(o.Done, "job"), done, skippedAndFailedSuffix(o))
-	return operationError(o)
+	a.out.Printf("%s %s%s\n", textutil.FormatCount(o.Done, "job"), done, skippedAndFailedSuffix(o))
+	return bulkOperationError(o)
 }
 
 func skippedAndFailedSuffix(o *api.Operation) (text string) {
@@ -159,9 +159,9 @@ func skippedAndFailedSuffix(o *api.Operation) (text string) {
 	return text
 }
 
-// operationError returns an error if the bulk operation was cancelled, if it failed, or if it
+// bulkOperationError returns an error if the bulk operation was cancelled, if it failed, or if it
 // reported an error for any job.
-func operationError(o *api.Operation) error {
+func bulkOperationError(o *api.Operation) error {
 	hint := fmt.Sprintf("run `orrery operation show %d` for details", o.ID)
 	switch {
 	case o.State == job.OperationCancelled:

@@ -106,7 +106,7 @@ func (f *jobFlags) register(cmd *cobra.Command, s *api.Submission, template bool
 		case *[]job.Concurrency:
 			flags.Var(flagtypes.Concurrency(to), flag.name, flag.usage)
 		case *[]job.Rate:
-			flags.Var(flagtypes.Rate(to), flag.name, flag.usage)
+			flags.Var(flagtypes.JobRates(to), flag.name, flag.usage)
 		case **api.UniquePolicy, **api.DebouncePolicy, **api.CollectPolicy:
 			parts := flagtypes.NewStructFlag(to)
 			flags.Var(parts, flag.name, flag.usage)

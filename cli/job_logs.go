@@ -52,7 +52,7 @@ func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error 
 
 func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
 	opts.OnGap = func(cut api.LogGap) {
-		a.out.StderrPrintf("… %s (%d bytes) dropped\n", textutil.Plural(cut.Lines, "line"), cut.Bytes)
+		a.out.StderrPrintf("… %s (%d bytes) dropped\n", textutil.FormatCount(cut.Lines, "line"), cut.Bytes)
 	}
 	attempt, n := 0, 0
 	for l, err := range c.Logs(ctx, id, opts) {

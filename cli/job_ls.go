@@ -131,7 +131,7 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 	case j.State != job.Completed && !j.State.Active() && j.Error != nil:
 		return j.Error.Message
 	case j.Lost > 0:
-		return textutil.Plural(j.Lost, "attempt") + " lost"
+		return textutil.FormatCount(j.Lost, "attempt") + " lost"
 	}
 	return ""
 }

@@ -62,7 +62,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 				EmptyMessage: "no limits yet; declare one with `orrery limit set KEY --concurrency N`, or set limits when you submit jobs",
 			}.Print(a.out, output.SliceSeq(limits, err))
 			if err == nil && !a.out.JSONMode && len(limits) > 0 && more > 0 {
-				a.out.StderrPrintf("%s in use but not shown; narrow the list with `orrery limit ls PREFIX`\n", textutil.Plural(more, "more key"))
+				a.out.StderrPrintf("%s in use but not shown; narrow the list with `orrery limit ls PREFIX`\n", textutil.FormatCount(more, "more key"))
 			}
 			return err
 		}),
@@ -148,7 +148,7 @@ were submitted with applies.`,
 	}
 	flags := cmd.Flags()
 	flags.Var(flagtypes.PositiveIntOrNone(&change.Concurrency, job.MaxLimitUnits), "concurrency", "concurrency limit in units, or none to remove the limit; each running job uses 1 unit by default")
-	flags.Var(flagtypes.RateLimit(&change.Rate), "rate", "rate limit in units per period, such as 100/1m or 100/1m,burst=10, or none to remove the limit; starting a job uses 1 unit by default")
+	flags.Var(flagtypes.DeclaredRate(&change.Rate), "rate", "rate limit in units per period, such as 100/1m or 100/1m,burst=10, or none to remove the limit; starting a job uses 1 unit by default")
 	flags.Var(flagtypes.PositiveIntOrNone(&change.Weight, job.MaxFairnessWeight), "weight", "fair queue weight of the tenant with this key, or none to restore the default weight of 1")
 	flags.StringVar(&description, "description", "", "description of the limit")
 	return cmd
@@ -174,7 +174,7 @@ func (a *app) showLimit(l *api.Limit, now time.Time) error {
 	if u := l.Usage; u != nil {
 		running, waiting, next = limitRunningText(u), limitWaitingText(u), output.DurationOrEmpty(u.StartsIn)
 		for _, usage := range u.TenantUsageByQueue {
-			queues = append(queues, fmt.Sprintf("%s: %s running, weight %d", usage.Queue, textutil.Plural(usage.RunningJobs, "job"), usage.Weight))
+			queues = append(queues, fmt.Sprintf("%s: %s running, weight %d", usage.Queue, textutil.FormatCount(usage.RunningJobs, "job"), usage.Weight))
 		}
 	}
 	return a.out.PrintFields(

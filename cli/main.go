@@ -14,7 +14,7 @@ func Main() int {
 	builtin.Main()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	a := newApp(Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, HangupHandler: new(HangupHandler)})
+	a := newApp(Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, HangupHandler: new(SIGHUPHandler)})
 	handleSignals(cancel, a.hangupHandler, a.flushAndExit)
 	return a.execute(ctx, os.Args[1:])
 }
@@ -25,8 +25,8 @@ type Env struct {
 	Out, Err io.Writer
 	// Getenv looks up an environment variable, like os.Getenv.
 	Getenv func(string) string
-	// HangupHandler lets a command reload its files on SIGHUP. It may be nil.
-	HangupHandler *HangupHandler
+	// SIGHUPHandler lets a command reload its files on SIGHUP. It may be nil.
+	HangupHandler *SIGHUPHandler
 }
 
 // Run runs one command line and returns the exit code. args does not include the program name. Run

@@ -119,10 +119,10 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 			}
 			for _, s := range job.States {
 				if count := n.Jobs[s]; count != 0 {
-					a.out.Printf("  %s\n", textutil.Plural(count, jobStatePhrase(s)+" job"))
+					a.out.Printf("  %s\n", textutil.FormatCount(count, jobStatePhrase(s)+" job"))
 				}
 			}
-			a.out.Printf("  %s\n  %s\n  %s\n", textutil.Plural(n.Schedules, "schedule"), textutil.Plural(n.Types, "type"), textutil.Plural(n.Agents, "connected agent"))
+			a.out.Printf("  %s\n  %s\n  %s\n", textutil.FormatCount(n.Schedules, "schedule"), textutil.FormatCount(n.Types, "type"), textutil.FormatCount(n.Agents, "connected agent"))
 			return nil
 		}),
 	}

@@ -115,7 +115,7 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(o, "operation %d cancelled after changing %s\n", o.ID, textutil.Plural(o.Done, "job"))
+			return a.out.PrintResult(o, "operation %d cancelled after changing %s\n", o.ID, textutil.FormatCount(o.Done, "job"))
 		}),
 	}
 }

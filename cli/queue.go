@@ -97,7 +97,7 @@ func newQueueResumeCmd(a *app) *cobra.Command {
 		Example: `  orrery queue resume email`,
 		Args:    requireArgCount(1, -1, "one or more queue names"),
 		RunE: a.runEForEachName("queue %s resumed\n", func(c *client.Client, ctx context.Context, name string) error {
-			if err := requireQueue(ctx, c, name); err != nil {
+			if err := checkQueueExists(ctx, c, name); err != nil {
 				return err
 			}
 			return c.ResumeQueue(ctx, name)
@@ -127,7 +127,7 @@ Submitting a job to a deleted queue creates the queue again.`,
 func (a *app) removeQueue(ctx context.Context, c *client.Client, name string) error {
 	err := c.DeleteQueue(ctx, name)
 	if errors.Is(err, job.ErrQueueNotFound) {
-		if err := requireQueue(ctx, c, name); err != nil {
+		if err := checkQueueExists(ctx, c, name); err != nil {
 			return err
 		}
 	}
@@ -162,8 +162,8 @@ func unknownQueueText(ctx context.Context, c *client.Client, name string) (strin
 	return fmt.Sprintf("queue %s does not exist%s", name, textutil.DidYouMean(name, known)), nil
 }
 
-// requireQueue returns an error if the queue does not exist.
-func requireQueue(ctx context.Context, c *client.Client, name string) error {
+// checkQueueExists returns an error if the queue does not exist.
+func checkQueueExists(ctx context.Context, c *client.Client, name string) error {
 	unknown, err := unknownQueueText(ctx, c, name)
 	if err != nil || unknown == "" {
 		return err

@@ -22,7 +22,7 @@ are listed in the order in which they will be served.`,
 		Example: `  orrery queue show email`,
 		Args:    requireArgCount(1, 1, "a queue name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := requireQueue(ctx, c, args[0]); err != nil {
+			if err := checkQueueExists(ctx, c, args[0]); err != nil {
 				return err
 			}
 			q, err := c.Queue(ctx, args[0], true)
@@ -85,7 +85,7 @@ func (a *app) showQueue(q *api.Queue, now time.Time) error {
 		return err
 	}
 	if q.OmittedTenantCount > 0 {
-		a.out.StderrPrintf("%s not shown\n", textutil.Plural(q.OmittedTenantCount, "tenant"))
+		a.out.StderrPrintf("%s not shown\n", textutil.FormatCount(q.OmittedTenantCount, "tenant"))
 	}
 	return nil
 }

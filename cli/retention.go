@@ -46,7 +46,7 @@ func newQueueRetentionCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(q, "queue %s: %s\n", q.Name, retentionSummary(q.Retention))
+			return a.out.PrintResult(q, "queue %s: %s\n", q.Name, retentionChangedText(q.Retention))
 		},
 	}
 }
@@ -71,7 +71,7 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(n, "namespace %s: %s\n", n.Name, retentionSummary(n.Retention))
+			return a.out.PrintResult(n, "namespace %s: %s\n", n.Name, retentionChangedText(n.Retention))
 		},
 	}
 }
@@ -121,13 +121,13 @@ func retentionText(r *job.Retention) string {
 	var parts []string
 	for _, s := range job.States {
 		if d := r.ForState(s); d != 0 {
-			parts = append(parts, s.String()+"="+(&model.Setting{Unit: job.UnitDuration}).Format(int64(d)))
+			parts = append(parts, s.String()+"="+(&model.SettingDefinition{Unit: job.UnitDuration}).Format(int64(d)))
 		}
 	}
 	return strings.Join(parts, " ")
 }
 
-func retentionSummary(r *job.Retention) string {
+func retentionChangedText(r *job.Retention) string {
 	if text := retentionText(r); text != "" {
 		return "retention set to " + text
 	}

@@ -48,7 +48,7 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 		var inner *job.Steps
 		if r != nil {
 			if step := r.Step(s.ID); step != nil {
-				mark, text, inner = stepStateSymbols[step.State], stepStatusText(step, raceWinner(steps, &s, step), now), step.JobSteps
+				mark, text, inner = stepStateSymbols[step.State], stepStatusText(step, winningBranchName(steps, &s, step), now), step.JobSteps
 			} else if text = waitingInLoopText(r, s.ID); text != "" {
 				mark = stepStateSymbols[job.StepWaiting]
 			}
@@ -135,9 +135,9 @@ func waitingInLoopText(r *api.Run, step string) string {
 	return output.CollapseAndTruncate("waiting "+strings.Join(parts, ", "), maxStepStatusLength)
 }
 
-// raceWinner returns the name of the winning branch of a race. A race is a parallel step whose
+// winningBranchName returns the name of the winning branch of a race. A race is a parallel step whose
 // branches compete to finish first. It returns "" if step s is not a race or has no winner.
-func raceWinner(steps []api.WorkflowStep, s *api.WorkflowStep, st *job.RunStep) string {
+func winningBranchName(steps []api.WorkflowStep, s *api.WorkflowStep, st *job.RunStep) string {
 	if s.Kind != "parallel" || st.Branch == 0 {
 		return ""
 	}
@@ -155,7 +155,7 @@ func raceWinner(steps []api.WorkflowStep, s *api.WorkflowStep, st *job.RunStep) 
 const maxStepStatusLength = 160
 
 // stepStatusText formats a step's state, duration, loop progress and error. winner is the result of
-// raceWinner.
+// winningBranchName.
 func stepStatusText(s *job.RunStep, winner string, now time.Time) string {
 	parts := []string{s.State.String()}
 	if s.StartedAt != 0 {
@@ -175,7 +175,7 @@ func stepStatusText(s *job.RunStep, winner string, now time.Time) string {
 		parts = append(parts, text)
 	}
 	if s.Repetitions > 0 {
-		parts = append(parts, textutil.Plural(s.Repetitions, "repetition"))
+		parts = append(parts, textutil.FormatCount(s.Repetitions, "repetition"))
 	}
 	if s.StartCount > max(1, s.Repetitions) {
 		parts = append(parts, fmt.Sprintf("started %d times", s.StartCount))

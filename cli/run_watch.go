@@ -85,7 +85,7 @@ func (a *app) newRunRenderer() func(r *api.Run) error {
 	if a.out.JSONMode {
 		last := uint64(0)
 		return func(r *api.Run) error {
-			if sum := runFingerprint(r); sum != last {
+			if sum := runProgressHash(r); sum != last {
 				last = sum
 				return a.out.PrintJSONLine(r)
 			}
@@ -138,8 +138,8 @@ func (a *app) newRunRenderer() func(r *api.Run) error {
 	}
 }
 
-// runFingerprint returns a hash of a run's progress, which is used to detect changes.
-func runFingerprint(r *api.Run) (sum uint64) {
+// runProgressHash returns a hash of a run's progress, which is used to detect changes.
+func runProgressHash(r *api.Run) (sum uint64) {
 	sum = uint64(r.State)
 	for i := range r.Steps {
 		s := &r.Steps[i]

@@ -157,10 +157,10 @@ func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillR
 		case b.DryRun && a.out.JSONMode:
 			return a.out.PrintJSON(res)
 		case b.DryRun || res.Count == 0:
-			a.out.Printf("%s would be submitted%s\n", textutil.Plural(res.Count, scheduledWorkNoun(res.Workflow)), backfillRangeText(res))
+			a.out.Printf("%s would be submitted%s\n", textutil.FormatCount(res.Count, scheduledWorkNoun(res.Workflow)), backfillRangeText(res))
 			return nil
 		}
-		if err := a.confirm(ctx, fmt.Sprintf("%s will be submitted%s. Continue?", textutil.Plural(res.Count, scheduledWorkNoun(res.Workflow)), backfillRangeText(res))); err != nil {
+		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be submitted%s. Continue?", textutil.FormatCount(res.Count, scheduledWorkNoun(res.Workflow)), backfillRangeText(res))); err != nil {
 			return err
 		}
 	}
@@ -171,7 +171,7 @@ func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillR
 	case a.out.JSONMode:
 		return a.out.PrintJSON(res)
 	}
-	a.out.Printf("%s submitted%s\n", textutil.Plural(len(res.Jobs), scheduledWorkNoun(res.Workflow)), backfillRangeText(res))
+	a.out.Printf("%s submitted%s\n", textutil.FormatCount(len(res.Jobs), scheduledWorkNoun(res.Workflow)), backfillRangeText(res))
 	if n := len(res.Jobs); n > 0 {
 		a.out.StderrPrintf("%s IDs %d to %d; run `orrery schedule show %s` to see how many are unfinished\n", scheduledWorkNoun(res.Workflow), res.Jobs[0], res.Jobs[n-1], name)
 	}

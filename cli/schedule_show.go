@@ -149,7 +149,7 @@ func openJobsText(s *api.Schedule) string {
 	for _, id := range s.OpenJobs[max(0, len(s.OpenJobs)-maxShown):] {
 		ids = append(ids, id.String())
 	}
-	text := fmt.Sprintf("%s: %s", textutil.Plural(s.Open, scheduledWorkNoun(s.Workflow)), strings.Join(ids, ", "))
+	text := fmt.Sprintf("%s: %s", textutil.FormatCount(s.Open, scheduledWorkNoun(s.Workflow)), strings.Join(ids, ", "))
 	if n := s.Open - int64(len(ids)); n > 0 {
 		text += fmt.Sprintf(" and %d more", n)
 	}

@@ -67,7 +67,7 @@ func newSettingsLimitsCmd(a *app) *cobra.Command {
 			return output.ListFormat[job.SystemLimit]{
 				Header: []string{"LIMIT", "VALUE", "DESCRIPTION"},
 				RowCells: func(l job.SystemLimit) []any {
-					return []any{l.Name, (&model.Setting{Unit: l.Unit}).Format(l.Value), l.Description}
+					return []any{l.Name, (&model.SettingDefinition{Unit: l.Unit}).Format(l.Value), l.Description}
 				},
 			}.Print(a.out, output.SliceSeq(c.SystemLimits(ctx)))
 		}),

@@ -10,18 +10,18 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
-// HangupHandler determines the effect of SIGHUP. By default, SIGHUP means that the terminal was
+// SIGHUPHandler determines the effect of SIGHUP. By default, SIGHUP means that the terminal was
 // closed, and the signal interrupts the command like Ctrl-C. A long-running command can call
 // OnReload so that SIGHUP makes the command reload its files instead.
 //
-// The methods are safe for concurrent use. OnReload does nothing on a nil *HangupHandler.
-type HangupHandler struct {
+// The methods are safe for concurrent use. OnReload does nothing on a nil *SIGHUPHandler.
+type SIGHUPHandler struct {
 	mu         sync.Mutex
 	reloadFunc func()
 }
 
 // OnReload arranges for f to be called on each SIGHUP. Call the returned function to unregister f.
-func (h *HangupHandler) OnReload(f func()) (end func()) {
+func (h *SIGHUPHandler) OnReload(f func()) (end func()) {
 	if h == nil {
 		return func() {}
 	}
@@ -29,14 +29,14 @@ func (h *HangupHandler) OnReload(f func()) (end func()) {
 	return func() { h.setReload(nil) }
 }
 
-func (h *HangupHandler) setReload(f func()) {
+func (h *SIGHUPHandler) setReload(f func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.reloadFunc = f
 }
 
 // tryReload calls the reload function and reports whether one was registered.
-func (h *HangupHandler) tryReload() bool {
+func (h *SIGHUPHandler) tryReload() bool {
 	h.mu.Lock()
 	f := h.reloadFunc
 	h.mu.Unlock()
@@ -50,7 +50,7 @@ func (h *HangupHandler) tryReload() bool {
 // handleSignals installs the signal handlers. The first SIGINT or SIGTERM cancels the command. If
 // another SIGINT or SIGTERM follows, handleSignals calls exitNow. SIGQUIT keeps Go's default
 // behavior: a stack dump and exit code 2.
-func handleSignals(cancel context.CancelCauseFunc, hangup *HangupHandler, exitNow func(code int)) {
+func handleSignals(cancel context.CancelCauseFunc, hangup *SIGHUPHandler, exitNow func(code int)) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	hups := make(chan os.Signal, 1)

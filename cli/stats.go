@@ -46,7 +46,7 @@ func (a *app) showTypeStats(types []api.TypeStats, more int, all *api.TypeStats,
 		return err
 	}
 	if more > 0 {
-		a.out.StderrPrintf("%s with less activity not shown\n", textutil.Plural(more, "type"))
+		a.out.StderrPrintf("%s with less activity not shown\n", textutil.FormatCount(more, "type"))
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (a *app) validateWorkflowFile(ctx context.Context, c *client.Client, f *wor
 		fmt.Fprintf(&b, "%s:%d:%d: %s\n", f.path, p.Line, p.Column, p.Message)
 	}
 	a.out.StderrPrintf("%s", b.String())
-	return check, exit.Failuref("", "%s has %s", f.path, textutil.Plural(len(check.Problems), "problem"))
+	return check, exit.Failuref("", "%s has %s", f.path, textutil.FormatCount(len(check.Problems), "problem"))
 }
 
 func newWorkflowApplyCmd(a *app) *cobra.Command {
@@ -193,7 +193,7 @@ func newWorkflowValidateCmd(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				a.out.PrintfUnlessJSON("%s is valid (%s)\n", list[i].path, textutil.Plural(len(check.Steps), "step"))
+				a.out.PrintfUnlessJSON("%s is valid (%s)\n", list[i].path, textutil.FormatCount(len(check.Steps), "step"))
 			}
 			return nil
 		},
@@ -389,7 +389,7 @@ func (a *app) showRunPlan(ctx context.Context, c *client.Client, name string, in
 	for _, s := range steps {
 		items := ""
 		if s.Items > 0 {
-			items = fmt.Sprintf("for %s", textutil.Plural(s.Items, "item"))
+			items = fmt.Sprintf("for %s", textutil.FormatCount(s.Items, "item"))
 		}
 		a.out.Printf("%-6s %-24s %s\n", s.Action, s.ID, s.Reason+items)
 	}

@@ -64,9 +64,9 @@ you pass a directory, all of its *.test.yaml files are run. See
 				}
 			}
 			if failed > 0 {
-				return exit.Failuref("", "%d of %s failed", failed, textutil.Plural(total, "case"))
+				return exit.Failuref("", "%d of %s failed", failed, textutil.FormatCount(total, "case"))
 			}
-			a.out.PrintfUnlessJSON("%s passed\n", textutil.Plural(total, "case"))
+			a.out.PrintfUnlessJSON("%s passed\n", textutil.FormatCount(total, "case"))
 			return nil
 		},
 	}

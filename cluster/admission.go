@@ -78,14 +78,14 @@ type admissionControl struct {
 	cleanupBytesByDiskLevel [disk.Full + 1]atomic.Int64
 	unmeasuredWrites        unmeasuredWrites
 
-	logSamples            []logSample // oldest first
+	logSamples            []logPositionSample // oldest first
 	progressByFollower    map[string]*followerProgress
 	throttleReason        string
 	newlyTooSlowFollowers []string // followers that became tooSlowToWaitFor in the latest check
 }
 
-// logSample records the leader's log position and counters at one point in time.
-type logSample struct {
+// logPositionSample records the leader's log position and counters at one point in time.
+type logPositionSample struct {
 	at                  time.Time
 	lastIndex           uint64 // index of the newest entry
 	totalLogBytes       int64  // bytes written to the log since the node started
@@ -94,26 +94,26 @@ type logSample struct {
 	finishedWriteBytes int64 // value of unmeasuredWrites.finishedBytes when the sample was taken
 }
 
-// lagToLimitRatio is a follower's lag divided by the allowed lag (see lagLimits). A value above 1
+// lagToLimitRatio is a follower's lag divided by the allowed lag (see followerLagLimits). A value above 1
 // means that the follower is too far behind.
 type lagToLimitRatio float64
 
-// lagLimits specifies how far a follower may lag before the leader throttles new jobs. Throttling
+// followerLagLimits specifies how far a follower may lag before the leader throttles new jobs. Throttling
 // continues until the lag has fallen to half of these limits.
-type lagLimits struct {
+type followerLagLimits struct {
 	maxLagEntries, maxLagBytes float64
 	catchUpGrace               time.Duration // time that a lagging follower has to catch up
 }
 
 func newAdmissionControl(deps nodeDeps) *admissionControl {
 	a := &admissionControl{nodeDeps: deps, progressByFollower: map[string]*followerProgress{}}
-	a.resetLeaderState(disk.UnlimitedAllowance)
+	a.resetLeaderState(disk.UnlimitedWriteAllowance)
 	return a
 }
 
 // resetLeaderState discards the state that was collected while this node was the leader. The
 // allowance argument is the number of bytes that may be written to this node's own disk.
-func (a *admissionControl) resetLeaderState(allowance disk.Allowance) {
+func (a *admissionControl) resetLeaderState(allowance disk.WriteAllowance) {
 	a.unmeasuredWrites.diskAllowance.Store(&allowance) // use this node's allowance until the followers report theirs
 	a.unmeasuredWrites.measuredBytes.Store(a.unmeasuredWrites.finishedBytes.Load())
 	a.throttlingNewJobs.Store(false)
@@ -126,7 +126,7 @@ func (a *admissionControl) resetLeaderState(allowance disk.Allowance) {
 }
 
 // addLogSample appends s and drops the oldest sample if the history is full.
-func (a *admissionControl) addLogSample(s logSample) {
+func (a *admissionControl) addLogSample(s logPositionSample) {
 	if len(a.logSamples) == maxLogSamples {
 		copy(a.logSamples, a.logSamples[1:])
 		a.logSamples = a.logSamples[:maxLogSamples-1]
@@ -135,7 +135,7 @@ func (a *admissionControl) addLogSample(s logSample) {
 }
 
 // sampleAtTime estimates the state of the log at time t.
-func (a *admissionControl) sampleAtTime(t time.Time) logSample {
+func (a *admissionControl) sampleAtTime(t time.Time) logPositionSample {
 	for i := len(a.logSamples) - 1; i > 0; i-- {
 		if !a.logSamples[i-1].at.After(t) {
 			return interpolateSample(a.logSamples[i-1], a.logSamples[i], float64(t.Sub(a.logSamples[i-1].at))/float64(a.logSamples[i].at.Sub(a.logSamples[i-1].at)))
@@ -144,9 +144,9 @@ func (a *admissionControl) sampleAtTime(t time.Time) logSample {
 	return a.logSamples[0]
 }
 
-// sampleAtIndex returns a logSample for the moment when the log ended at the given index. It
+// sampleAtIndex returns a logPositionSample for the moment when the log ended at the given index. It
 // interpolates between the recorded samples.
-func (a *admissionControl) sampleAtIndex(index uint64) logSample {
+func (a *admissionControl) sampleAtIndex(index uint64) logPositionSample {
 	for i := len(a.logSamples) - 1; i > 0; i-- {
 		if x, y := a.logSamples[i-1], a.logSamples[i]; x.lastIndex <= index {
 			if y.lastIndex <= x.lastIndex {
@@ -160,16 +160,16 @@ func (a *admissionControl) sampleAtIndex(index uint64) logSample {
 
 // interpolateSample interpolates linearly between x and y. The share argument is the position
 // between them: 0 selects x, and 1 selects y.
-func interpolateSample(x, y logSample, share float64) logSample {
+func interpolateSample(x, y logPositionSample, share float64) logPositionSample {
 	share = min(max(share, 0), 1)
-	return logSample{
+	return logPositionSample{
 		lastIndex:     x.lastIndex + uint64(share*float64(y.lastIndex-x.lastIndex)),
 		totalLogBytes: x.totalLogBytes + int64(share*float64(y.totalLogBytes-x.totalLogBytes)),
 	}
 }
 
 // followerLag returns the follower's lag at the time of its last status report.
-func (a *admissionControl) followerLag(f *membership.Follower, l lagLimits) lagToLimitRatio {
+func (a *admissionControl) followerLag(f *membership.Follower, l followerLagLimits) lagToLimitRatio {
 	then := a.sampleAtTime(f.LastContact)
 	if f.LastReport.AppliedIndex >= then.lastIndex {
 		return 0
@@ -181,7 +181,7 @@ func (a *admissionControl) followerLag(f *membership.Follower, l lagLimits) lagT
 // updateThrottle decides whether to reject new jobs. It does so if a follower lags too far behind,
 // or if commands wait too long in the proposer's queue. The caller passes the latest log sample and
 // the number of queued commands.
-func (a *admissionControl) updateThrottle(now logSample, queued uint64, others []membership.Follower, l lagLimits) {
+func (a *admissionControl) updateThrottle(now logPositionSample, queued uint64, others []membership.Follower, l followerLagLimits) {
 	a.addLogSample(now)
 	a.newlyTooSlowFollowers = a.newlyTooSlowFollowers[:0]
 	reason := a.slowFollowerReason(now.at, others, l)
@@ -196,7 +196,7 @@ func (a *admissionControl) updateThrottle(now logSample, queued uint64, others [
 
 // slowFollowerReason checks whether a follower lags so far behind that the leader must throttle new
 // jobs. It returns a message that names the follower, or "" if there is none.
-func (a *admissionControl) slowFollowerReason(now time.Time, others []membership.Follower, l lagLimits) (reason string) {
+func (a *admissionControl) slowFollowerReason(now time.Time, others []membership.Follower, l followerLagLimits) (reason string) {
 	for id := range a.progressByFollower {
 		if !hasFollower(others, id) {
 			delete(a.progressByFollower, id)
@@ -282,7 +282,7 @@ func isCatchingUp(past []lagToLimitRatio, grace time.Duration) bool {
 
 // proposalQueueDelayed reports whether the oldest queued command has waited longer than the allowed
 // delay.
-func (a *admissionControl) proposalQueueDelayed(now logSample, queued uint64) bool {
+func (a *admissionControl) proposalQueueDelayed(now logPositionSample, queued uint64) bool {
 	maxDelay := queueDelayStartThrottle
 	if a.throttlingNewJobs.Load() {
 		maxDelay = queueDelayStopThrottle
@@ -294,13 +294,13 @@ func (a *admissionControl) proposalQueueDelayed(now logSample, queued uint64) bo
 // currentLagLimits returns how far a follower may lag before the leader throttles new jobs. A
 // follower may lag by half of the log that is retained after a snapshot. The two samples provide
 // the average entry size, which is used to convert bytes to entries.
-func (a *admissionControl) currentLagLimits(s logSample, first logSample) lagLimits {
+func (a *admissionControl) currentLagLimits(s logPositionSample, first logPositionSample) followerLagLimits {
 	average := int64(1)
 	if s.lastIndex > first.lastIndex {
 		average = max((s.totalLogBytes-first.totalLogBytes)/int64(s.lastIndex-first.lastIndex), 1) //nolint:gosec // positive
 	}
 	retainedEntries := min(float64(a.cfg.TrailingLogs), float64(a.cfg.SnapshotThresholdBytes/2/average))
-	return lagLimits{
+	return followerLagLimits{
 		maxLagEntries: max(retainedEntries/2, minLagLimitEntries),
 		maxLagBytes:   max(float64(a.cfg.SnapshotThresholdBytes)/4, minLagLimitBytes),
 		catchUpGrace:  a.cfg.SnapshotLogRetention,
@@ -325,7 +325,7 @@ func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 			continue
 		}
 		before := a.throttleReason
-		now := logSample{at: time.Now(), lastIndex: a.node.applier.LastCommandIndex(), totalLogBytes: a.node.logStore.TotalBytesWritten(), finishedWriteBytes: a.unmeasuredWrites.finishedBytes.Load()}
+		now := logPositionSample{at: time.Now(), lastIndex: a.node.applier.LastCommandIndex(), totalLogBytes: a.node.logStore.TotalBytesWritten(), finishedWriteBytes: a.unmeasuredWrites.finishedBytes.Load()}
 		var queued uint64
 		now.totalQueuedCommands, queued = a.node.proposer.QueueStats()
 		first := now
@@ -433,7 +433,7 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 		return command.ErrTooNew(k)
 	case f.machineIfResidentFull != nil && f.machineIfResidentFull.CostEstimator().GrowsResidentMemory(it):
 		return errResidentRowsFull
-	case f.cleanupBytesUsed != nil && command.ConfiguresCleanup(it.Command) && (f.machineIfDiskFull != nil || k.CreatesRows()):
+	case f.cleanupBytesUsed != nil && command.MayFreeDiskSpace(it.Command) && (f.machineIfDiskFull != nil || k.CreatesRows()):
 		return f.chargeCleanupAllowance(it.Command)
 	case f.machineIfDiskFull != nil && !f.allowedOnFullDisk(it):
 		return f.newWorkRejection

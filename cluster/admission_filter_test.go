@@ -86,7 +86,7 @@ func TestForwardedCommandKeepsActor(t *testing.T) {
 		c.submitJob(t, 0, `"before"`)
 		follower := (c.awaitLeaderIndex(t) + 1) % 3
 		_, err := c.node(follower).Propose(t.Context(),
-			command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "q", Paused: true}}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})
+			command.Item{Actor: "ci", Command: &command.PauseQueue{Queue: "q", Paused: true}}, command.Item{Command: &command.PauseQueue{Queue: "q2", Paused: true}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -99,7 +99,7 @@ func TestForwardedCommandKeepsActor(t *testing.T) {
 				t.Errorf("node %d: got queue %+v, %v; want an empty PausedBy", i, q, err)
 			}
 		}
-		long := command.Item{Actor: strings.Repeat("x", command.MaxNameBytes+1), Command: &command.Verify{}}
+		long := command.Item{Actor: strings.Repeat("x", command.MaxNameBytes+1), Command: &command.VerifyState{}}
 		for i := range 3 {
 			if _, err := c.node(i).Propose(t.Context(), long); job.KindOf(err) != job.Invalid {
 				t.Errorf("node %d: got %v, want a validation error for the long actor name", i, err)
@@ -113,18 +113,18 @@ func TestLowDiskRejectsLargePayloads(t *testing.T) {
 	for _, size := range []int{maxPayloadBytesOnLowDisk, maxPayloadBytesOnLowDisk + 1} {
 		payload := make(job.JSON, size)
 		for _, c := range []command.Command{
-			&command.SetJob{Change: job.JobChange{Payload: payload}},
+			&command.EditJob{Change: job.JobChange{Payload: payload}},
 			&command.StartOperation{JobChange: job.JobChange{PayloadBytes: payload}},
 			&command.Redrive{Jobs: []job.ID{1}, NewPayload: payload},
 			&command.SignalJob{Payload: payload},
-			&command.TellRun{Message: model.RunMessage{Kind: model.RunSignal, Payload: payload}},
+			&command.SendRunMessage{Message: model.RunMessage{Kind: model.RunSignal, Payload: payload}},
 		} {
 			rejected := commandFilter{newWorkRejection: errDiskLow, limitPayloadSize: true}.rejectionFor(&command.Item{Command: c}) != nil
 			if rejected != (size > maxPayloadBytesOnLowDisk) {
 				t.Errorf("%s with %d bytes: rejected = %v", c.Kind(), size, rejected)
 			}
 		}
-		result := &command.TellRun{Message: model.RunMessage{Kind: model.RunStepEnded, Payload: payload}}
+		result := &command.SendRunMessage{Message: model.RunMessage{Kind: model.RunStepEnded, Payload: payload}}
 		if err := (commandFilter{newWorkRejection: errDiskLow, limitPayloadSize: true}).rejectionFor(&command.Item{Command: result}); err != nil {
 			t.Errorf("a step result of %d bytes was rejected: %v", size, err)
 		}

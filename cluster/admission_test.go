@@ -16,18 +16,18 @@ import (
 // that writes 100 entries of 10 KB per check, and one follower.
 type admissionHarness struct {
 	*admissionControl
-	currentSample        logSample
+	currentSample        logPositionSample
 	queuedCommands       uint64
 	followerAppliedIndex uint64
 	followerAlive        bool
 	followerStopping     bool
-	limits               lagLimits
+	limits               followerLagLimits
 }
 
 func newAdmissionHarness() *admissionHarness {
 	h := &admissionHarness{
-		admissionControl: newAdmissionControl(nodeDeps{}), followerAlive: true, currentSample: logSample{at: time.Unix(1000, 0)},
-		limits: lagLimits{maxLagEntries: 1000, maxLagBytes: 50 << 20, catchUpGrace: 30 * time.Second},
+		admissionControl: newAdmissionControl(nodeDeps{}), followerAlive: true, currentSample: logPositionSample{at: time.Unix(1000, 0)},
+		limits: followerLagLimits{maxLagEntries: 1000, maxLagBytes: 50 << 20, catchUpGrace: 30 * time.Second},
 	}
 	h.tick(0)
 	return h

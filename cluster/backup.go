@@ -68,7 +68,7 @@ func (n *Node) Backup(ctx context.Context, path string) (backupfile.Info, error)
 // see RestoreOptions.AllowIDReuse. If the error is job.ErrOutcomeUnknown, the backup was restored
 // either on every node or on none.
 func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
-	info, err := backupfile.Check(ctx, path)
+	info, err := backupfile.Verify(ctx, path)
 	if err != nil {
 		return 0, err
 	}
@@ -146,7 +146,7 @@ type restoreRequest struct {
 // restoreOnLeader restores the backup file at path, deletes the file, and returns the number of
 // anomalies in the backup. It runs on the leader.
 func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
-	info, err := backupfile.Check(ctx, path)
+	info, err := backupfile.Verify(ctx, path)
 	if err == nil {
 		// Check early, so that a rejection usually does not restart the leader's services.
 		// runRestoreRequest checks again.

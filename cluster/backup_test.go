@@ -22,7 +22,7 @@ func backUpBetweenSubmissions(t *testing.T, c *dbCluster) (path string, before, 
 		before = append(before, c.submitJob(t, 0, fmt.Sprint(i)))
 	}
 	n := c.node(c.awaitLeaderIndex(t))
-	if _, err := n.Propose(t.Context(), command.Item{Command: &command.Dispatch{Job: before[0], Assign: command.Assign{Agent: "a", Session: "s", Node: "n1"}}}); err != nil {
+	if _, err := n.Propose(t.Context(), command.Item{Command: &command.Dispatch{Job: before[0], Assign: command.Assignment{Agent: "a", Session: "s", Node: "n1"}}}); err != nil {
 		t.Fatal(err)
 	}
 	path = filepath.Join(t.TempDir(), "backup.db")
@@ -156,8 +156,8 @@ func TestRestore(t *testing.T) {
 		// The job's next fencing token must be higher than the one in the backup.
 		fence := j.Fence
 		if _, err := c.node(l).Propose(t.Context(),
-			command.Item{Command: &command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeLost, NextState: job.Pending}},
-			command.Item{Command: &command.Dispatch{Job: j.ID, Assign: command.Assign{Agent: "b", Session: "s", Node: "n1"}}}); err != nil {
+			command.Item{Command: &command.FinishAttempt{Job: j.ID, Fence: fence, Outcome: job.OutcomeLost, NextState: job.Pending}},
+			command.Item{Command: &command.Dispatch{Job: j.ID, Assign: command.Assignment{Agent: "b", Session: "s", Node: "n1"}}}); err != nil {
 			t.Fatal(err)
 		}
 		if j, err = c.node(l).machine.Job(t.Context(), j.ID); err != nil || j.Fence <= fence {

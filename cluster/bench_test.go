@@ -83,11 +83,11 @@ func runOneJob(ctx context.Context, n *Node, spec model.Spec) error {
 	if err != nil {
 		return err
 	}
-	given, err := propose(&command.Dispatch{Job: submitted.Job, Assign: command.Assign{Agent: "a", Session: "s", Node: "n1"}})
+	given, err := propose(&command.Dispatch{Job: submitted.Job, Assign: command.Assignment{Agent: "a", Session: "s", Node: "n1"}})
 	if err != nil {
 		return err
 	}
-	_, err = propose(&command.Finish{Job: submitted.Job, Fence: job.Fence(given.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	_, err = propose(&command.FinishAttempt{Job: submitted.Job, Fence: job.Fence(given.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	return err
 }
 

@@ -60,7 +60,7 @@ type followerNotifyState struct {
 // commitNotification is the term and index of a committed entry. Receivers ignore the zero value.
 type commitNotification = logstore.Position
 
-func appendNotification(b []byte, n commitNotification) []byte {
+func appendCommitNotification(b []byte, n commitNotification) []byte {
 	return msgp.AppendUint64(msgp.AppendUint64(b, n.Term), n.Index)
 }
 
@@ -94,7 +94,7 @@ func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 		if now.Term == 0 || now.Index != r.LastIndex() {
 			continue // either this node is not the leader, or a newer entry will carry the commit index to the followers
 		}
-		for _, other := range membership.Servers(r) {
+		for _, other := range membership.RaftServers(r) {
 			if other.ID != n.cfg.ID && n.claimSendIfNeeded(other.ID, now) {
 				sending.Go(func() { n.notifyFollower(ctx, r, other.ID, now) })
 			}
@@ -142,7 +142,7 @@ func (n *commitNotifier) claimSendIfNeeded(id string, now commitNotification) (n
 func (n *commitNotifier) notifyFollower(ctx context.Context, r *raft.Raft, id string, now commitNotification) {
 	ctx, cancel := context.WithTimeout(ctx, commitNotifyTimeout)
 	defer cancel()
-	_, err := n.cfg.Peers.Call(ctx, id, methodNotifyCommit, appendNotification(nil, now))
+	_, err := n.cfg.Peers.Call(ctx, id, methodNotifyCommit, appendCommitNotification(nil, now))
 	n.updateFollowerState(id, func(f *followerNotifyState) { f.sending = false })
 	if err == nil && now.Before(n.commitPosition(r)) {
 		n.onCommit() // wake the sender again; it skipped this follower while the previous notification was in flight
@@ -166,7 +166,7 @@ func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 			n.onCommit() // an error response cannot carry the commit notification, so wake the sender to send it separately
 			return nil, err
 		}
-		return append(appendNotification(nil, now), resp...), nil
+		return append(appendCommitNotification(nil, now), resp...), nil
 	}
 }
 

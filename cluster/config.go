@@ -126,7 +126,7 @@ type Config struct {
 	CheckSplitBrain func() error
 	// Conflicts is the set of conflicts that this node includes in its status. If it is nil, the
 	// node creates an empty set.
-	Conflicts *membership.Conflicts
+	Conflicts *membership.ConflictTracker
 	// IsDraining reports whether this node is moving its agents to other nodes. It may be nil.
 	IsDraining func() bool
 	// IsStopping reports whether this node was asked to stop. It can return true before the context
@@ -206,10 +206,10 @@ type Config struct {
 	// leader, new jobs and schedules are rejected. It may be nil.
 	IsMemoryFull func() bool
 	// DiskLevel reports how full this node's disk is. If it is nil, the level is always disk.OK.
-	DiskLevel func() disk.Level
+	DiskLevel func() disk.SpaceLevel
 	// DiskAllowance returns how many bytes may be written to this node's disk before its level is
-	// measured again. Nil means disk.UnlimitedAllowance.
-	DiskAllowance func() disk.Allowance
+	// measured again. Nil means disk.UnlimitedWriteAllowance.
+	DiskAllowance func() disk.WriteAllowance
 	// CachedDiskFreeBytes returns the latest measurement of free disk space in bytes, without
 	// blocking. It lets the node respond to status polls without accessing the file system. If it
 	// is nil, the node measures the free space for each poll.
@@ -252,10 +252,10 @@ func (cfg Config) withDefaults() (Config, error) {
 		cfg.IsMemoryFull = func() bool { return false }
 	}
 	if cfg.DiskLevel == nil {
-		cfg.DiskLevel = func() disk.Level { return disk.OK }
+		cfg.DiskLevel = func() disk.SpaceLevel { return disk.OK }
 	}
 	if cfg.DiskAllowance == nil {
-		cfg.DiskAllowance = func() disk.Allowance { return disk.UnlimitedAllowance }
+		cfg.DiskAllowance = func() disk.WriteAllowance { return disk.UnlimitedWriteAllowance }
 	}
 	if cfg.DiskReserveBytes == nil {
 		cfg.DiskReserveBytes = func() int64 { return 0 }
@@ -276,7 +276,7 @@ func (cfg Config) withDefaults() (Config, error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	if cfg.Conflicts == nil {
-		cfg.Conflicts = membership.NewConflicts(cfg.Log)
+		cfg.Conflicts = membership.NewConflictTracker(cfg.Log)
 	}
 	cfg.newestSchemaVersion = cmp.Or(cfg.newestSchemaVersion, schema.NewestSupportedVersion)
 	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, 500*time.Millisecond)

@@ -64,7 +64,7 @@ const maxPayloadBytesOnLowDisk = 1 << 10
 // jobs, because disk space is reserved for those.
 func attachedPayloadSize(c command.Command) int {
 	switch c := c.(type) {
-	case *command.SetJob:
+	case *command.EditJob:
 		return len(c.Change.Payload) + len(c.Change.PayloadBytes)
 	case *command.StartOperation:
 		return len(c.JobChange.Payload) + len(c.JobChange.PayloadBytes)
@@ -72,7 +72,7 @@ func attachedPayloadSize(c command.Command) int {
 		return len(c.NewPayload) * len(c.Jobs)
 	case *command.SignalJob:
 		return len(c.Payload)
-	case *command.TellRun:
+	case *command.SendRunMessage:
 		if w := c.Message.Kind; w == model.RunSignal || w == model.RunVote || w == model.RunRetry {
 			return len(c.Message.Payload)
 		}
@@ -82,33 +82,33 @@ func attachedPayloadSize(c command.Command) int {
 
 // DiskLevel returns the disk level of the cluster as a whole while this node is the leader, and
 // this node's own level otherwise.
-func (n *Node) DiskLevel() disk.Level {
-	return disk.Level(n.admission.quorumDiskLevelByOwnLevel[n.cfg.DiskLevel()].Load())
+func (n *Node) DiskLevel() disk.SpaceLevel {
+	return disk.SpaceLevel(n.admission.quorumDiskLevelByOwnLevel[n.cfg.DiskLevel()].Load())
 }
 
 // quorumDiskLevel returns the disk level of the cluster, which is the best level that a majority of
 // the voters reach. For example, three voters at OK, OK and Full give OK, while OK, Full and Full
 // give Full. The cluster thus tolerates full disks on a minority of its nodes, just as it tolerates
 // the failure of a minority.
-func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level {
-	return quorumValue(own, followers, func(r *membership.StatusReport) disk.Level { return r.DiskLevel })
+func quorumDiskLevel(own disk.SpaceLevel, followers []membership.Follower) disk.SpaceLevel {
+	return quorumUpperBound(own, followers, func(r *membership.StatusReport) disk.SpaceLevel { return r.DiskLevel })
 }
 
 // quorumDiskAllowance returns the largest allowance that a majority of the voters can accommodate.
 // For example, if three voters allow 1, 5 and 9 GiB, the result is 5 GiB.
-func quorumDiskAllowance(own disk.Allowance, followers []membership.Follower) disk.Allowance {
-	return disk.Allowance{
-		NewWorkBytes:  -quorumValue(-own.NewWorkBytes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.NewWorkBytes }),
-		AnyWriteBytes: -quorumValue(-own.AnyWriteBytes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.AnyWriteBytes }),
+func quorumDiskAllowance(own disk.WriteAllowance, followers []membership.Follower) disk.WriteAllowance {
+	return disk.WriteAllowance{
+		NewWorkBytes:  -quorumUpperBound(-own.NewWorkBytes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.NewWorkBytes }),
+		AnyWriteBytes: -quorumUpperBound(-own.AnyWriteBytes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.AnyWriteBytes }),
 	}
 }
 
-// quorumValue returns the smallest v such that a majority of all voters report a value of at most
+// quorumUpperBound returns the smallest v such that a majority of all voters report a value of at most
 // v. With three voters, that is the second lowest value. With five voters, it is the third lowest.
 //
-// Only the values of live voters are used. If fewer than a majority are alive, quorumValue returns
+// Only the values of live voters are used. If fewer than a majority are alive, quorumUpperBound returns
 // the highest of their values.
-func quorumValue[T cmp.Ordered](own T, followers []membership.Follower, value func(*membership.StatusReport) T) T {
+func quorumUpperBound[T cmp.Ordered](own T, followers []membership.Follower, value func(*membership.StatusReport) T) T {
 	values, voters := []T{own}, 1
 	for i := range followers {
 		if f := &followers[i]; f.Voter {
@@ -138,7 +138,7 @@ type unmeasuredWrites struct {
 	admittedBytes, finishedBytes, measuredBytes atomic.Int64
 	// diskAllowance limits the bytes that have been admitted but not yet measured, which is
 	// admittedBytes minus measuredBytes.
-	diskAllowance atomic.Pointer[disk.Allowance]
+	diskAllowance atomic.Pointer[disk.WriteAllowance]
 }
 
 // addAdmitted records that commands of the given size were admitted. It returns the new total of
@@ -168,8 +168,8 @@ func (a *admissionControl) estimateWriteBytes(items []command.Item) (size int64)
 // allowedOnFullDisk reports whether the item is on the allow-list for a full disk.
 func (f commandFilter) allowedOnFullDisk(it *command.Item) bool {
 	from := command.Origin{FromLeaderService: f.fromLeaderService}
-	if c, ok := it.Command.(*command.StepOperation); ok {
-		if o, err := f.machineIfDiskFull.Operation(model.OperationKey(it.Namespace, c.Operation)); err == nil {
+	if c, ok := it.Command.(*command.AdvanceOperation); ok {
+		if o, err := f.machineIfDiskFull.Operation(model.BulkOperationKey(it.Namespace, c.Operation)); err == nil {
 			from.BulkAction = o.Action
 		}
 	}

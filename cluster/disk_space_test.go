@@ -20,15 +20,15 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 		var levels sync.Map
 		c := newMemCluster(t, 3, func(cfg *Config) {
 			id := cfg.ID
-			cfg.DiskLevel = func() disk.Level {
+			cfg.DiskLevel = func() disk.SpaceLevel {
 				level, _ := levels.LoadOrStore(id, disk.OK)
-				return level.(disk.Level)
+				return level.(disk.SpaceLevel)
 			}
 		})
 		c.submitJob("1")
 		leader := c.awaitLeader()
 		followers := withoutID([]string{"n1", "n2", "n3"}, leader.cfg.ID)
-		expect := func(when string, want disk.Level) {
+		expect := func(when string, want disk.SpaceLevel) {
 			t.Helper()
 			time.Sleep(3 * time.Second)
 			_, err := leader.Propose(t.Context(), newSubmitItem(when))
@@ -57,18 +57,18 @@ func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 	runSynctestCase(t, "one node", func(t *testing.T) {
 		var level atomic.Int32
 		cluster := newMemCluster(t, 1, func(cfg *Config) {
-			cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) }
+			cfg.DiskLevel = func() disk.SpaceLevel { return disk.SpaceLevel(level.Load()) }
 		})
 		cluster.submitJob("1")
 		propose := func(c command.Command) error {
 			_, err := cluster.awaitLeader().Propose(t.Context(), command.Item{Command: c})
 			return err
 		}
-		setLevel := func(l disk.Level) {
+		setLevel := func(l disk.SpaceLevel) {
 			level.Store(int32(l))
 			time.Sleep(time.Second)
 		}
-		typeRetention := &command.SetType{Name: "t", Spec: job.TypeSpec{Retention: &job.Retention{}}}
+		typeRetention := &command.SetJobType{Name: "t", Spec: job.TypeSpec{Retention: &job.Retention{}}}
 		setLevel(disk.Low)
 		if err := propose(typeRetention); err != nil {
 			t.Errorf("setting a type's retention on a low disk returned %v", err)
@@ -101,11 +101,11 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 		var leaderID atomic.Value
 		c := newMemCluster(t, 3, func(cfg *Config) {
 			id := cfg.ID
-			cfg.DiskAllowance = func() disk.Allowance {
+			cfg.DiskAllowance = func() disk.WriteAllowance {
 				if leaderID.Load() == id {
-					return disk.UnlimitedAllowance
+					return disk.UnlimitedWriteAllowance
 				}
-				return disk.Allowance{NewWorkBytes: fits*size + size/2, AnyWriteBytes: 100 * size}
+				return disk.WriteAllowance{NewWorkBytes: fits*size + size/2, AnyWriteBytes: 100 * size}
 			}
 		})
 		c.submitJob("1")
@@ -149,8 +149,8 @@ func TestForwardedCallReportsRejectedChunks(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "three nodes", func(t *testing.T) {
 		c := newMemCluster(t, 3, func(cfg *Config) {
-			cfg.DiskAllowance = func() disk.Allowance {
-				return disk.Allowance{NewWorkBytes: maxForwardChunkBytes, AnyWriteBytes: 10 * maxForwardChunkBytes}
+			cfg.DiskAllowance = func() disk.WriteAllowance {
+				return disk.WriteAllowance{NewWorkBytes: maxForwardChunkBytes, AnyWriteBytes: 10 * maxForwardChunkBytes}
 			}
 		})
 		c.submitJob("1")

@@ -127,7 +127,7 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, field []byte) error {
 	if err != nil {
 		return err
 	}
-	if !hasForked(local, applied, leader, term) {
+	if !termHistoriesConflict(local, applied, leader, term) {
 		return n.checkForMaskedCommand(local, leader, term)
 	}
 
@@ -149,7 +149,7 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, field []byte) error {
 	switch {
 	case err != nil || reply.Term != term:
 		return errForkedLog
-	case hasForked(local, applied, reply.History, term):
+	case termHistoriesConflict(local, applied, reply.History, term):
 		n.lifecycle.fail(logstore.ErrLostCommits)
 		return errForkedLog
 	}
@@ -185,12 +185,12 @@ func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64)
 	return nil
 }
 
-// hasForked reports whether the leader's term history contradicts a follower's local history. It
+// termHistoriesConflict reports whether the leader's term history contradicts a follower's local history. It
 // ignores commands from before the start of the leader's history.
 //
 // The second argument describes what the follower has applied: the term of its last applied
 // command, and the range of applied commands in that term. leaderTerm is the leader's current term.
-func hasForked(local fsm.TermHistory, applied fsm.TermSpan, leader fsm.TermHistory, leaderTerm uint64) bool {
+func termHistoriesConflict(local fsm.TermHistory, applied fsm.TermSpan, leader fsm.TermHistory, leaderTerm uint64) bool {
 	if len(leader) == 0 {
 		return false
 	}

@@ -225,8 +225,8 @@ func TestHasForked(t *testing.T) {
 		{"term starts at another index", history{base, span(4, 12, 13)}, history{base, span(4, 13, 20)}, base, true},
 		{"term starts with another command", history{base, {Term: 4, First: 12, Last: 13, Origin: 1}}, history{base, span(4, 12, 20)}, base, true},
 	} {
-		if got := hasForked(tt.local, tt.applied, tt.leader, 5); got != tt.want {
-			t.Errorf("%s: hasForked = %t, want %t", tt.name, got, tt.want)
+		if got := termHistoriesConflict(tt.local, tt.applied, tt.leader, 5); got != tt.want {
+			t.Errorf("%s: termHistoriesConflict = %t, want %t", tt.name, got, tt.want)
 		}
 	}
 }

@@ -23,7 +23,7 @@ type guardedTransport struct {
 	acceptedRPCs chan raft.RPC // Raft reads from this channel; it is unbuffered, so that a request does not sit in a queue after it was checked
 	injectedRPCs chan raft.RPC // written by injectRPC; capacity 1, because a new request replaces the queued one
 	stopped      chan struct{} // closed when run returns
-	termGuard    *termGuard
+	termLock     *heartbeatTermLock
 	// leaderLogCheckActive rate-limits checkLeaderLogHasMarker. It is set while that check runs and
 	// briefly afterwards.
 	leaderLogCheckActive atomic.Bool
@@ -32,7 +32,7 @@ type guardedTransport struct {
 func newGuardedTransport(n *Node) *guardedTransport {
 	return &guardedTransport{
 		Transport: n.cfg.Transport, node: n, acceptedRPCs: make(chan raft.RPC), injectedRPCs: make(chan raft.RPC, 1),
-		stopped: make(chan struct{}), termGuard: newTermGuard(n.logStore),
+		stopped: make(chan struct{}), termLock: newHeartbeatTermLock(n.logStore),
 	}
 }
 

@@ -19,17 +19,17 @@ import (
 // Raft's main goroutine to accept the heartbeat.
 const fastPathRetryInterval = 10 * time.Millisecond
 
-// termGuard keeps the Raft term from changing while a heartbeat is being handled on the fast path.
-// Raft writes a new term to its stable store before it uses the term. termGuard wraps the stable
+// heartbeatTermLock keeps the Raft term from changing while a heartbeat is being handled on the fast path.
+// Raft writes a new term to its stable store before it uses the term. heartbeatTermLock wraps the stable
 // store and blocks this write until the heartbeat has been handled.
-type termGuard struct {
+type heartbeatTermLock struct {
 	raft.StableStore
 	term     atomic.Uint64 // the highest term that Raft has started to store
 	fastPath chan struct{} // a semaphore that is held while a heartbeat is being handled on the fast path
 }
 
-func newTermGuard(store raft.StableStore) *termGuard {
-	return &termGuard{StableStore: store, fastPath: make(chan struct{}, 1)}
+func newHeartbeatTermLock(store raft.StableStore) *heartbeatTermLock {
+	return &heartbeatTermLock{StableStore: store, fastPath: make(chan struct{}, 1)}
 }
 
 // SetUint64 implements raft.StableStore. Before it stores a higher term, it waits for any heartbeat
@@ -37,7 +37,7 @@ func newTermGuard(store raft.StableStore) *termGuard {
 //
 // Other writes do not wait, because a heartbeat on the fast path may itself store the current term
 // again. That heartbeat holds the fastPath semaphore, so waiting for the semaphore would deadlock.
-func (t *termGuard) SetUint64(key []byte, value uint64) error {
+func (t *heartbeatTermLock) SetUint64(key []byte, value uint64) error {
 	if bytes.Equal(key, logstore.KeyCurrentTerm) && value > t.term.Load() {
 		t.fastPath <- struct{}{}
 		t.term.Store(value)
@@ -68,10 +68,10 @@ func (g *guardedTransport) tryFastPath(rpc raft.RPC, handle func(raft.RPC)) bool
 	if !ok || r == nil {
 		return false
 	}
-	g.termGuard.fastPath <- struct{}{}
-	defer func() { <-g.termGuard.fastPath }()
+	g.termLock.fastPath <- struct{}{}
+	defer func() { <-g.termLock.fastPath }()
 	term := r.CurrentTerm()
-	safe := req.Term < term || req.Term == term && term == g.termGuard.term.Load() && r.State() == raft.Follower
+	safe := req.Term < term || req.Term == term && term == g.termLock.term.Load() && r.State() == raft.Follower
 	if safe {
 		handle(rpc)
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // lowDiskLevel reports a disk level at which a node is not promoted to voter.
-func lowDiskLevel() disk.Level { return disk.Low }
+func lowDiskLevel() disk.SpaceLevel { return disk.Low }
 
 func TestJoin(t *testing.T) {
 	t.Parallel()
@@ -71,7 +71,7 @@ func TestJoin(t *testing.T) {
 		c.submitJob("1")
 		var level atomic.Int32
 		level.Store(int32(disk.Low))
-		c.addNode("n2", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
+		c.addNode("n2", func(cfg *Config) { cfg.DiskLevel = func() disk.SpaceLevel { return disk.SpaceLevel(level.Load()) } })
 		c.start("n2")
 		time.Sleep(20 * time.Second)
 		c.awaitMember("n2", func(m api.Member) bool { return !m.Voter && strings.HasPrefix(m.DiskProblem, "low on disk space") })
@@ -124,7 +124,7 @@ func TestJoin(t *testing.T) {
 		c.submitJob("1")
 		var level atomic.Int32
 		level.Store(int32(disk.Low))
-		c.addNode("n4", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
+		c.addNode("n4", func(cfg *Config) { cfg.DiskLevel = func() disk.SpaceLevel { return disk.SpaceLevel(level.Load()) } })
 		c.start("n4")
 		c.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 && m.Lag == 0 })
 		setBlocked := func(blocked bool) {
@@ -154,12 +154,12 @@ func TestJoin(t *testing.T) {
 		c.setIsolated(old, true)
 		l := c.awaitLeader(old)
 		c.await("n4 is in the new leader's configuration", func() bool {
-			_, known := membership.FindServer(membership.Servers(l.raft.Load()), "n4")
+			_, known := membership.FindServer(membership.RaftServers(l.raft.Load()), "n4")
 			return known
 		})
 		release()
 		c.await("n4 is a voter", func() bool {
-			s, _ := membership.FindServer(membership.Servers(c.awaitLeader(old).raft.Load()), "n4")
+			s, _ := membership.FindServer(membership.RaftServers(c.awaitLeader(old).raft.Load()), "n4")
 			return s.Voter
 		})
 		c.setIsolated(old, false)
@@ -182,7 +182,7 @@ func TestJoin(t *testing.T) {
 		if err == nil {
 			t.Fatal("Join succeeded on a leader without a quorum")
 		}
-		if _, ok := membership.FindServer(membership.Servers(n.raft.Load()), "n4"); !ok {
+		if _, ok := membership.FindServer(membership.RaftServers(n.raft.Load()), "n4"); !ok {
 			t.Fatal("test setup failed: the configuration entry did not reach the new node")
 		}
 		c.awaitLeader(old.cfg.ID)
@@ -365,7 +365,7 @@ func TestAddressChange(t *testing.T) {
 		var hasSpace atomic.Bool
 		c.addNode("n4", func(cfg *Config) {
 			cfg.RaftAddress = "n3:1"
-			cfg.DiskLevel = func() disk.Level {
+			cfg.DiskLevel = func() disk.SpaceLevel {
 				if hasSpace.Load() {
 					return disk.OK
 				}

@@ -144,11 +144,11 @@ func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 		items = append(items, command.Item{Command: &command.Migrate{ToVersion: l.cfg.newestSchemaVersion}})
 	}
 	if empty {
-		id, err := l.node.startupChecker.initialClusterID()
+		id, err := l.node.startupReconciler.initialClusterID()
 		if err != nil {
 			return err
 		}
-		items = append(items, command.Item{Command: &command.Init{ClusterID: id}})
+		items = append(items, command.Item{Command: &command.InitCluster{ClusterID: id}})
 	}
 	if len(items) == 0 {
 		return nil

@@ -144,7 +144,7 @@ func (n *Node) handOverLeadership(ctx context.Context, r *raft.Raft, termDone <-
 	}
 	var err error
 	if r.State() == raft.Leader {
-		err = n.membership.Resign(ctx, r)
+		err = n.membership.TransferToAnyVoter(ctx, r)
 	}
 	switch {
 	case errors.Is(err, membership.ErrNoTransferTarget):

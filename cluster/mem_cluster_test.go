@@ -208,7 +208,7 @@ func (mc *memCluster) awaitVoters(ids ...string) {
 	mc.await(fmt.Sprintf("voters %s", ids), func() bool {
 		r := mc.awaitLeader().raft.Load()
 		var have []string
-		for _, s := range membership.Servers(r) {
+		for _, s := range membership.RaftServers(r) {
 			if !s.Voter {
 				return false
 			}

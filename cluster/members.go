@@ -57,7 +57,7 @@ func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.J
 	reply, err := callLeaderJSON[membership.JoinReply](ctx, n, membership.MethodJoinOnLeader, j)
 	if err == nil {
 		n.awaitChangeVisibleLocally(ctx, func(r *raft.Raft) bool {
-			s, ok := membership.FindServer(membership.Servers(r), j.ID)
+			s, ok := membership.FindServer(membership.RaftServers(r), j.ID)
 			return ok && s.Address == j.Address
 		})
 	}
@@ -84,7 +84,7 @@ func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 		return err
 	}
 	n.awaitChangeVisibleLocally(ctx, func(r *raft.Raft) bool {
-		_, ok := membership.FindServer(membership.Servers(r), id)
+		_, ok := membership.FindServer(membership.RaftServers(r), id)
 		return !ok
 	})
 	return nil

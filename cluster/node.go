@@ -31,7 +31,7 @@ type Node struct {
 	proposer           *proposer.Proposer
 	transport          raft.Transport
 	guardedTransport   *guardedTransport // nil on a standalone node
-	startupChecker     *startupChecker
+	startupReconciler  *startupReconciler
 	membership         *membership.Manager
 	restorer           *restorer
 	divergenceDetector *divergenceDetector
@@ -66,7 +66,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n, err := openNode(cfg, logstore.Open)
 	if err == nil {
-		if n.startupChecker.plan, err = n.startupChecker.makePlan(); err != nil {
+		if n.startupReconciler.plan, err = n.startupReconciler.makePlan(); err != nil {
 			err = errors.Join(err, n.logStore.Close())
 		}
 	}
@@ -91,7 +91,7 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 	n.metrics = newMetrics(n, cfg.Registerer)
 	deps := nodeDeps{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
 	n.lifecycle = newLifecycle(deps)
-	n.startupChecker = &startupChecker{nodeDeps: deps, databaseChecked: make(chan struct{})}
+	n.startupReconciler = &startupReconciler{nodeDeps: deps, databaseChecked: make(chan struct{})}
 	n.restorer = &restorer{nodeDeps: deps, requests: make(chan *restoreRequest)}
 	n.leaderLoop = &leaderLoop{deps}
 	n.divergenceDetector = &divergenceDetector{nodeDeps: deps}
@@ -163,7 +163,7 @@ func (n *Node) forwarderConfig() proposer.ForwarderConfig {
 // StartupChecked returns a channel that is closed when [Node.Run] has checked the database. Do not
 // serve data from the database before then, because the check may find the database unusable and
 // move it aside.
-func (n *Node) StartupChecked() <-chan struct{} { return n.startupChecker.databaseChecked }
+func (n *Node) StartupChecked() <-chan struct{} { return n.startupReconciler.databaseChecked }
 
 // loopbackTransport returns the transport for a standalone node, which connects only to itself.
 func loopbackTransport(id string) raft.Transport {

@@ -143,7 +143,7 @@ func TestNode(t *testing.T) {
 	})
 
 	t.Run("a restart replays nothing and keeps everything", func(t *testing.T) {
-		dir, disk := t.TempDir(), &machinetest.Disk{}
+		dir, disk := t.TempDir(), &machinetest.DurableState{}
 		n := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 		n.awaitLeadership(t)
 		id := n.Status().ClusterID
@@ -174,7 +174,7 @@ func TestNode(t *testing.T) {
 	})
 
 	t.Run("a restart replays the entries that the database lacks", func(t *testing.T) {
-		dir, disk := t.TempDir(), &machinetest.Disk{}
+		dir, disk := t.TempDir(), &machinetest.DurableState{}
 		n := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 		n.awaitLeadership(t)
 		n.mustPropose(t, newSubmitItem("1"))

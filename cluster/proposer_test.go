@@ -276,7 +276,7 @@ func TestPropose(t *testing.T) {
 			t.Error("an item without a command was accepted")
 		}
 		it := newSubmitItem("1")
-		it.Request = command.NewRequest(strings.Repeat("x", command.MaxRequestIDBytes+1))
+		it.Request = command.NewIdempotentRequest(strings.Repeat("x", command.MaxRequestIDBytes+1))
 		if _, err := node.Propose(t.Context(), it); job.KindOf(err) != job.Invalid {
 			t.Errorf("long request ID: got %v, want a validation error", err)
 		}
@@ -290,7 +290,7 @@ func TestPropose(t *testing.T) {
 		var done []job.ID
 		node := startNode(t, Config{PrepareEntry: func(items []command.Item) func([]command.Result, error) {
 			for _, it := range items {
-				it.Command.(*command.Submit).Assign = &command.Assign{Agent: "a"}
+				it.Command.(*command.Submit).Assign = &command.Assignment{Agent: "a"}
 			}
 			n := len(items)
 			return func(results []command.Result, err error) {

@@ -98,7 +98,7 @@ func (in *RecoveryInspection) setOtherServers(servers []raft.Server, self string
 // and term in the RecoveryInspection. It returns an unusableLogError if a new cluster cannot append
 // to this log.
 func (n *Node) inspectLog(in *RecoveryInspection) error {
-	st, err := n.startupChecker.readState()
+	st, err := n.startupReconciler.readState()
 	if err != nil {
 		return err
 	}
@@ -108,11 +108,11 @@ func (n *Node) inspectLog(in *RecoveryInspection) error {
 	if st.voteFloor != (logstore.Position{}) {
 		in.Warnings = append(in.Warnings, fmt.Sprintf("This node was fetching a new database from the leader. Before the fetch started, this node had data up to entry %d of term %d.", st.voteFloor.Index, st.voteFloor.Term))
 	}
-	p, err := n.startupChecker.makePlan()
+	p, err := n.startupReconciler.makePlan()
 	if err != nil {
 		return err
 	}
-	same, err := n.startupChecker.entryHasTerm(st, st.appliedIndex, st.appliedTerm)
+	same, err := n.startupReconciler.entryHasTerm(st, st.appliedIndex, st.appliedTerm)
 	if err != nil {
 		return err
 	}
@@ -260,7 +260,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 	}
 	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: address}}})
 	e := command.Entry{LeaderTime: job.TimeOf(wallclock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
-		{Command: &command.Init{ClusterID: rec.ClusterID, PreviousClusterID: n.cfg.Machine.ClusterID(), AfterRecovery: true}},
+		{Command: &command.InitCluster{ClusterID: rec.ClusterID, PreviousClusterID: n.cfg.Machine.ClusterID(), AfterRecovery: true}},
 	}}
 	data, err := e.Append(nil)
 	if err != nil {
@@ -302,7 +302,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 	if err := n.cfg.failpoint("marked"); err != nil {
 		return err
 	}
-	return errors.Join(n.logStore.DeleteAll(), n.startupChecker.recordLogOwner())
+	return errors.Join(n.logStore.DeleteAll(), n.startupReconciler.recordLogOwner())
 }
 
 // ownAddress returns this node's Raft address from the Config, or else from the stored Raft

@@ -29,7 +29,7 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 					}
 					return disk.FreeBytes(dir)
 				}
-				cfg.DiskLevel = func() disk.Level {
+				cfg.DiskLevel = func() disk.SpaceLevel {
 					if int(full.Load()) == i+1 {
 						return disk.Low
 					}

@@ -30,8 +30,8 @@ const (
 	uploadIdleTimeout = time.Minute
 )
 
-// uploadChunk is the request body of methodUploadRestoreChunk.
-type uploadChunk struct {
+// uploadChunkRequest is the request body of methodUploadRestoreChunk.
+type uploadChunkRequest struct {
 	// UploadID identifies the upload to which the chunk belongs.
 	UploadID string `json:"id"`
 	// TotalBytes is the size of the whole file, and Offset is the position of Data in it.
@@ -44,7 +44,7 @@ type uploadChunk struct {
 	RestoreOptions RestoreOptions `json:"how,omitzero"`
 }
 
-// uploadReply is the reply to an uploadChunk.
+// uploadReply is the reply to an uploadChunkRequest.
 type uploadReply struct {
 	// AppliedIndex is the leader's applied index after the restore. It is 0 in all replies but the
 	// last.
@@ -75,7 +75,7 @@ func (re *restorer) uploadBackupToLeader(ctx context.Context, leader, path strin
 	}
 	defer f.Close()
 	sum := sha256.New()
-	c := uploadChunk{UploadID: rand.Text(), TotalBytes: info.SizeBytes, Data: make([]byte, uploadChunkBytes)}
+	c := uploadChunkRequest{UploadID: rand.Text(), TotalBytes: info.SizeBytes, Data: make([]byte, uploadChunkBytes)}
 	buffer := c.Data
 	for c.Offset < c.TotalBytes {
 		k, err := io.ReadFull(f, buffer)
@@ -98,14 +98,14 @@ func (re *restorer) uploadBackupToLeader(ctx context.Context, leader, path strin
 }
 
 // handleUploadChunk stores a chunk of a backup. After the final request, it restores the backup.
-func (re *restorer) handleUploadChunk(ctx context.Context, _ string, c uploadChunk) (uploadReply, error) {
+func (re *restorer) handleUploadChunk(ctx context.Context, _ string, c uploadChunkRequest) (uploadReply, error) {
 	if re.node.activeLeaderTerm.Load() == 0 {
 		return uploadReply{}, job.ErrNotLeader
 	}
 	if c.SHA256 == "" {
 		return uploadReply{}, re.incomingUpload.writeChunk(re.node.snapshotStore, &c)
 	}
-	path, err := re.incomingUpload.finish(&c)
+	path, err := re.incomingUpload.verifyAndFinish(&c)
 	if err != nil {
 		return uploadReply{}, err
 	}
@@ -117,7 +117,7 @@ func (re *restorer) handleUploadChunk(ctx context.Context, _ string, c uploadChu
 	return uploadReply{AppliedIndex: applied, AnomalyCount: anomalies}, nil
 }
 
-func (u *backupUpload) writeChunk(s *snapshot.Store, c *uploadChunk) error {
+func (u *backupUpload) writeChunk(s *snapshot.Store, c *uploadChunkRequest) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
@@ -147,8 +147,8 @@ func (u *backupUpload) writeChunk(s *snapshot.Store, c *uploadChunk) error {
 	return nil
 }
 
-// finish verifies the size and checksum of the upload, and returns the file's path.
-func (u *backupUpload) finish(c *uploadChunk) (path string, err error) {
+// verifyAndFinish verifies the size and checksum of the upload, and returns the file's path.
+func (u *backupUpload) verifyAndFinish(c *uploadChunkRequest) (path string, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.id == "" || u.id != c.UploadID || u.receivedBytes != c.TotalBytes || hex.EncodeToString(u.hasher.Sum(nil)) != c.SHA256 {

@@ -14,16 +14,16 @@ import (
 // and checks that trying again succeeds.
 func TestRestoreSucceedsWhenRetried(t *testing.T) {
 	t.Parallel()
-	first := uploadChunk{UploadID: "other", TotalBytes: 2, Data: []byte{1}}
+	first := uploadChunkRequest{UploadID: "other", TotalBytes: 2, Data: []byte{1}}
 	for _, tt := range []struct {
 		name   string
-		chunks []uploadChunk // the last one is rejected
+		chunks []uploadChunkRequest // the last one is rejected
 		code   string
 		wait   time.Duration
 	}{
-		{"another upload is running", []uploadChunk{first, {UploadID: "second", TotalBytes: 2, Data: []byte{1}}}, "restore_in_progress", time.Minute},
-		{"the leader never received the start", []uploadChunk{{UploadID: "other", TotalBytes: 2, Offset: 1, Data: []byte{1}}}, "restore_interrupted", 0},
-		{"the end arrives too early", []uploadChunk{first, {UploadID: "other", TotalBytes: 2, Offset: 1, SHA256: "00"}}, "restore_interrupted", 0},
+		{"another upload is running", []uploadChunkRequest{first, {UploadID: "second", TotalBytes: 2, Data: []byte{1}}}, "restore_in_progress", time.Minute},
+		{"the leader never received the start", []uploadChunkRequest{{UploadID: "other", TotalBytes: 2, Offset: 1, Data: []byte{1}}}, "restore_interrupted", 0},
+		{"the end arrives too early", []uploadChunkRequest{first, {UploadID: "other", TotalBytes: 2, Offset: 1, SHA256: "00"}}, "restore_interrupted", 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

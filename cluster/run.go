@@ -67,11 +67,11 @@ func (n *Node) run(ctx context.Context) error {
 	if err := n.snapshotStore.ResetDir(); err != nil {
 		return err
 	}
-	if err := n.startupChecker.executePlan(ctx, n.startupChecker.plan); err != nil {
+	if err := n.startupReconciler.executePlan(ctx, n.startupReconciler.plan); err != nil {
 		return err
 	}
 	applied, _ := n.cfg.Machine.AppliedPosition()
-	last, err := n.startupChecker.lastCommandIndex(applied)
+	last, err := n.startupReconciler.lastCommandIndex(applied)
 	if err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	conf.Logger = raftlog.New(n.log, "raft")
 	var stable raft.StableStore = n.logStore
 	if n.guardedTransport != nil {
-		stable = n.guardedTransport.termGuard
+		stable = n.guardedTransport.termLock
 	}
 	r, err := raft.NewRaft(conf, n.applier, n.logCache, stable, n.snapshotStore, n.transport)
 	if err != nil {

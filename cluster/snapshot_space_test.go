@@ -35,7 +35,7 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 			defer leader.machine.Mu.Unlock()
 			leader.machine.CopyErr = err
 		}
-		failCopies(&disk.SpaceError{FreeBytes: 30 << 20, WriteBytes: 100 << 20, MinFreeBytes: 16 << 20})
+		failCopies(&disk.CopySpaceError{FreeBytes: 30 << 20, WriteBytes: 100 << 20, MinFreeBytes: 16 << 20})
 		c.start(offline)
 		time.Sleep(20 * time.Second)
 		if n := c.countSnapshotCopies(leader.cfg.ID); n < 2 || n > 5 {

@@ -150,7 +150,7 @@ func (d *stallDetector) setCause(ctx context.Context, cause string) {
 func (d *stallDetector) stepDown(ctx context.Context, r *raft.Raft) {
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
-	if err := d.node.membership.Resign(ctx, r); err != nil && !errors.Is(err, membership.ErrNoTransferTarget) {
+	if err := d.node.membership.TransferToAnyVoter(ctx, r); err != nil && !errors.Is(err, membership.ErrNoTransferTarget) {
 		d.log.WarnContext(ctx, "the stuck leader could not transfer leadership and will retry", obs.Err(err))
 	}
 }

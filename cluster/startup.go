@@ -16,8 +16,8 @@ import (
 	"github.com/orrery-io/orrery/internal/remedy"
 )
 
-// persistedState holds the stored positions that the startup check compares.
-type persistedState struct {
+// persistedPositions holds the stored positions that the startup check compares.
+type persistedPositions struct {
 	firstLogIndex, lastLogIndex                uint64             // zero if the log is empty
 	currentTerm, lastVoteTerm                  uint64             // from Raft's stable store
 	appliedIndex, appliedTerm                  uint64             // from the database
@@ -35,19 +35,19 @@ type startupPlan struct {
 	// resyncFromLeader replaces the database and the log with the leader's, because local data was
 	// lost or damaged.
 	resyncFromLeader      bool
-	state                 persistedState // the stored positions to pass to resetForResync
-	wipeLog               bool           // a snapshot installation was interrupted before the old log was dropped
-	advanceSnapshotMarker bool           // move the snapshot marker forward to the applied index
+	state                 persistedPositions // the stored positions to pass to resetForResync
+	wipeLog               bool               // a snapshot installation was interrupted before the old log was dropped
+	advanceSnapshotMarker bool               // move the snapshot marker forward to the applied index
 }
 
-// startupChecker compares the log with the database and reconciles them before Raft starts.
-type startupChecker struct {
+// startupReconciler compares the log with the database and reconciles them before Raft starts.
+type startupReconciler struct {
 	nodeDeps
 	plan            startupPlan
 	databaseChecked chan struct{} // see Node.StartupChecked
 }
 
-func (s *startupChecker) readState() (st persistedState, err error) {
+func (s *startupReconciler) readState() (st persistedPositions, err error) {
 	read := func(to *uint64, from func() (uint64, error)) {
 		if err == nil {
 			*to, err = from()
@@ -111,7 +111,7 @@ func (c *Config) dataDir() string { return filepath.Dir(c.LogDir) }
 // makePlan compares the log with the database and decides which steps to take, without changing
 // anything. Every entry that this node has acknowledged must be in the log or in the database. If
 // an entry is missing from both, the node must either resynchronize or refuse to start.
-func (s *startupChecker) makePlan() (startupPlan, error) {
+func (s *startupReconciler) makePlan() (startupPlan, error) {
 	if err := s.checkLogOwner(); err != nil {
 		return startupPlan{}, err
 	}
@@ -132,7 +132,7 @@ func (s *startupChecker) makePlan() (startupPlan, error) {
 // rejectIfClusterMember returns an error if this node's cluster has other members. It is called
 // when the node was started without --cluster. The node then has no way to reach the other members,
 // and would wait for them forever.
-func (s *startupChecker) rejectIfClusterMember() error {
+func (s *startupReconciler) rejectIfClusterMember() error {
 	others, err := s.node.otherServers()
 	if err != nil || len(others) == 0 {
 		return err
@@ -145,7 +145,7 @@ func (s *startupChecker) rejectIfClusterMember() error {
 		strings.Join(names, ", "), remedy.RecoverCommand(s.cfg.dataDir()))
 }
 
-func (s *startupChecker) compareLogAndDatabase(st persistedState) (startupPlan, error) {
+func (s *startupReconciler) compareLogAndDatabase(st persistedPositions) (startupPlan, error) {
 	// fromSnapshot is true if the database came from a snapshot and no entries have been applied to
 	// it since. In that case, it is normal for the log to end before the snapshot's index.
 	fromSnapshot := st.hasMarker && st.appliedIndex <= st.installedSnapshotIndex
@@ -172,7 +172,7 @@ func (s *startupChecker) compareLogAndDatabase(st persistedState) (startupPlan, 
 
 // compareLogAndDatabaseTerms checks that the log and the database agree on the Raft term of two
 // entries: the entry at the snapshot marker and the last applied entry.
-func (s *startupChecker) compareLogAndDatabaseTerms(st persistedState, fromSnapshot bool) (startupPlan, error) {
+func (s *startupReconciler) compareLogAndDatabaseTerms(st persistedPositions, fromSnapshot bool) (startupPlan, error) {
 	if fromSnapshot {
 		same, err := s.entryHasTerm(st, st.snapshotMarker.Index, st.snapshotMarker.Term)
 		if err != nil {
@@ -196,7 +196,7 @@ func (s *startupChecker) compareLogAndDatabaseTerms(st persistedState, fromSnaps
 
 // entryHasTerm reports whether the entry at index has the given term. It returns true if the index
 // is outside the log.
-func (s *startupChecker) entryHasTerm(st persistedState, index, term uint64) (bool, error) {
+func (s *startupReconciler) entryHasTerm(st persistedPositions, index, term uint64) (bool, error) {
 	if index < st.firstLogIndex || index > st.lastLogIndex {
 		return true, nil
 	}
@@ -209,7 +209,7 @@ func (s *startupChecker) entryHasTerm(st persistedState, index, term uint64) (bo
 //   - During [Recover], the log is replayed onto the database, if possible.
 //   - Otherwise, a node whose cluster has other members fetches the database from the leader.
 //   - A node that is the only member refuses to start.
-func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, error) {
+func (s *startupReconciler) planForLostDatabase(st persistedPositions) (startupPlan, error) {
 	replayable := st.lastLogIndex > 0 && st.firstLogIndex <= st.appliedIndex+1 && st.lastLogIndex >= st.appliedIndex
 	switch {
 	case s.cfg.recovering && replayable:
@@ -241,7 +241,7 @@ func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, er
 	return startupPlan{}, fmt.Errorf("%s; if the up-to-date db directory is lost and you have no newer backup, run %s to continue without the later entries", problem, command)
 }
 
-func (s *startupChecker) lostLogError(st persistedState) error {
+func (s *startupReconciler) lostLogError(st persistedPositions) error {
 	if st.lastLogIndex == 0 {
 		return unusableLogErrorf("the log of this node is missing from %s", s.cfg.LogDir)
 	}
@@ -250,7 +250,7 @@ func (s *startupChecker) lostLogError(st persistedState) error {
 }
 
 // checkLogOwner returns an error if the log belongs to another node.
-func (s *startupChecker) checkLogOwner() error {
+func (s *startupReconciler) checkLogOwner() error {
 	owner, err := s.node.logStore.StringOrEmpty(logstore.KeyNodeID)
 	if err != nil {
 		return err
@@ -262,7 +262,7 @@ func (s *startupChecker) checkLogOwner() error {
 }
 
 // recordLogOwner records this node as the log's owner if the log has no owner yet.
-func (s *startupChecker) recordLogOwner() error {
+func (s *startupReconciler) recordLogOwner() error {
 	owner, err := s.node.logStore.StringOrEmpty(logstore.KeyNodeID)
 	if err != nil || owner != "" {
 		return err
@@ -271,7 +271,7 @@ func (s *startupChecker) recordLogOwner() error {
 }
 
 // executePlan carries out the steps that makePlan selected.
-func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
+func (s *startupReconciler) executePlan(ctx context.Context, p startupPlan) error {
 	if err := s.recordLogOwner(); err != nil {
 		return err
 	}
@@ -314,7 +314,7 @@ func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
 // first command that it finds. The search is needed because a snapshot marker can point to an entry
 // that is not a command. If the log no longer holds such a command, the function returns the given
 // index as an upper bound.
-func (s *startupChecker) lastCommandIndex(index uint64) (uint64, error) {
+func (s *startupReconciler) lastCommandIndex(index uint64) (uint64, error) {
 	first, err := s.node.logStore.FirstIndex()
 	if err != nil {
 		return 0, err
@@ -335,7 +335,7 @@ func (s *startupChecker) lastCommandIndex(index uint64) (uint64, error) {
 
 // bootstrapCluster waits until the nodes have agreed which of them starts the cluster. If this node
 // was chosen, it writes the first log entry.
-func (s *startupChecker) bootstrapCluster(ctx context.Context) error {
+func (s *startupReconciler) bootstrapCluster(ctx context.Context) error {
 	initialVoters, id := s.cfg.InitialVoters, ""
 	switch {
 	case s.cfg.Transport == nil:
@@ -365,7 +365,7 @@ func (s *startupChecker) bootstrapCluster(ctx context.Context) error {
 
 // initialClusterID returns the ID for a new cluster. It uses the ID in the first log entry if there
 // is one, and generates one otherwise.
-func (s *startupChecker) initialClusterID() (string, error) {
+func (s *startupReconciler) initialClusterID() (string, error) {
 	var first raft.Log
 	err := s.node.logStore.GetLog(1, &first)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {

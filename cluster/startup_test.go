@@ -15,9 +15,9 @@ import (
 
 // populatedDataDir returns the log directory and database of a stopped node that has 25 jobs and
 // took a snapshot after the first 20.
-func populatedDataDir(t *testing.T) (dir string, disk *machinetest.Disk) {
+func populatedDataDir(t *testing.T) (dir string, disk *machinetest.DurableState) {
 	t.Helper()
-	dir, disk = t.TempDir(), &machinetest.Disk{}
+	dir, disk = t.TempDir(), &machinetest.DurableState{}
 	n := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 	n.awaitLeadership(t)
 	for _, p := range numberedPayloads(1, 20) {
@@ -65,17 +65,17 @@ func TestStartupChecks(t *testing.T) {
 	tests := []struct {
 		name string
 		// change damages the log directory or the database.
-		change func(t *testing.T, dir string, disk *machinetest.Disk)
+		change func(t *testing.T, dir string, disk *machinetest.DurableState)
 		// want lists substrings of the expected error. If it is empty, New must succeed.
 		want []string
 	}{
 		{
 			name:   "untouched",
-			change: func(*testing.T, string, *machinetest.Disk) {},
+			change: func(*testing.T, string, *machinetest.DurableState) {},
 		},
 		{
 			name: "log lost",
-			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
+			change: func(t *testing.T, dir string, _ *machinetest.DurableState) {
 				if err := os.Remove(filepath.Join(dir, logstore.FileName)); err != nil {
 					t.Fatal(err)
 				}
@@ -84,7 +84,7 @@ func TestStartupChecks(t *testing.T) {
 		},
 		{
 			name: "log truncated at the end",
-			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
+			change: func(t *testing.T, dir string, _ *machinetest.DurableState) {
 				editLog(t, dir, func(l *offlineLog) {
 					last, _ := l.rawBackend.LastIndex()
 					if err := l.rawBackend.DeleteRange(last, last); err != nil {
@@ -96,7 +96,7 @@ func TestStartupChecks(t *testing.T) {
 		},
 		{
 			name: "all entries lost",
-			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
+			change: func(t *testing.T, dir string, _ *machinetest.DurableState) {
 				editLog(t, dir, func(l *offlineLog) {
 					if err := l.rawBackend.DeleteRange(0, 1<<40); err != nil {
 						t.Fatal(err)
@@ -107,12 +107,12 @@ func TestStartupChecks(t *testing.T) {
 		},
 		{
 			name:   "database lost",
-			change: func(_ *testing.T, _ string, disk *machinetest.Disk) { disk.State = machinetest.State{} },
+			change: func(_ *testing.T, _ string, disk *machinetest.DurableState) { disk.State = machinetest.State{} },
 			want:   []string{"the database that belongs to the log", "is missing", "orrery cluster recover"},
 		},
 		{
 			name: "database lost and log truncated at the start",
-			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
+			change: func(t *testing.T, dir string, disk *machinetest.DurableState) {
 				disk.State = machinetest.State{}
 				editLog(t, dir, func(l *offlineLog) {
 					if err := l.rawBackend.DeleteRange(1, 3); err != nil {
@@ -127,7 +127,7 @@ func TestStartupChecks(t *testing.T) {
 		},
 		{
 			name: "older database put in place",
-			change: func(_ *testing.T, _ string, disk *machinetest.Disk) {
+			change: func(_ *testing.T, _ string, disk *machinetest.DurableState) {
 				disk.State.AppliedIndex = 5
 				disk.State.SnapshotMarker = &fsm.SnapshotMarker{Index: 5, Term: 2}
 			},
@@ -135,12 +135,12 @@ func TestStartupChecks(t *testing.T) {
 		},
 		{
 			name:   "database from a different history",
-			change: func(_ *testing.T, _ string, disk *machinetest.Disk) { disk.State.AppliedTerm++ },
+			change: func(_ *testing.T, _ string, disk *machinetest.DurableState) { disk.State.AppliedTerm++ },
 			want:   []string{"don't belong together", "orrery cluster recover"},
 		},
 		{
 			name: "log of another node put in place",
-			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
+			change: func(t *testing.T, dir string, _ *machinetest.DurableState) {
 				editLog(t, dir, func(l *offlineLog) {
 					if err := l.rawBackend.Set(logstore.KeyNodeID, []byte("n2")); err != nil {
 						t.Fatal(err)
@@ -151,7 +151,7 @@ func TestStartupChecks(t *testing.T) {
 		},
 		{
 			name: "one of several nodes has lost its log",
-			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
+			change: func(t *testing.T, dir string, disk *machinetest.DurableState) {
 				disk.State.RaftConfiguration = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a"}, {ID: "n2", Address: "b"}}})
 				if err := os.Remove(filepath.Join(dir, logstore.FileName)); err != nil {
 					t.Fatal(err)
@@ -161,7 +161,7 @@ func TestStartupChecks(t *testing.T) {
 		},
 		{
 			name: "killed between a new database and the wipe of the old log",
-			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
+			change: func(t *testing.T, dir string, disk *machinetest.DurableState) {
 				disk.State.AppliedIndex, disk.State.AppliedTerm = 1000, 7
 				disk.State.SnapshotMarker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.RaftConfiguration, ConfigurationIndex: 1}
 				editLog(t, dir, func(l *offlineLog) {

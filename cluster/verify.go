@@ -71,7 +71,7 @@ func (n *Node) localStateHash(ctx context.Context, index uint64) (stateHashReply
 // missing. Differences are also logged and counted in metrics. A node that differs from a majority
 // of the voters stops and resynchronizes.
 func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
-	results, err := n.Propose(ctx, command.Item{Command: &command.Verify{}})
+	results, err := n.Propose(ctx, command.Item{Command: &command.VerifyState{}})
 	if err == nil {
 		err = results[0].Error()
 	}

@@ -34,7 +34,7 @@ import (
 //
 // If the reset is interrupted, the node repeats it at the next start. The keys in the log store
 // that make makePlan request a reset are cleared only in the last step.
-func (s *startupChecker) resetForResync(ctx context.Context, st persistedState) error {
+func (s *startupReconciler) resetForResync(ctx context.Context, st persistedPositions) error {
 	floor := logstore.MaxPosition(s.node.logStore.LastPosition(), logstore.Position{Term: st.highestMarkerTerm, Index: st.highestMarkerIndex})
 	if st.hasMarker {
 		floor = logstore.MaxPosition(floor, logstore.Position{Term: st.snapshotMarker.Term, Index: st.snapshotMarker.Index})

@@ -149,7 +149,7 @@ func TestVoteFloor(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		disk := &machinetest.Disk{}
+		disk := &machinetest.DurableState{}
 		disk.State.AppliedIndex, disk.State.AppliedTerm = 2, 1 // simulate an outdated copy of the database
 		disk.State.JobPayloads = []string{"wrong"}
 		killed := errors.New("killed")
@@ -205,7 +205,7 @@ func TestVoteFloor(t *testing.T) {
 			t.Error("Run returned nil, want an error")
 		}
 		c.nodes[a] = nil
-		disk := &machinetest.Disk{}
+		disk := &machinetest.DurableState{}
 		disk.State = m.Disk.State.Clone() // the damaged database can still be opened
 		c.cfg[a].Machine = machinetest.New(disk)
 		c.start(t, a)

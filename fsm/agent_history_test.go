@@ -20,11 +20,11 @@ func TestAgentHistory(t *testing.T) {
 	here("1", "n1", "1.0", job.AgentReady) // no change, so no history entry
 	here("2", "n2", "1.0", job.AgentReady)
 	h.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk"})
-	h.mustApply(&command.AgentGone{AgentKey: "a", Session: "2", Status: job.AgentLost})
+	h.mustApply(&command.EndAgentSession{AgentKey: "a", Session: "2", Status: job.AgentLost})
 	here("3", "n2", "1.1", job.AgentReady)
-	h.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.StopDrain, Reason: "old"})
+	h.mustApply(&command.RequestAgentAction{IDs: []string{"a"}, Action: job.StopDrain, Reason: "old"})
 	here("3", "n2", "1.1", job.AgentDraining)
-	h.mustApply(&command.AgentGone{AgentKey: "a", Session: "3", Status: job.AgentLeft})
+	h.mustApply(&command.EndAgentSession{AgentKey: "a", Session: "3", Status: job.AgentLeft})
 	history := func() []job.AgentChange {
 		t.Helper()
 		row, err := h.machine.Agent("a")

@@ -63,7 +63,7 @@ func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	tagged := b.mustApply(submitCommand(func(s *model.Spec) { s.Tags = []string{" b"} })).Job
 	ancient := b.mustApply(submitCommand(func(s *model.Spec) { s.RunAt = -5 })).Job
 	b.mustApply(&command.SetSchedule{Name: "s", Spec: model.ScheduleSpec{Template: model.Template{Spec: model.Spec{Type: "x"}}}})
-	b.mustApply(&command.SetType{Name: "t", Spec: job.TypeSpec{Defaults: &job.Defaults{Tags: []string{" b"}}}})
+	b.mustApply(&command.SetJobType{Name: "t", Spec: job.TypeSpec{Defaults: &job.Defaults{Tags: []string{" b"}}}})
 	batch := b.mustApply(&command.CreateBatch{Spec: model.BatchSpec{Tags: []string{" b"}}}).Job
 	const want = 6
 
@@ -88,7 +88,7 @@ func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	c.mustApply(&command.Cancel{Job: ancient})
 	c.mustApply(&command.Delete{Jobs: []job.ID{typeless, tagged, ancient}})
 	c.mustApply(&command.DeleteSchedule{Name: "s"})
-	c.mustApply(&command.DeleteType{Name: "t"})
+	c.mustApply(&command.DeleteJobType{Name: "t"})
 	c.mustApply(&command.DeleteBatches{Batches: []job.ID{batch}})
 	c.mustApply(submitCommand(nil))
 	c.reopen()
@@ -105,7 +105,7 @@ func TestRestoreRecomputesCounters(t *testing.T) {
 	b.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1}})
 	b.mustApply(b.tickCommand("s", 10, job.TickFired))
 	id := b.mustApply(submitCommand(nil)).Job
-	b.mustApply(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Failed})
+	b.mustApply(&command.FinishAttempt{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Failed})
 	content, err := os.ReadFile(b.writeBackupFile())
 	if err != nil {
 		t.Fatal(err)

@@ -55,15 +55,15 @@ func newEntryApplier(s *state, index uint64, leaderClock job.Time, eventBuf []mo
 	}
 }
 
-// rejection is an error that is returned to the caller as the result of a command. It means that a
+// rejectionError is an error that is returned to the caller as the result of a command. It means that a
 // precondition failed and nothing was stored. Any other kind of error from a command handler stops
 // the process.
-type rejection struct{ cause *job.Error }
+type rejectionError struct{ cause *job.Error }
 
 // Error implements error.
-func (r rejection) Error() string { return r.cause.Message }
+func (r rejectionError) Error() string { return r.cause.Message }
 
-func reject(cause *job.Error) error { return rejection{cause} }
+func reject(cause *job.Error) error { return rejectionError{cause} }
 
 // applyItems applies all items, in order.
 func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error) {
@@ -92,7 +92,7 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 		return sideEffectErr
 	}
 	if err != nil {
-		no, ok := errors.AsType[rejection](err)
+		no, ok := errors.AsType[rejectionError](err)
 		if !ok {
 			return err
 		}

@@ -74,7 +74,7 @@ func (a *entryApplier) recordConnectionHistory(old, next *model.Agent) {
 // the history.
 func (a *entryApplier) appendAgentHistory(next *model.Agent, event, detail string) {
 	if a.schemaVersion >= schema.VersionPlacement {
-		next.History = model.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: event, Detail: record.TruncateDetail(detail), Node: next.Node, By: a.actor})
+		next.History = model.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: event, Detail: record.TruncateEventDetail(detail), Node: next.Node, By: a.actor})
 	}
 }
 
@@ -86,7 +86,7 @@ var disconnectReasons = map[job.AgentStatus]string{
 }
 
 // recordAgentSessionEnd marks an agent as offline, unless it has since started a newer session.
-func (a *entryApplier) recordAgentSessionEnd(c *command.AgentGone) error {
+func (a *entryApplier) recordAgentSessionEnd(c *command.EndAgentSession) error {
 	old, err := a.tables.Agents.Get(context.Background(), model.Key(c.AgentKey))
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (a *entryApplier) recordAgentSessionEnd(c *command.AgentGone) error {
 }
 
 // deleteAgents deletes the listed agents, skipping those that are still connected.
-func (a *entryApplier) deleteAgents(c *command.ForgetAgents, r *command.Result) error {
+func (a *entryApplier) deleteAgents(c *command.PruneAgents, r *command.Result) error {
 	for _, id := range c.IDs {
 		key := model.Key(id)
 		old, err := a.tables.Agents.Get(context.Background(), key)

@@ -75,7 +75,7 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) er
 	for _, key := range c.RemoveKeys {
 		changes = append(changes, "!"+key)
 	}
-	detail := record.TruncateDetail("labels " + strings.Join(changes, ", "))
+	detail := record.TruncateEventDetail("labels " + strings.Join(changes, ", "))
 	return a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
 		was := next.ServerLabels
 		next.ServerLabels = labels(next)
@@ -105,7 +105,7 @@ func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 			}
 		}
 		next.Cordoned = p
-		return record.TruncateDetail(c.Reason), true
+		return record.TruncateEventDetail(c.Reason), true
 	})
 }
 
@@ -113,7 +113,7 @@ func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 // is nonzero, it requests a drain, shutdown or restart. If c.Action is zero, the agent has
 // completed a request, and the function clears it. c.CompletedOrderIndex identifies the completed
 // request.
-func (a *entryApplier) setOrClearAgentOrders(c *command.OrderAgents, r *command.Result) error {
+func (a *entryApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *command.Result) error {
 	if c.Action == 0 {
 		return a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
 			if next.PendingStop == nil || next.PendingStop.LogIndex != c.CompletedOrderIndex {
@@ -128,7 +128,7 @@ func (a *entryApplier) setOrClearAgentOrders(c *command.OrderAgents, r *command.
 	if c.Reason != "" {
 		detail += ": " + c.Reason
 	}
-	detail = record.TruncateDetail(detail)
+	detail = record.TruncateEventDetail(detail)
 	return a.updateAgents(c.IDs, r, job.AgentStopRequested, func(next *model.Agent) (string, bool) {
 		changed := c.Action == job.StopDrain && next.Cordoned == nil
 		if changed {

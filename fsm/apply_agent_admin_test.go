@@ -39,8 +39,8 @@ func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 		t.Errorf("got %d changed agents, want 1", r.AffectedCount)
 	}
 	h.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk", Until: 5})
-	h.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.StopRestart})
-	h.mustApply(&command.AgentGone{AgentKey: "a", Session: "1", Status: job.AgentLost})
+	h.mustApply(&command.RequestAgentAction{IDs: []string{"a"}, Action: job.StopRestart})
+	h.mustApply(&command.EndAgentSession{AgentKey: "a", Session: "1", Status: job.AgentLost})
 	h.mustApply(here("2", job.AgentReady))
 	a := row()
 	if got := fmt.Sprint(a.AllLabels().Map()); got != "map[env:prod m:1 own:1 z:own]" || a.Cordoned == nil || a.Cordoned.Reason != "disk" || a.PendingStop == nil {
@@ -55,7 +55,7 @@ func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	//   - The first ends a timed cordon, but has the wrong end time.
 	//   - The second marks the pending stop request as completed, but has the wrong log index.
 	h.mustApply(&command.CordonAgents{IDs: []string{"a"}, Until: 4})
-	h.mustApply(&command.OrderAgents{IDs: []string{"a"}, CompletedOrderIndex: a.PendingStop.LogIndex + 1})
+	h.mustApply(&command.RequestAgentAction{IDs: []string{"a"}, CompletedOrderIndex: a.PendingStop.LogIndex + 1})
 	if a := row(); a.Cordoned == nil || a.PendingStop == nil {
 		t.Errorf("%+v, %+v", a.Cordoned, a.PendingStop)
 	}
@@ -63,8 +63,8 @@ func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	if a := row(); a.Cordoned != nil || a.PendingStop == nil {
 		t.Errorf("after the cordon expired: got cordon %+v and pending stop %+v, want only the pending stop", a.Cordoned, a.PendingStop)
 	}
-	h.mustApply(&command.AgentGone{AgentKey: "a", Session: "2", Status: job.AgentLeft})
-	if r := h.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.StopShutdown}); r.AffectedCount != 0 || row().PendingStop != nil {
+	h.mustApply(&command.EndAgentSession{AgentKey: "a", Session: "2", Status: job.AgentLeft})
+	if r := h.mustApply(&command.RequestAgentAction{IDs: []string{"a"}, Action: job.StopShutdown}); r.AffectedCount != 0 || row().PendingStop != nil {
 		t.Error("a shutdown was requested for an agent that has already left")
 	}
 	h.mustApply(&command.LabelAgents{IDs: []string{"a"}, RemoveKeys: []string{"env", "m"}})

@@ -65,7 +65,7 @@ func (a *entryApplier) checkNotPaused(j *model.Job) *job.Error {
 
 // openAttempt adds an attempt to j, which must be a copy that has not been stored yet. The entry's
 // log index becomes the attempt's fencing token.
-func (a *entryApplier) openAttempt(j *model.Job, to *command.Assign) {
+func (a *entryApplier) openAttempt(j *model.Job, to *command.Assignment) {
 	number := j.LatestAttemptNumber() + 1
 	kept := j.Attempts
 	if len(kept) >= job.MaxAttemptsKept {
@@ -95,7 +95,7 @@ func (a *entryApplier) openAttempt(j *model.Job, to *command.Assign) {
 }
 
 // markAttemptRunning moves a dispatched job to the running state.
-func (a *entryApplier) markAttemptRunning(c *command.Start, r *command.Result) error {
+func (a *entryApplier) markAttemptRunning(c *command.StartAttempt, r *command.Result) error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func (a *entryApplier) markAttemptRunning(c *command.Start, r *command.Result) e
 	return nil
 }
 
-func (a *entryApplier) recordProgress(c *command.Progress, r *command.Result) error {
+func (a *entryApplier) recordProgress(c *command.SetProgress, r *command.Result) error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (a *entryApplier) recordProgress(c *command.Progress, r *command.Result) er
 	}
 	j.Progress = &p
 	a.storeJob(old, j)
-	a.events.emitAttempt(job.JobProgressed, j).Detail = record.TruncateDetail(p.Message)
+	a.events.emitAttempt(job.JobProgressed, j).Detail = record.TruncateEventDetail(p.Message)
 	r.Job = j.ID
 	return nil
 }
@@ -149,7 +149,7 @@ func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) error {
 
 // actionByOutcome maps each attempt outcome to the action used to validate the job's state
 // transition.
-var actionByOutcome = [...]model.Action{
+var actionByOutcome = [...]model.JobAction{
 	job.OutcomeCompleted: model.ActComplete,
 	job.OutcomeFailed:    model.ActFail,
 	job.OutcomeTimedOut:  model.ActTimeOut,
@@ -161,7 +161,7 @@ var actionByOutcome = [...]model.Action{
 
 // finishAttempt records the outcome of an attempt and moves the job to the state that the leader
 // chose.
-func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error {
+func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result) error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
@@ -201,7 +201,7 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	a.storeJob(old, j)
 	e := a.events.emitAttempt(finishEventType(c.Outcome, next), j)
 	if c.Error != nil {
-		e.Detail = record.TruncateDetail(c.Error.Message)
+		e.Detail = record.TruncateEventDetail(c.Error.Message)
 	}
 	r.Job = j.ID
 	if j.RunStep == nil {
@@ -210,7 +210,7 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	return a.applyInlineTransition(c.NextTransition, j.RunStep.Run, r)
 }
 
-func (a *entryApplier) closeAttempt(j *model.Job, c *command.Finish) {
+func (a *entryApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last := &j.Attempts[len(j.Attempts)-1]
 	last.FinishedAt = a.now
 	last.Outcome = c.Outcome
@@ -240,7 +240,7 @@ func shortenOldErrors(attempts []job.Attempt) {
 		}
 		if newer++; newer > maxAttemptsWithFullError && (f.Stack != "" || len(f.Message) > record.MaxEventDetailBytes+len("…")) {
 			short := *f
-			short.Message, short.Stack = record.TruncateDetail(f.Message), ""
+			short.Message, short.Stack = record.TruncateEventDetail(f.Message), ""
 			attempts[i].Error = &short
 		}
 	}
@@ -265,7 +265,7 @@ func incrementOutcomeCounter(j *model.Job, o job.Outcome) {
 //   - If the attempt was revoked or lost, the job was not at fault. It keeps its ready time, and
 //     therefore its position in the queue.
 //   - Otherwise the job is ready now.
-func (a *entryApplier) setNextReadyTime(j *model.Job, c *command.Finish) {
+func (a *entryApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt) {
 	switch {
 	case c.StepWait != nil:
 		a.startStepWait(j, c.StepWait)
@@ -279,7 +279,7 @@ func (a *entryApplier) setNextReadyTime(j *model.Job, c *command.Finish) {
 
 // setResultOrError copies the attempt's result or error to the job and clears any cancellation
 // request.
-func (a *entryApplier) setResultOrError(j *model.Job, c *command.Finish) {
+func (a *entryApplier) setResultOrError(j *model.Job, c *command.FinishAttempt) {
 	if c.Outcome == job.OutcomeCompleted {
 		j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, nil
 	} else if c.Error != nil {

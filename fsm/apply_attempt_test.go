@@ -12,9 +12,9 @@ import (
 
 // finishAttempt finishes a job's current attempt. The last argument is an optional callback that
 // can modify the command before it is applied.
-func (ha *harness) finishAttempt(id job.ID, o job.Outcome, next job.State, change func(*command.Finish)) {
+func (ha *harness) finishAttempt(id job.ID, o job.Outcome, next job.State, change func(*command.FinishAttempt)) {
 	ha.t.Helper()
-	c := &command.Finish{Job: id, Fence: ha.job(id).Fence, Outcome: o, NextState: next}
+	c := &command.FinishAttempt{Job: id, Fence: ha.job(id).Fence, Outcome: o, NextState: next}
 	if change != nil {
 		change(c)
 	}
@@ -48,11 +48,11 @@ func TestStaleFenceIsRejected(t *testing.T) {
 	}
 	commands := func(f job.Fence) []command.Command {
 		return []command.Command{
-			&command.Start{Job: id, Fence: f},
-			&command.Progress{Job: id, Fence: f},
+			&command.StartAttempt{Job: id, Fence: f},
+			&command.SetProgress{Job: id, Fence: f},
 			&command.SaveCheckpoint{Job: id, Fence: f, Seq: 1},
 			&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Seq: 1, Text: "x"}}},
-			&command.Finish{Job: id, Fence: f, Outcome: job.OutcomeCompleted, NextState: job.Completed},
+			&command.FinishAttempt{Job: id, Fence: f, Outcome: job.OutcomeCompleted, NextState: job.Completed},
 		}
 	}
 	for _, c := range commands(old) {
@@ -65,9 +65,9 @@ func TestStaleFenceIsRejected(t *testing.T) {
 	for _, c := range commands(old) {
 		h.mustReject(c, "stale_fence") // a newer attempt has started
 	}
-	h.mustReject(&command.Finish{Job: 99, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "job_not_found")
+	h.mustReject(&command.FinishAttempt{Job: 99, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "job_not_found")
 	h.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
-	h.mustReject(&command.Finish{Job: id, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "stale_fence")
+	h.mustReject(&command.FinishAttempt{Job: id, Fence: now, Outcome: job.OutcomeCompleted, NextState: job.Completed}, "stale_fence")
 }
 
 func TestSaveCheckpoint(t *testing.T) {
@@ -112,7 +112,7 @@ func TestFinish(t *testing.T) {
 		id := h.mustApply(submitCommand(nil)).Job
 		h.dispatch(id)
 		at := h.now.Add(job.Minute)
-		h.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt, c.Error = at, failure })
+		h.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.FinishAttempt) { c.RunAt, c.Error = at, failure })
 		j := h.job(id)
 		if j.State != job.Scheduled || j.ReadyAt != at || j.Failures != 1 || j.Lost != 0 || j.Error.Kind != "error" || j.FinishedAt != 0 {
 			t.Errorf("got %+v", j)
@@ -154,13 +154,13 @@ func TestFinish(t *testing.T) {
 		h := newHarness(t, Config{})
 		id := h.mustApply(submitCommand(nil)).Job
 		h.dispatch(id)
-		h.mustApply(&command.Progress{Job: id, Fence: h.job(id).Fence, Progress: job.Progress{Percent: 10}})
-		h.finishAttempt(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.Error = failure })
+		h.mustApply(&command.SetProgress{Job: id, Fence: h.job(id).Fence, Progress: job.Progress{Percent: 10}})
+		h.finishAttempt(id, job.OutcomeFailed, job.Pending, func(c *command.FinishAttempt) { c.Error = failure })
 		h.dispatch(id)
 		if j := h.job(id); j.Progress != nil {
 			t.Error("the previous attempt's progress was not cleared")
 		}
-		h.finishAttempt(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.ResultBytes = []byte{1} })
+		h.finishAttempt(id, job.OutcomeCompleted, job.Completed, func(c *command.FinishAttempt) { c.ResultBytes = []byte{1} })
 		if j := h.job(id); j.Error != nil || len(j.ResultBytes) != 1 || j.Failures != 1 || j.LatestAttemptNumber() != 2 {
 			t.Errorf("got %+v", j)
 		}
@@ -170,7 +170,7 @@ func TestFinish(t *testing.T) {
 		id := h.mustApply(submitCommand(nil)).Job
 		h.dispatch(id)
 		h.mustApply(&command.Cancel{Job: id, Reason: "not needed"})
-		h.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = h.now + 1000 })
+		h.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.FinishAttempt) { c.RunAt = h.now + 1000 })
 		j := h.job(id)
 		if j.State != job.Cancelled || j.CancelRequested || j.CancelReason != "not needed" || j.Attempts[0].Outcome != job.OutcomeFailed {
 			t.Errorf("got %+v", j)
@@ -194,7 +194,7 @@ func TestFinish(t *testing.T) {
 		id := h.mustApply(submitCommand(nil)).Job
 		f := h.dispatch(id)
 		for _, o := range []job.Outcome{0, 8, 255} {
-			h.mustReject(&command.Finish{Job: id, Fence: f, Outcome: o, NextState: job.Completed}, "invalid_outcome")
+			h.mustReject(&command.FinishAttempt{Job: id, Fence: f, Outcome: o, NextState: job.Completed}, "invalid_outcome")
 		}
 	})
 	t.Run("a long message is truncated only in the event", func(t *testing.T) {
@@ -202,7 +202,7 @@ func TestFinish(t *testing.T) {
 		id := h.mustApply(submitCommand(nil)).Job
 		h.dispatch(id)
 		long := strings.Repeat("é", 400)
-		h.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) { c.Error = &job.Failure{Kind: "error", Message: long} })
+		h.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.FinishAttempt) { c.Error = &job.Failure{Kind: "error", Message: long} })
 		if d := h.lastEvent(id).Detail; len(d) > record.MaxEventDetailBytes+3 || !strings.HasPrefix(long, strings.TrimSuffix(d, "…")) {
 			t.Errorf("event detail (%d bytes) is not a truncated prefix of the message", len(d))
 		}
@@ -245,7 +245,7 @@ func TestOnlyTheLatestErrorsAreKeptInFull(t *testing.T) {
 	full := job.Failure{Kind: "panic", Message: strings.Repeat("m", 8000), Stack: strings.Repeat("s", 32000)}
 	const shortened = 3
 	for range maxAttemptsWithFullError + shortened {
-		h.mustApply(&command.Finish{Job: id, Fence: h.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Pending, Error: new(full)})
+		h.mustApply(&command.FinishAttempt{Job: id, Fence: h.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Pending, Error: new(full)})
 	}
 	for i, at := range h.job(id).Attempts {
 		want := full

@@ -106,7 +106,7 @@ func (a *entryApplier) insertBatch(b *model.Batch) error {
 //
 // Any caller may add to an open batch. Only the batch's own running jobs may add to a closed batch.
 // This is safe because a batch cannot end while one of its jobs is active.
-func (a *entryApplier) requireAcceptingBatch(id job.ID, from *command.Attempt) (*model.Batch, error) {
+func (a *entryApplier) requireAcceptingBatch(id job.ID, from *command.AttemptRef) (*model.Batch, error) {
 	b, err := a.batches.find(id)
 	switch {
 	case err != nil:
@@ -133,7 +133,7 @@ func (a *entryApplier) requireAcceptingBatch(id job.ID, from *command.Attempt) (
 // requireCallerAttempt returns the running job that issued a command. It rejects the command if the
 // given attempt is not the job's active attempt. If at.Fence is zero, any active attempt of the job
 // is accepted.
-func (a *entryApplier) requireCallerAttempt(at *command.Attempt) (*model.Job, error) {
+func (a *entryApplier) requireCallerAttempt(at *command.AttemptRef) (*model.Job, error) {
 	j, err := a.requireJob(at.Job)
 	if err == nil && (j.Namespace != a.namespace || !j.State.Active() || at.Fence != 0 && at.Fence != j.Fence) {
 		err = reject(job.ErrStaleFence)

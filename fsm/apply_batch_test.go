@@ -40,7 +40,7 @@ func (ha *harness) batch(id job.ID) *model.Batch {
 func (ha *harness) failJob(id job.ID) {
 	ha.t.Helper()
 	ha.dispatch(id)
-	ha.mustApply(&command.Finish{Job: id, Fence: ha.job(id).Fence, Outcome: job.OutcomeFailed, NextState: job.Failed})
+	ha.mustApply(&command.FinishAttempt{Job: id, Fence: ha.job(id).Fence, Outcome: job.OutcomeFailed, NextState: job.Failed})
 }
 
 // callbackJobTypes returns the types of a batch's callback jobs, in creation order.
@@ -131,7 +131,7 @@ func TestBatch(t *testing.T) {
 		h.now += 30
 		h.mustApply(&command.Expire{Job: r.Jobs[4]})
 		h.wantBatch(r.Job, job.BatchRunning)
-		h.mustApply(&command.Finish{Job: r.Jobs[3], Fence: h.job(r.Jobs[3]).Fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled})
+		h.mustApply(&command.FinishAttempt{Job: r.Jobs[3], Fence: h.job(r.Jobs[3]).Fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled})
 		h.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
 		if got := h.batch(r.Job).Jobs; got[job.Completed] != 1 || got[job.Failed] != 1 || got[job.Cancelled] != 2 || got[job.Expired] != 1 || got.Total() != 5 {
 			t.Errorf("counts %+v", got)
@@ -140,11 +140,11 @@ func TestBatch(t *testing.T) {
 	t.Run("waits for a job that is retried", func(t *testing.T) {
 		h := newHarnessWithLatestSchema(t)
 		r := h.mustApply(createBatchCommand(1))
-		for _, end := range []command.Finish{
+		for _, end := range []command.FinishAttempt{
 			{Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: h.now + 50}, {Outcome: job.OutcomeLost, NextState: job.Pending}, {Outcome: job.OutcomeRevoked, NextState: job.Pending},
 		} {
 			h.now += 100
-			h.mustApply(&command.Ready{Jobs: r.Jobs})
+			h.mustApply(&command.MarkPending{Jobs: r.Jobs})
 			h.dispatch(r.Jobs[0])
 			end.Job, end.Fence = r.Jobs[0], h.job(r.Jobs[0]).Fence
 			h.mustApply(&end)
@@ -223,7 +223,7 @@ func TestBatchEndsAgainAfterRetry(t *testing.T) {
 // TestAddJobsToBatch checks which callers may add jobs to a batch in each state.
 func TestAddJobsToBatch(t *testing.T) {
 	t.Parallel()
-	in := func(id job.ID, from *command.Attempt) *command.Submit {
+	in := func(id job.ID, from *command.AttemptRef) *command.Submit {
 		c := submitCommand(func(s *model.Spec) { s.Batch = id })
 		c.CallerAttempt = from
 		return c
@@ -235,17 +235,17 @@ func TestAddJobsToBatch(t *testing.T) {
 		h.dispatch(unrelated)
 		fence := h.dispatch(r.Jobs[0])
 		h.mustReject(in(r.Job, nil), "batch_closed")
-		h.mustReject(in(r.Job, &command.Attempt{Job: unrelated}), "batch_closed")
-		h.mustReject(in(r.Job, &command.Attempt{Job: r.Jobs[1]}), "stale_fence") // the job is still pending
-		h.mustReject(in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence - 1}), "stale_fence")
+		h.mustReject(in(r.Job, &command.AttemptRef{Job: unrelated}), "batch_closed")
+		h.mustReject(in(r.Job, &command.AttemptRef{Job: r.Jobs[1]}), "stale_fence") // the job is still pending
+		h.mustReject(in(r.Job, &command.AttemptRef{Job: r.Jobs[0], Fence: fence - 1}), "stale_fence")
 		h.mustReject(&command.SubmitAll{Jobs: []command.Submit{*submitCommand(nil), *in(r.Job, nil)}}, "batch_closed")
-		h.mustApply(in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence}))
-		more := h.mustApply(&command.SubmitAll{Jobs: []command.Submit{*in(r.Job, &command.Attempt{Job: r.Jobs[0]})}}).Jobs
+		h.mustApply(in(r.Job, &command.AttemptRef{Job: r.Jobs[0], Fence: fence}))
+		more := h.mustApply(&command.SubmitAll{Jobs: []command.Submit{*in(r.Job, &command.AttemptRef{Job: r.Jobs[0]})}}).Jobs
 		if got := h.batch(r.Job).Jobs; got.Total() != 4 {
 			t.Errorf("counts %+v", got)
 		}
 		h.completeJob(r.Jobs[1])
-		h.mustApply(&command.Finish{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+		h.mustApply(&command.FinishAttempt{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 		h.completeJob(more[0] - 1)
 		h.wantBatch(r.Job, job.BatchRunning)
 		h.completeJob(more[0])
@@ -256,8 +256,8 @@ func TestAddJobsToBatch(t *testing.T) {
 			h := newHarnessWithLatestSchema(t)
 			r := h.mustApply(createBatchCommand(1))
 			fence := h.dispatch(r.Jobs[0])
-			add := in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence})
-			end := &command.Finish{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
+			add := in(r.Job, &command.AttemptRef{Job: r.Jobs[0], Fence: fence})
+			end := &command.FinishAttempt{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 			if before {
 				results := h.apply(add, end)
 				if results[0].Err != nil {
@@ -334,9 +334,9 @@ func TestBatch_nested(t *testing.T) {
 		created := h.batch(first.Job).Callbacks
 		fence := h.dispatch(created.Success)
 		next := inside(createBatchCommand(1), o)
-		next.CallerAttempt = &command.Attempt{Job: created.Success, Fence: fence}
+		next.CallerAttempt = &command.AttemptRef{Job: created.Success, Fence: fence}
 		second := h.mustApply(next)
-		h.mustApply(&command.Finish{Job: created.Success, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+		h.mustApply(&command.FinishAttempt{Job: created.Success, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 		h.completeJob(created.Complete)
 		h.wantBatch(o, job.BatchRunning)
 		h.failJob(second.Jobs[0])
@@ -384,9 +384,9 @@ func TestCancelBatch(t *testing.T) {
 	h.wantBatch(r.Job, job.BatchCancelling)
 	fence := h.dispatch(r.Jobs[0])
 	add := submitCommand(func(s *model.Spec) { s.Batch = r.Job })
-	add.CallerAttempt = &command.Attempt{Job: r.Jobs[0], Fence: fence}
+	add.CallerAttempt = &command.AttemptRef{Job: r.Jobs[0], Fence: fence}
 	h.mustReject(add, "batch_cancelled")
-	h.mustApply(&command.Finish{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	h.mustApply(&command.FinishAttempt{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	h.mustApply(&command.Cancel{Job: r.Jobs[1]})
 	h.wantBatch(r.Job, job.BatchCancelled, "on-failure", "on-complete")
 	if batch := h.batch(r.Job); batch.CancelReason != "wrong file" {
@@ -521,7 +521,7 @@ func TestListBatches(t *testing.T) {
 	if got := list(query.BatchFilter{Namespace: "a"}, 10); len(got) != 1 {
 		t.Errorf("filter by namespace returned %v, want 1 batch", got)
 	}
-	jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
+	jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{Batches: []job.ID{open[0], open[1]}}, 0, 10)
 	if err != nil || len(jobs) != 2 || jobs[0].Batch != open[1] {
 		t.Errorf("filter by batch returned %+v, %v; want 2 jobs", jobs, err)
 	}

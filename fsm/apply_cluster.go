@@ -11,7 +11,7 @@ import (
 )
 
 // initCluster sets the ID of a cluster that is new or has just been recovered.
-func (a *entryApplier) initCluster(c *command.Init) error {
+func (a *entryApplier) initCluster(c *command.InitCluster) error {
 	if a.clusterID != c.PreviousClusterID {
 		return reject(job.Errorf(job.Conflict, "already_initialized", "the cluster is already initialized with ID %s", a.clusterID))
 	}
@@ -47,7 +47,7 @@ func (a *entryApplier) trimFeed(c *command.TrimFeed) error {
 }
 
 // requestVerification arranges for the state to be hashed after the current entry has been applied.
-func (a *entryApplier) requestVerification(*command.Verify) error {
+func (a *entryApplier) requestVerification(*command.VerifyState) error {
 	a.verifyRequested = true
 	return nil
 }

@@ -58,7 +58,7 @@ func TestCommandNamespaceAndActor(t *testing.T) {
 	one := func(it command.Item) command.Result { return h.applyItems(it)[0] }
 
 	t.Run("an unknown namespace is rejected, also on replay", func(t *testing.T) {
-		it := command.Item{Namespace: "other", Command: &command.SetQueue{Queue: "q", Paused: true}, Request: command.NewRequest("r")}
+		it := command.Item{Namespace: "other", Command: &command.PauseQueue{Queue: "q", Paused: true}, Request: command.NewIdempotentRequest("r")}
 		for range 2 {
 			if r := one(it); r.Err == nil || r.Err.Code != "namespace_not_found" || !strings.Contains(r.Err.Message, `"other"`) {
 				t.Errorf("got %+v, want namespace_not_found", r)
@@ -69,9 +69,9 @@ func TestCommandNamespaceAndActor(t *testing.T) {
 		}
 	})
 	t.Run("pausing a queue records the actor", func(t *testing.T) {
-		pause := &command.SetQueue{Queue: "q", Paused: true}
+		pause := &command.PauseQueue{Queue: "q", Paused: true}
 		// An item does not inherit the actor of the previous item.
-		h.applyItems(command.Item{Namespace: job.DefaultNamespace, Actor: "ci", Command: pause}, command.Item{Command: &command.SetQueue{Queue: "q2", Paused: true}})
+		h.applyItems(command.Item{Namespace: job.DefaultNamespace, Actor: "ci", Command: pause}, command.Item{Command: &command.PauseQueue{Queue: "q2", Paused: true}})
 		for name, want := range map[string]string{"q": "ci", "q2": ""} {
 			if q, err := h.machine.Queue(model.Key(name)); err != nil || !q.Paused || q.PausedBy != want {
 				t.Errorf("got queue %+v, %v; want it paused by the item's actor", q, err)
@@ -81,7 +81,7 @@ func TestCommandNamespaceAndActor(t *testing.T) {
 		if q, _ := h.machine.Queue("q"); q.PausedBy != "ci" {
 			t.Errorf("after a restart: got %+v, want PausedBy \"ci\"", q)
 		}
-		one(command.Item{Actor: "ops", Command: &command.SetQueue{Queue: "q"}})
+		one(command.Item{Actor: "ops", Command: &command.PauseQueue{Queue: "q"}})
 		if q, _ := h.machine.Queue("q"); q.Paused || q.PausedBy != "" {
 			t.Errorf("after resuming: got %+v, want no pause", q)
 		}

@@ -145,7 +145,7 @@ func (a *entryApplier) replaceJob(old *model.Job, c *command.Submit) {
 func (a *entryApplier) collectPayload(old *model.Job, payload job.JSON) bool {
 	j := new(*old)
 	got := *old.Collected
-	size, fits := collectedSize(old, payload)
+	size, fits := collectedPayloadSize(old, payload)
 	if fits {
 		got.Payloads, got.Bytes = append(got.Payloads, record.JSONOrNull(payload)), size
 		j.Collected = &got
@@ -170,9 +170,9 @@ func (a *entryApplier) collectPayload(old *model.Job, payload job.JSON) bool {
 	return fits
 }
 
-// collectedSize returns the size in bytes of j's collected payloads after adding payload, and
+// collectedPayloadSize returns the size in bytes of j's collected payloads after adding payload, and
 // reports whether that is within job.MaxPayloadBytes.
-func collectedSize(j *model.Job, payload job.JSON) (size int, fits bool) {
+func collectedPayloadSize(j *model.Job, payload job.JSON) (size int, fits bool) {
 	size = j.Collected.Bytes + 1 + len(record.JSONOrNull(payload))
 	return size, size <= job.MaxPayloadBytes
 }

@@ -14,7 +14,7 @@ import (
 // debounced or collecting job. These keys are stored in the same table as idempotency keys. A key
 // exists only while a job holds it. The job records the key in Relations.DedupKey.
 type dedupKeyStore struct {
-	table *rowcache.Table[model.Key, record.KeyRow]
+	table *rowcache.Table[model.Key, record.KeyOwnerRow]
 	now   job.Time
 }
 
@@ -23,7 +23,7 @@ func (d dedupKeyStore) acquire(j *model.Job) {
 	relations := model.CopyRelations(j)
 	relations.DedupKey = record.DedupKey(j.Spec)
 	model.SetRelations(j, relations)
-	row := &record.KeyRow{JobOrRunID: j.ID}
+	row := &record.KeyOwnerRow{JobOrRunID: j.ID}
 	if until := record.DedupKeyExpiry(j); until != 0 {
 		row.BodyHashOrExpiry = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
 	}

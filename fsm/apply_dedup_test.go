@@ -55,7 +55,7 @@ func TestUnique(t *testing.T) {
 		if r := h.mustApply(uniqueSubmit("a", nil)); r.Job != first {
 			t.Errorf("while the job is running: got %+v, want the existing job", r)
 		}
-		h.finishAttempt(first, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = h.now + 1000 })
+		h.finishAttempt(first, job.OutcomeFailed, job.Scheduled, func(c *command.FinishAttempt) { c.RunAt = h.now + 1000 })
 		if r := h.mustApply(uniqueSubmit("a", nil)); r.Job != first {
 			t.Errorf("between attempts: got %+v, want the existing job", r)
 		}
@@ -179,7 +179,7 @@ func TestUnique(t *testing.T) {
 		if r := h.mustApply(h.tickCommand("s", 100, job.TickFired)); r.Job != 0 {
 			t.Errorf("the tick created job %d, want none", r.Job)
 		}
-		h.mustReject(&command.RunSchedule{Schedule: "s"}, "not_unique")
+		h.mustReject(&command.TriggerSchedule{Schedule: "s"}, "not_unique")
 		h.mustApply(&command.Cancel{Job: by})
 		created := h.mustApply(h.tickCommand("s", 200, job.TickFired)).Job
 		if created == 0 || h.mustApply(uniqueSubmit("a", nil)).Job != created {
@@ -341,13 +341,13 @@ func TestDebounce(t *testing.T) {
 	}
 	h.checkConsistency()
 	h.now = start + 2500
-	h.mustApply(&command.Ready{Jobs: []job.ID{first}})
+	h.mustApply(&command.MarkPending{Jobs: []job.ID{first}})
 	if r := h.mustApply(debouncedSubmit(`9`)); r.Existing {
 		t.Errorf("a pending job was debounced: %+v", r)
 	}
 	// A job that is scheduled for a retry is not debounced.
 	h.dispatch(first)
-	h.finishAttempt(first, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = h.now + 1000 })
+	h.finishAttempt(first, job.OutcomeFailed, job.Scheduled, func(c *command.FinishAttempt) { c.RunAt = h.now + 1000 })
 	if r := h.mustApply(debouncedSubmit(`10`)); r.Job == first {
 		t.Error("a job that had already started was debounced")
 	}
@@ -386,7 +386,7 @@ func TestCollect(t *testing.T) {
 		h := newHarnessWithLatestSchema(t)
 		first := h.mustApply(collectingSubmit(`1`, 3)).Job
 		h.now += 1000
-		h.mustApply(&command.Ready{Jobs: []job.ID{first}})
+		h.mustApply(&command.MarkPending{Jobs: []job.ID{first}})
 		if j := h.job(first); j.State != job.Pending || string(j.Payload) != `[1]` {
 			t.Errorf("got state %s, payload %s; want pending, [1]", j.State, j.Payload)
 		}
@@ -423,7 +423,7 @@ func TestRelationsRequireTheirSchema(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	for _, c := range []command.Command{
-		uniqueSubmit("a", nil), debouncedSubmit(`1`), collectingSubmit(`1`, 3), dependentSubmit(1), &command.Release{Job: 1}, &command.SubmitAll{Jobs: []command.Submit{*uniqueSubmit("a", nil)}},
+		uniqueSubmit("a", nil), debouncedSubmit(`1`), collectingSubmit(`1`, 3), dependentSubmit(1), &command.NotifyDependents{Job: 1}, &command.SubmitAll{Jobs: []command.Submit{*uniqueSubmit("a", nil)}},
 	} {
 		h.mustReject(c, "schema_too_old")
 	}

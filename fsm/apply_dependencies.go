@@ -19,7 +19,7 @@ import (
 
 // maxNotifyCostPerEntry limits how many dependents of finished jobs one log entry notifies, which
 // bounds the entry's memory use. A dependent costs 1, and a large dependent costs 1 more for every
-// bytesPerNotifyCost bytes. If the limit is reached, the leader proposes command.Release to notify
+// bytesPerNotifyCost bytes. If the limit is reached, the leader proposes command.NotifyDependents to notify
 // the remaining dependents.
 const (
 	maxNotifyCostPerEntry = 500
@@ -38,7 +38,7 @@ const maxUnlinkedBytes = cost.MaxRelatedBytes + 1<<20
 // pendingSideEffects tracks the updates to related jobs that remain to be applied after a command.
 type pendingSideEffects struct {
 	finishedWithDependents []job.ID // finished jobs whose dependents must be notified
-	pendingUnlinks         []pendingUnlink
+	pendingUnlinks         []pendingDependencyCleanup
 	dedupReacquireQueue    []job.ID // unique jobs that may reacquire their deduplication keys
 	notifyCostInEntry      int      // cost incurred by this entry so far; see maxNotifyCostPerEntry
 	notifyingDependencyID  job.ID   // the finished job whose dependents are being notified
@@ -53,10 +53,10 @@ type pendingSideEffects struct {
 	dependencyCacheBytes int
 }
 
-// pendingUnlink is a queued cleanup for a job that no longer waits for its dependencies. Each
+// pendingDependencyCleanup is a queued cleanup for a job that no longer waits for its dependencies. Each
 // dependency has a list of dependent jobs, and the job must be removed from those lists. The list
 // of skipDependencyID has already been updated.
-type pendingUnlink struct {
+type pendingDependencyCleanup struct {
 	dependentID      job.ID
 	dependencies     []job.ID
 	skipDependencyID job.ID
@@ -75,7 +75,7 @@ func (a *entryApplier) updateRelations(old, next *model.Job) {
 		a.dedupReacquireQueue = append(a.dedupReacquireQueue, next.ID)
 	}
 	if len(old.WaitingFor) > 0 && old.State == job.Scheduled && next.State != job.Scheduled {
-		a.pendingUnlinks = append(a.pendingUnlinks, pendingUnlink{next.ID, old.WaitingFor, a.notifyingDependencyID})
+		a.pendingUnlinks = append(a.pendingUnlinks, pendingDependencyCleanup{next.ID, old.WaitingFor, a.notifyingDependencyID})
 		if !next.State.Terminal() {
 			next.WaitingFor = nil
 		}
@@ -115,7 +115,7 @@ func (a *entryApplier) drainRelationUpdates() (err error) {
 }
 
 // unlinkDependent removes a job from the list of dependents of each job that it depended on.
-func (a *entryApplier) unlinkDependent(u pendingUnlink) error {
+func (a *entryApplier) unlinkDependent(u pendingDependencyCleanup) error {
 	for _, id := range u.dependencies {
 		if id == u.skipDependencyID {
 			continue
@@ -163,7 +163,7 @@ func (a *entryApplier) reacquireDedupKey(id job.ID) error {
 // notifyDependents updates the jobs that depend on a finished job.
 //
 // One log entry may do only a limited amount of this work (see maxNotifyCostPerEntry). If the limit
-// is reached, notifyDependents stops and emits an event. The leader then proposes command.Release
+// is reached, notifyDependents stops and emits an event. The leader then proposes command.NotifyDependents
 // to notify the remaining dependents.
 func (a *entryApplier) notifyDependents(id job.ID) error {
 	done, err := a.findJob(id)
@@ -447,7 +447,7 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 
 // resumeNotifyingDependents continues to notify the dependents of a finished job after an earlier
 // log entry stopped at maxNotifyCostPerEntry.
-func (a *entryApplier) resumeNotifyingDependents(c *command.Release) error {
+func (a *entryApplier) resumeNotifyingDependents(c *command.NotifyDependents) error {
 	a.finishedWithDependents = append(a.finishedWithDependents, c.Job)
 	return nil
 }

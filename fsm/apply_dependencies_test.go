@@ -35,7 +35,7 @@ func TestDependsOn(t *testing.T) {
 		id := h.mustApply(dependentSubmit(x, y)).Job
 		h.wantJobState(id, job.Scheduled, x, y)
 		h.checkConsistency()
-		h.mustApply(&command.Ready{Jobs: []job.ID{id}})
+		h.mustApply(&command.MarkPending{Jobs: []job.ID{id}})
 		h.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		h.wantJobState(id, job.Scheduled, y)
 		if e := h.lastEvent(id); e.Type != job.JobDependenciesChanged || !strings.Contains(e.Detail, "completed") {
@@ -227,7 +227,7 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 				h.t.Fatalf("job %d is due for a check, but the last release event is for job %d", ids[0], h.jobIDOfLastReleaseEvent())
 			}
 			h.reopen()
-			h.mustApply(&command.Release{Job: ids[0]})
+			h.mustApply(&command.NotifyDependents{Job: ids[0]})
 			steps++
 		}
 	}

@@ -23,7 +23,7 @@ type Digest struct {
 // Nodes that run different builds compare their digests, so every build must compute the same sum.
 // Any change to this function therefore requires a new cluster version.
 func (a *entryApplier) extendDigest(e *Entry, results []command.Result) {
-	sum := digestSum(a.digest.Sum).mix(a.index).mix(uint64(a.lastIssuedID)).mix(uint64(a.lastLogChunkID))
+	sum := digestHasher(a.digest.Sum).mix(a.index).mix(uint64(a.lastIssuedID)).mix(uint64(a.lastLogChunkID))
 	for i := range results {
 		r := &results[i]
 		sum = sum.mix(r.Index).mix(uint64(r.Job)).mix(uint64(r.Run)).mix(uint64(r.AffectedCount)).mix(uint64(r.LastLogLineSeq))
@@ -48,13 +48,13 @@ func (a *entryApplier) extendDigest(e *Entry, results []command.Result) {
 	a.digest = Digest{Index: a.index, Term: e.Term, Sum: uint64(sum), Origin: a.terms[len(a.terms)-1].Origin}
 }
 
-// digestSum is a non-cryptographic hash of a sequence of integers.
-type digestSum uint64
+// digestHasher is a non-cryptographic hash of a sequence of integers.
+type digestHasher uint64
 
 // mix adds x to the hash. Adding the same x to two different hashes gives two different results. So
 // once the checksums of two nodes differ, they stay different as the nodes add the same values.
-func (s digestSum) mix(x uint64) digestSum {
-	s = ((s ^ digestSum(x)) + 1) * 0x9e3779b97f4a7c15
+func (s digestHasher) mix(x uint64) digestHasher {
+	s = ((s ^ digestHasher(x)) + 1) * 0x9e3779b97f4a7c15
 	return s ^ s>>32
 }
 

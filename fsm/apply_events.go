@@ -24,7 +24,7 @@ func (buf *eventBuffer) emit(t job.EventType, key model.Key, text string) *model
 		Time:    buf.now,
 		Type:    t,
 		Subject: eventSubject(t, key),
-		Detail:  record.TruncateDetail(text),
+		Detail:  record.TruncateEventDetail(text),
 	})
 	return &buf.events[len(buf.events)-1]
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // markJobsReady moves the listed scheduled jobs to pending if they are due.
-func (a *entryApplier) markJobsReady(c *command.Ready, r *command.Result) error {
+func (a *entryApplier) markJobsReady(c *command.MarkPending, r *command.Result) error {
 	for _, id := range c.Jobs {
 		old, err := a.findJob(id)
 		if err != nil {
@@ -60,14 +60,14 @@ func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) error {
 	case model.TransitionAllowed(old.State, model.ActCancel, job.Cancelled):
 		j.State, j.FinishedAt = job.Cancelled, a.now
 		a.storeJob(old, j)
-		a.events.emitJob(job.JobCancelled, j).Detail = record.TruncateDetail(c.Reason)
+		a.events.emitJob(job.JobCancelled, j).Detail = record.TruncateEventDetail(c.Reason)
 	case model.TransitionAllowed(old.State, model.ActCancel, old.State):
 		if old.CancelRequested {
 			return nil // already requested
 		}
 		j.CancelRequested = true
 		a.storeJob(old, j)
-		a.events.emitAttempt(job.JobCancelRequested, j).Detail = record.TruncateDetail(c.Reason)
+		a.events.emitAttempt(job.JobCancelRequested, j).Detail = record.TruncateEventDetail(c.Reason)
 	default:
 		return reject(model.WrongStateError(c.Job, old.State, model.ActCancel))
 	}

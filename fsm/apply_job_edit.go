@@ -13,7 +13,7 @@ import (
 
 // editWaitingJob changes a scheduled or pending job. It leaves r.AffectedCount at 0 if nothing
 // changed.
-func (a *entryApplier) editWaitingJob(c *command.SetJob, r *command.Result) error {
+func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) error {
 	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (a *entryApplier) editWaitingJob(c *command.SetJob, r *command.Result) erro
 	}
 	a.storeJob(old, j)
 	e := a.events.emitJob(job.JobChanged, j)
-	e.Detail = record.TruncateDetail(strings.Join(changes, ", "))
+	e.Detail = record.TruncateEventDetail(strings.Join(changes, ", "))
 	if j.Queue != old.Queue {
 		e.FromQueue = old.Queue
 	}

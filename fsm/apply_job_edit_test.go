@@ -15,7 +15,7 @@ func TestSetJob(t *testing.T) {
 	submit := func(change func(*model.Spec)) job.ID { return h.mustApply(submitCommand(change)).Job }
 	set := func(id job.ID, c job.JobChange) *model.Job {
 		t.Helper()
-		h.mustApply(&command.SetJob{Job: id, Change: c})
+		h.mustApply(&command.EditJob{Job: id, Change: c})
 		return h.job(id)
 	}
 
@@ -53,27 +53,27 @@ func TestSetJob(t *testing.T) {
 	})
 	t.Run("setting the current values changes nothing", func(t *testing.T) {
 		id := submit(nil)
-		if r := h.mustApply(&command.SetJob{Job: id, Change: job.JobChange{Priority: new(job.DefaultPriority), Queue: "default"}}); r.AffectedCount != 0 || h.job(id).Rev != 1 {
+		if r := h.mustApply(&command.EditJob{Job: id, Change: job.JobChange{Priority: new(job.DefaultPriority), Queue: "default"}}); r.AffectedCount != 0 || h.job(id).Rev != 1 {
 			t.Errorf("got AffectedCount %d and revision %d, want 0 and 1", r.AffectedCount, h.job(id).Rev)
 		}
 	})
 	t.Run("invalid edits are rejected", func(t *testing.T) {
 		id := submit(nil)
-		h.mustReject(&command.SetJob{Job: id, ExpectedRev: 7, Change: job.JobChange{Priority: new(9)}}, "revision_conflict")
+		h.mustReject(&command.EditJob{Job: id, ExpectedRev: 7, Change: job.JobChange{Priority: new(9)}}, "revision_conflict")
 		h.dispatch(id)
-		if e := h.mustReject(&command.SetJob{Job: id, Change: job.JobChange{Priority: new(9)}}, "wrong_state"); !strings.Contains(e.Message, "is dispatched and cannot be changed") || e.Hint == "" {
+		if e := h.mustReject(&command.EditJob{Job: id, Change: job.JobChange{Priority: new(9)}}, "wrong_state"); !strings.Contains(e.Message, "is dispatched and cannot be changed") || e.Hint == "" {
 			t.Errorf("%+v", e)
 		}
-		h.mustReject(&command.SetJob{Job: 999, Change: job.JobChange{Priority: new(9)}}, "job_not_found")
+		h.mustReject(&command.EditJob{Job: 999, Change: job.JobChange{Priority: new(9)}}, "job_not_found")
 		expiring := submit(func(s *model.Spec) { s.ExpiresAt = h.now.Add(job.Hour) })
-		h.mustReject(&command.SetJob{Job: expiring, Change: job.JobChange{Delay: 2 * job.Hour}}, "expires_before")
+		h.mustReject(&command.EditJob{Job: expiring, Change: job.JobChange{Delay: 2 * job.Hour}}, "expires_before")
 		if j := h.job(expiring); j.Rev != 1 || j.State != job.Pending {
 			t.Errorf("a rejected edit modified the job: %+v", j)
 		}
 	})
 	t.Run("a dispatch for the previous queue is rejected", func(t *testing.T) {
 		id := submit(nil)
-		h.mustApply(&command.SetJob{Job: id, Change: job.JobChange{Queue: "mail"}})
+		h.mustApply(&command.EditJob{Job: id, Change: job.JobChange{Queue: "mail"}})
 		h.mustReject(&command.Dispatch{Job: id, Assign: testAssignment()}, "job_moved")
 		h.mustReject(&command.Dispatch{Job: id, Assign: testAssignment(), ExpectedQueue: "other"}, "job_moved")
 		h.mustApply(&command.Dispatch{Job: id, Assign: testAssignment(), ExpectedQueue: "mail"})
@@ -91,9 +91,9 @@ func TestStepJobKeepsItsPayloadAndQueue(t *testing.T) {
 	c.RunStep = &job.StepRef{Run: 100, Step: "pay"}
 	id := h.mustApply(c).Job
 	for _, change := range []job.JobChange{{Payload: job.JSON(`"mallory"`)}, {PayloadBytes: []byte{1}}, {Queue: "other", Priority: new(0)}} {
-		h.mustReject(&command.SetJob{Job: id, Change: change}, "job_owned_by_run")
+		h.mustReject(&command.EditJob{Job: id, Change: change}, "job_owned_by_run")
 	}
-	h.mustApply(&command.SetJob{Job: id, Change: job.JobChange{Queue: job.DefaultQueue, Priority: new(9), Delay: job.Hour}})
+	h.mustApply(&command.EditJob{Job: id, Change: job.JobChange{Queue: job.DefaultQueue, Priority: new(9), Delay: job.Hour}})
 	if j := h.job(id); string(j.Payload) != `"alice"` || j.Queue != job.DefaultQueue || j.Priority != 9 || j.State != job.Scheduled {
 		t.Errorf("job is %s with %+v, want scheduled with priority 9 and the original payload and queue", j.State, j.Spec)
 	}

@@ -17,7 +17,7 @@ func TestMarkJobsReady(t *testing.T) {
 	later := h.mustApply(submitCommand(func(s *model.Spec) { s.RunAt = at.Add(job.Hour) })).Job
 	pending := h.mustApply(submitCommand(nil)).Job
 	h.now = at
-	if r := h.mustApply(&command.Ready{Jobs: []job.ID{due, later, pending, 99}}); r.AffectedCount != 1 {
+	if r := h.mustApply(&command.MarkPending{Jobs: []job.ID{due, later, pending, 99}}); r.AffectedCount != 1 {
 		t.Errorf("got AffectedCount %d, want 1", r.AffectedCount)
 	}
 	if j := h.job(due); j.State != job.Pending || j.ReadyAt != at {
@@ -115,7 +115,7 @@ func TestRetry(t *testing.T) {
 		h := newHarness(t, Config{})
 		id := h.mustApply(submitCommand(nil)).Job
 		h.dispatch(id)
-		h.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = h.now.Add(job.Hour) })
+		h.finishAttempt(id, job.OutcomeFailed, job.Scheduled, func(c *command.FinishAttempt) { c.RunAt = h.now.Add(job.Hour) })
 		h.mustApply(&command.Retry{Job: id})
 		if j := h.job(id); j.State != job.Pending || j.Failures != 1 || j.ReadyAt != h.now {
 			t.Errorf("got %+v", j)
@@ -189,9 +189,9 @@ func TestSetQueue(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	feed := h.machine.Feed().Subscribe(job.EventID{})
-	h.mustApply(&command.SetQueue{Queue: "q", Paused: true, Reason: "maintenance"})
+	h.mustApply(&command.PauseQueue{Queue: "q", Paused: true, Reason: "maintenance"})
 	at := h.now
-	h.mustApply(&command.SetQueue{Queue: "q", Paused: true, Reason: "longer"})
+	h.mustApply(&command.PauseQueue{Queue: "q", Paused: true, Reason: "longer"})
 	for range 2 {
 		q, err := h.machine.Queue("q")
 		if err != nil || !q.Paused || q.Reason != "longer" || q.PausedAt != at {
@@ -201,7 +201,7 @@ func TestSetQueue(t *testing.T) {
 	}
 	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue = "q" })).Job
 	h.mustReject(&command.Dispatch{Job: id, Assign: testAssignment()}, CodeDispatchPaused)
-	h.mustApply(&command.SetQueue{Queue: "q"})
+	h.mustApply(&command.PauseQueue{Queue: "q"})
 	h.dispatch(id)
 	if q, _ := h.machine.Queue("q"); q.Paused || q.Reason != "" || q.PausedAt != 0 {
 		t.Errorf("got %+v", q)
@@ -234,14 +234,14 @@ func TestAgents(t *testing.T) {
 	h.mustApply(&command.SetAgent{Agent: row})
 	row.Status = job.AgentDraining
 	h.mustApply(&command.SetAgent{Agent: row})
-	h.mustApply(&command.AgentGone{AgentKey: "a", Session: "s1", Status: job.AgentDisconnected}) // stale session
-	h.mustApply(&command.AgentGone{AgentKey: "x", Session: "s1", Status: job.AgentDisconnected}) // unknown agent
-	if r := h.mustApply(&command.ForgetAgents{IDs: []string{"a", "x"}}); r.AffectedCount != 0 {
+	h.mustApply(&command.EndAgentSession{AgentKey: "a", Session: "s1", Status: job.AgentDisconnected}) // stale session
+	h.mustApply(&command.EndAgentSession{AgentKey: "x", Session: "s1", Status: job.AgentDisconnected}) // unknown agent
+	if r := h.mustApply(&command.PruneAgents{IDs: []string{"a", "x"}}); r.AffectedCount != 0 {
 		t.Errorf("deleted %d connected agents, want 0", r.AffectedCount)
 	}
-	h.mustApply(&command.AgentGone{AgentKey: "a", Session: "s2", Status: job.AgentDisconnected})
+	h.mustApply(&command.EndAgentSession{AgentKey: "a", Session: "s2", Status: job.AgentDisconnected})
 	gone := h.now
-	h.mustApply(&command.AgentGone{AgentKey: "a", Session: "s2", Status: job.AgentLost})
+	h.mustApply(&command.EndAgentSession{AgentKey: "a", Session: "s2", Status: job.AgentLost})
 	for range 2 {
 		a, err := h.machine.Agent("a")
 		if err != nil || a.FirstSeenAt != seen || a.Session != "s2" || a.Status != job.AgentLost || a.DisconnectedAt != gone {
@@ -256,7 +256,7 @@ func TestAgents(t *testing.T) {
 	if err != nil || !slices.Equal(eventTypes(events), []job.EventType{job.AgentConnected, job.AgentConnected, job.AgentChanged, job.AgentOffline, job.AgentOffline}) {
 		t.Errorf("wrong events: %v, error %v", events, err)
 	}
-	if r := h.mustApply(&command.ForgetAgents{IDs: []string{"a"}}); r.AffectedCount != 1 {
+	if r := h.mustApply(&command.PruneAgents{IDs: []string{"a"}}); r.AffectedCount != 1 {
 		t.Errorf("deleted %d agents, want 1", r.AffectedCount)
 	}
 	h.reopen()
@@ -268,8 +268,8 @@ func TestAgents(t *testing.T) {
 func TestInit(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	h.mustApply(&command.Init{ClusterID: "c1"})
-	h.mustReject(&command.Init{ClusterID: "c2"}, "already_initialized")
+	h.mustApply(&command.InitCluster{ClusterID: "c1"})
+	h.mustReject(&command.InitCluster{ClusterID: "c2"}, "already_initialized")
 	h.reopen()
 	if id := h.machine.ClusterID(); id != "c1" {
 		t.Errorf("got cluster ID %q, want \"c1\"", id)

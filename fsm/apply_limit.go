@@ -18,19 +18,19 @@ const maxDeclaredLimits = 10_000
 //
 // It does nothing before schema.VersionTypesBatchesLimits. With an older schema, some nodes may
 // ignore rate charges.
-func (a *entryApplier) chargeRate(m command.RateCharge) {
+func (a *entryApplier) chargeRate(m command.RateLimitUpdate) {
 	if a.schemaVersion < schema.VersionTypesBatchesLimits {
 		return
 	}
 	next := int64(a.now)*1000 + m.DelayMicros
 	if old, _ := a.tables.RateLimitStates.Peek(m.Key); old == nil || old.NextStartMicros < next {
-		a.tables.RateLimitStates.Put(m.Key, &record.RateRow{NextStartMicros: next})
+		a.tables.RateLimitStates.Put(m.Key, &record.RateLimiterRow{NextStartMicros: next})
 	}
 }
 
 // pruneRates deletes rate limit state that no longer delays any job.
-func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
-	tables.RemoveWhere(a.tables.RateLimitStates, func(r *record.RateRow) bool { return r.NextStartMicros < c.BeforeMicros })
+func (a *entryApplier) pruneRates(c *command.PruneRateLimiters) error {
+	tables.RemoveWhere(a.tables.RateLimitStates, func(r *record.RateLimiterRow) bool { return r.NextStartMicros < c.BeforeMicros })
 	return nil
 }
 

@@ -16,7 +16,7 @@ func TestPauseLimit(t *testing.T) {
 	named := func(change func(*model.Spec)) *command.Submit {
 		c := submitCommand(nil)
 		change(&c.Spec)
-		c.Assign = &command.Assign{Agent: "a"}
+		c.Assign = &command.Assignment{Agent: "a"}
 		return c
 	}
 	jobs := []*command.Submit{

@@ -89,7 +89,7 @@ func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) 
 	a.events.emitScheduleFired(s, j)
 	e := a.events.emitAttempt(finishEventType(0, j.State), j)
 	if j.Error != nil {
-		e.Detail = record.TruncateDetail(j.Error.Message)
+		e.Detail = record.TruncateEventDetail(j.Error.Message)
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) (
 	shortenOldErrors(j.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
 	j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, last.Error
-	w := logWriter{state: a.state, head: new(record.LogHead), attemptFence: j.Fence}
+	w := attemptLogWriter{state: a.state, head: new(record.LogManifest), attemptFence: j.Fence}
 	for _, line := range c.LogLines {
 		if err := w.addLine(line); err != nil {
 			return nil, err

@@ -22,7 +22,7 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error 
 	if err != nil {
 		return err
 	}
-	w := logWriter{state: a.state, head: head, attemptFence: c.Fence}
+	w := attemptLogWriter{state: a.state, head: head, attemptFence: c.Fence}
 	for i := range c.Lines {
 		if err := w.addLine(c.Lines[i]); err != nil {
 			return err

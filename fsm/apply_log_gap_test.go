@@ -12,7 +12,7 @@ import (
 
 // formatLogGaps formats a log's sequence numbers as in "1 2 +3 6", where +3 means that three lines
 // were dropped.
-func formatLogGaps(rows []query.LogRow) string {
+func formatLogGaps(rows []query.JobLogLine) string {
 	var s strings.Builder
 	for _, r := range rows {
 		if r.DroppedLines > 0 {
@@ -93,10 +93,10 @@ func TestLogGaps(t *testing.T) {
 	t.Run("missing final lines are reported as a gap", func(t *testing.T) {
 		h, id, f := begin(t)
 		h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 2, 10)})
-		h.finishAttempt(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.LastLogLineSeq = 5 })
+		h.finishAttempt(id, job.OutcomeFailed, job.Pending, func(c *command.FinishAttempt) { c.LastLogLineSeq = 5 })
 		want(t, h, id, "1 2 +3 6 ")
 		h.dispatch(id)
-		h.finishAttempt(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.LastLogLineSeq = 2 })
+		h.finishAttempt(id, job.OutcomeCompleted, job.Completed, func(c *command.FinishAttempt) { c.LastLogLineSeq = 2 })
 		h.reopen()
 		want(t, h, id, "+2 3 ")
 		if h.job(id).Attempts[1].HasLog != true {

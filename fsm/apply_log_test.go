@@ -21,7 +21,7 @@ func logLines(from, n int, size int) []job.LogLine {
 	return list
 }
 
-func (ha *harness) readJobLog(id job.ID, q query.LogQuery) []query.LogRow {
+func (ha *harness) readJobLog(id job.ID, q query.LogQuery) []query.JobLogLine {
 	ha.t.Helper()
 	rows, err := ha.machine.Query().JobLog(ha.t.Context(), id, q)
 	if err != nil {
@@ -30,7 +30,7 @@ func (ha *harness) readJobLog(id job.ID, q query.LogQuery) []query.LogRow {
 	return rows
 }
 
-func lineSeqs(rows []query.LogRow) []int64 {
+func lineSeqs(rows []query.JobLogLine) []int64 {
 	list := make([]int64, len(rows))
 	for i := range rows {
 		list[i] = rows[i].Seq
@@ -171,7 +171,7 @@ func TestAttemptLog(t *testing.T) {
 	})
 }
 
-func (ha *harness) logHead(id job.ID, f job.Fence) *record.LogHead {
+func (ha *harness) logHead(id job.ID, f job.Fence) *record.LogManifest {
 	ha.t.Helper()
 	h, err := ha.machine.liveStore.Tables.LogHeads.Get(ha.t.Context(), record.AttemptKey{Job: id, Fence: f})
 	if err != nil || h == nil {

@@ -15,9 +15,9 @@ type attemptLogStore struct{ state *state }
 
 // copyOfHead returns a mutable copy of the record that lists the chunks of an attempt's log. The
 // record is empty if there is no log yet.
-func (l attemptLogStore) copyOfHead(id job.ID, at *job.Attempt) (*record.LogHead, error) {
+func (l attemptLogStore) copyOfHead(id job.ID, at *job.Attempt) (*record.LogManifest, error) {
 	if !at.HasLog {
-		return new(record.LogHead), nil
+		return new(record.LogManifest), nil
 	}
 	h, err := l.state.tables.LogHeads.Get(context.Background(), record.AttemptKey{Job: id, Fence: at.Fence})
 	if err != nil {
@@ -58,7 +58,7 @@ func (l attemptLogStore) markMissingTail(j *model.Job, last int64, now job.Time)
 	if err != nil || head.LastSeq >= last {
 		return err
 	}
-	w := logWriter{state: l.state, head: head, attemptFence: at.Fence}
+	w := attemptLogWriter{state: l.state, head: head, attemptFence: at.Fence}
 	err = w.addLine(job.LogLine{
 		Seq: last + 1, Time: now, Level: "warn", Text: "[the last log lines were not received]", DroppedLines: last - head.LastSeq,
 	})
@@ -73,19 +73,19 @@ func (l attemptLogStore) markMissingTail(j *model.Job, last int64, now job.Time)
 // newest chunk until it reaches this size.
 const maxLogChunkBytes = 16 << 10
 
-// logWriter appends lines to an attempt's log.
-type logWriter struct {
+// attemptLogWriter appends lines to an attempt's log.
+type attemptLogWriter struct {
 	state        *state
-	head         *record.LogHead
+	head         *record.LogManifest
 	attemptFence job.Fence
 	linesAdded   int
 
 	currentChunk    *model.LogChunk // the chunk being written, or nil if none is loaded
-	currentChunkRef *record.ChunkRef
+	currentChunkRef *record.LogChunkRef
 }
 
 // save stores the added lines and reports whether there were any.
-func (w *logWriter) save(id job.ID) bool {
+func (w *attemptLogWriter) save(id job.ID) bool {
 	w.storeCurrentChunk()
 	if w.linesAdded == 0 {
 		return false
@@ -98,7 +98,7 @@ func (w *logWriter) save(id job.ID) bool {
 //
 // A gap in the sequence numbers is allowed only if the sender reports the missing lines in
 // line.DroppedLines. If the gap is larger than line.DroppedLines, addLine ignores the line.
-func (w *logWriter) addLine(line job.LogLine) error {
+func (w *attemptLogWriter) addLine(line job.LogLine) error {
 	h := w.head
 	if line.Seq == 0 {
 		line.Seq = h.LastSeq + 1
@@ -139,7 +139,7 @@ func (w *logWriter) addLine(line job.LogLine) error {
 }
 
 // ensureChunk loads or creates a current chunk with capacity for size more bytes.
-func (w *logWriter) ensureChunk(size int) error {
+func (w *attemptLogWriter) ensureChunk(size int) error {
 	if w.currentChunk != nil {
 		if w.currentChunkRef.Bytes+size <= maxLogChunkBytes {
 			return nil
@@ -160,7 +160,7 @@ func (w *logWriter) ensureChunk(size int) error {
 		return nil
 	}
 	w.state.lastLogChunkID++
-	h.Chunks = append(h.Chunks, record.ChunkRef{ID: w.state.lastLogChunkID})
+	h.Chunks = append(h.Chunks, record.LogChunkRef{ID: w.state.lastLogChunkID})
 	if !h.HeadIsFull {
 		h.HeadChunkCount++
 	}
@@ -172,7 +172,7 @@ func (w *logWriter) ensureChunk(size int) error {
 // frozenChunkCount returns the number of chunks at the start of the log that are closed to new
 // lines. These chunks form the log's head, which keeps the earliest lines. The result is 0 until
 // the head is full.
-func (w *logWriter) frozenChunkCount() int {
+func (w *attemptLogWriter) frozenChunkCount() int {
 	if w.head.HeadIsFull {
 		return w.head.HeadChunkCount
 	}
@@ -180,7 +180,7 @@ func (w *logWriter) frozenChunkCount() int {
 }
 
 // storeCurrentChunk stores the chunk being written.
-func (w *logWriter) storeCurrentChunk() {
+func (w *attemptLogWriter) storeCurrentChunk() {
 	if w.currentChunk != nil {
 		w.state.tables.LogChunks.Put(w.currentChunkRef.ID, w.currentChunk)
 		w.currentChunk, w.currentChunkRef = nil, nil
@@ -188,7 +188,7 @@ func (w *logWriter) storeCurrentChunk() {
 }
 
 // dropOldestTailChunk deletes the oldest chunk of the log's tail and counts its lines as dropped.
-func (w *logWriter) dropOldestTailChunk() {
+func (w *attemptLogWriter) dropOldestTailChunk() {
 	h := w.head
 	old := h.Chunks[h.HeadChunkCount]
 	h.DroppedLines += int64(old.LineCount) + old.DroppedLines

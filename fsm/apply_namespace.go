@@ -118,7 +118,7 @@ func (n *NamespaceInfo) checkEmpty() *job.Error {
 	var has []string
 	addCount := func(count int64, noun string) {
 		if count > 0 {
-			has = append(has, textutil.Plural(count, noun))
+			has = append(has, textutil.FormatCount(count, noun))
 		}
 	}
 	addCount(int64(n.Schedules), "schedule")

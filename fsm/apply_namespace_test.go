@@ -35,7 +35,7 @@ func TestNamespaces(t *testing.T) {
 	if here == there || h.applyInNamespace("team-a", keyed()).Job != there {
 		t.Errorf("got jobs %d and %d, want one job per namespace for the same idempotency key", here, there)
 	}
-	h.applyInNamespace("team-a", &command.SetQueue{Queue: "default", Paused: true})
+	h.applyInNamespace("team-a", &command.PauseQueue{Queue: "default", Paused: true})
 	for key, paused := range map[model.Key]bool{"default": false, model.KeyOf("team-a", "default"): true} {
 		q, err := h.machine.Queue(key)
 		if err != nil || q.Paused != paused || q.CountsByState[job.Pending] != 1 || q.Name != "default" {
@@ -62,14 +62,14 @@ func TestNamespaces(t *testing.T) {
 	for range 2 {
 		for _, namespace := range []string{"", "team-a"} {
 			h.flush()
-			jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Namespace: namespace}, 0, 10)
+			jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{Namespace: namespace}, 0, 10)
 			if err != nil || len(jobs) != 1 || jobs[0].Namespace != namespace {
 				t.Errorf("namespace %q: got jobs %+v, %v; want 1 job", namespace, jobs, err)
 			}
-			if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Namespace: namespace}); n != 1 || err != nil {
+			if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Namespace: namespace}); n != 1 || err != nil {
 				t.Errorf("namespace %q: CountJobs = %d, %v; want 1", namespace, n, err)
 			}
-			jobs, _, err = h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
+			jobs, _, err = h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)
 			if err != nil || len(jobs) != 1 {
 				t.Errorf("namespace %q: filter by queue returned %+v, %v; want 1 job", namespace, jobs, err)
 			}
@@ -77,7 +77,7 @@ func TestNamespaces(t *testing.T) {
 		h.reopen()
 	}
 	path := h.writeBackupFile()
-	info, err := backupfile.Check(t.Context(), path)
+	info, err := backupfile.Verify(t.Context(), path)
 	if err == nil {
 		err = strictDryRunRestore(t.Context(), path, info)
 	}
@@ -101,7 +101,7 @@ func TestDeleteNamespace(t *testing.T) {
 		}
 	}
 	h.applyInNamespace("a", &command.DeleteSchedule{Name: "nightly"})
-	h.mustApply(&command.AgentGone{AgentKey: string(model.KeyOf("a", "x")), Session: "s", Status: job.AgentLeft})
+	h.mustApply(&command.EndAgentSession{AgentKey: string(model.KeyOf("a", "x")), Session: "s", Status: job.AgentLeft})
 	h.applyInNamespace("a", &command.Cancel{Job: id})
 	h.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
 	h.mustApply(&command.Delete{Jobs: []job.ID{id}})

@@ -42,7 +42,7 @@ func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Resu
 
 // requireRunningOperation returns a running operation in the command's namespace, or a rejection.
 func (a *entryApplier) requireRunningOperation(id job.ID) (*model.Operation, error) {
-	o, _ := a.tables.Operations.Peek(model.OperationKey(a.namespace, id))
+	o, _ := a.tables.Operations.Peek(model.BulkOperationKey(a.namespace, id))
 	switch {
 	case o == nil:
 		return nil, reject(job.ErrOperationNotFound)
@@ -55,7 +55,7 @@ func (a *entryApplier) requireRunningOperation(id job.ID) (*model.Operation, err
 // stepOperation applies an operation to the next group of jobs and advances the operation's
 // position. If a job changed after the leader selected it, the job is left alone and added to
 // JobsToRevisit.
-func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result) error {
+func (a *entryApplier) stepOperation(c *command.AdvanceOperation, r *command.Result) error {
 	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
 		return err
@@ -113,9 +113,9 @@ func (a *entryApplier) applyOperationToJob(o *model.Operation, id job.ID) error 
 		err = a.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
 	case job.BulkSet:
 		r.AffectedCount = 0
-		err = a.editWaitingJob(&command.SetJob{Job: id, Change: o.Set}, &r)
+		err = a.editWaitingJob(&command.EditJob{Job: id, Change: o.Set}, &r)
 	}
-	no, rejected := errors.AsType[rejection](err)
+	no, rejected := errors.AsType[rejectionError](err)
 	switch {
 	case err != nil && !rejected:
 		return err
@@ -133,7 +133,7 @@ func (a *entryApplier) applyOperationToJob(o *model.Operation, id job.ID) error 
 func recordOperationFailure(o *model.Operation, id job.ID, message string) {
 	o.Failed++
 	if len(o.Errors) < job.MaxOperationErrors {
-		o.Errors = append(slices.Clip(o.Errors), job.JobError{Job: id, Message: record.TruncateDetail(message)})
+		o.Errors = append(slices.Clip(o.Errors), job.JobError{Job: id, Message: record.TruncateEventDetail(message)})
 	}
 }
 
@@ -155,7 +155,7 @@ func (a *entryApplier) markOperationEnded(o *model.Operation, s job.OperationSta
 }
 
 // cancelOrFailOperation cancels an operation, or marks it as failed if c has an error.
-func (a *entryApplier) cancelOrFailOperation(c *command.EndOperation, r *command.Result) error {
+func (a *entryApplier) cancelOrFailOperation(c *command.StopOperation, r *command.Result) error {
 	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
 		return err
@@ -164,7 +164,7 @@ func (a *entryApplier) cancelOrFailOperation(c *command.EndOperation, r *command
 	o.Rev = a.nextRev(o.ID, o.Rev)
 	state := job.OperationCancelled
 	if c.Error != "" {
-		state, o.Error = job.OperationFailed, record.TruncateDetail(c.Error)
+		state, o.Error = job.OperationFailed, record.TruncateEventDetail(c.Error)
 	}
 	a.markOperationEnded(o, state)
 	a.tables.Operations.Put(o.Key(), o)
@@ -173,7 +173,7 @@ func (a *entryApplier) cancelOrFailOperation(c *command.EndOperation, r *command
 }
 
 // deleteOperations deletes the listed operations, skipping those that are still running.
-func (a *entryApplier) deleteOperations(c *command.ForgetOperations, r *command.Result) error {
+func (a *entryApplier) deleteOperations(c *command.PruneOperations, r *command.Result) error {
 	for _, key := range c.Keys {
 		if o, _ := a.tables.Operations.Peek(model.Key(key)); o != nil && o.State != job.OperationRunning {
 			a.tables.Operations.Remove(model.Key(key))

@@ -11,7 +11,7 @@ import (
 
 func (ha *harness) operation(id job.ID) *model.Operation {
 	ha.t.Helper()
-	o, err := ha.machine.Operation(model.OperationKey("", id))
+	o, err := ha.machine.Operation(model.BulkOperationKey("", id))
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -20,10 +20,10 @@ func (ha *harness) operation(id job.ID) *model.Operation {
 
 // stepOperationCommand returns a command that applies the bulk operation with the given ID to the
 // given jobs, at their current revisions.
-func (ha *harness) stepOperationCommand(id job.ID, jobs ...job.ID) *command.StepOperation {
+func (ha *harness) stepOperationCommand(id job.ID, jobs ...job.ID) *command.AdvanceOperation {
 	ha.t.Helper()
 	o := ha.operation(id)
-	c := &command.StepOperation{Operation: id, ExpectedRev: o.Rev, Jobs: jobs, ScannedThroughID: o.Position}
+	c := &command.AdvanceOperation{Operation: id, ExpectedRev: o.Rev, Jobs: jobs, ScannedThroughID: o.Position}
 	for _, j := range jobs {
 		c.JobRevs, c.ScannedThroughID = append(c.JobRevs, ha.job(j).Rev), max(c.ScannedThroughID, j)
 	}
@@ -46,7 +46,7 @@ func TestOperation(t *testing.T) {
 
 	// One job changes after the step is built but before it is applied.
 	step := h.stepOperationCommand(id, ids[0], ids[1], ids[2])
-	h.mustApply(&command.SetJob{Job: ids[1], Change: job.JobChange{Priority: new(9)}})
+	h.mustApply(&command.EditJob{Job: ids[1], Change: job.JobChange{Priority: new(9)}})
 	if r := h.mustApply(step); r.AffectedCount != 2 {
 		t.Errorf("the step changed %d jobs, want 2", r.AffectedCount)
 	}
@@ -72,18 +72,18 @@ func TestOperation(t *testing.T) {
 	if o.State != job.OperationRunning || o.Done != 5 || len(o.JobsToRevisit) != 1 {
 		t.Errorf("got operation %+v, want it running with 1 job to revisit", o)
 	}
-	h.mustApply(&command.StepOperation{Operation: id, ExpectedRev: o.Rev, ScannedThroughID: ids[5], IsLastStep: true})
+	h.mustApply(&command.AdvanceOperation{Operation: id, ExpectedRev: o.Rev, ScannedThroughID: ids[5], IsLastStep: true})
 	o = h.operation(id)
 	if o.State != job.OperationCompleted || o.FinishedAt != h.now || o.Done != 5 || o.Skipped != 0 {
 		t.Errorf("got operation %+v, want it completed with 5 jobs done", o)
 	}
-	h.mustReject(&command.EndOperation{Operation: id}, "operation_ended")
-	h.mustReject(&command.StepOperation{Operation: id, ExpectedRev: o.Rev}, "operation_ended")
+	h.mustReject(&command.StopOperation{Operation: id}, "operation_ended")
+	h.mustReject(&command.AdvanceOperation{Operation: id, ExpectedRev: o.Rev}, "operation_ended")
 	h.reopen()
 	if again := h.operation(id); again.Done != 5 || again.State != job.OperationCompleted {
 		t.Errorf("after a restart: got operation %+v, want it completed with 5 jobs done", again)
 	}
-	if r := h.mustApply(&command.ForgetOperations{Keys: []string{string(o.Key())}}); r.AffectedCount != 1 || len(h.machine.Operations()) != 0 {
+	if r := h.mustApply(&command.PruneOperations{Keys: []string{string(o.Key())}}); r.AffectedCount != 1 || len(h.machine.Operations()) != 0 {
 		t.Errorf("deleted %d operations, leaving %+v; want 1 deleted and none left", r.AffectedCount, h.machine.Operations())
 	}
 }
@@ -139,12 +139,12 @@ func TestOperationRejections(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
 	h.mustReject(&command.StartOperation{Action: 99}, "unknown_action")
-	h.mustReject(&command.EndOperation{Operation: 99}, "operation_not_found")
+	h.mustReject(&command.StopOperation{Operation: 99}, "operation_not_found")
 	h.mustApply(&command.SetNamespace{Name: "team-a"})
 	id := h.applyInNamespace("team-a", &command.StartOperation{Action: job.BulkCancel}).Job
-	h.mustReject(&command.EndOperation{Operation: id}, "operation_not_found") // the operation is in another namespace
-	h.applyInNamespace("team-a", &command.EndOperation{Operation: id, Error: "invalid filter"})
-	o, err := h.machine.Operation(model.OperationKey("team-a", id))
+	h.mustReject(&command.StopOperation{Operation: id}, "operation_not_found") // the operation is in another namespace
+	h.applyInNamespace("team-a", &command.StopOperation{Operation: id, Error: "invalid filter"})
+	o, err := h.machine.Operation(model.BulkOperationKey("team-a", id))
 	if err != nil || o.State != job.OperationFailed || o.Error != "invalid filter" {
 		t.Errorf("got %+v, %v; want a failed operation", o, err)
 	}
@@ -154,7 +154,7 @@ func TestOperationRejections(t *testing.T) {
 	h.mustReject(&command.StartOperation{Action: job.BulkCancel}, "too_many_operations")
 	// Deleting a namespace deletes its operations.
 	h.mustApply(&command.DeleteNamespace{Name: "team-a"})
-	if _, err := h.machine.Operation(model.OperationKey("team-a", id)); err == nil {
+	if _, err := h.machine.Operation(model.BulkOperationKey("team-a", id)); err == nil {
 		t.Error("the operation still exists after its namespace was deleted")
 	}
 }

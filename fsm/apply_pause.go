@@ -43,7 +43,7 @@ func (a *entryApplier) pauseOrResumeJob(c *command.PauseJob, r *command.Result) 
 		j.Paused.At = old.Paused.At
 	}
 	a.storeJob(old, j)
-	a.events.emitJob(job.JobPaused, j).Detail = record.TruncateDetail(c.Reason)
+	a.events.emitJob(job.JobPaused, j).Detail = record.TruncateEventDetail(c.Reason)
 	return nil
 }
 

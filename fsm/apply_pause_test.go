@@ -13,7 +13,7 @@ import (
 func (ha *harness) readyJobIDs() (ids []job.ID) {
 	ha.t.Helper()
 	ha.flush()
-	rows, err := ha.machine.Query().ReadyJobs(ha.t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10)
+	rows, err := ha.machine.Query().ReadyJobs(ha.t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyCursor{}, 10)
 	if err != nil {
 		ha.t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestPauseJob(t *testing.T) {
 		if due, next := h.dueJobs(); len(due) != 0 || next != 0 {
 			t.Errorf("after a restart: got due jobs %v, next at %s; want none", due, next)
 		}
-		if r := h.mustApply(&command.Ready{Jobs: []job.ID{first}}); r.AffectedCount != 0 {
+		if r := h.mustApply(&command.MarkPending{Jobs: []job.ID{first}}); r.AffectedCount != 0 {
 			t.Error("a paused job was made ready")
 		}
 		h.mustApply(&command.PauseJob{Job: first})
@@ -81,7 +81,7 @@ func TestPauseJob(t *testing.T) {
 		if due, _ := h.dueJobs(); len(due) != 1 || due[0] != first {
 			t.Errorf("got due jobs %v, want only the first job", due)
 		}
-		h.mustApply(&command.Ready{Jobs: []job.ID{first}})
+		h.mustApply(&command.MarkPending{Jobs: []job.ID{first}})
 		if j := h.job(first); j.State != job.Pending || j.Paused != nil || j.ReadyAt != j.CreatedAt {
 			t.Errorf("%+v", j)
 		}
@@ -128,7 +128,7 @@ func TestSnoozedJob(t *testing.T) {
 	id := h.mustApply(submitCommand(nil)).Job
 	f := h.dispatch(id)
 	at := h.now + 60_000
-	c := &command.Finish{Job: id, Fence: f, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, RunAt: at, Error: &job.Failure{Kind: "snoozed", Message: "not yet"}}
+	c := &command.FinishAttempt{Job: id, Fence: f, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, RunAt: at, Error: &job.Failure{Kind: "snoozed", Message: "not yet"}}
 	h.mustApply(c)
 	j := h.job(id)
 	if j.State != job.Scheduled || j.ReadyAt != at || j.Snoozed != 1 || j.Failures != 0 || j.Attempts[0].Outcome != job.OutcomeSnoozed {

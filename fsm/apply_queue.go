@@ -12,7 +12,7 @@ import (
 )
 
 // pauseOrResumeQueue pauses or resumes a queue.
-func (a *entryApplier) pauseOrResumeQueue(c *command.SetQueue) error {
+func (a *entryApplier) pauseOrResumeQueue(c *command.PauseQueue) error {
 	key := a.namespacedKey(c.Queue)
 	// Reject a request to resume a queue that does not exist. Nodes that predate
 	// schema.VersionSettings create the queue instead. Until the cluster has migrated to that

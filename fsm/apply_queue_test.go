@@ -23,7 +23,7 @@ func (ha *harness) submitToMailQueue(change func(*model.Spec)) job.ID {
 
 func (ha *harness) dispatchAndFinish(id job.ID, outcome job.Outcome, next job.State) {
 	ha.t.Helper()
-	ha.mustApply(&command.Finish{Job: id, Fence: ha.dispatch(id), Outcome: outcome, NextState: next})
+	ha.mustApply(&command.FinishAttempt{Job: id, Fence: ha.dispatch(id), Outcome: outcome, NextState: next})
 }
 
 // queueRowCount flushes and returns the number of rows in the queues table.
@@ -55,14 +55,14 @@ func TestDeleteQueue(t *testing.T) {
 		want string // substring of the error, or "" if the deletion succeeds
 		hint string
 	}{
-		{"only paused", func(h *harness) { h.mustApply(&command.SetQueue{Queue: "mail", Paused: true}) }, "", ""},
+		{"only paused", func(h *harness) { h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true}) }, "", ""},
 		{"a completed job", func(h *harness) { h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed) }, "", ""},
 		{"a cancelled job", func(h *harness) { h.mustApply(&command.Cancel{Job: h.submitToMailQueue(nil)}) }, "", ""},
 		{"a pending job", func(h *harness) { h.submitToMailQueue(nil) }, "1 pending", "cancel its jobs or wait for them to finish, then delete the queue"},
 		{"a delayed job", func(h *harness) { h.submitToMailQueue(func(s *model.Spec) { s.RunAt = h.now + 1000 }) }, "1 scheduled", "cancel its jobs"},
 		{"a running job", func(h *harness) {
 			id := h.submitToMailQueue(nil)
-			h.mustApply(&command.Start{Job: id, Fence: h.dispatch(id)})
+			h.mustApply(&command.StartAttempt{Job: id, Fence: h.dispatch(id)})
 		}, "1 running", "cancel its jobs"},
 		{"a dead-letter job", func(h *harness) { h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "redrive or purge its dead-letter jobs, then delete the queue"},
 		{"jobs in several states", func(h *harness) {
@@ -91,7 +91,7 @@ func TestDeleteQueue(t *testing.T) {
 				h.reopen()
 			}
 			h.mustReject(&command.DeleteQueue{Queue: "mail"}, "queue_not_found")
-			h.mustReject(&command.SetQueue{Queue: "mail"}, "queue_not_found")
+			h.mustReject(&command.PauseQueue{Queue: "mail"}, "queue_not_found")
 		})
 	}
 	t.Run("is rejected on an old schema", func(t *testing.T) {
@@ -101,7 +101,7 @@ func TestDeleteQueue(t *testing.T) {
 	})
 	t.Run("emits an event", func(t *testing.T) {
 		h := newHarnessWithLatestSchema(t)
-		h.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
+		h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true})
 		h.mustApply(&command.DeleteQueue{Queue: "mail"})
 		events := allFeedEvents(t, h.machine)
 		if e := events[len(events)-1]; e.Type != job.QueueDeleted || e.Subject != (model.Subject{Kind: job.KindQueue, Namespace: job.DefaultNamespace, Name: "mail"}) || e.Time != h.now {
@@ -110,8 +110,8 @@ func TestDeleteQueue(t *testing.T) {
 	})
 	t.Run("a repeated request replays the first result", func(t *testing.T) {
 		h := newHarnessWithLatestSchema(t)
-		h.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
-		item := command.Item{Request: command.NewRequest("r", []byte("remove")), Command: &command.DeleteQueue{Queue: "mail"}}
+		h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true})
+		item := command.Item{Request: command.NewIdempotentRequest("r", []byte("remove")), Command: &command.DeleteQueue{Queue: "mail"}}
 		for range 2 {
 			if r := h.applyItems(item)[0]; r.Err != nil {
 				t.Fatal(r.Err)
@@ -131,7 +131,7 @@ func TestRemovedQueue(t *testing.T) {
 		h.mustApply(&command.Delete{Jobs: []job.ID{other}})
 		for range 2 {
 			h.wantNoQueue()
-			if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Queues: []string{"mail"}}); n != 1 || err != nil || h.machine.Stats().Jobs[job.Completed] != 1 {
+			if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Queues: []string{"mail"}}); n != 1 || err != nil || h.machine.Stats().Jobs[job.Completed] != 1 {
 				t.Errorf("CountJobs = %d, %v, with stats %v; want 1 completed job", n, err, h.machine.Stats().Jobs)
 			}
 			if n := h.queueRowCount(); n != 1 {
@@ -162,7 +162,7 @@ func TestRemovedQueue(t *testing.T) {
 			h := newHarnessWithLatestSchema(t)
 			id := h.submitToMailQueue(nil)
 			h.mustApply(&command.Cancel{Job: id})
-			h.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Reason: "maintenance"})
+			h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true, Reason: "maintenance"})
 			h.mustApply(&command.DeleteQueue{Queue: "mail"})
 			do(h, id)
 			for range 2 {
@@ -178,14 +178,14 @@ func TestRemovedQueue(t *testing.T) {
 		h := newHarnessWithLatestSchema(t)
 		h.mustApply(&command.Cancel{Job: h.submitToMailQueue(nil)})
 		h.mustApply(&command.DeleteQueue{Queue: "mail"})
-		h.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
+		h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true})
 		if q, err := h.machine.Queue("mail"); err != nil || !q.Paused || q.CountsByState[job.Cancelled] != 1 {
 			t.Errorf("got %+v, %v; want a paused queue with 1 cancelled job", q, err)
 		}
 	})
 	t.Run("within one entry", func(t *testing.T) {
 		h := newHarnessWithLatestSchema(t)
-		pause, remove := &command.SetQueue{Queue: "mail", Paused: true}, &command.DeleteQueue{Queue: "mail"}
+		pause, remove := &command.PauseQueue{Queue: "mail", Paused: true}, &command.DeleteQueue{Queue: "mail"}
 		h.apply(pause, remove, pause, remove)
 		if n := h.queueRowCount(); n != 0 {
 			t.Errorf("got %d queue rows, want 0", n)
@@ -203,7 +203,7 @@ func TestRemovedQueue(t *testing.T) {
 	t.Run("the deletion survives a crash", func(t *testing.T) {
 		h := newHarnessWithLatestSchema(t)
 		h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed)
-		h.mustApply(&command.SetQueue{Queue: "other", Paused: true})
+		h.mustApply(&command.PauseQueue{Queue: "other", Paused: true})
 		h.flush()
 		h.mustApply(&command.DeleteQueue{Queue: "mail"})
 		h.mustApply(&command.DeleteQueue{Queue: "other"})
@@ -232,7 +232,7 @@ func TestRemovedQueue(t *testing.T) {
 func TestResumeUnknownQueue(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
-	e := h.mustReject(&command.SetQueue{Queue: "mail"}, "queue_not_found")
+	e := h.mustReject(&command.PauseQueue{Queue: "mail"}, "queue_not_found")
 	if e.Message != `queue "mail" not found` {
 		t.Errorf("wrong error message %q", e.Message)
 	}

@@ -91,7 +91,7 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	run := a.newRun(&c.Spec, c.IdempotencyKey)
 	run.Chain = link
 	if c.IdempotencyKey != "" {
-		a.tables.IdempotencyAndDedupKeys.Put(key, &record.KeyRow{JobOrRunID: run.ID, BodyHashOrExpiry: c.BodyHash})
+		a.tables.IdempotencyAndDedupKeys.Put(key, &record.KeyOwnerRow{JobOrRunID: run.ID, BodyHashOrExpiry: c.BodyHash})
 	}
 	a.storeRun(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
@@ -238,7 +238,7 @@ func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string
 		m = a.spillOutput(old, *m)
 	}
 	if m.Kind == model.RunStepEnded && len(old.Inbox) >= minInboxLengthToShorten {
-		m = shortenMessage(*m)
+		m = trimRunMessage(*m)
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, and none reads past its own length
 	next.NoteInboxMessage(m)
@@ -247,13 +247,13 @@ func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string
 	return nil
 }
 
-// shortenMessage returns a copy of m with a truncated error message and without the summary of the
+// trimRunMessage returns a copy of m with a truncated error message and without the summary of the
 // job's durable steps. The summary is safe to omit because it is used only for display.
-func shortenMessage(m model.RunMessage) *model.RunMessage {
+func trimRunMessage(m model.RunMessage) *model.RunMessage {
 	m.JobSteps = nil
 	if m.Error != nil {
 		m.Error = new(*m.Error)
-		m.Error.Message = record.TruncateDetail(m.Error.Message)
+		m.Error.Message = record.TruncateEventDetail(m.Error.Message)
 	}
 	return &m
 }
@@ -316,7 +316,7 @@ func (a *entryApplier) spillOutput(run *model.Run, m model.RunMessage) *model.Ru
 }
 
 // sendRunMessage appends a client message, such as a signal or cancellation, to a run's inbox.
-func (a *entryApplier) sendRunMessage(c *command.TellRun, r *command.Result) error {
+func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Result) error {
 	old, err := a.requireRun(c.Run)
 	if err != nil {
 		return err
@@ -498,7 +498,7 @@ func (a *entryApplier) linkStepToJobOrRun(find func(string) *model.RunStep, ref 
 func (a *entryApplier) cancelJobsAndMessageRuns(c *command.AdvanceRun) error {
 	for _, id := range c.JobsToCancel {
 		err := a.cancelJob(&command.Cancel{Job: id, Reason: fmt.Sprintf("cancelled by run %d", c.Run)}, new(command.Result))
-		if _, rejected := errors.AsType[rejection](err); err != nil && !rejected {
+		if _, rejected := errors.AsType[rejectionError](err); err != nil && !rejected {
 			return err
 		}
 	}

@@ -19,10 +19,10 @@ type runChainLimiter struct {
 	totals        model.ChainTotals
 }
 
-// chainOf returns the limiter to use when the run "origin" starts other workflow runs. The limiter
+// newRunChainLimiter returns the limiter to use when the run "origin" starts other workflow runs. The limiter
 // starts with the totals stored in the chain's root run. If the root run has been deleted, origin
 // becomes the new root. findRun must return nil for a run that does not exist.
-func chainOf(origin *model.Run, findRun func(job.ID) (*model.Run, error)) (*runChainLimiter, error) {
+func newRunChainLimiter(origin *model.Run, findRun func(job.ID) (*model.Run, error)) (*runChainLimiter, error) {
 	root, link := origin, new(model.RunChain)
 	if origin.Chain != nil {
 		*link = *origin.Chain
@@ -47,8 +47,8 @@ func chainOf(origin *model.Run, findRun func(job.ID) (*model.Run, error)) (*runC
 	return c, nil
 }
 
-// cycleAdvice is appended to the error for a chain that is too deep or too recursive.
-const cycleAdvice = "check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach within one run, or a schedule"
+// runChainLimitHint is appended to the error for a chain that is too deep or too recursive.
+const runChainLimitHint = "check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach within one run, or a schedule"
 
 // admit adds a new workflow run to the chain's totals and returns the run's position in the chain.
 // It returns an error if the new run would exceed one of the chain's limits.
@@ -64,9 +64,9 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 	recursive := spec.LoopStep == "" && slices.Contains(c.childPosition.AncestorWorkflows, spec.Workflow)
 	switch {
 	case c.childPosition.Depth > job.MaxChainDepth:
-		return nil, exceeds(job.MaxChainDepth, "runs in sequence; "+cycleAdvice)
+		return nil, exceeds(job.MaxChainDepth, "runs in sequence; "+runChainLimitHint)
 	case recursive && c.totals.RecursiveRuns >= job.MaxChainRecursion:
-		return nil, exceeds(job.MaxChainRecursion, "recursive runs; "+cycleAdvice)
+		return nil, exceeds(job.MaxChainRecursion, "recursive runs; "+runChainLimitHint)
 	case c.totals.Runs >= job.MaxChainRuns:
 		return nil, exceeds(job.MaxChainRuns, "runs; divide the work among several runs, or lower the `retention` of a workflow that repeats")
 	case c.totals.OpenRuns >= job.MaxChainOpenRuns:
@@ -161,7 +161,7 @@ func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChai
 		}
 		return link, nil
 	}
-	chain, err := chainOf(origin, a.findRun)
+	chain, err := newRunChainLimiter(origin, a.findRun)
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +183,7 @@ func (m *Machine) ChainIsFull(ctx context.Context, origin job.ID, spec *model.Ru
 	if err != nil || r == nil {
 		return false
 	}
-	chain, err := chainOf(r, findRun)
+	chain, err := newRunChainLimiter(r, findRun)
 	if err != nil {
 		return false
 	}
@@ -203,7 +203,7 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 	if len(c.RunsToStart) == 0 {
 		return nil, nil, c.StepEndedMessages, nil
 	}
-	if ch, err = chainOf(parent, a.findRun); err != nil {
+	if ch, err = newRunChainLimiter(parent, a.findRun); err != nil {
 		return nil, nil, nil, err
 	}
 	ended = slices.Clone(c.StepEndedMessages)

@@ -51,7 +51,7 @@ func TestRejectedStartsLoadTheirChainOnce(t *testing.T) {
 func TestEntrySeesItsOwnChangesToLoadedRun(t *testing.T) {
 	t.Parallel()
 	h, ids := startLargeRuns(t, 1)
-	signal := &command.TellRun{Run: ids[0], Message: model.RunMessage{Kind: model.RunSignal, Name: "s"}}
+	signal := &command.SendRunMessage{Run: ids[0], Message: model.RunMessage{Kind: model.RunSignal, Name: "s"}}
 	h.apply(signal, signal)
 	if r, err := h.machine.WorkflowRun(t.Context(), ids[0]); err != nil || len(r.Inbox) != 2 {
 		t.Errorf("the run does not have both signals (error %v)", err)
@@ -65,7 +65,7 @@ func TestFitEntryCountsStoredRunsOnce(t *testing.T) {
 	for name, build := range map[string]func(job.ID) command.Command{
 		"triggered start": func(id job.ID) command.Command { return &command.StartRun{TriggeringRunID: id} },
 		"transition":      func(id job.ID) command.Command { return &command.AdvanceRun{Run: id} },
-		"client message":  func(id job.ID) command.Command { return &command.TellRun{Run: id} },
+		"client message":  func(id job.ID) command.Command { return &command.SendRunMessage{Run: id} },
 		"deletion":        func(id job.ID) command.Command { return &command.DeleteRuns{Runs: []job.ID{id}} },
 		"message from a run": func(id job.ID) command.Command {
 			return &command.AdvanceRun{MessagesToRuns: []command.MessageToRun{{Run: id}}}

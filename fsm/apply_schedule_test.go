@@ -44,17 +44,17 @@ func (ha *harness) scheduleRow(name string) *model.Schedule {
 }
 
 // tickCommand returns a tick planned n milliseconds after the schedule's cursor.
-func (ha *harness) tickCommand(name string, n job.Time, action job.TickAction) *command.Tick {
+func (ha *harness) tickCommand(name string, n job.Time, action job.TickAction) *command.RecordTick {
 	ha.t.Helper()
 	s := ha.scheduleRow(name)
-	return &command.Tick{Schedule: name, ScheduleRev: s.Rev, Planned: s.TickCursor + n, Count: 1, Action: action, NextTickAt: s.TickCursor + n + 50}
+	return &command.RecordTick{Schedule: name, ScheduleRev: s.Rev, Planned: s.TickCursor + n, Count: 1, Action: action, NextTickAt: s.TickCursor + n + 50}
 }
 
 // completeJob dispatches a job and finishes it successfully.
 func (ha *harness) completeJob(id job.ID) {
 	ha.t.Helper()
 	ha.dispatch(id)
-	ha.mustApply(&command.Finish{Job: id, Fence: ha.job(id).Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	ha.mustApply(&command.FinishAttempt{Job: id, Fence: ha.job(id).Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 }
 
 // tickActions returns the actions of a schedule's history, oldest first.
@@ -121,7 +121,7 @@ func TestTick(t *testing.T) {
 	t.Run("a queued tick fires in the entry that finishes the last open job", func(t *testing.T) {
 		h := harnessWithSchedule(t, job.OverlapQueueOne)
 		first := h.mustApply(h.tickCommand("s", 10, job.TickFired)).Job
-		second := h.mustApply(&command.RunSchedule{Schedule: "s"}).Job
+		second := h.mustApply(&command.TriggerSchedule{Schedule: "s"}).Job
 		queued := h.tickCommand("s", 10, job.TickQueued)
 		h.mustApply(queued)
 		h.completeJob(first)
@@ -311,7 +311,7 @@ func TestScheduleTracksOpenJobs(t *testing.T) {
 	})
 	t.Run("the count is exact when the ID list is truncated", func(t *testing.T) {
 		h := harnessWithSchedule(t, job.OverlapAllow)
-		r := h.mustApply(&command.RunSchedule{Schedule: "s", BackfillTimes: make([]job.Time, job.MaxOpenJobs+50)})
+		r := h.mustApply(&command.TriggerSchedule{Schedule: "s", BackfillTimes: make([]job.Time, job.MaxOpenJobs+50)})
 		if s := h.scheduleRow("s"); s.Open != job.MaxOpenJobs+50 || len(s.OpenJobs) != job.MaxOpenJobs || s.OpenJobs[0] != r.Jobs[50] {
 			t.Errorf("got %d open jobs with IDs %v, want all jobs counted and only the latest IDs", s.Open, s.OpenJobs)
 		}
@@ -372,7 +372,7 @@ func TestSetSchedule(t *testing.T) {
 	})
 	t.Run("deletion removes the history but keeps the jobs", func(t *testing.T) {
 		h := harnessWithSchedule(t, job.OverlapAllow)
-		id := h.mustApply(&command.RunSchedule{Schedule: "s", BackfillTimes: []job.Time{5, 7, 9}, Reason: "why"}).Jobs[0]
+		id := h.mustApply(&command.TriggerSchedule{Schedule: "s", BackfillTimes: []job.Time{5, 7, 9}, Reason: "why"}).Jobs[0]
 		h.flush()
 		history, err := h.machine.Query().Ticks(t.Context(), "s", 0, 9)
 		if err != nil || len(history) != 1 {
@@ -420,9 +420,9 @@ func TestScheduleChangedToWorkflowCreatesNoJob(t *testing.T) {
 	before := h.scheduleRow("s").Rev
 	h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: before, Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
 
-	h.mustReject(&command.RunSchedule{Schedule: "s"}, "revision_conflict")
-	h.mustReject(&command.RunSchedule{Schedule: "s", BackfillTimes: []job.Time{5}, RunSpec: &model.RunSpec{Workflow: "other"}}, "revision_conflict")
-	h.mustReject(&command.RunSchedule{Schedule: "s", ExpectedRev: before, RunSpec: &model.RunSpec{Workflow: "w"}}, "revision_conflict")
+	h.mustReject(&command.TriggerSchedule{Schedule: "s"}, "revision_conflict")
+	h.mustReject(&command.TriggerSchedule{Schedule: "s", BackfillTimes: []job.Time{5}, RunSpec: &model.RunSpec{Workflow: "other"}}, "revision_conflict")
+	h.mustReject(&command.TriggerSchedule{Schedule: "s", ExpectedRev: before, RunSpec: &model.RunSpec{Workflow: "w"}}, "revision_conflict")
 
 	h.completeJob(open)
 	want := []job.TickAction{job.TickFired, job.TickQueued, job.TickSkipped}
@@ -450,6 +450,6 @@ func TestScheduleDoesNotStartDeletedWorkflow(t *testing.T) {
 	if s, got := h.scheduleRow("s"), h.tickActions("s"); s.Open != 0 || !slices.Equal(got, want) {
 		t.Errorf("got history %v, want %v; schedule %+v", got, want, s)
 	}
-	h.mustReject(&command.RunSchedule{Schedule: "s", RunSpec: run}, ErrNoWorkflow("w").Code)
-	h.mustReject(&command.RunSchedule{Schedule: "s", RunSpec: run, BackfillTimes: []job.Time{5}}, ErrNoWorkflow("w").Code)
+	h.mustReject(&command.TriggerSchedule{Schedule: "s", RunSpec: run}, ErrNoWorkflow("w").Code)
+	h.mustReject(&command.TriggerSchedule{Schedule: "s", RunSpec: run, BackfillTimes: []job.Time{5}}, ErrNoWorkflow("w").Code)
 }

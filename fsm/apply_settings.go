@@ -43,7 +43,7 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 //
 // After an operator shortens the lease setting, agents may still hold longer leases for a while.
 // The leader proposes NarrowLease once none of those leases remain.
-func (a *entryApplier) resetLongestLease(c *command.NarrowLease) error {
+func (a *entryApplier) resetLongestLease(c *command.ConfirmShorterLease) error {
 	old := a.tables.SettingsRow()
 	if old.Rev != c.SettingsRev || a.activeSettings.LongestLease == a.activeSettings.Lease {
 		return nil
@@ -70,7 +70,7 @@ func describeSettingsChange(old, next *model.SettingsRow) string {
 	return strings.Join(parts, ", ")
 }
 
-func formatSetting(s *model.Setting, v int64, set bool) string {
+func formatSetting(s *model.SettingDefinition, v int64, set bool) string {
 	if !set {
 		return s.Format(s.Default) + " (default)"
 	}

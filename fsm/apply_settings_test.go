@@ -95,12 +95,12 @@ func TestLongestLease(t *testing.T) {
 	if longest() != 15*job.Second {
 		t.Errorf("after shortening the lease twice: got longest lease %s, want 15s", longest())
 	}
-	h.mustApply(&command.NarrowLease{SettingsRev: first})
+	h.mustApply(&command.ConfirmShorterLease{SettingsRev: first})
 	if longest() != 15*job.Second {
 		t.Errorf("a stale NarrowLease changed the longest lease to %s", longest())
 	}
 	rev, events := h.machine.Settings().Rev, len(allFeedEvents(t, h.machine))
-	h.mustApply(&command.NarrowLease{SettingsRev: rev})
+	h.mustApply(&command.ConfirmShorterLease{SettingsRev: rev})
 	h.reopen()
 	if longest() != 3*job.Second || h.machine.Settings().Rev != rev || len(allFeedEvents(t, h.machine)) != events {
 		t.Errorf("after NarrowLease: got longest lease %s and settings %+v, want 3s with the same revision", longest(), h.machine.Settings())

@@ -14,11 +14,11 @@ func TestDurableSteps(t *testing.T) {
 	id := h.mustApply(submitCommand(nil)).Job
 	suspend := func(w job.StepWait) {
 		t.Helper()
-		h.mustApply(&command.Finish{Job: id, Fence: h.job(id).Fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, StepWait: &w})
+		h.mustApply(&command.FinishAttempt{Job: id, Fence: h.job(id).Fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, StepWait: &w})
 	}
 	again := func() {
 		t.Helper()
-		h.mustApply(&command.Ready{Jobs: []job.ID{id}})
+		h.mustApply(&command.MarkPending{Jobs: []job.ID{id}})
 		h.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 	}
 	h.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
@@ -62,7 +62,7 @@ func TestDurableSteps(t *testing.T) {
 		}
 	}
 	h.mustReject(&command.SaveStep{Job: id, Fence: j.Fence, Name: "large", Result: make(job.JSON, job.MaxStepsSize)}, "too_many_steps")
-	h.mustApply(&command.Finish{Job: id, Fence: j.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	h.mustApply(&command.FinishAttempt{Job: id, Fence: j.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	if s := h.job(id).Steps; len(s.Done) != 4 || model.DurableStepsSize(s) != len("chargew1w2sleep") {
 		t.Errorf("completed job has steps %+v, want names without results", s)
 	}
@@ -72,16 +72,16 @@ func TestDurableSteps(t *testing.T) {
 func TestTwins(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
-	patch := func(side model.TwinSide, text string, when command.Condition) *command.ChangeTwin {
+	patch := func(side model.TwinSide, text string, when command.Precondition) *command.ChangeTwin {
 		return &command.ChangeTwin{Agents: []model.Key{"a"}, Side: side, Patch: job.JSON(text), Precondition: when}
 	}
-	h.mustApply(patch(model.TwinDesired, `{"a":1,"b":null}`, command.Condition{}))
+	h.mustApply(patch(model.TwinDesired, `{"a":1,"b":null}`, command.Precondition{}))
 	first := h.machine.Twin("a").Desired.Version
-	h.mustApply(patch(model.TwinDesired, `{"b":{"c":2}}`, command.Condition{ExpectedRev: first}))
-	h.mustReject(patch(model.TwinDesired, `{"b":3}`, command.Condition{ExpectedRev: first}), "revision_conflict")
-	h.mustReject(patch(model.TwinReported, `{"b":3}`, command.Condition{MustExist: true}), "twin_not_found")
+	h.mustApply(patch(model.TwinDesired, `{"b":{"c":2}}`, command.Precondition{ExpectedRev: first}))
+	h.mustReject(patch(model.TwinDesired, `{"b":3}`, command.Precondition{ExpectedRev: first}), "revision_conflict")
+	h.mustReject(patch(model.TwinReported, `{"b":3}`, command.Precondition{MustExist: true}), "twin_not_found")
 	now := h.machine.Twin("a").Desired
-	h.mustApply(patch(model.TwinDesired, `{"a":1}`, command.Condition{}))
+	h.mustApply(patch(model.TwinDesired, `{"a":1}`, command.Precondition{}))
 	if twin := h.machine.Twin("a"); string(twin.Desired.State) != `{"a":1,"b":{"c":2}}` || twin.Desired.Version != now.Version {
 		t.Errorf("got desired state %s at version %d, want it unchanged by a no-op patch", twin.Desired.State, twin.Desired.Version)
 	}
@@ -97,9 +97,9 @@ func TestTwins(t *testing.T) {
 	h.mustApply(&command.ChangeTwin{Agents: []model.Key{"b"}, Side: model.TwinReported, Patch: job.JSON(`{"a":1}`)})
 	for _, id := range []string{"a", "b"} {
 		h.mustApply(&command.SetAgent{Agent: model.Agent{ID: id, Session: "s", Status: job.AgentReady}})
-		h.mustApply(&command.AgentGone{AgentKey: id, Session: "s", Status: job.AgentLeft})
+		h.mustApply(&command.EndAgentSession{AgentKey: id, Session: "s", Status: job.AgentLeft})
 	}
-	h.mustApply(&command.ForgetAgents{IDs: []string{"a", "b"}})
+	h.mustApply(&command.PruneAgents{IDs: []string{"a", "b"}})
 	if h.machine.Twin("a") == nil || h.machine.Twin("b") != nil {
 		t.Errorf("got %d twins, want only the twin of agent a", len(h.machine.Twins()))
 	}

@@ -28,7 +28,7 @@ func (a *entryApplier) recordStickyAgent(j *model.Job) {
 }
 
 // pruneStickyKeys deletes the sticky keys that have not been used since c.UnusedSince.
-func (a *entryApplier) pruneStickyKeys(c *command.ForgetSticky) error {
+func (a *entryApplier) pruneStickyKeys(c *command.PruneStickyKeys) error {
 	tables.RemoveWhere(a.tables.StickyKeys, func(r *record.StickyRow) bool { return r.UsedAt < c.UnusedSince })
 	return nil
 }

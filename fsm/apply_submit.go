@@ -169,7 +169,7 @@ func resolveItemDependencies(c *command.Submit, ids []job.ID) {
 // wrapBatchItemError adds the index of the rejected job to a rejection. Other errors are returned
 // unchanged.
 func wrapBatchItemError(i int, err error) error {
-	no, ok := err.(rejection) //nolint:errorlint // rejections are never wrapped
+	no, ok := err.(rejectionError) //nolint:errorlint // rejections are never wrapped
 	if !ok {
 		return err
 	}
@@ -226,7 +226,7 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 		j.Schedule, j.Tick = run.Schedule, run.Tick
 	}
 	if j.IdempotencyKey != "" {
-		a.tables.IdempotencyAndDedupKeys.Put(a.namespacedKey(j.IdempotencyKey), &record.KeyRow{JobOrRunID: j.ID, BodyHashOrExpiry: c.BodyHash})
+		a.tables.IdempotencyAndDedupKeys.Put(a.namespacedKey(j.IdempotencyKey), &record.KeyOwnerRow{JobOrRunID: j.ID, BodyHashOrExpiry: c.BodyHash})
 	}
 	a.events.emitJob(job.JobSubmitted, j)
 	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {

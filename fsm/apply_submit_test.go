@@ -80,7 +80,7 @@ func TestSubmit(t *testing.T) {
 		if r := h.mustApply(s); r.Dispatched {
 			t.Error("a delayed job was dispatched")
 		}
-		h.mustApply(&command.SetQueue{Queue: "default", Paused: true})
+		h.mustApply(&command.PauseQueue{Queue: "default", Paused: true})
 		s = submitCommand(nil)
 		s.Assign = &a
 		if r := h.mustApply(s); r.Dispatched || h.job(r.Job).State != job.Pending {
@@ -210,7 +210,7 @@ func TestDelayUsesLeaderClockWhenLogTimeIsAhead(t *testing.T) {
 	s = new(*s)
 	s.Template.Delay, s.Template.ExpiresIn = hour, 2*hour
 	h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: s.ScheduleSpec})
-	created := h.job(h.mustApply(&command.RunSchedule{Schedule: "s"}).Job)
+	created := h.job(h.mustApply(&command.TriggerSchedule{Schedule: "s"}).Job)
 	if created.State != job.Scheduled || created.RunAt > h.now+hour || created.ExpiresAt > h.now+2*hour {
 		t.Errorf("got state %s, run time %+d ms, expiry %+d ms; want scheduled in 1 hour and expiring in 2", created.State, created.RunAt-right, created.ExpiresAt-right)
 	}

@@ -11,7 +11,7 @@ import (
 
 // recordTick records the outcome of one tick, or of a range of consecutive ticks. The schedule's
 // cursor only moves forward and leaves no gaps, so each tick is processed exactly once.
-func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
+func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) error {
 	old, err := a.requireSchedule(c.Schedule, c.ScheduleRev)
 	if err != nil {
 		return err
@@ -223,7 +223,7 @@ func (a *entryApplier) newJobFromTemplate(namespace string, t *model.Template) *
 }
 
 // triggerScheduleManually creates one job or run immediately, or one for each backfill time.
-func (a *entryApplier) triggerScheduleManually(c *command.RunSchedule, r *command.Result) error {
+func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *command.Result) error {
 	old, err := a.requireSchedule(c.Schedule, c.ExpectedRev)
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 
 // typeIfMatch returns the job type with the given name, or nil if the type is not defined. It
 // returns a rejection if the precondition cond is not met.
-func (a *entryApplier) typeIfMatch(name string, cond command.Condition) (*model.Type, error) {
+func (a *entryApplier) typeIfMatch(name string, cond command.Precondition) (*model.Type, error) {
 	t := a.tables.JobTypeByKey(a.namespacedKey(name))
 	rev := uint64(0)
 	if t != nil {
@@ -35,7 +35,7 @@ func ErrNoType(name string) *job.Error {
 }
 
 // setType creates or replaces the definition of a job type.
-func (a *entryApplier) setType(c *command.SetType, r *command.Result) error {
+func (a *entryApplier) setType(c *command.SetJobType, r *command.Result) error {
 	old, err := a.typeIfMatch(c.Name, c.Precondition)
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (a *entryApplier) newTypeRevision(name string, old *model.Type) *model.Type
 	return next
 }
 
-func (a *entryApplier) deleteType(c *command.DeleteType) error {
+func (a *entryApplier) deleteType(c *command.DeleteJobType) error {
 	cond := c.Precondition
 	cond.MustExist = true
 	old, err := a.typeIfMatch(c.Name, cond)
@@ -77,7 +77,7 @@ func (a *entryApplier) deleteType(c *command.DeleteType) error {
 }
 
 // pauseOrResumeType pauses or resumes a job type. Pausing an undefined type creates it.
-func (a *entryApplier) pauseOrResumeType(c *command.PauseType) error {
+func (a *entryApplier) pauseOrResumeType(c *command.PauseJobType) error {
 	cond := c.Precondition
 	cond.MustExist = cond.MustExist || !c.Paused
 	old, err := a.typeIfMatch(c.Name, cond)

@@ -12,7 +12,7 @@ import (
 func TestTypes(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
-	set := &command.SetType{Name: "email.send", Spec: job.TypeSpec{Description: "mail", Schema: job.JSON(`{"type":"object"}`)}}
+	set := &command.SetJobType{Name: "email.send", Spec: job.TypeSpec{Description: "mail", Schema: job.JSON(`{"type":"object"}`)}}
 	if r := h.mustApply(set); r.Existing {
 		t.Error("Existing is true for a new type")
 	}
@@ -23,31 +23,31 @@ func TestTypes(t *testing.T) {
 	if r := h.mustApply(set); !r.Existing || h.machine.Type("email.send") != row {
 		t.Error("setting an identical definition changed the type")
 	}
-	set.Precondition = command.Condition{ExpectedRev: row.Rev + 1}
+	set.Precondition = command.Precondition{ExpectedRev: row.Rev + 1}
 	h.mustReject(set, "revision_conflict")
-	set.Precondition = command.Condition{MustNotExist: true}
+	set.Precondition = command.Precondition{MustNotExist: true}
 	h.mustReject(set, "revision_conflict")
-	h.mustReject(&command.SetType{Name: "other", Precondition: command.Condition{MustExist: true}}, "type_not_found")
+	h.mustReject(&command.SetJobType{Name: "other", Precondition: command.Precondition{MustExist: true}}, "type_not_found")
 
-	h.mustApply(&command.PauseType{Name: "email.send", Paused: true, Reason: "wrong", Until: h.now + 1000})
-	h.mustApply(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Description: "letters"}})
+	h.mustApply(&command.PauseJobType{Name: "email.send", Paused: true, Reason: "wrong", Until: h.now + 1000})
+	h.mustApply(&command.SetJobType{Name: "email.send", Spec: job.TypeSpec{Description: "letters"}})
 	h.reopen()
 	if row = h.machine.Type("email.send"); !row.Paused || row.PauseReason != "wrong" || row.Description != "letters" || row.PausedUntil == 0 {
 		t.Errorf("after an update and a restart: got %+v, want the new description and the original pause", row)
 	}
-	h.mustReject(&command.PauseType{Name: "other"}, "type_not_found")
-	h.mustApply(&command.PauseType{Name: "other", Paused: true})
+	h.mustReject(&command.PauseJobType{Name: "other"}, "type_not_found")
+	h.mustApply(&command.PauseJobType{Name: "other", Paused: true})
 	if all := h.machine.Types(); len(all) != 2 || all[0].Name != "email.send" || !all[1].Paused {
 		t.Errorf("%+v", all)
 	}
-	h.mustApply(&command.DeleteType{Name: "other"})
-	h.mustReject(&command.DeleteType{Name: "other"}, "type_not_found")
+	h.mustApply(&command.DeleteJobType{Name: "other"})
+	h.mustReject(&command.DeleteJobType{Name: "other"}, "type_not_found")
 	if h.machine.Type("other") != nil {
 		t.Error("the deleted type still exists")
 	}
 
 	h.mustApply(&command.SetNamespace{Name: "team-a"})
-	h.applyInNamespace("team-a", &command.SetType{Name: "email.send"})
+	h.applyInNamespace("team-a", &command.SetJobType{Name: "email.send"})
 	if h.machine.Type("email.send").Description != "letters" {
 		t.Error("setting a type changed the type of the same name in another namespace")
 	}
@@ -58,15 +58,15 @@ func TestAPausedTypeIsNotDispatched(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
 	id := h.mustApply(submitCommand(nil)).Job
-	h.mustApply(&command.PauseType{Name: "email.send", Paused: true})
-	to := command.Assign{Agent: "a", Session: "s", Node: "n"}
+	h.mustApply(&command.PauseJobType{Name: "email.send", Paused: true})
+	to := command.Assignment{Agent: "a", Session: "s", Node: "n"}
 	h.mustReject(&command.Dispatch{Job: id, Assign: to}, CodeDispatchPaused)
 	c := submitCommand(nil)
 	c.Assign = &to
 	if r := h.mustApply(c); r.Dispatched {
 		t.Error("a job of a paused type was dispatched on submission")
 	}
-	h.mustApply(&command.PauseType{Name: "email.send"})
+	h.mustApply(&command.PauseJobType{Name: "email.send"})
 	h.mustApply(&command.Dispatch{Job: id, Assign: to})
 }
 
@@ -78,11 +78,11 @@ func TestScheduledJobsUseTypeDefaults(t *testing.T) {
 	s := nightlySchedule()
 	s.Spec.Template.Priority, s.Spec.Template.OmittedFields = 2, model.FieldQueue|model.FieldTimeout
 	h.mustApply(s)
-	run := func() *model.Job { return h.job(h.mustApply(&command.RunSchedule{Schedule: "nightly"}).Job) }
+	run := func() *model.Job { return h.job(h.mustApply(&command.TriggerSchedule{Schedule: "nightly"}).Job) }
 	if j := run(); j.Queue != "default" || j.Timeout != 0 {
 		t.Errorf("without a type definition: got %+v, want the default queue and no timeout", j.Spec)
 	}
-	h.mustApply(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "mail", Priority: new(8), Timeout: job.Minute}}})
+	h.mustApply(&command.SetJobType{Name: "email.send", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "mail", Priority: new(8), Timeout: job.Minute}}})
 	if j := run(); j.Queue != "mail" || j.Timeout != job.Minute || j.Priority != 2 {
 		t.Errorf("got %+v, want the type's queue and timeout and the template's priority", j.Spec)
 	}
@@ -91,17 +91,17 @@ func TestScheduledJobsUseTypeDefaults(t *testing.T) {
 func TestQueuePausedUntil(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	h.mustReject(&command.SetQueue{Queue: "mail", Paused: true, Until: 5}, "schema_too_old")
+	h.mustReject(&command.PauseQueue{Queue: "mail", Paused: true, Until: 5}, "schema_too_old")
 	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	until := h.now + 1000
 	h.mustApply(&command.SetRetention{Queue: "mail", Retention: &job.Retention{Completed: job.Hour}})
-	h.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Until: until})
-	h.mustApply(&command.SetQueue{Queue: "mail", Until: until + 1})
+	h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true, Until: until})
+	h.mustApply(&command.PauseQueue{Queue: "mail", Until: until + 1})
 	h.reopen()
 	if q, err := h.machine.Queue("mail"); err != nil || !q.Paused || q.PausedUntil != until || q.Retention.ForState(job.Completed) != job.Hour {
 		t.Errorf("got %+v, %v; want the queue still paused, with its retention", q, err)
 	}
-	h.mustApply(&command.SetQueue{Queue: "mail", Until: until})
+	h.mustApply(&command.PauseQueue{Queue: "mail", Until: until})
 	if q, _ := h.machine.Queue("mail"); q.Paused || q.PausedUntil != 0 || q.Retention == nil {
 		t.Errorf("after resuming: got %+v, want an unpaused queue with its retention", q)
 	}

@@ -27,7 +27,7 @@ func ErrNoWorkflowVersion(w *model.Workflow, version int) *job.Error {
 
 // workflowIfMatch returns the workflow with the given name, or nil if there is none. It returns a
 // rejection if the precondition cond is not met.
-func (a *entryApplier) workflowIfMatch(name string, cond command.Condition) (*model.Workflow, error) {
+func (a *entryApplier) workflowIfMatch(name string, cond command.Precondition) (*model.Workflow, error) {
 	w, _ := a.tables.Workflows.Peek(a.namespacedKey(name))
 	rev := uint64(0)
 	if w != nil {
@@ -53,7 +53,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	}
 	next := &model.Workflow{Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, CreatedAfterID: a.lastIssuedID}
 	if r.Existing = old != nil; old != nil {
-		newest, err := a.tables.WorkflowVersions.Get(context.Background(), model.VersionKey(old.Key(), old.Version))
+		newest, err := a.tables.WorkflowVersions.Get(context.Background(), model.WorkflowVersionKey(old.Key(), old.Version))
 		if err != nil {
 			return err
 		}
@@ -93,15 +93,15 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 		return err
 	}
 	if n := old.Runs.Open() + old.OpenChildRunCount; n > 0 {
-		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s has %s", c.Name, textutil.Plural(n, "unfinished run")).
+		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s has %s", c.Name, textutil.FormatCount(n, "unfinished run")).
 			WithHint("cancel each unfinished run or wait until it finishes; the count includes runs that were started as children of other runs; terminate a run whose compensations or finally steps do not finish"))
 	}
 	if n := old.RetainingRunCount; n > 0 {
-		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "%s may still need the definition of workflow %s for a rollback", textutil.Plural(n, "run"), c.Name).
+		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "%s may still need the definition of workflow %s for a rollback", textutil.FormatCount(n, "run"), c.Name).
 			WithHint("retry or delete the runs of this workflow and its parent workflows that failed with compensation_failed; wait for the other runs of its parent workflows to finish, or cancel them"))
 	}
 	for v := old.Version; v > 0; v = old.VersionBefore(v) {
-		a.tables.WorkflowVersions.Remove(model.VersionKey(old.Key(), v))
+		a.tables.WorkflowVersions.Remove(model.WorkflowVersionKey(old.Key(), v))
 	}
 	a.tables.Workflows.Remove(old.Key())
 	a.events.emit(job.WorkflowDeleted, old.Key(), "")
@@ -158,7 +158,7 @@ func (a *entryApplier) countRetainingRun(old, next *model.Run) {
 
 // advanceTriggerCursors records how far workflow triggers have processed the event feed, and which
 // triggers failed to start a run.
-func (a *entryApplier) advanceTriggerCursors(c *command.SeenEvents) error {
+func (a *entryApplier) advanceTriggerCursors(c *command.AdvanceTriggerCursor) error {
 	var behind []*model.Workflow
 	a.tables.Workflows.Each(func(_ model.Key, w *model.Workflow) {
 		if w.HasTriggers && w.TriggerCursor < c.ThroughIndex {
@@ -176,7 +176,7 @@ func (a *entryApplier) advanceTriggerCursors(c *command.SeenEvents) error {
 			continue
 		}
 		next := new(*w)
-		next.TriggerError, next.TriggerErrorAt = record.TruncateDetail(x.Text), a.now
+		next.TriggerError, next.TriggerErrorAt = record.TruncateEventDetail(x.Text), a.now
 		a.tables.Workflows.Put(next.Key(), next)
 		if !x.SuppressEvent {
 			a.events.emit(job.WorkflowTriggerFailed, next.Key(), x.Text)

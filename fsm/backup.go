@@ -103,7 +103,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHoldDuration: hold, FormerClusterIDs: settings.FormerClusterIDs,
 	}
 	m.liveStore.ApplyMu.Unlock()
-	return backupfile.ToSnapshot(ctx, path, target)
+	return backupfile.ConvertToSnapshot(ctx, path, target)
 }
 
 // longestActiveLease returns the longest lease of any active job, or 0 if no job is active. This is

@@ -26,7 +26,7 @@ import (
 func populatedHarness(t *testing.T, seed uint64) *harness {
 	t.Helper()
 	h := newHarness(t, Config{})
-	h.mustApply(&command.Init{ClusterID: "c"})
+	h.mustApply(&command.InitCluster{ClusterID: "c"})
 	h.setSetting("attempt_log_size", 16<<10)
 	g := newLogGenerator(seed, h)
 	g.applyRandomEntries(25)
@@ -34,7 +34,7 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 	h.submitAndCompleteJobs(segment.MinJobsPerSegment)
 	for i := range 3 {
 		id := h.mustApply(idempotentSubmit(fmt.Sprint("k", i), "h")).Job
-		h.mustApply(&command.SetQueue{Queue: h.job(id).Queue})
+		h.mustApply(&command.PauseQueue{Queue: h.job(id).Queue})
 		fence := h.dispatch(id)
 		for range i + 1 {
 			h.mustApply(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(int(h.lastLogLineSeq(id, fence))+1, 40, 200)})
@@ -45,7 +45,7 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 	}}
 	model.NormalizeScheduleSpec(&schedule.Spec)
 	h.mustApply(schedule)
-	h.mustApply(&command.RunSchedule{Schedule: "every"})
+	h.mustApply(&command.TriggerSchedule{Schedule: "every"})
 	h.mustApply(&command.SetAgent{Agent: model.Agent{ID: "agent-1", Session: "s1", Status: job.AgentReady, Slots: 2, ConnectedAt: h.now}})
 	h.mustApply(createBatchCommand(2))
 	h.mustApply(&command.StartOperation{Action: job.BulkCancel, Filter: "type=none"})
@@ -67,7 +67,7 @@ func (ha *harness) submitAndCompleteJobs(n int) (ids []job.ID) {
 	}
 	fence := job.Fence(ha.apply(dispatches...)[0].Index)
 	for i, id := range ids {
-		ends[i] = &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
+		ends[i] = &command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 	}
 	ha.apply(ends...)
 	ha.flush()
@@ -113,7 +113,7 @@ func mustExecSQL(t *testing.T, db *sql.DB, query string, args ...any) {
 // validateBackup runs the checks that a restore performs before it changes any state.
 func validateBackup(t *testing.T, path string) (backupfile.Info, error) {
 	t.Helper()
-	info, err := backupfile.Check(t.Context(), path)
+	info, err := backupfile.Verify(t.Context(), path)
 	if err == nil {
 		info.Anomalies, err = DryRunRestore(t.Context(), path, info)
 	}
@@ -134,11 +134,11 @@ func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info)
 		t.Fatal(err)
 	}
 	h.lastIndex, h.now = info.AppliedIndex+1, h.machine.LastEntryTime()
-	h.mustApply(&command.SetQueue{Queue: "new", Paused: true}) // make sure that the queue exists before resuming it
-	h.mustApply(&command.SetQueue{Queue: "new"})
+	h.mustApply(&command.PauseQueue{Queue: "new", Paused: true}) // make sure that the queue exists before resuming it
+	h.mustApply(&command.PauseQueue{Queue: "new"})
 	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue = "new" })).Job
 	fence := h.dispatch(id)
-	h.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	h.mustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	for i := range min(id, 1000) + 1 { // visit at most 1,000 jobs, because an altered backup may have a huge ID counter
 		j, err := h.machine.Job(t.Context(), i)
 		if err != nil {
@@ -146,7 +146,7 @@ func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info)
 		}
 		if j.State.Active() {
 			h.apply(&command.AppendLog{Job: i, Fence: j.Fence, Lines: logLines(int(h.lastLogLineSeq(i, j.Fence))+1, 30, 400)})
-			h.apply(&command.Finish{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LastLogLineSeq: h.lastLogLineSeq(i, j.Fence) + 2})
+			h.apply(&command.FinishAttempt{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LastLogLineSeq: h.lastLogLineSeq(i, j.Fence) + 2})
 		}
 		if _, err := h.machine.Query().JobLog(t.Context(), i, query.LogQuery{AttemptNumber: -1}); err != nil {
 			t.Fatal(err)
@@ -159,7 +159,7 @@ func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info)
 		h.apply(&command.CloseBatch{Batch: i}, &command.CancelBatch{Batch: i})
 	}
 	for _, s := range h.machine.Schedules() {
-		h.apply(&command.RunSchedule{Schedule: s.Name}, &command.PauseSchedule{Name: s.Name, ExpectedRev: s.Rev, Paused: true})
+		h.apply(&command.TriggerSchedule{Schedule: s.Name}, &command.PauseSchedule{Name: s.Name, ExpectedRev: s.Rev, Paused: true})
 	}
 	h.apply(&command.Retry{Job: 1}, &command.Delete{Jobs: []job.ID{1, 2, 3, 4, 5, 6, 7, 8, id}})
 	h.verifyAndHash()
@@ -436,7 +436,7 @@ func putJob(t *testing.T, db *sql.DB, id int64, j *model.Job) {
 func TestRestoreCheckWithPausedQueue(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	h.mustApply(&command.SetQueue{Queue: "trial", Paused: true})
+	h.mustApply(&command.PauseQueue{Queue: "trial", Paused: true})
 	if _, err := validateBackup(t, h.writeBackupFile()); err != nil {
 		t.Error(err)
 	}

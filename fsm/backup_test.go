@@ -35,7 +35,7 @@ func (ha *harness) logicalRows() (all []string) {
 	ha.t.Helper()
 	ha.flush()
 	for _, query := range integrity.ReplicatedRowQueries(ha.machine.SchemaVersion())[2:] { // skip the meta and feed tables
-		err := ha.machine.liveStore.DB.ForEachRow(ha.t.Context(), query, func(r database.Row) error {
+		err := ha.machine.liveStore.DB.ForEachRow(ha.t.Context(), query, func(r database.RowScanner) error {
 			cols, err := r.Columns()
 			if err != nil {
 				return err
@@ -58,7 +58,7 @@ func (ha *harness) logicalRows() (all []string) {
 func TestBackup(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
-	b.mustApply(&command.Init{ClusterID: "old"})
+	b.mustApply(&command.InitCluster{ClusterID: "old"})
 	for range 20 {
 		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
@@ -67,7 +67,7 @@ func TestBackup(t *testing.T) {
 	b.markSnapshot(b.lastIndex)
 	want, index := b.logicalRows(), b.lastIndex
 	path := b.writeBackupFile()
-	info, err := backupfile.Check(t.Context(), path)
+	info, err := backupfile.Verify(t.Context(), path)
 	if err != nil || info.AppliedIndex != index || info.AppliedTerm != 1 || info.ClusterID != "old" || info.ProgramVersion != "v9" || info.CreatedAt != b.now {
 		t.Fatalf("wrong backup info %+v, error %v", info, err)
 	}
@@ -110,7 +110,7 @@ func TestBackup(t *testing.T) {
 		b.mustApply(submitCommand(nil))
 		lost := b.mustApply(submitCommand(nil)).Job
 		b.now += 1000
-		b.mustApply(&command.SetQueue{Queue: "gone"})
+		b.mustApply(&command.PauseQueue{Queue: "gone"})
 		restore(t, b, SnapshotMarker{Index: b.lastIndex + 1, Term: 1, ConfigurationIndex: 3, Configuration: []byte("conf")})
 		if _, err := b.machine.Job(t.Context(), lost); err == nil {
 			t.Errorf("job %d, created after the backup, survived the restore", lost)
@@ -132,7 +132,7 @@ func TestBackup(t *testing.T) {
 
 	t.Run("into a new cluster", func(t *testing.T) {
 		c := newHarness(t, Config{})
-		c.mustApply(&command.Init{ClusterID: "new"})
+		c.mustApply(&command.InitCluster{ClusterID: "new"})
 		restore(t, c, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 2, ConfigurationIndex: 1, Configuration: []byte("conf")})
 		if c.machine.ClusterID() != "new" {
 			t.Errorf("got cluster ID %q, want \"new\"", c.machine.ClusterID())
@@ -163,7 +163,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 	for range 300 {
 		h.mustApply(submitCommand(nil))
 	}
-	h.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
+	h.applyItems(command.Item{Request: command.NewIdempotentRequest("r"), Command: submitCommand(nil)})
 	h.markSnapshot(h.lastIndex)
 	good := h.writeBackupFile()
 	content, err := os.ReadFile(good)
@@ -214,17 +214,17 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		{"missing meta row", file(t, content, "DELETE FROM meta"), "backup_damaged"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := backupfile.Check(t.Context(), tt.path)
+			_, err := backupfile.Verify(t.Context(), tt.path)
 			wantCode(t, err, tt.code)
 		})
 	}
-	if _, err := backupfile.Check(t.Context(), good); err != nil {
+	if _, err := backupfile.Verify(t.Context(), good); err != nil {
 		t.Error(err)
 	}
 
 	t.Run("a column that does not match its job", func(t *testing.T) {
 		path := file(t, content, "UPDATE jobs SET state = 5 WHERE id = 9")
-		info, err := backupfile.Check(t.Context(), path)
+		info, err := backupfile.Verify(t.Context(), path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -292,7 +292,7 @@ func editBackupFile(t *testing.T, path string, change func()) {
 func TestDamagedBackups(t *testing.T) {
 	t.Parallel()
 	b := newHarness(t, Config{})
-	b.mustApply(&command.Init{ClusterID: "c"})
+	b.mustApply(&command.InitCluster{ClusterID: "c"})
 	for i := range 60 {
 		id := b.mustApply(submitCommand(nil)).Job
 		if i%3 == 0 {
@@ -300,8 +300,8 @@ func TestDamagedBackups(t *testing.T) {
 		}
 	}
 	b.mustApply(idempotentSubmit("k", "h"))
-	b.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
-	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
+	b.applyItems(command.Item{Request: command.NewIdempotentRequest("r"), Command: submitCommand(nil)})
+	b.mustApply(&command.PauseQueue{Queue: "q", Paused: true})
 	b.markSnapshot(b.lastIndex)
 	want := b.logicalRows()
 	content, err := os.ReadFile(b.writeBackupFile())
@@ -328,7 +328,7 @@ func TestDamagedBackups(t *testing.T) {
 		if fits {
 			editBackupFile(t, path, func() {})
 		}
-		info, err := backupfile.Check(t.Context(), path)
+		info, err := backupfile.Verify(t.Context(), path)
 		if err == nil {
 			_, err = DryRunRestore(t.Context(), path, info)
 		}
@@ -340,7 +340,7 @@ func TestDamagedBackups(t *testing.T) {
 			continue
 		}
 		c := newHarness(t, Config{})
-		c.mustApply(&command.Init{ClusterID: "c"})
+		c.mustApply(&command.InitCluster{ClusterID: "c"})
 		if _, err := c.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 1}); err != nil {
 			t.Fatal(err)
 		}
@@ -369,7 +369,7 @@ func TestPauseSchedules(t *testing.T) {
 	if err != nil || n != 1 {
 		t.Fatalf("PauseSchedules = %d, %v; want 1, nil", n, err)
 	}
-	info, err := backupfile.Check(t.Context(), path)
+	info, err := backupfile.Verify(t.Context(), path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -397,7 +397,7 @@ func TestRestoreResetsTime(t *testing.T) {
 	path := from.writeBackupFile()
 	h := newHarness(t, Config{})
 	h.now = from.now
-	h.mustApply(&command.Init{ClusterID: "new"})
+	h.mustApply(&command.InitCluster{ClusterID: "new"})
 	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
 		t.Fatal(err)
 	}
@@ -416,7 +416,7 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 			from.mustApply(&command.Migrate{ToVersion: version})
 			if version >= schema.VersionSettings {
 				from.setSetting("lease", int64(3*job.Second))
-				from.mustApply(&command.NarrowLease{SettingsRev: from.machine.Settings().Rev})
+				from.mustApply(&command.ConfirmShorterLease{SettingsRev: from.machine.Settings().Rev})
 			}
 			from.mustApply(submitCommand(nil))
 			path := from.writeBackupFile()
@@ -433,14 +433,14 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 				t.Errorf("got lease %s and longest lease %s, want at most 15s and 40s", before.Lease, before.LongestLease)
 			}
 			path = h.writeBackupFile()
-			info, err := backupfile.Check(t.Context(), path)
+			info, err := backupfile.Verify(t.Context(), path)
 			if err == nil {
 				err = strictDryRunRestore(t.Context(), path, info)
 			}
 			if err != nil {
 				t.Error(err)
 			}
-			h.mustApply(&command.NarrowLease{SettingsRev: before.Rev})
+			h.mustApply(&command.ConfirmShorterLease{SettingsRev: before.Rev})
 			if s := h.machine.Settings().EffectiveSettings(); s.LongestLease != s.Lease {
 				t.Errorf("the longest lease is still %s after NarrowLease", s.LongestLease)
 			}

@@ -58,8 +58,8 @@ func (g *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JS
 	for i := range submit {
 		id := g.lastJobID + job.ID(i) + 1
 		submit[i].Command = &command.Submit{Spec: model.Spec{Type: "email.send", Queue: "default", Payload: payload(), Priority: 4, MaxAttempts: 5}}
-		dispatch[i].Command = &command.Dispatch{Job: id, Assign: command.Assign{Agent: "agent-1", Session: "01J9ZQ3", Node: "node-1"}}
-		finish[i].Command = &command.Finish{Job: id, Fence: job.Fence(g.lastIndex + 2), Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON("null")}
+		dispatch[i].Command = &command.Dispatch{Job: id, Assign: command.Assignment{Agent: "agent-1", Session: "01J9ZQ3", Node: "node-1"}}
+		finish[i].Command = &command.FinishAttempt{Job: id, Fence: job.Fence(g.lastIndex + 2), Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON("null")}
 	}
 	g.lastJobID += jobsPerEntry
 	return []Entry{g.encodeEntry(b, submit), g.encodeEntry(b, dispatch), g.encodeEntry(b, finish)}

@@ -43,7 +43,7 @@ func TestRowChecksums(t *testing.T) {
 		if _, err := h.machine.Job(t.Context(), 1); !database.IsMissingOrDamaged(err) {
 			t.Errorf("Job: got error %v, want a corruption error", err)
 		}
-		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
+		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("ListJobs: got error %v, want a corruption error", err)
 		}
 		if len(damageErrs) != 2 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -58,7 +58,7 @@ func TestRowChecksums(t *testing.T) {
 		// Corrupt an index by changing its definition without rebuilding it. The new definition
 		// covers the pending job, but the index has no entry for that job.
 		execSQLOnFile(t, firstGenerationDBPath(h.machine.cfg.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
-		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
+		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.VerifyState{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("WaitForStateHash: got error %v, want a corruption error", err)
 		}
 		if len(damageErrs) != 1 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -71,7 +71,7 @@ func TestRowChecksums(t *testing.T) {
 		var damageErrs []error
 		h := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
 		h.lastIndex, _ = h.machine.AppliedPosition()
-		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
+		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.VerifyState{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("WaitForStateHash: got error %v, want a corruption error", err)
 		}
 		if len(damageErrs) != 1 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -88,10 +88,10 @@ func TestRowChecksums(t *testing.T) {
 		if _, err := h.machine.Job(t.Context(), id); !database.IsMissingOrDamaged(err) {
 			t.Errorf("Job: got error %v, want a corruption error", err)
 		}
-		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
+		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("ListJobs: got error %v, want a corruption error", err)
 		}
-		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
+		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.VerifyState{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("WaitForStateHash: got error %v, want a corruption error", err)
 		}
 	})

@@ -55,7 +55,7 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	runQuery(func() error {
-		jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(ctx, model.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
+		jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(ctx, model.JobFilter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
 		for i := 1; i < len(jobs); i++ {
 			if jobs[i].ID >= jobs[i-1].ID {
 				return errors.New("jobs are not in descending ID order")
@@ -64,7 +64,7 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	runQuery(func() error {
-		_, err := h.machine.Query().ReadyJobs(ctx, query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 20)
+		_, err := h.machine.Query().ReadyJobs(ctx, query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyCursor{}, 20)
 		return err
 	})
 	runQuery(func() error {
@@ -126,7 +126,7 @@ func TestClusterIDDuringInit(t *testing.T) {
 		for h.machine.ClusterID() == "" && t.Context().Err() == nil {
 		}
 	})
-	h.mustApply(&command.Init{ClusterID: "c1"})
+	h.mustApply(&command.InitCluster{ClusterID: "c1"})
 	wg.Wait()
 	if id := h.machine.ClusterID(); id != "c1" {
 		t.Errorf("got cluster ID %q, want \"c1\"", id)

@@ -16,7 +16,7 @@ func TestNextCounterBase(t *testing.T) {
 	next := func(known uint64, now time.Time) uint64 {
 		t.Helper()
 		base, err := NextCounterBase(known, now)
-		if err != nil || base <= known || model.RaftGroup(job.ID(base)) != 0 {
+		if err != nil || base <= known || model.RaftGroupOf(job.ID(base)) != 0 {
 			t.Fatalf("NextCounterBase(%d, %s) = %d, %v", known, now, base, err)
 		}
 		return base
@@ -49,13 +49,13 @@ func TestNextCounterBase(t *testing.T) {
 
 func TestRecoveredInit(t *testing.T) {
 	h := newHarnessWithLatestSchema(t)
-	h.mustApply(&command.Init{ClusterID: "old"})
+	h.mustApply(&command.InitCluster{ClusterID: "old"})
 	id := h.mustApply(submitCommand(nil)).Job
 	cursor := h.machine.Feed().LastEvent()
 
 	const base = 1 << 42
 	h.lastIndex = base - 1
-	h.mustApply(&command.Init{ClusterID: "new", PreviousClusterID: "old", AfterRecovery: true})
+	h.mustApply(&command.InitCluster{ClusterID: "new", PreviousClusterID: "old", AfterRecovery: true})
 	h.reopen()
 
 	_, err := h.machine.Feed().Subscribe(cursor).Next(t.Context())
@@ -89,14 +89,14 @@ func TestRecoveredInit(t *testing.T) {
 
 func TestRecoveryAndRestoreRecordOriginOfAttempts(t *testing.T) {
 	source := newHarnessWithLatestSchema(t)
-	source.mustApply(&command.Init{ClusterID: "first"})
-	source.mustApply(&command.Init{ClusterID: "recovered", PreviousClusterID: "first", AfterRecovery: true})
+	source.mustApply(&command.InitCluster{ClusterID: "first"})
+	source.mustApply(&command.InitCluster{ClusterID: "recovered", PreviousClusterID: "first", AfterRecovery: true})
 	source.reopen()
 	if got := source.machine.Settings().FormerClusterIDs; !slices.Equal(got, []string{"first"}) {
 		t.Errorf("after the recovery: got former clusters %q, want first", got)
 	}
 	h := newHarnessWithLatestSchema(t)
-	h.mustApply(&command.Init{ClusterID: "target"})
+	h.mustApply(&command.InitCluster{ClusterID: "target"})
 	restore := func(from *harness, index uint64) *model.SettingsRow {
 		t.Helper()
 		if _, err := h.machine.InstallSnapshot(t.Context(), from.writeBackupFile(), SnapshotMarker{Index: index, Term: 1, Configuration: []byte("conf")}); err != nil {

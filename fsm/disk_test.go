@@ -87,7 +87,7 @@ func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 		t.Errorf("one entry left %d of %d bytes; it should create some callbacks but not most", got, promised)
 	}
 	for range n {
-		h.mustApply(&command.Release{Job: gate})
+		h.mustApply(&command.NotifyDependents{Job: gate})
 	}
 	if got := h.diskUsage().ProjectedBytes; got != 0 {
 		t.Errorf("got %d projected bytes after all batches ended, want 0", got)

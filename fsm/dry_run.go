@@ -35,7 +35,7 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 	a.namespace = namespace
 	own := *c
 	r, err := a.dryRunSubmit(&own)
-	if no, ok := errors.AsType[rejection](err); ok {
+	if no, ok := errors.AsType[rejectionError](err); ok {
 		return nil, no.cause
 	}
 	if err != nil {
@@ -56,7 +56,7 @@ func (a *entryApplier) dryRunSubmit(c *command.Submit) (*DryRunResult, error) {
 		case err != nil:
 			return nil, err
 		case m.outcome == job.DedupCollected:
-			if _, fits := collectedSize(m.existingJob, c.Spec.Payload); fits {
+			if _, fits := collectedPayloadSize(m.existingJob, c.Spec.Payload); fits {
 				return &DryRunResult{ExistingJob: m.existingID, DedupOutcome: m.outcome}, nil
 			}
 		case m.outcome != 0:

@@ -24,12 +24,12 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 		command command.Command
 		copies  int // expected copies of the payload; an updated schedule row counts as one copy
 	}{
-		"tick":             {&command.Tick{Schedule: "s", Action: job.TickFired}, 2},
-		"missed tick":      {&command.Tick{Schedule: "s", Action: job.TickMissed}, 1},
-		"unknown schedule": {&command.Tick{Schedule: "other", Action: job.TickFired}, 0},
-		"run now":          {&command.RunSchedule{Schedule: "s"}, 2},
-		"backfill":         {&command.RunSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5)}, 6},
-		"backfill of runs": {&command.RunSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5), RunSpec: &model.RunSpec{Input: text}}, 5},
+		"tick":             {&command.RecordTick{Schedule: "s", Action: job.TickFired}, 2},
+		"missed tick":      {&command.RecordTick{Schedule: "s", Action: job.TickMissed}, 1},
+		"unknown schedule": {&command.RecordTick{Schedule: "other", Action: job.TickFired}, 0},
+		"run now":          {&command.TriggerSchedule{Schedule: "s"}, 2},
+		"backfill":         {&command.TriggerSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5)}, 6},
+		"backfill of runs": {&command.TriggerSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5), RunSpec: &model.RunSpec{Input: text}}, 5},
 		"local ticks":      {&command.ReportTicks{Schedule: "s", Ticks: []command.LocalTick{fired, {}, fired}}, 3},
 		"twins":            {&command.ChangeTwin{Agents: []model.Key{"a", "b"}, Patch: job.JSON("{}")}, 2},
 		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), NewPayload: text}, 3},

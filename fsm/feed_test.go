@@ -200,8 +200,8 @@ func TestFeedFilteredByEventType(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	changed := func() {
-		h.mustApply(&command.SetQueue{Queue: "q", Paused: true})
-		h.mustApply(&command.SetQueue{Queue: "q"})
+		h.mustApply(&command.PauseQueue{Queue: "q", Paused: true})
+		h.mustApply(&command.PauseQueue{Queue: "q"})
 	}
 	types := []job.EventType{job.QueuePaused, job.QueueResumed}
 	live := h.machine.Feed().SubscribeTypes(h.machine.Feed().LastEvent(), types...)

@@ -223,8 +223,8 @@ func submitCommand(change func(*model.Spec)) *command.Submit {
 	return &command.Submit{Spec: s}
 }
 
-func testAssignment() command.Assign {
-	return command.Assign{Agent: "agent-1", Session: "s1", Node: "n1"}
+func testAssignment() command.Assignment {
+	return command.Assignment{Agent: "agent-1", Session: "s1", Node: "n1"}
 }
 
 func wantCode(t testing.TB, err error, code string) {

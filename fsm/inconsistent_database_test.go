@@ -39,7 +39,7 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 			mustExecSQL(t, db, change)
 
 			path := filepath.Join(t.TempDir(), "backup")
-			_, verified := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.Verify{}).Index)
+			_, verified := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.VerifyState{}).Index)
 			_, saved := h.machine.Backup(t.Context(), path, time.Now(), "v")
 			for _, err := range []error{verified, saved} {
 				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != integrity.CodeInconsistent {

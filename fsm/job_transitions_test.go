@@ -26,7 +26,7 @@ func (ha *harness) jobInState(s job.State) *model.Job {
 	id := ha.mustApply(spec).Job
 	end := func(o job.Outcome) {
 		ha.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
-		ha.mustApply(&command.Finish{Job: id, Fence: ha.job(id).Fence, Outcome: o, NextState: s})
+		ha.mustApply(&command.FinishAttempt{Job: id, Fence: ha.job(id).Fence, Outcome: o, NextState: s})
 	}
 	switch s {
 	case job.Scheduled, job.Pending:
@@ -34,7 +34,7 @@ func (ha *harness) jobInState(s job.State) *model.Job {
 		ha.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 	case job.Running:
 		ha.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
-		ha.mustApply(&command.Start{Job: id, Fence: ha.job(id).Fence})
+		ha.mustApply(&command.StartAttempt{Job: id, Fence: ha.job(id).Fence})
 	case job.Completed:
 		end(job.OutcomeCompleted)
 	case job.Failed:
@@ -44,7 +44,7 @@ func (ha *harness) jobInState(s job.State) *model.Job {
 	case job.Cancelled:
 		ha.mustApply(&command.Cancel{Job: id})
 	case job.Expired:
-		ha.apply(&command.Verify{})
+		ha.apply(&command.VerifyState{})
 		ha.mustApply(&command.Expire{Job: id})
 	}
 	j := ha.job(id)
@@ -55,7 +55,7 @@ func (ha *harness) jobInState(s job.State) *model.Job {
 }
 
 // outcomeByAction maps each action that ends an attempt to the attempt's outcome.
-var outcomeByAction = map[model.Action]job.Outcome{
+var outcomeByAction = map[model.JobAction]job.Outcome{
 	model.ActComplete:      job.OutcomeCompleted,
 	model.ActFail:          job.OutcomeFailed,
 	model.ActTimeOut:       job.OutcomeTimedOut,
@@ -67,20 +67,20 @@ var outcomeByAction = map[model.Action]job.Outcome{
 
 // commandForAction returns the command that performs the given action on j. If the action ends an
 // attempt, the command moves the job to the given state.
-func commandForAction(h *harness, a model.Action, j *model.Job, next job.State) command.Command {
+func commandForAction(h *harness, a model.JobAction, j *model.Job, next job.State) command.Command {
 	if o, ok := outcomeByAction[a]; ok {
-		return &command.Finish{Job: j.ID, Fence: j.Fence, Outcome: o, NextState: next, RunAt: h.now}
+		return &command.FinishAttempt{Job: j.ID, Fence: j.Fence, Outcome: o, NextState: next, RunAt: h.now}
 	}
 	switch a {
 	case model.ActMakeReady:
-		h.now = max(h.now, j.ReadyAt) // advance the clock, because command.Ready ignores a job that is not due
-		return &command.Ready{Jobs: []job.ID{j.ID}}
+		h.now = max(h.now, j.ReadyAt) // advance the clock, because command.MarkPending ignores a job that is not due
+		return &command.MarkPending{Jobs: []job.ID{j.ID}}
 	case model.ActDispatch:
 		return &command.Dispatch{Job: j.ID, Assign: testAssignment()}
 	case model.ActStart:
-		return &command.Start{Job: j.ID, Fence: j.Fence}
+		return &command.StartAttempt{Job: j.ID, Fence: j.Fence}
 	case model.ActReport:
-		return &command.Progress{Job: j.ID, Fence: j.Fence, Progress: job.Progress{Percent: 50}}
+		return &command.SetProgress{Job: j.ID, Fence: j.Fence, Progress: job.Progress{Percent: 50}}
 	case model.ActCancel:
 		return &command.Cancel{Job: j.ID}
 	case model.ActExpire:
@@ -96,7 +96,7 @@ func commandForAction(h *harness, a model.Action, j *model.Job, next job.State) 
 	case model.ActPause, model.ActResume:
 		return &command.PauseJob{Job: j.ID, Paused: a == model.ActPause}
 	case model.ActChange:
-		return &command.SetJob{Job: j.ID, Change: job.JobChange{Priority: new(9)}}
+		return &command.EditJob{Job: j.ID, Change: job.JobChange{Priority: new(9)}}
 	default:
 		h.t.Fatalf("no command for action %v", a)
 		return nil
@@ -105,7 +105,7 @@ func commandForAction(h *harness, a model.Action, j *model.Job, next job.State) 
 
 // actionsWithoutCommand lists the actions that have no command of their own. They happen to a job
 // only as a side effect of a command on another job. TestUnique and TestDependsOn cover them.
-var actionsWithoutCommand = []model.Action{model.ActReplace, model.ActAbandon}
+var actionsWithoutCommand = []model.JobAction{model.ActReplace, model.ActAbandon}
 
 // TestJobStateTransitions tries every combination of state, action and target state, and compares
 // the state machine's behavior with the transition table in package model.
@@ -115,7 +115,7 @@ func TestJobStateTransitions(t *testing.T) {
 	h := newHarnessWithLatestSchema(t)
 	walked := 0
 	for _, s := range job.States {
-		for _, a := range model.Actions {
+		for _, a := range model.JobActions {
 			if slices.Contains(actionsWithoutCommand, a) {
 				continue
 			}
@@ -137,12 +137,12 @@ func TestJobStateTransitions(t *testing.T) {
 		}
 	}
 	h.t = t
-	if want := len(job.States) * (len(model.Actions) - len(actionsWithoutCommand) - len(outcomeByAction) + len(outcomeByAction)*len(job.States)); walked != want {
+	if want := len(job.States) * (len(model.JobActions) - len(actionsWithoutCommand) - len(outcomeByAction) + len(outcomeByAction)*len(job.States)); walked != want {
 		t.Errorf("tested %d combinations, want %d", walked, want)
 	}
 }
 
-func (ha *harness) checkTransition(s job.State, a model.Action, next job.State) {
+func (ha *harness) checkTransition(s job.State, a model.JobAction, next job.State) {
 	ha.t.Helper()
 	j := ha.jobInState(s)
 	if a == model.ActExpire && s.Waiting() {

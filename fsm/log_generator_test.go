@@ -181,7 +181,7 @@ func (a *logGenerator) randomTemplate() model.Template {
 func (a *logGenerator) randomSubmit() *command.Submit {
 	c := &command.Submit{Spec: a.randomSpec(), BodyHash: []byte{byte(a.rng.IntN(2))}}
 	if c.Spec.Batch != 0 && a.oneIn(2) {
-		c.CallerAttempt = &command.Attempt{Job: a.jobInState(job.Dispatched, job.Running)}
+		c.CallerAttempt = &command.AttemptRef{Job: a.jobInState(job.Dispatched, job.Running)}
 	}
 	if c.Spec.RunAt == 0 && c.Spec.Debounce == nil && c.Spec.Collect == nil && a.oneIn(6) {
 		c.Delay = a.randomDuration()
@@ -219,10 +219,10 @@ func (a *logGenerator) randomSubmitGroup() (list []command.Submit) {
 	return list
 }
 
-func (a *logGenerator) randomAssignment() command.Assign {
+func (a *logGenerator) randomAssignment() command.Assignment {
 	to := testAssignment()
 	if a.oneIn(4) {
-		to.RateCharges = []command.RateCharge{{Key: model.Key(a.randomKey()), DelayMicros: a.rng.Int64N(1e9)}}
+		to.RateCharges = []command.RateLimitUpdate{{Key: model.Key(a.randomKey()), DelayMicros: a.rng.Int64N(1e9)}}
 	}
 	return to
 }
@@ -247,7 +247,7 @@ func (a *logGenerator) randomCommand() command.Command {
 	case 4:
 		return &command.SubmitAll{Jobs: a.randomSubmitGroup()}
 	case 5:
-		return &command.Ready{Jobs: []job.ID{a.jobInState(job.Scheduled), a.jobInState(job.Scheduled), a.jobInState(job.Scheduled)}}
+		return &command.MarkPending{Jobs: []job.ID{a.jobInState(job.Scheduled), a.jobInState(job.Scheduled), a.jobInState(job.Scheduled)}}
 	case 6, 7, 8, 9:
 		c := &command.Dispatch{Job: a.jobInState(job.Pending), Assign: a.randomAssignment()}
 		if j, err := a.modelHarness.machine.Job(context.Background(), c.Job); err == nil && !a.oneIn(5) {
@@ -256,7 +256,7 @@ func (a *logGenerator) randomCommand() command.Command {
 		return c
 	case 10:
 		id = a.jobInState(job.Dispatched)
-		return &command.Start{Job: id, Fence: a.randomFence(id)}
+		return &command.StartAttempt{Job: id, Fence: a.randomFence(id)}
 	case 11:
 		if a.oneIn(3) {
 			return &command.SaveCheckpoint{Job: id, Fence: a.randomFence(id), Seq: 1 + a.rng.Int64N(3), Data: make([]byte, a.rng.IntN(2000))}
@@ -267,7 +267,7 @@ func (a *logGenerator) randomCommand() command.Command {
 		if a.oneIn(2) {
 			return &command.SignalJob{Job: id, Name: a.randomKey(), Payload: a.randomPayload()}
 		}
-		return &command.Progress{Job: id, Fence: a.randomFence(id), Progress: job.Progress{Percent: a.rng.Float64(), Message: "on the way"}}
+		return &command.SetProgress{Job: id, Fence: a.randomFence(id), Progress: job.Progress{Percent: a.rng.Float64(), Message: "on the way"}}
 	case 12, 13:
 		return &command.AppendLog{Job: id, Fence: a.randomFence(id), Lines: logLines(1+a.rng.IntN(50), a.rng.IntN(30), a.rng.IntN(400))}
 	case 14, 15, 16, 17, 18:
@@ -301,7 +301,7 @@ func (a *logGenerator) randomCommand() command.Command {
 
 // randomFinish returns a Finish command with a random outcome and next state.
 func (a *logGenerator) randomFinish(id job.ID) command.Command {
-	c := &command.Finish{Job: id, Fence: a.randomFence(id)}
+	c := &command.FinishAttempt{Job: id, Fence: a.randomFence(id)}
 	if a.oneIn(2) {
 		c.Outcome, c.NextState, c.Result = job.OutcomeCompleted, job.Completed, job.JSON(`{"ok":true}`)
 		return c
@@ -349,7 +349,7 @@ func (a *logGenerator) batchCommand() command.Command {
 	}
 	if a.oneIn(2) {
 		c.Spec.Parent = a.randomRecentBatchID()
-		c.CallerAttempt = &command.Attempt{Job: a.jobInState(job.Dispatched, job.Running)}
+		c.CallerAttempt = &command.AttemptRef{Job: a.jobInState(job.Dispatched, job.Running)}
 	}
 	return c
 }
@@ -380,13 +380,13 @@ func (a *logGenerator) scheduleCommand() command.Command {
 	case n == 6:
 		return &command.DeleteSchedule{Name: name, ExpectedRev: s.Rev}
 	case n == 7:
-		return &command.RunSchedule{Schedule: name, Reason: "by hand"}
+		return &command.TriggerSchedule{Schedule: name, Reason: "by hand"}
 	case n == 8:
 		times := a.rng.IntN(5)
 		if a.oneIn(20) {
 			times = 2 * job.MaxTicksKept
 		}
-		return &command.RunSchedule{Schedule: name, BackfillTimes: make([]job.Time, times)}
+		return &command.TriggerSchedule{Schedule: name, BackfillTimes: make([]job.Time, times)}
 	case n < 20 && len(s.OpenJobs) > 0:
 		return &command.Cancel{Job: pick(a, s.OpenJobs...), Reason: "make way"}
 	case s.Agent != "":
@@ -396,7 +396,7 @@ func (a *logGenerator) scheduleCommand() command.Command {
 			Ticks: []command.LocalTick{executedTick(after, after+1, pick(a, job.Completed, job.Failed))},
 		}
 	default:
-		return &command.Tick{
+		return &command.RecordTick{
 			Schedule: name, ScheduleRev: s.Rev, Planned: max(s.TickCursor, a.modelHarness.now-5) + job.Time(a.rng.IntN(4)), Count: 1 + a.rng.IntN(3),
 			Action: job.TickAction(1 + a.rng.IntN(7)), Reason: "so", NextTickAt: a.nearFuture(),
 		}
@@ -430,7 +430,7 @@ func (a *logGenerator) operationCommand() command.Command {
 	n := a.rng.IntN(40)
 	switch {
 	case n < 15:
-		return &command.SetJob{Job: a.jobInState(job.Scheduled, job.Pending), Change: a.randomJobChange()}
+		return &command.EditJob{Job: a.jobInState(job.Scheduled, job.Pending), Change: a.randomJobChange()}
 	case n < 18 || len(all) == 0:
 		c := &command.StartOperation{Action: job.BulkAction(1 + a.rng.IntN(5)), Filter: "type=type-1", MatchedJobCount: 10}
 		switch c.Action {
@@ -442,12 +442,12 @@ func (a *logGenerator) operationCommand() command.Command {
 		}
 		return c
 	case n == 18:
-		return &command.EndOperation{Operation: all[0].ID, Error: pick(a, "", "why")}
+		return &command.StopOperation{Operation: all[0].ID, Error: pick(a, "", "why")}
 	case n == 19:
-		return &command.ForgetOperations{Keys: []string{string(all[0].Key()), string(all[len(all)-1].Key())}}
+		return &command.PruneOperations{Keys: []string{string(all[0].Key()), string(all[len(all)-1].Key())}}
 	}
 	o := all[0]
-	c := &command.StepOperation{Operation: o.ID, ExpectedRev: o.Rev, ScannedThroughID: o.Position + job.ID(a.rng.IntN(50)), IsLastStep: a.oneIn(10)}
+	c := &command.AdvanceOperation{Operation: o.ID, ExpectedRev: o.Rev, ScannedThroughID: o.Position + job.ID(a.rng.IntN(50)), IsLastStep: a.oneIn(10)}
 	for range a.rng.IntN(6) {
 		id := a.randomJobID()
 		rev := a.rng.Uint64N(5)
@@ -465,15 +465,15 @@ func (a *logGenerator) declarationCommand() command.Command {
 	keep := &job.Retention{Failed: job.Duration(a.rng.IntN(3)) * job.Hour}
 	switch a.rng.IntN(21) {
 	case 0, 1, 2:
-		return &command.SetType{Name: a.randomJobType(), Spec: job.TypeSpec{
+		return &command.SetJobType{Name: a.randomJobType(), Spec: job.TypeSpec{
 			Defaults:   &job.Defaults{Queue: a.randomQueue(), Priority: new(a.rng.IntN(10)), Timeout: a.randomDuration(), Tags: []string{a.randomKey()}},
 			ErrorRules: []job.ErrorPolicy{{Match: "smtp", Action: job.ErrorSnooze}},
 			Retention:  keep,
 		}}
 	case 3:
-		return &command.DeleteType{Name: a.randomJobType()}
+		return &command.DeleteJobType{Name: a.randomJobType()}
 	case 4, 5:
-		return &command.PauseType{Name: a.randomJobType(), Paused: a.oneIn(3), Reason: "why", Until: a.nearFuture()}
+		return &command.PauseJobType{Name: a.randomJobType(), Paused: a.oneIn(3), Reason: "why", Until: a.nearFuture()}
 	case 6:
 		return &command.SetRetention{Queue: pick(a, "", a.randomQueue(), a.rarelyUsedQueue()), Retention: keep}
 	case 7, 8, 9:
@@ -481,7 +481,7 @@ func (a *logGenerator) declarationCommand() command.Command {
 	case 10:
 		return &command.DeleteLimit{Key: a.randomKey()}
 	case 11:
-		return &command.ForgetRates{BeforeMicros: int64(a.modelHarness.now) * 1000}
+		return &command.PruneRateLimiters{BeforeMicros: int64(a.modelHarness.now) * 1000}
 	case 12, 13:
 		return &command.PauseLimit{Key: pick(a, a.randomKey(), "key-*"), Paused: a.oneIn(3), Reason: "why", Until: a.nearFuture()}
 	case 16, 17, 18:
@@ -492,7 +492,7 @@ func (a *logGenerator) declarationCommand() command.Command {
 	case 19:
 		return &command.DeleteTwin{Agent: model.Key(a.randomKey())}
 	case 20:
-		return &command.ForgetSticky{UnusedSince: a.modelHarness.now}
+		return &command.PruneStickyKeys{UnusedSince: a.modelHarness.now}
 	case 14:
 		return &command.DeleteNamespace{Name: pick(a, "team-a", "team-b")}
 	default:
@@ -504,7 +504,7 @@ func (a *logGenerator) rareCommand() command.Command {
 	agent, session := fmt.Sprint("agent-", a.rng.IntN(3)), fmt.Sprint("s", a.rng.IntN(3))
 	switch a.rng.IntN(30) {
 	case 0, 6, 7, 8:
-		c := &command.SetQueue{Queue: a.randomQueue(), Paused: a.oneIn(3), Reason: "why"}
+		c := &command.PauseQueue{Queue: a.randomQueue(), Paused: a.oneIn(3), Reason: "why"}
 		if a.oneIn(2) {
 			c.Until = a.nearFuture()
 		}
@@ -512,11 +512,11 @@ func (a *logGenerator) rareCommand() command.Command {
 	case 1, 9, 10, 11, 12:
 		return &command.SetAgent{Agent: model.Agent{ID: agent, Session: session, Status: job.AgentReady, ConnectedAt: a.modelHarness.now}}
 	case 2, 13, 14, 15, 16:
-		return &command.AgentGone{AgentKey: agent, Session: session, Status: job.AgentLost}
+		return &command.EndAgentSession{AgentKey: agent, Session: session, Status: job.AgentLost}
 	case 3:
-		return &command.ForgetAgents{IDs: []string{"agent-0", "agent-1"}}
+		return &command.PruneAgents{IDs: []string{"agent-0", "agent-1"}}
 	case 4:
-		return &command.Verify{}
+		return &command.VerifyState{}
 	case 5:
 		return &command.TrimFeed{ThroughIndex: a.modelHarness.lastIndex - min(a.modelHarness.lastIndex, a.rng.Uint64N(200))}
 	case 17:
@@ -525,20 +525,20 @@ func (a *logGenerator) rareCommand() command.Command {
 	case 18, 19, 20, 21, 22:
 		return &command.DeleteQueue{Queue: a.rarelyUsedQueue()}
 	case 23, 24:
-		return &command.SetQueue{Queue: a.rarelyUsedQueue(), Paused: true}
+		return &command.PauseQueue{Queue: a.rarelyUsedQueue(), Paused: true}
 	case 25, 26:
-		return &command.Release{Job: a.randomJobID()}
+		return &command.NotifyDependents{Job: a.randomJobID()}
 	case 27:
-		return &command.NarrowLease{SettingsRev: a.modelHarness.machine.Settings().Rev}
+		return &command.ConfirmShorterLease{SettingsRev: a.modelHarness.machine.Settings().Rev}
 	case 28:
 		return pick[command.Command](a,
 			&command.LabelAgents{IDs: []string{agent}, Set: job.Labels{{Key: a.randomKey(), Value: "v"}}, RemoveKeys: []string{a.randomKey()}},
 			&command.CordonAgents{IDs: []string{agent}, Cordoned: a.oneIn(2), Reason: "why", Until: a.nearFuture()},
-			&command.OrderAgents{IDs: []string{agent}, Action: job.StopRestart},
-			&command.OrderAgents{IDs: []string{agent}, CompletedOrderIndex: a.modelHarness.lastIndex},
+			&command.RequestAgentAction{IDs: []string{agent}, Action: job.StopRestart},
+			&command.RequestAgentAction{IDs: []string{agent}, CompletedOrderIndex: a.modelHarness.lastIndex},
 		)
 	default:
-		return &command.Init{ClusterID: fmt.Sprint("cluster-", a.rng.IntN(3))}
+		return &command.InitCluster{ClusterID: fmt.Sprint("cluster-", a.rng.IntN(3))}
 	}
 }
 
@@ -568,7 +568,7 @@ func (a *logGenerator) applyRandomEntries(entries int) {
 			items[i].Namespace = a.namespaceFor(items[i].Command)
 			items[i].Actor = pick(a, "", "ops")
 			if a.oneIn(6) {
-				items[i].Request = command.NewRequest(fmt.Sprint("request-", a.rng.IntN(400)), []byte{byte(a.rng.IntN(2))})
+				items[i].Request = command.NewIdempotentRequest(fmt.Sprint("request-", a.rng.IntN(400)), []byte{byte(a.rng.IntN(2))})
 				items[i].Request.TTL = job.Duration(a.rng.IntN(60))
 				items[i].RequestPart = uint32(a.rng.IntN(4)) //nolint:gosec // small
 			}

@@ -302,7 +302,7 @@ func (m *Machine) RequestStats() requestlog.Stats {
 // RecordedRequestResult returns the stored result for one part of a request, or false if this node
 // has none. It returns an error if the request ID was used for a different request, or if the
 // database cannot be read.
-func (m *Machine) RecordedRequestResult(r *command.Request, part uint32) (command.Result, bool, error) {
+func (m *Machine) RecordedRequestResult(r *command.IdempotentRequest, part uint32) (command.Result, bool, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	m.liveStore.ApplyMu.Lock()

@@ -26,8 +26,8 @@ func TestMachine(t *testing.T) {
 		if fence != job.Fence(h.lastIndex) {
 			t.Errorf("got fence %d, want the log index %d", fence, h.lastIndex)
 		}
-		h.mustApply(&command.Start{Job: id, Fence: fence})
-		h.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON(`1`)})
+		h.mustApply(&command.StartAttempt{Job: id, Fence: fence})
+		h.mustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON(`1`)})
 		for range 2 {
 			j := h.job(id)
 			if j.State != job.Completed || string(j.Result) != "1" || j.Rev != 4 || len(j.Attempts) != 1 || len(j.EventIndexes) != 4 {
@@ -79,7 +79,7 @@ func TestBackPressure(t *testing.T) {
 		}
 		id := h.mustApply(big).Job
 		for i := range 50 {
-			h.mustApply(&command.SetJob{Job: id, Change: job.JobChange{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
+			h.mustApply(&command.EditJob{Job: id, Change: job.JobChange{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
 			if x := m.Stats(); x.AppliedIndex-x.FlushedIndex > 12 { // each edit emits an event, which keeps that version of the payload in memory until the next flush
 				t.Fatalf("%d payload versions of one job are in memory, want at most 12", x.AppliedIndex-x.FlushedIndex)
 			}

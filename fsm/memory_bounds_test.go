@@ -46,7 +46,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 		}
 		within(t, "read")
 	})
-	for _, f := range []model.Filter{{}, {States: []job.State{job.Pending}}, {States: []job.State{job.Pending, job.Dispatched, job.Scheduled}}, {Text: "xx"}} {
+	for _, f := range []model.JobFilter{{}, {States: []job.State{job.Pending}}, {States: []job.State{job.Pending, job.Dispatched, job.Scheduled}}, {Text: "xx"}} {
 		t.Run("listed", func(t *testing.T) {
 			var got []job.ID
 			for after := job.ID(0); ; {
@@ -71,7 +71,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 		})
 	}
 	t.Run("ready", func(t *testing.T) {
-		ready, err := h.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 1000)
+		ready, err := h.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyCursor{}, 1000)
 		if err != nil || len(ready) != count || ready[0].MemoryBytes < job.MaxPayloadBytes {
 			t.Fatalf("ReadyJobs returned %d jobs, %v; want all jobs with their sizes", len(ready), err)
 		}
@@ -81,7 +81,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 		for i, id := range all {
 			fence := h.dispatch(id)
 			if i%2 == 0 {
-				h.mustApply(&command.Start{Job: id, Fence: fence})
+				h.mustApply(&command.StartAttempt{Job: id, Fence: fence})
 			}
 		}
 		h.flush()

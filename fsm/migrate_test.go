@@ -126,8 +126,8 @@ func TestMigrateWithConcurrentReaders(t *testing.T) {
 		go func() {
 			defer close(failed)
 			for {
-				_, _, jobs := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{Queues: []string{"default"}}, 0, 10)
-				_, ready := h.machine.Query().ReadyJobs(t.Context(), group, query.ReadyPos{}, 10)
+				_, _, jobs := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{Queues: []string{"default"}}, 0, 10)
+				_, ready := h.machine.Query().ReadyJobs(t.Context(), group, query.ReadyCursor{}, 10)
 				_, groups := readyGroups(t.Context(), h.machine)
 				_, _, ended := h.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, WithQueueAndType: true})
 				if err := errors.Join(jobs, ready, groups, ended); err != nil {

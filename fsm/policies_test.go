@@ -69,15 +69,15 @@ func TestEditCollectingJob(t *testing.T) {
 	h := newHarnessWithLatestSchema(t)
 	c := submitCommand(func(s *model.Spec) { s.Collect = &job.Collect{Max: 2, Wait: job.Hour} })
 	id := h.mustApply(c).Job
-	h.mustReject(&command.SetJob{Job: id, Change: job.JobChange{PayloadBytes: []byte{1}}}, "job_collecting")
-	h.mustApply(&command.SetJob{Job: id, Change: job.JobChange{Queue: "other"}})
+	h.mustReject(&command.EditJob{Job: id, Change: job.JobChange{PayloadBytes: []byte{1}}}, "job_collecting")
+	h.mustApply(&command.EditJob{Job: id, Change: job.JobChange{Queue: "other"}})
 	if r := h.mustApply(c); r.Job != id { // moving the job kept its deduplication key, so a submission to the original queue still merges into it
 		t.Errorf("the second payload created job %d instead of being collected", r.Job)
 	}
 	if j := h.job(id); j.State != job.Pending || j.Queue != "other" || !j.QueueChanged {
 		t.Errorf("got %+v, want a pending job in the new queue", j)
 	}
-	h.mustApply(&command.SetJob{Job: id, Change: job.JobChange{PayloadBytes: []byte{1}}})
+	h.mustApply(&command.EditJob{Job: id, Change: job.JobChange{PayloadBytes: []byte{1}}})
 	h.checkConsistency()
 }
 
@@ -89,7 +89,7 @@ func TestCallbackUsesTypeDefaults(t *testing.T) {
 	c := &command.CreateBatch{KeepOpen: true, Spec: model.BatchSpec{OnComplete: callbackTemplate("report")}}
 	c.Spec.OnComplete.OmittedFields = model.FieldQueue
 	id := h.mustApply(c).Job
-	h.mustApply(&command.SetType{Name: "report", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "reports", Priority: new(9)}}})
+	h.mustApply(&command.SetJobType{Name: "report", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "reports", Priority: new(9)}}})
 	h.mustApply(&command.CloseBatch{Batch: id})
 	j := h.job(h.batch(id).Callbacks.Complete)
 	if j.Queue != "reports" || j.Priority != job.DefaultPriority {
@@ -118,7 +118,7 @@ func TestNotifyLargeDependents(t *testing.T) {
 		} else {
 			notified = int(now)
 		}
-		h.mustApply(&command.Release{Job: on})
+		h.mustApply(&command.NotifyDependents{Job: on})
 	}
 	if got := h.machine.Stats().Jobs[job.Pending]; notified == 0 || got != n {
 		t.Errorf("got %d ready jobs, want all of them after several entries", got)
@@ -134,7 +134,7 @@ func TestRateChargesOnOldSchema(t *testing.T) {
 	h := newHarness(t, Config{})
 	id := h.mustApply(submitCommand(nil)).Job
 	to := testAssignment()
-	to.RateCharges = []command.RateCharge{{Key: "k", DelayMicros: 5}}
+	to.RateCharges = []command.RateLimitUpdate{{Key: "k", DelayMicros: 5}}
 	h.mustApply(&command.Dispatch{Job: id, Assign: to})
 	h.flush()
 	if h.machine.NextRateStartMicros("k") != 0 {

@@ -46,7 +46,7 @@ func harnessWithMixedJobs(t *testing.T) *harness {
 		spec.Payload = job.JSON(`{"title":"Quarterly Figures"}`)
 	})).Job
 	h.dispatch(id)
-	h.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
+	h.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.FinishAttempt) {
 		c.Error = &job.Failure{Kind: "exit", Message: "Printer on fire"}
 	})
 	h.flush()
@@ -63,32 +63,32 @@ func TestListJobs(t *testing.T) {
 	}
 	tests := []struct {
 		name  string
-		f     model.Filter
+		f     model.JobFilter
 		match func(*model.Job) bool
 	}{
-		{"everything", model.Filter{}, func(*model.Job) bool { return true }},
-		{"one open state", model.Filter{States: []job.State{job.Pending}}, func(j *model.Job) bool { return j.State == job.Pending }},
-		{"completed", model.Filter{States: []job.State{job.Completed}}, func(j *model.Job) bool { return j.State == job.Completed }},
-		{"several open states", model.Filter{States: []job.State{job.Failed, job.Pending, job.Failed}}, func(j *model.Job) bool { return j.State == job.Failed || j.State == job.Pending }},
-		{"open and completed", model.Filter{States: []job.State{job.Completed, job.Running}}, func(j *model.Job) bool { return j.State == job.Completed || j.State == job.Running }},
-		{"queue", model.Filter{Queues: []string{"reports", "none"}}, func(j *model.Job) bool { return j.Queue == "reports" }},
-		{"queue and state", model.Filter{Queues: []string{"default"}, States: []job.State{job.Failed}}, func(j *model.Job) bool { return j.Queue == "default" && j.State == job.Failed }},
-		{"type", model.Filter{Types: []string{"report.make"}}, func(j *model.Job) bool { return j.Type == "report.make" }},
-		{"agent", model.Filter{Agents: []string{"agent-1"}}, func(j *model.Job) bool { return j.Agent == "agent-1" }},
-		{"a tag", model.Filter{Tags: []string{"big"}}, func(j *model.Job) bool { return j.ID == last }},
-		{"both tags", model.Filter{Tags: []string{"q3", "big"}}, func(j *model.Job) bool { return j.ID == last }},
-		{"prefix of a tag", model.Filter{Tags: []string{"bi"}}, func(*model.Job) bool { return false }},
-		{"one tag does not match", model.Filter{Tags: []string{"big", "q4"}}, func(*model.Job) bool { return false }},
-		{"metadata", model.Filter{Metadata: job.Labels{{Key: "env", Value: "prod"}}}, func(j *model.Job) bool { return j.ID == last }},
-		{"metadata value does not match", model.Filter{Metadata: job.Labels{{Key: "env", Value: "prod"}, {Key: "team", Value: "blue"}}}, func(*model.Job) bool { return false }},
-		{"correlation id", model.Filter{CorrelationID: "order-7"}, func(j *model.Job) bool { return j.ID == last }},
-		{"error kind", model.Filter{ErrorKinds: []string{"exit"}}, func(j *model.Job) bool { return j.ID == last }},
-		{"text in the payload", model.Filter{Text: "quarterly FIG"}, func(j *model.Job) bool { return j.ID == last }},
-		{"text in the error", model.Filter{Text: "on fire", States: []job.State{job.Failed, job.Completed}}, func(j *model.Job) bool { return j.ID == last }},
-		{"text in the metadata", model.Filter{Text: "blue"}, func(j *model.Job) bool { return j.ID == last }},
-		{"text does not match", model.Filter{Text: "nowhere"}, func(*model.Job) bool { return false }},
-		{"created", model.Filter{CreatedAfter: all[5].CreatedAt, CreatedBefore: all[9].CreatedAt}, func(j *model.Job) bool { return j.ID >= 5 && j.ID < 9 }},
-		{"finished", model.Filter{FinishedAfter: all[6].FinishedAt, FinishedBefore: all[15].FinishedAt}, func(j *model.Job) bool {
+		{"everything", model.JobFilter{}, func(*model.Job) bool { return true }},
+		{"one open state", model.JobFilter{States: []job.State{job.Pending}}, func(j *model.Job) bool { return j.State == job.Pending }},
+		{"completed", model.JobFilter{States: []job.State{job.Completed}}, func(j *model.Job) bool { return j.State == job.Completed }},
+		{"several open states", model.JobFilter{States: []job.State{job.Failed, job.Pending, job.Failed}}, func(j *model.Job) bool { return j.State == job.Failed || j.State == job.Pending }},
+		{"open and completed", model.JobFilter{States: []job.State{job.Completed, job.Running}}, func(j *model.Job) bool { return j.State == job.Completed || j.State == job.Running }},
+		{"queue", model.JobFilter{Queues: []string{"reports", "none"}}, func(j *model.Job) bool { return j.Queue == "reports" }},
+		{"queue and state", model.JobFilter{Queues: []string{"default"}, States: []job.State{job.Failed}}, func(j *model.Job) bool { return j.Queue == "default" && j.State == job.Failed }},
+		{"type", model.JobFilter{Types: []string{"report.make"}}, func(j *model.Job) bool { return j.Type == "report.make" }},
+		{"agent", model.JobFilter{Agents: []string{"agent-1"}}, func(j *model.Job) bool { return j.Agent == "agent-1" }},
+		{"a tag", model.JobFilter{Tags: []string{"big"}}, func(j *model.Job) bool { return j.ID == last }},
+		{"both tags", model.JobFilter{Tags: []string{"q3", "big"}}, func(j *model.Job) bool { return j.ID == last }},
+		{"prefix of a tag", model.JobFilter{Tags: []string{"bi"}}, func(*model.Job) bool { return false }},
+		{"one tag does not match", model.JobFilter{Tags: []string{"big", "q4"}}, func(*model.Job) bool { return false }},
+		{"metadata", model.JobFilter{Metadata: job.Labels{{Key: "env", Value: "prod"}}}, func(j *model.Job) bool { return j.ID == last }},
+		{"metadata value does not match", model.JobFilter{Metadata: job.Labels{{Key: "env", Value: "prod"}, {Key: "team", Value: "blue"}}}, func(*model.Job) bool { return false }},
+		{"correlation id", model.JobFilter{CorrelationID: "order-7"}, func(j *model.Job) bool { return j.ID == last }},
+		{"error kind", model.JobFilter{ErrorKinds: []string{"exit"}}, func(j *model.Job) bool { return j.ID == last }},
+		{"text in the payload", model.JobFilter{Text: "quarterly FIG"}, func(j *model.Job) bool { return j.ID == last }},
+		{"text in the error", model.JobFilter{Text: "on fire", States: []job.State{job.Failed, job.Completed}}, func(j *model.Job) bool { return j.ID == last }},
+		{"text in the metadata", model.JobFilter{Text: "blue"}, func(j *model.Job) bool { return j.ID == last }},
+		{"text does not match", model.JobFilter{Text: "nowhere"}, func(*model.Job) bool { return false }},
+		{"created", model.JobFilter{CreatedAfter: all[5].CreatedAt, CreatedBefore: all[9].CreatedAt}, func(j *model.Job) bool { return j.ID >= 5 && j.ID < 9 }},
+		{"finished", model.JobFilter{FinishedAfter: all[6].FinishedAt, FinishedBefore: all[15].FinishedAt}, func(j *model.Job) bool {
 			return j.FinishedAt >= all[6].FinishedAt && j.FinishedAt < all[15].FinishedAt
 		}},
 	}
@@ -130,7 +130,7 @@ func TestListJobs(t *testing.T) {
 		gone := errors.New("gone")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(gone)
-		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(ctx, model.Filter{}, 0, 10); err == nil {
+		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(ctx, model.JobFilter{}, 0, 10); err == nil {
 			t.Error("ListJobs returned no error for a cancelled context")
 		}
 	})
@@ -142,12 +142,12 @@ func TestDeadLetterGroups(t *testing.T) {
 	for range 2 { // both jobs fall into one error group, which must show the newer message
 		j := h.jobInState(job.Pending)
 		h.dispatch(j.ID)
-		h.finishAttempt(j.ID, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
+		h.finishAttempt(j.ID, job.OutcomeFailed, job.Failed, func(c *command.FinishAttempt) {
 			c.Error = &job.Failure{Kind: "error", Message: fmt.Sprint("message ", j.ID)}
 		})
 	}
 	h.flush()
-	all, err := h.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
+	all, err := h.machine.Query().DeadLetterGroups(t.Context(), model.JobFilter{}, 0)
 	if err != nil || len(all.Groups) != 3 || all.Total != 9 || all.TotalIsLowerBound || all.ScannedJobCount != 9 {
 		t.Fatalf("DeadLetterGroups = %+v, %v; want 9 jobs in 3 groups", all, err)
 	}
@@ -160,13 +160,13 @@ func TestDeadLetterGroups(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name string
-		f    model.Filter
+		f    model.JobFilter
 		want int64
 	}{
-		{"by type", model.Filter{Types: []string{"report.make"}}, 1},
-		{"by text", model.Filter{Text: "printer"}, 1},
-		{"timed out", model.Filter{States: []job.State{job.TimedOut, job.Pending}}, 3},
-		{"state outside the dead-letter queue", model.Filter{States: []job.State{job.Pending}}, 0},
+		{"by type", model.JobFilter{Types: []string{"report.make"}}, 1},
+		{"by text", model.JobFilter{Text: "printer"}, 1},
+		{"timed out", model.JobFilter{States: []job.State{job.TimedOut, job.Pending}}, 3},
+		{"state outside the dead-letter queue", model.JobFilter{States: []job.State{job.Pending}}, 0},
 	} {
 		some, err := h.machine.Query().DeadLetterGroups(t.Context(), tt.f, 0)
 		var n int64
@@ -210,7 +210,7 @@ func TestReadyJobs(t *testing.T) {
 		for _, g := range []query.ReadyGroup{{Queue: "default", Type: "a"}, {Queue: "default", Type: "b"}, {Queue: "other", Type: "a"}, {Queue: "other", Type: "none"}} {
 			for _, limit := range []int{1, 3, 100} {
 				var got []job.ID
-				var after query.ReadyPos
+				var after query.ReadyCursor
 				for {
 					jobs, err := h.machine.Query().ReadyJobs(t.Context(), g, after, limit)
 					if err != nil || len(jobs) > limit {
@@ -222,7 +222,7 @@ func TestReadyJobs(t *testing.T) {
 					if len(jobs) < limit {
 						break
 					}
-					after = jobs[len(jobs)-1].ReadyPos
+					after = jobs[len(jobs)-1].ReadyCursor
 				}
 				if !slices.Equal(got, want(string(g.Queue), g.Type)) {
 					t.Errorf("%v, limit %d: got %v, want %v", g, limit, got, want(string(g.Queue), g.Type))
@@ -251,7 +251,7 @@ func TestReadyJobs(t *testing.T) {
 			h.mustApply(submitCommand(nil))
 		}
 		h.reopen()
-		if _, err := h.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 100); err != nil {
+		if _, err := h.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyCursor{}, 100); err != nil {
 			t.Fatal(err)
 		}
 		_, before := h.machine.jobCacheLookups()
@@ -399,8 +399,8 @@ func TestColumnsMatchDocuments(t *testing.T) {
 			h.mustApply(&command.Migrate{ToVersion: version})
 			if version >= schema.VersionSchedules {
 				h.mustApply(&command.SetSchedule{Name: "nightly", Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Template: model.Template{Spec: submitCommand(nil).Spec}}})
-				h.mustApply(&command.RunSchedule{Schedule: "nightly", BackfillTimes: []job.Time{5, 6}})
-				h.mustApply(&command.RunSchedule{Schedule: "nightly"})
+				h.mustApply(&command.TriggerSchedule{Schedule: "nightly", BackfillTimes: []job.Time{5, 6}})
+				h.mustApply(&command.TriggerSchedule{Schedule: "nightly"})
 			}
 			h.flush()
 			checkColumnsMatchDocuments(t, h, 28+3*min(version-1, 1))
@@ -411,7 +411,7 @@ func TestColumnsMatchDocuments(t *testing.T) {
 func checkColumnsMatchDocuments(t *testing.T, h *harness, rows int) {
 	t.Helper()
 	n, jobColumns := 0, strings.Count(record.JobColumnsSQL(h.machine.SchemaVersion()), ",")+1
-	err := h.machine.liveStore.DB.ForEachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
+	err := h.machine.liveStore.DB.ForEachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.RowScanner) error {
 		n++
 		got := make([]any, jobColumns)
 		to := make([]any, jobColumns)
@@ -443,7 +443,7 @@ func checkColumnsMatchDocuments(t *testing.T, h *harness, rows int) {
 func TestListJobsBySchedule(t *testing.T) {
 	t.Parallel()
 	h := harnessWithMixedJobs(t)
-	list := func(f model.Filter, after job.ID, limit int) ([]job.ID, job.ID) {
+	list := func(f model.JobFilter, after job.ID, limit int) ([]job.ID, job.ID) {
 		t.Helper()
 		h.flush()
 		jobs, next, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), f, after, limit)
@@ -452,10 +452,10 @@ func TestListJobsBySchedule(t *testing.T) {
 		}
 		return idsOfJobs(jobs), next
 	}
-	if got, _ := list(model.Filter{Schedules: []string{"a"}}, 0, 9); len(got) != 0 {
+	if got, _ := list(model.JobFilter{Schedules: []string{"a"}}, 0, 9); len(got) != 0 {
 		t.Errorf("on a schema without schedules: got jobs %v, want none", got)
 	}
-	if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Schedules: []string{"a"}}); n != 0 || err != nil {
+	if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Schedules: []string{"a"}}); n != 0 || err != nil {
 		t.Errorf("on a schema without schedules: CountJobs = %d, %v; want 0", n, err)
 	}
 	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
@@ -465,7 +465,7 @@ func TestListJobsBySchedule(t *testing.T) {
 	}
 	for range 3 {
 		for _, name := range []string{"a", "b", "c"} {
-			created[name] = append(created[name], h.mustApply(&command.RunSchedule{Schedule: name, BackfillTimes: []job.Time{5, 6}}).Jobs...)
+			created[name] = append(created[name], h.mustApply(&command.TriggerSchedule{Schedule: name, BackfillTimes: []job.Time{5, 6}}).Jobs...)
 		}
 		h.mustApply(submitCommand(nil))
 	}
@@ -477,14 +477,14 @@ func TestListJobsBySchedule(t *testing.T) {
 	h.mustApply(&command.Cancel{Job: created["a"][2]})
 	tests := []struct {
 		name   string
-		filter model.Filter
+		filter model.JobFilter
 		want   []job.ID
 	}{
-		{"one", model.Filter{Schedules: []string{"a"}}, created["a"]},
-		{"two schedules, one listed twice", model.Filter{Schedules: []string{"c", "a", "c"}}, both},
-		{"with a state", model.Filter{Schedules: []string{"a"}, States: []job.State{job.Cancelled, job.Running}}, created["a"][2:3]},
-		{"with a queue that does not match", model.Filter{Schedules: []string{"a"}, Queues: []string{"nowhere"}}, nil},
-		{"a schedule without jobs", model.Filter{Schedules: []string{"d"}}, nil},
+		{"one", model.JobFilter{Schedules: []string{"a"}}, created["a"]},
+		{"two schedules, one listed twice", model.JobFilter{Schedules: []string{"c", "a", "c"}}, both},
+		{"with a state", model.JobFilter{Schedules: []string{"a"}, States: []job.State{job.Cancelled, job.Running}}, created["a"][2:3]},
+		{"with a queue that does not match", model.JobFilter{Schedules: []string{"a"}, Queues: []string{"nowhere"}}, nil},
+		{"a schedule without jobs", model.JobFilter{Schedules: []string{"d"}}, nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -39,7 +39,7 @@ func (m *Machine) Queue(key model.Key) (record.QueueInfo, error) {
 // JobCountsByQueueAndType returns a namespace's job counts for each combination of queue and job
 // type. These counters were added by a schema migration and do not include older jobs. Only the
 // per-queue counts include those jobs.
-func (m *Machine) JobCountsByQueueAndType(namespace string) []record.TypeCounts {
+func (m *Machine) JobCountsByQueueAndType(namespace string) []record.JobTypeCounts {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	return m.liveStore.Tables.TypeCounts.InNamespace(namespace)
@@ -158,7 +158,7 @@ func (m *Machine) StickyAgent(key model.Key) string {
 }
 
 // HasPrunableStickyKeys reports whether any sticky placement key was last used before the given
-// time. If so, command.ForgetSticky has something to delete.
+// time. If so, command.PruneStickyKeys has something to delete.
 func (m *Machine) HasPrunableStickyKeys(at job.Time) (found bool) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
@@ -211,13 +211,13 @@ func (m *Machine) NextRateStartMicros(key model.Key) int64 {
 	return 0
 }
 
-// HasPrunableRates reports whether command.ForgetRates would delete anything. That is the case if
+// HasPrunableRates reports whether command.PruneRateLimiters would delete anything. That is the case if
 // some rate limit key has a next allowed start time before the given time, which is in Unix
 // microseconds.
 func (m *Machine) HasPrunableRates(next int64) (found bool) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	m.liveStore.Tables.RateLimitStates.Each(func(_ model.Key, r *record.RateRow) { found = found || r.NextStartMicros < next })
+	m.liveStore.Tables.RateLimitStates.Each(func(_ model.Key, r *record.RateLimiterRow) { found = found || r.NextStartMicros < next })
 	return found
 }
 
@@ -357,7 +357,7 @@ func (m *Machine) WorkflowVersion(ctx context.Context, workflow model.Key, versi
 	}
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	v, err := m.liveStore.Tables.WorkflowVersions.Get(ctx, model.VersionKey(workflow, version))
+	v, err := m.liveStore.Tables.WorkflowVersions.Get(ctx, model.WorkflowVersionKey(workflow, version))
 	return v, m.liveStore.HandleReadError(err)
 }
 
@@ -366,7 +366,7 @@ func (m *Machine) WorkflowVersion(ctx context.Context, workflow model.Key, versi
 func (m *Machine) WorkflowVersionInMemory(workflow model.Key, version int) *model.WorkflowVersion {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	v, _ := m.liveStore.Tables.WorkflowVersions.Peek(model.VersionKey(workflow, version))
+	v, _ := m.liveStore.Tables.WorkflowVersions.Peek(model.WorkflowVersionKey(workflow, version))
 	return v
 }
 

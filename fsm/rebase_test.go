@@ -14,7 +14,7 @@ const testCounterBase = 1 << 42
 func restoreAtCounterBase(t *testing.T, h *harness, clusterID string) *harness {
 	t.Helper()
 	target := newHarnessWithLatestSchema(t)
-	target.mustApply(&command.Init{ClusterID: clusterID})
+	target.mustApply(&command.InitCluster{ClusterID: clusterID})
 	if _, err := target.machine.InstallSnapshot(t.Context(), h.writeBackupFile(), SnapshotMarker{Index: testCounterBase, Term: 1, Configuration: []byte("conf")}); err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func afterHistoryLoss(t *testing.T, setup func(*harness), check func(*testing.T,
 		"foreign backup": func(t *testing.T, h *harness) *harness { return restoreAtCounterBase(t, h, "other") },
 		"recovery": func(_ *testing.T, h *harness) *harness {
 			h.lastIndex = testCounterBase - 1
-			h.mustApply(&command.Init{ClusterID: "new", PreviousClusterID: "source", AfterRecovery: true})
+			h.mustApply(&command.InitCluster{ClusterID: "new", PreviousClusterID: "source", AfterRecovery: true})
 			h.reopen()
 			return h
 		},
@@ -37,7 +37,7 @@ func afterHistoryLoss(t *testing.T, setup func(*harness), check func(*testing.T,
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHarnessWithLatestSchema(t)
-			h.mustApply(&command.Init{ClusterID: "source"})
+			h.mustApply(&command.InitCluster{ClusterID: "source"})
 			setup(h)
 			check(t, lose(t, h))
 		})
@@ -66,7 +66,7 @@ func TestTwinMustBeConfirmedAfterHistoryLoss(t *testing.T) {
 			t.Errorf("got twin %+v with difference %s, want no desired state and no difference", sensor, sensor.Difference())
 		}
 		old := twin.ObservedVersion
-		h.mustReject(&command.ChangeTwin{Agents: []model.Key{"agent"}, Patch: job.JSON(state), Precondition: command.Condition{ExpectedRev: old}}, "revision_conflict")
+		h.mustReject(&command.ChangeTwin{Agents: []model.Key{"agent"}, Patch: job.JSON(state), Precondition: command.Precondition{ExpectedRev: old}}, "revision_conflict")
 
 		failed, replace := twinReport("agent", `{}`, testCounterBase), twinReport("replaced", state, 0)
 		failed.Error, replace.Replace = "stuck", true
@@ -112,9 +112,9 @@ func TestLocalScheduleMustBeConfirmedAfterHistoryLoss(t *testing.T) {
 func TestForeignRestoreRaisesRevisions(t *testing.T) {
 	t.Parallel()
 	source := newHarnessWithLatestSchema(t)
-	source.mustApply(&command.Init{ClusterID: "source"})
+	source.mustApply(&command.InitCluster{ClusterID: "source"})
 	source.mustApply(dailySchedule("s", ""))
-	source.mustApply(&command.SetType{Name: "t"})
+	source.mustApply(&command.SetJobType{Name: "t"})
 	source.mustApply(&command.SetLimit{Limit: model.Limit{Key: "k", Concurrency: 1}})
 	source.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "lease", Value: int64(job.Minute)}}})
 	source.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("first")})

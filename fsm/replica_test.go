@@ -212,7 +212,7 @@ func diffTables(t *testing.T, a, b *harness) {
 	t.Helper()
 	for _, query := range integrity.ReplicatedRowQueries(a.machine.SchemaVersion()) {
 		dump := func(x *harness) (rows []string) {
-			err := x.machine.liveStore.DB.ForEachRow(t.Context(), query, func(r database.Row) error {
+			err := x.machine.liveStore.DB.ForEachRow(t.Context(), query, func(r database.RowScanner) error {
 				cols, err := r.Columns()
 				if err != nil {
 					return err

@@ -14,13 +14,13 @@ import (
 )
 
 func submitWithRequestID(id string) command.Item {
-	return command.Item{Request: command.NewRequest(id, []byte("submit")), Command: submitCommand(nil)}
+	return command.Item{Request: command.NewIdempotentRequest(id, []byte("submit")), Command: submitCommand(nil)}
 }
 
 // submitsSharingRequestID returns n submissions that are parts of one request.
 func submitsSharingRequestID(id string, n int) []command.Item {
 	items := make([]command.Item, n)
-	r := command.NewRequest(id, []byte("batch"))
+	r := command.NewIdempotentRequest(id, []byte("batch"))
 	for i := range items {
 		items[i] = command.Item{Request: r, RequestPart: uint32(i), Command: submitCommand(nil)} //nolint:gosec // small
 	}
@@ -75,7 +75,7 @@ func TestRequestReplay(t *testing.T) {
 		h := newHarness(t, Config{})
 		s, a := submitCommand(nil), testAssignment()
 		s.Assign = &a
-		it := command.Item{Request: command.NewRequest("a"), Command: s}
+		it := command.Item{Request: command.NewIdempotentRequest("a"), Command: s}
 		first := h.applyItems(it)[0]
 		again := h.applyItems(it)[0]
 		if !first.Dispatched || first.Replayed || again.Dispatched || !again.Replayed || again.Job != first.Job {
@@ -84,7 +84,7 @@ func TestRequestReplay(t *testing.T) {
 	})
 	t.Run("a rejection is replayed", func(t *testing.T) {
 		h := newHarness(t, Config{})
-		cancel := command.Item{Request: command.NewRequest("c"), Command: &command.Cancel{Job: 1}}
+		cancel := command.Item{Request: command.NewIdempotentRequest("c"), Command: &command.Cancel{Job: 1}}
 		h.applyItems(cancel)
 		h.mustApply(submitCommand(nil))
 		h.reopen()
@@ -117,7 +117,7 @@ func TestRequestReplay(t *testing.T) {
 	t.Run("a different request with the same ID is rejected and has no effect", func(t *testing.T) {
 		h := newHarness(t, Config{})
 		h.applyItems(submitWithRequestID("a"))
-		other := command.Item{Request: command.NewRequest("a", []byte("cancel")), Command: &command.Cancel{Job: 1}}
+		other := command.Item{Request: command.NewIdempotentRequest("a", []byte("cancel")), Command: &command.Cancel{Job: 1}}
 		for range 2 {
 			if r := h.applyItems(other)[0]; r.Err == nil || r.Err.Code != "request_id_reused" || r.Err.Kind != job.IdempotencyMismatch || r.Err.Hint == "" || r.Replayed {
 				t.Errorf("got %+v", r)
@@ -198,7 +198,7 @@ func TestRequestParts(t *testing.T) {
 	})
 	t.Run("an atomic batch is stored compactly", func(t *testing.T) {
 		h := newHarness(t, Config{})
-		it := command.Item{Request: command.NewRequest("a"), Command: &command.SubmitAll{Jobs: slices.Repeat([]command.Submit{*submitCommand(nil)}, 500)}}
+		it := command.Item{Request: command.NewIdempotentRequest("a"), Command: &command.SubmitAll{Jobs: slices.Repeat([]command.Submit{*submitCommand(nil)}, 500)}}
 		first := h.applyItems(it)[0]
 		if s := h.machine.RequestStats(); s.Bytes > 120 {
 			t.Errorf("got stats %+v, want at most 120 bytes", s)
@@ -226,7 +226,7 @@ func TestRequestsExpire(t *testing.T) {
 		}
 		h.advanceRequestClock(1000)
 		for range 2 {
-			h.apply(&command.Verify{})
+			h.apply(&command.VerifyState{})
 			if n, s := h.requestRowCount(), h.machine.RequestStats(); n != int(s.ResultCount) || n < 1480 || n > 1550 {
 				t.Errorf("got %d rows and stats %+v, want about 1500 results in both", n, s)
 			}
@@ -325,12 +325,12 @@ func BenchmarkRequests(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
 				items := make([]command.Item, jobsPerEntry)
-				r := command.NewRequest(fmt.Sprint("batch-", g.lastIndex))
+				r := command.NewIdempotentRequest(fmt.Sprint("batch-", g.lastIndex))
 				for i := range items {
 					items[i].Command = &command.Submit{Spec: model.Spec{Type: "email.send", Queue: "default", Payload: payloadOf200Bytes, Priority: 4, MaxAttempts: 5}}
 					switch name {
 					case "single":
-						items[i].Request = command.NewRequest(fmt.Sprintf("single-request-of-%d", n))
+						items[i].Request = command.NewIdempotentRequest(fmt.Sprintf("single-request-of-%d", n))
 						n++
 					case "batch":
 						items[i].Request, items[i].RequestPart = r, uint32(i) //nolint:gosec // small

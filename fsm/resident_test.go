@@ -18,7 +18,7 @@ func TestResidentMemoryFull(t *testing.T) {
 		return &command.SetAgent{Agent: model.Agent{ID: id, Session: "s", Status: job.AgentLost, Labels: job.Labels{{Key: "k", Value: strings.Repeat("x", bytes)}}}}
 	}
 	h.mustApply(agent("a", 9_000))
-	h.mustApply(&command.SetQueue{Queue: "q", Paused: true})
+	h.mustApply(&command.PauseQueue{Queue: "q", Paused: true})
 	if h.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("ResidentMemoryFull = true at half of the limit")
 	}
@@ -28,9 +28,9 @@ func TestResidentMemoryFull(t *testing.T) {
 	}
 	for c, want := range map[command.Command]bool{
 		agent("a", 1): false, agent("c", 1): true,
-		&command.SetQueue{Queue: "q"}: false, &command.SetQueue{Queue: "new", Paused: true}: true,
+		&command.PauseQueue{Queue: "q"}: false, &command.PauseQueue{Queue: "new", Paused: true}: true,
 		&command.SetNamespace{Name: "new"}: true, &command.SetWorkflow{Name: "new"}: true,
-		&command.SetJob{Change: job.JobChange{Queue: "new"}}: true, &command.SetJob{Change: job.JobChange{Queue: "q"}}: false,
+		&command.EditJob{Change: job.JobChange{Queue: "new"}}: true, &command.EditJob{Change: job.JobChange{Queue: "q"}}: false,
 		&command.StartOperation{JobChange: job.JobChange{Queue: "new"}}: true, &command.StartOperation{}: false,
 		&command.AdvanceRun{JobsToSubmit: []command.Submit{{Spec: model.Spec{Queue: "new"}}}}: true, &command.AdvanceRun{}: false,
 		&command.LabelAgents{Set: job.Labels{{Key: "k"}}}: true, &command.LabelAgents{RemoveKeys: []string{"k"}}: false,
@@ -44,7 +44,7 @@ func TestResidentMemoryFull(t *testing.T) {
 			t.Errorf("%s: GrowsResidentMemory = %v, want %v", c.Kind(), got, want)
 		}
 	}
-	h.mustApply(&command.ForgetAgents{IDs: []string{"a", "b"}})
+	h.mustApply(&command.PruneAgents{IDs: []string{"a", "b"}})
 	h.flush()
 	if h.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("deleted agents still count toward the limit")
@@ -62,7 +62,7 @@ func TestOtherRowsCannotLockOutAgents(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{MaxResidentBytes: 20 << 10})
 	for i := 0; !h.machine.CostEstimator().ResidentMemoryFull(); i++ {
-		h.mustApply(&command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
+		h.mustApply(&command.PauseQueue{Queue: fmt.Sprint("q", i), Paused: true})
 	}
 	if h.machine.CostEstimator().GrowsResidentMemory(&command.Item{Command: &command.SetAgent{Agent: model.Agent{ID: "first"}}}) {
 		t.Error("the first agent would be rejected because other rows fill the limit")

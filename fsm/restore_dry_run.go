@@ -21,7 +21,7 @@ import (
 // completion and reads the job back. If a test fails, DryRunRestore returns an error of kind
 // job.Invalid and leaves the backup unchanged.
 //
-// Before the call, validate the file with backupfile.Check and make sure that the disk has space
+// Before the call, validate the file with backupfile.Verify and make sure that the disk has space
 // for the copy.
 //
 // Anomalies do not fail the dry run, and are returned to the caller. If a counter is wrong,
@@ -46,7 +46,7 @@ func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anom
 }
 
 // CreateDatabaseFromBackup creates a database in dir from the backup at path, which must have
-// passed backupfile.Check. The database is positioned at the index after the backup's, and has no
+// passed backupfile.Verify. The database is positioned at the index after the backup's, and has no
 // Raft membership. Its counters have not been advanced (see NextCounterBase), so it must not serve
 // clients before a recovery.
 func CreateDatabaseFromBackup(ctx context.Context, dir, path string, info backupfile.Info) error {
@@ -122,15 +122,15 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 	}
 	spec := model.Spec{Type: "trial", Queue: smokeTestQueue, IdempotencyKey: fmt.Sprint("trial-", index)}
 	model.NormalizeSpec(&spec)
-	created, err := apply(&command.Submit{Spec: spec, Assign: &command.Assign{Agent: "trial"}})
+	created, err := apply(&command.Submit{Spec: spec, Assign: &command.Assignment{Agent: "trial"}})
 	if err != nil {
 		return err
 	}
 	fence := job.Fence(index)
 	for _, c := range []command.Command{
-		&command.Start{Job: created.Job, Fence: fence},
+		&command.StartAttempt{Job: created.Job, Fence: fence},
 		&command.AppendLog{Job: created.Job, Fence: fence, Lines: []job.LogLine{{Seq: 1, Time: now, Text: "trial"}}},
-		&command.Finish{Job: created.Job, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed},
+		&command.FinishAttempt{Job: created.Job, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed},
 	} {
 		if _, err := apply(c); err != nil {
 			return fmt.Errorf("%T: %w", c, err)

@@ -27,7 +27,7 @@ func rowTypes(t *testing.T) []reflect.Type {
 	t.Helper()
 	// List these two row types by hand. Their tables keep counters instead of a row cache, so the
 	// loop below does not find them.
-	types := []reflect.Type{reflect.TypeFor[record.QueueInfo](), reflect.TypeFor[record.TypeCounts]()}
+	types := []reflect.Type{reflect.TypeFor[record.QueueInfo](), reflect.TypeFor[record.JobTypeCounts]()}
 	for field := range reflect.TypeFor[tables.Set]().Fields() {
 		table := field.Type
 		if table.Kind() == reflect.Pointer {

@@ -73,7 +73,7 @@ func TestRunRowIsIdenticalAfterRestart(t *testing.T) {
 		h := newHarnessWithLatestSchema(t)
 		h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		id := h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
-		h.mustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
+		h.mustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 		h.mustApply(&command.AdvanceRun{Run: id, Transition: model.RunTransition{ConsumedMessageCount: 1, Status: model.RunStatus{State: job.RunRunning}}})
 		if restart {
 			h.close()

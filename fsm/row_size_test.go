@@ -46,7 +46,7 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 	id := h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	text := strings.Repeat("m", 4096)
 	for range minInboxLengthToShorten + 1 {
-		h.mustApply(&command.TellRun{Run: id, Message: model.RunMessage{
+		h.mustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{
 			Kind: model.RunStepEnded, Step: "a", State: job.StepFailed,
 			Error: &job.RunError{Kind: "error", Message: text}, JobSteps: &job.Steps{Done: []job.Step{{Name: "s"}}},
 		}})
@@ -58,7 +58,7 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 	if m := r.Inbox[minInboxLengthToShorten-1]; m.Error.Message != text || m.JobSteps == nil {
 		t.Error("a result was truncated before the inbox reached minInboxLengthToShorten")
 	}
-	if m := r.Inbox[minInboxLengthToShorten]; m.Error.Message != record.TruncateDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
+	if m := r.Inbox[minInboxLengthToShorten]; m.Error.Message != record.TruncateEventDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
 		t.Errorf("the last result was not truncated correctly (%d bytes)", model.RunMessageSize(&m))
 	}
 }
@@ -71,7 +71,7 @@ func TestBacklogSpillsSmallOutputs(t *testing.T) {
 	id := h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	output := job.JSON(`"` + strings.Repeat("x", maxBacklogOutputBytes) + `"`)
 	for range backlogInboxLength + 1 {
-		h.mustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunStepEnded, Step: "a", State: job.StepCompleted, Payload: output}})
+		h.mustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunStepEnded, Step: "a", State: job.StepCompleted, Payload: output}})
 	}
 	r, err := h.machine.WorkflowRun(t.Context(), id)
 	if err != nil {

@@ -42,7 +42,7 @@ func BenchmarkList(b *testing.B) {
 		b.Fatal(err)
 	}
 	pending := []job.State{job.Pending}
-	for _, f := range []model.Filter{
+	for _, f := range []model.JobFilter{
 		{},
 		{States: pending},
 		{States: []job.State{job.Completed}},

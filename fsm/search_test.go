@@ -47,17 +47,17 @@ func searchFixture(t *testing.T, n int) (h *harness, all []*model.Job) {
 		for _, x := range h.applyItems(items...) {
 			ids = append(ids, x.Job)
 		}
-		ids = append(ids, h.mustApply(&command.RunSchedule{Schedule: "nightly"}).Job)
+		ids = append(ids, h.mustApply(&command.TriggerSchedule{Schedule: "nightly"}).Job)
 		h.now += job.Time(r.IntN(5000))
 		var dispatches, ends []command.Command
 		for _, id := range ids[max(0, len(ids)-501):] {
 			if j := h.job(id); j.State == job.Pending && r.IntN(4) > 0 {
-				dispatches = append(dispatches, &command.Dispatch{Job: id, Assign: command.Assign{Agent: fmt.Sprint("a", r.IntN(3))}})
+				dispatches = append(dispatches, &command.Dispatch{Job: id, Assign: command.Assignment{Agent: fmt.Sprint("a", r.IntN(3))}})
 			}
 		}
 		fence := job.Fence(h.apply(dispatches...)[0].Index)
 		for _, c := range dispatches {
-			end := &command.Finish{Job: c.(*command.Dispatch).Job, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
+			end := &command.FinishAttempt{Job: c.(*command.Dispatch).Job, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 			switch r.IntN(10) {
 			case 0, 1:
 				end.Outcome, end.NextState, end.Error = job.OutcomeFailed, job.Failed, &job.Failure{Kind: []string{"exit", "smtp"}[r.IntN(2)], Message: "Printer on fire"}
@@ -85,7 +85,7 @@ func TestSearch(t *testing.T) {
 	mid := all[len(all)/2]
 	group := all[slices.IndexFunc(all, func(j *model.Job) bool { return j.ErrorGroup != "" && j.Namespace == "" })].ErrorGroup
 	var found int
-	for _, f := range []model.Filter{
+	for _, f := range []model.JobFilter{
 		{},
 		{Namespace: "team"},
 		{States: []job.State{job.Pending}},
@@ -142,7 +142,7 @@ func TestSearch(t *testing.T) {
 }
 
 // listAllPages returns the IDs of all matching jobs by paging through ListJobs.
-func (ha *harness) listAllPages(f model.Filter, timeout time.Duration) (ids []job.ID) {
+func (ha *harness) listAllPages(f model.JobFilter, timeout time.Duration) (ids []job.ID) {
 	ha.t.Helper()
 	for after, pages := job.ID(0), 0; ; pages++ {
 		page, err := ha.machine.Query().ListJobs(ha.t.Context(), f, after, 97, timeout)
@@ -164,7 +164,7 @@ func (ha *harness) listAllPages(f model.Filter, timeout time.Duration) (ids []jo
 
 // selectAllJobIDs returns the IDs of all matching jobs. It finds them with SelectJobRevisions, the
 // query that bulk operations use.
-func (ha *harness) selectAllJobIDs(f model.Filter) (ids []job.ID) {
+func (ha *harness) selectAllJobIDs(f model.JobFilter) (ids []job.ID) {
 	ha.t.Helper()
 	through := ha.machine.state.lastIssuedID
 	for after := job.ID(0); after < through; {
@@ -193,9 +193,9 @@ func TestSearchSeesUnflushedChanges(t *testing.T) {
 	h.stopFlusher() // no more background flushes
 	h.stopFlusher = func() {}
 	h.mustApply(&command.Cancel{Job: 3})
-	h.mustApply(&command.SetJob{Job: 4, Change: job.JobChange{Priority: new(9)}})
-	h.mustApply(&command.SetJob{Job: 5, Change: job.JobChange{Queue: "mail"}})
-	if got := h.selectAllJobIDs(model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
+	h.mustApply(&command.EditJob{Job: 4, Change: job.JobChange{Priority: new(9)}})
+	h.mustApply(&command.EditJob{Job: 5, Change: job.JobChange{Queue: "mail"}})
+	if got := h.selectAllJobIDs(model.JobFilter{States: []job.State{job.Pending}, Queues: []string{"default"}}); !slices.Equal(got, []job.ID{1, 2, 4, 6, 7, 8, 9, 10}) {
 		t.Errorf("got jobs %v, want all except 3 and 5", got)
 	}
 }
@@ -207,15 +207,15 @@ func TestSearchReportsScannedCount(t *testing.T) {
 	skipIfShort(t)
 	h, all := searchFixture(t, 4000)
 	for _, tt := range []struct {
-		f     model.Filter
+		f     model.JobFilter
 		scans bool
 	}{
-		{model.Filter{States: []job.State{job.Completed, job.Pending, job.Expired}}, false},
-		{model.Filter{States: []job.State{job.Pending}, Queues: []string{"q1"}}, false},
-		{model.Filter{States: []job.State{job.Failed, job.Scheduled}, Types: []string{"type1"}, Namespace: "team"}, false},
-		{model.Filter{States: []job.State{job.Pending}, CreatedAfter: all[1000].CreatedAt}, false},
-		{model.Filter{States: []job.State{job.Pending}, Tags: []string{"none"}}, true},
-		{model.Filter{Text: "nowhere"}, true},
+		{model.JobFilter{States: []job.State{job.Completed, job.Pending, job.Expired}}, false},
+		{model.JobFilter{States: []job.State{job.Pending}, Queues: []string{"q1"}}, false},
+		{model.JobFilter{States: []job.State{job.Failed, job.Scheduled}, Types: []string{"type1"}, Namespace: "team"}, false},
+		{model.JobFilter{States: []job.State{job.Pending}, CreatedAfter: all[1000].CreatedAt}, false},
+		{model.JobFilter{States: []job.State{job.Pending}, Tags: []string{"none"}}, true},
+		{model.JobFilter{Text: "nowhere"}, true},
 	} {
 		page, err := h.machine.Query().ListJobs(t.Context(), tt.f, 0, 10, time.Minute)
 		if err != nil || (page.ScannedJobCount > 0) != tt.scans || page.ScannedJobCount > int64(len(all)) {
@@ -238,7 +238,7 @@ func TestSearchAcrossManyQueues(t *testing.T) {
 		}
 	}
 	h.flush()
-	if got := h.listAllPages(model.Filter{Types: []string{"t0"}}, time.Minute); !slices.Equal(got, want) {
+	if got := h.listAllPages(model.JobFilter{Types: []string{"t0"}}, time.Minute); !slices.Equal(got, want) {
 		t.Errorf("got %d jobs, want %d", len(got), len(want))
 	}
 }
@@ -251,7 +251,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		complete   bool
 	}{"rows": {8, 500_000, false}, "segments": {1000, 3000, true}} {
 		h := newHarnessWithLatestSchema(t)
-		f := model.Filter{Text: strings.Repeat("a", 199) + "b"}
+		f := model.JobFilter{Text: strings.Repeat("a", 199) + "b"}
 		var submits, dispatches, ends []command.Command
 		for i := range tt.jobs {
 			text := strings.Repeat("A", tt.size)
@@ -259,13 +259,13 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 				text += "B"
 			}
 			submits = append(submits, submitCommand(func(s *model.Spec) { s.Payload = job.JSON(`"` + text + `"`) }))
-			dispatches = append(dispatches, &command.Dispatch{Job: job.ID(i + 1), Assign: command.Assign{Agent: "a"}})
+			dispatches = append(dispatches, &command.Dispatch{Job: job.ID(i + 1), Assign: command.Assignment{Agent: "a"}})
 		}
 		h.apply(submits...)
 		if tt.complete {
 			fence := job.Fence(h.apply(dispatches...)[0].Index)
 			for i := range tt.jobs {
-				ends = append(ends, &command.Finish{Job: job.ID(i + 1), Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+				ends = append(ends, &command.FinishAttempt{Job: job.ID(i + 1), Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 			}
 			h.apply(ends...)
 		}
@@ -283,7 +283,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 				t.Errorf("%s: found %v, want job 1", name, got)
 			}
 		}
-		if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
+		if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
 			t.Errorf("%s: CountJobs = %d, %v; want all jobs", name, n, err)
 		}
 	}

@@ -48,7 +48,7 @@ func BenchmarkReadSegmentJobs(b *testing.B) {
 		}
 	})
 	middle := g.now - 1000
-	for _, f := range []model.Filter{{}, {Types: []string{"email.send"}, CreatedBefore: middle}, {Types: []string{"none"}}} {
+	for _, f := range []model.JobFilter{{}, {Types: []string{"email.send"}, CreatedBefore: middle}, {Types: []string{"none"}}} {
 		b.Run(f.String(), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {

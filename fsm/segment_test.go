@@ -93,7 +93,7 @@ func (c *segmentComparison) runWorkload(n int) {
 		if c.rng.IntN(15) == 0 {
 			outcome, next = job.OutcomeFailed, job.Failed
 		}
-		ends = append(ends, &command.Finish{Job: id, Fence: fence, Outcome: outcome, NextState: next, Result: job.JSON(`{"n":1}`)})
+		ends = append(ends, &command.FinishAttempt{Job: id, Fence: fence, Outcome: outcome, NextState: next, Result: job.JSON(`{"n":1}`)})
 	}
 	c.apply(ends...)
 	if c.rng.IntN(2) == 0 {
@@ -126,12 +126,12 @@ func (c *segmentComparison) compareQueryResults() {
 	c.t.Helper()
 	c.withoutSegments.flush()
 	c.withSegments.flush()
-	index := c.apply(&command.Verify{})[0].Index
+	index := c.apply(&command.VerifyState{})[0].Index
 	if !bytes.Equal(c.withoutSegments.stateHashAt(index), c.withSegments.stateHashAt(index)) {
 		c.t.Error("the state hashes differ with and without segments")
 	}
 	mid := c.withoutSegments.now - 5
-	for _, f := range []model.Filter{
+	for _, f := range []model.JobFilter{
 		{},
 		{States: []job.State{job.Completed}},
 		{States: []job.State{job.Completed, job.Failed, job.Pending}},
@@ -173,7 +173,7 @@ func (c *segmentComparison) compareQueryResults() {
 	}
 	for range 20 {
 		after, through := job.ID(c.rng.Int64N(int64(c.lastID))), 1+job.ID(c.rng.Int64N(int64(c.lastID)))
-		f := model.Filter{CreatedAfter: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.now))), CreatedBefore: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.now)))}
+		f := model.JobFilter{CreatedAfter: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.now))), CreatedBefore: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.now)))}
 		if c.rng.IntN(2) == 0 {
 			f.CreatedBefore = 0
 		}
@@ -260,7 +260,7 @@ func TestSegments(t *testing.T) {
 	for i := range testenv.NormalOrLong(2000, 6000) {
 		id := c.apply(submitCommand(nil))[0].Job
 		fence := c.apply(&command.Dispatch{Job: id, Assign: testAssignment()})[0].Index
-		c.apply(&command.Finish{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, NextState: job.Completed})
+		c.apply(&command.FinishAttempt{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 		c.lastID = id
 		if i%20 == 0 {
 			c.withSegments.flush()
@@ -276,7 +276,7 @@ func TestSegments(t *testing.T) {
 	if _, err := c.withSegments.machine.Backup(t.Context(), path, time.Now(), "test"); err != nil {
 		t.Fatal(err)
 	}
-	info, err := backupfile.Check(t.Context(), path)
+	info, err := backupfile.Verify(t.Context(), path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -52,7 +52,7 @@ func (m *Machine) CopyDatabaseTo(ctx context.Context, path string) (size int64, 
 // every flush.
 //
 // On success, SwapMu is left read-locked, which blocks InstallSnapshot. The caller must unlock it.
-func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot, error) {
+func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadTx, error) {
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()
 	if err := m.flushLocked(flushOptions{}); err != nil {

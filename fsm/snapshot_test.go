@@ -42,7 +42,7 @@ func (ha *harness) copyDatabase() (path string) {
 
 func (ha *harness) verifyAndHash() []byte {
 	ha.t.Helper()
-	return ha.stateHashAt(ha.mustApply(&command.Verify{}).Index)
+	return ha.stateHashAt(ha.mustApply(&command.VerifyState{}).Index)
 }
 
 func (ha *harness) stateHashAt(index uint64) []byte {
@@ -127,7 +127,7 @@ func TestCopyAndInstall(t *testing.T) {
 	marker := leader.markSnapshot(leader.lastIndex)
 	work(20) // complete more jobs, so that the database copy includes rows written after the snapshot marker
 	leader.mustApply(idempotentSubmit("k", "h"))
-	leader.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
+	leader.applyItems(command.Item{Request: command.NewIdempotentRequest("r"), Command: submitCommand(nil)})
 	leader.flush()
 	path := leader.copyDatabase()
 	work(5)
@@ -299,7 +299,7 @@ func TestInstallSnapshotWithDamagedIndex(t *testing.T) {
 	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
-	if jobs, err := h.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10); err != nil || len(jobs) != 1 {
+	if jobs, err := h.machine.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyCursor{}, 10); err != nil || len(jobs) != 1 {
 		t.Errorf("ReadyJobs = %v, %v; want 1 job", jobs, err)
 	}
 }
@@ -360,7 +360,7 @@ func TestCopyWhileWriting(t *testing.T) {
 			t.Fatal(err)
 		}
 		applied, _ := f.machine.AppliedPosition()
-		if n, err := f.machine.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); err != nil || uint64(n) != 2*(applied-1) {
+		if n, err := f.machine.Query().CountJobs(t.Context(), model.JobFilter{Types: []string{"email.send"}}); err != nil || uint64(n) != 2*(applied-1) {
 			t.Errorf("inconsistent copy: applied index %d with %d jobs, error %v", applied, n, err)
 		}
 		if q, _ := f.machine.Queue("default"); uint64(q.CountsByState[job.Pending]) != 2*(applied-1) {
@@ -393,7 +393,7 @@ func TestClose(t *testing.T) {
 	if _, err := m.Job(t.Context(), 12); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("Job: got error %v, want ErrClosed", err)
 	}
-	if _, _, err := m.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 10); !errors.Is(err, job.ErrClosed) {
+	if _, _, err := m.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 10); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("ListJobs: got error %v, want ErrClosed", err)
 	}
 	if err := m.WaitApplied(t.Context(), 100); !errors.Is(err, job.ErrClosed) {

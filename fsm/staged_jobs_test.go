@@ -26,7 +26,7 @@ func TestOpenPromotesStagedJobs(t *testing.T) {
 
 	for range 2 {
 		h.open()
-		jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{States: []job.State{job.Pending}}, 0, 10)
+		jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{States: []job.State{job.Pending}}, 0, 10)
 		if err != nil || len(jobs) != 5 {
 			t.Fatalf("got %d jobs, %v; want 5", len(jobs), err)
 		}

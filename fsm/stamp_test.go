@@ -60,7 +60,7 @@ func TestOpenDetectsMismatchedWAL(t *testing.T) {
 	}
 	b.reopen()
 	fits := fileContent(t, firstGenerationDBPath(b.cfg.Dir))
-	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
+	b.mustApply(&command.PauseQueue{Queue: "q", Paused: true})
 	want := b.verifyAndHash()
 	index := b.lastIndex
 	dir := b.copyDirAsAfterCrash()

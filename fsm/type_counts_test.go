@@ -53,7 +53,7 @@ func (ha *harness) checkCountersMatchJobs() {
 		ha.t.Errorf("got counts for %d types, want %d", n, len(types))
 	}
 	n = 0
-	ha.machine.liveStore.Tables.ErrorGroups.Each(func(key model.Key, g *record.ErrorGroup) {
+	ha.machine.liveStore.Tables.ErrorGroups.Each(func(key model.Key, g *record.DeadLetterGroup) {
 		n++
 		if g.Count != groups[key] {
 			ha.t.Errorf("group %s: got count %d, want %d", key, g.Count, groups[key])
@@ -78,7 +78,7 @@ func TestTypeCounts(t *testing.T) {
 	h.checkCountersMatchJobs()
 	h.reopen()
 	h.checkCountersMatchJobs()
-	h.mustApply(&command.SetJob{Job: all[1], Change: job.JobChange{Queue: "mail"}})
+	h.mustApply(&command.EditJob{Job: all[1], Change: job.JobChange{Queue: "mail"}})
 	h.mustApply(&command.Redrive{Jobs: all, NewQueue: "again"})
 	h.checkCountersMatchJobs()
 	h.mustApply(&command.Delete{Jobs: all})
@@ -86,7 +86,7 @@ func TestTypeCounts(t *testing.T) {
 
 	t.Run("a backup with correct counters is accepted", func(t *testing.T) {
 		path := h.writeBackupFile()
-		info, err := backupfile.Check(t.Context(), path)
+		info, err := backupfile.Verify(t.Context(), path)
 		if err == nil {
 			err = strictDryRunRestore(t.Context(), path, info)
 		}
@@ -110,10 +110,10 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 		if all := h.machine.JobCountsByQueueAndType(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 1 {
 			t.Errorf("counted %+v", all)
 		}
-		if n, err := h.machine.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); n != 3 || err != nil {
+		if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Types: []string{"email.send"}}); n != 3 || err != nil {
 			t.Errorf("CountJobs = %d, %v; want 3", n, err) // the counters exclude jobs from before the migration, so CountJobs must scan
 		}
-		groups, err := h.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
+		groups, err := h.machine.Query().DeadLetterGroups(t.Context(), model.JobFilter{}, 0)
 		if err != nil || groups.Total != 1 || groups.ScannedJobCount != 1 {
 			t.Errorf("DeadLetterGroups = %+v, %v; want 1 job found by scanning", groups, err)
 		}
@@ -126,7 +126,7 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 		t.Errorf("counted %+v", all)
 	}
 	path := h.writeBackupFile()
-	info, err := backupfile.Check(t.Context(), path)
+	info, err := backupfile.Verify(t.Context(), path)
 	if err == nil {
 		err = strictDryRunRestore(t.Context(), path, info)
 	}
@@ -149,7 +149,7 @@ func TestRecentCounts(t *testing.T) {
 	is := func(completed, failed int64) {
 		t.Helper()
 		counts := h.machine.JobCountsByQueueAndType("")[0]
-		if c, f := record.RecentCounts(counts.RecentCompleted).LastMinute(h.now), record.RecentCounts(counts.RecentFailed).LastMinute(h.now); c != completed || f != failed {
+		if c, f := record.SlidingWindowCounts(counts.RecentCompleted).LastMinute(h.now), record.SlidingWindowCounts(counts.RecentFailed).LastMinute(h.now); c != completed || f != failed {
 			t.Errorf("got %d completed and %d failed, want %d and %d", c, f, completed, failed)
 		}
 	}
@@ -177,9 +177,9 @@ func TestErrorGroups(t *testing.T) {
 	die := func(queue, kind, message string) job.ID {
 		id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue = queue })).Job
 		h.dispatch(id)
-		h.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
+		h.finishAttempt(id, job.OutcomeFailed, job.Failed, func(c *command.FinishAttempt) {
 			c.Error = &job.Failure{Kind: kind, Message: message}
-			c.ErrorPattern = model.ErrorPattern(message)
+			c.ErrorPattern = model.NormalizeErrorMessage(message)
 		})
 		return id
 	}
@@ -189,7 +189,7 @@ func TestErrorGroups(t *testing.T) {
 	last := die("reports", "smtp", "user 7 is unknown")
 	die("mail", "smtp", "mailbox is full")
 	die("mail", "panic", "user 7 is unknown")
-	groups, err := h.machine.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
+	groups, err := h.machine.Query().DeadLetterGroups(t.Context(), model.JobFilter{}, 0)
 	if err != nil || groups.Total != 6 || len(groups.Groups) != 3 || groups.ScannedJobCount != 0 {
 		t.Fatalf("DeadLetterGroups = %+v, %v; want 6 jobs in 3 groups without a scan", groups, err)
 	}
@@ -198,14 +198,14 @@ func TestErrorGroups(t *testing.T) {
 		t.Errorf("got largest group %+v, want the 4 jobs with an unknown user", g)
 	}
 	for _, tt := range []struct {
-		f    model.Filter
+		f    model.JobFilter
 		want int64
 	}{
-		{model.Filter{ErrorGroup: g.ID}, 4},
-		{model.Filter{ErrorGroup: g.ID, Queues: []string{"mail"}}, 3},
-		{model.Filter{ErrorKinds: []string{"panic"}}, 1},
-		{model.Filter{Queues: []string{"reports"}}, 1},
-		{model.Filter{ErrorGroup: g.ID, Text: "user 1"}, 1},
+		{model.JobFilter{ErrorGroup: g.ID}, 4},
+		{model.JobFilter{ErrorGroup: g.ID, Queues: []string{"mail"}}, 3},
+		{model.JobFilter{ErrorKinds: []string{"panic"}}, 1},
+		{model.JobFilter{Queues: []string{"reports"}}, 1},
+		{model.JobFilter{ErrorGroup: g.ID, Text: "user 1"}, 1},
 	} {
 		h.flush()
 		jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), tt.f, 0, 100)

@@ -13,12 +13,12 @@ func TestStateHash(t *testing.T) {
 	for range 50 {
 		h.mustApply(submitCommand(nil))
 	}
-	first := h.mustApply(&command.Verify{}).Index
+	first := h.mustApply(&command.VerifyState{}).Index
 	for range 200 { // apply more entries while the hash is being computed
 		h.mustApply(submitCommand(nil))
 	}
-	second := h.mustApply(&command.Verify{}).Index
-	third := h.mustApply(&command.Verify{}).Index // no rows change between second and third, so their hashes must match
+	second := h.mustApply(&command.VerifyState{}).Index
+	third := h.mustApply(&command.VerifyState{}).Index // no rows change between second and third, so their hashes must match
 	a := h.stateHashAt(first)
 	if c := h.stateHashAt(second); bytes.Equal(a, c) {
 		t.Error("the hash did not change after rows were added")
@@ -37,9 +37,9 @@ func TestStateHash(t *testing.T) {
 		wantCode(t, err, "hash_not_found")
 	}
 	for range copyOfMaxVerifications {
-		h.mustApply(&command.Verify{})
+		h.mustApply(&command.VerifyState{})
 	}
 	_, err := h.machine.WaitForStateHash(t.Context(), first)
 	wantCode(t, err, "hash_not_found")
-	h.mustApply(&command.Verify{}) // nothing waits for this verification, so it may still be running during Close
+	h.mustApply(&command.VerifyState{}) // nothing waits for this verification, so it may still be running during Close
 }

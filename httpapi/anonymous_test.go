@@ -35,8 +35,8 @@ func serveAPIOverPipes(t *testing.T, budget MemoryBudget) (send func(input strin
 	t.Helper()
 	api := New(Config{Tokens: token.NewSet(), MemoryBudget: budget})
 	api.mux.HandleFunc("POST /webhook", func(rw http.ResponseWriter, r *http.Request) {
-		if _, err := responseOf(rw).ReadBody(r, rest.MaxSubmissionBodyBytes); err != nil {
-			responseOf(rw).WriteError(r, err)
+		if _, err := unwrapResponseWriter(rw).ReadBody(r, rest.MaxSubmissionBodyBytes); err != nil {
+			unwrapResponseWriter(rw).WriteError(r, err)
 		}
 	})
 	srv, pipes := &http.Server{Handler: api}, make(pipeListener)

@@ -57,7 +57,7 @@ type Config struct {
 	// Admitter validates jobs before they are accepted. If it is nil, New creates one for Machine.
 	Admitter *admission.Admitter
 	// WorkflowDefinitions caches parsed workflows. If it is nil, New creates a cache.
-	WorkflowDefinitions *runs.Definitions
+	WorkflowDefinitions *runs.DefinitionCache
 	// Caller sends calls to agents. If it is nil, calls are rejected.
 	Caller Caller
 	// Cluster administers the cluster. If Cluster is nil, the cluster administration routes fail
@@ -152,7 +152,7 @@ func New(cfg Config) *API {
 	a.registerRoutes(a.routes)
 	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, NodeVersion: cfg.Version})
 	a.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
-		response := responseOf(rw)
+		response := unwrapResponseWriter(rw)
 		response.WriteError(r, a.unmatchedRouteError(response, r))
 	})
 	return a
@@ -161,7 +161,7 @@ func New(cfg Config) *API {
 // setDefaults sets defaults for optional fields that the handlers require to be non-nil.
 func (cfg *Config) setDefaults() {
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
-	cfg.WorkflowDefinitions = cmp.Or(cfg.WorkflowDefinitions, runs.NewDefinitions(cfg.Machine, workflow.Options{ParseSubmission: submission.DecodeStepTemplate}, 0))
+	cfg.WorkflowDefinitions = cmp.Or(cfg.WorkflowDefinitions, runs.NewDefinitionCache(cfg.Machine, workflow.ParseOptions{ParseSubmission: submission.DecodeStepTemplate}, 0))
 	if cfg.WebhookSecret == nil {
 		cfg.WebhookSecret = func(string) ([]byte, error) { return nil, errNoWebhookSecrets }
 	}

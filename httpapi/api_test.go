@@ -115,9 +115,9 @@ func (l fakeAgentLoads) AgentLoad(id model.Key) (api.AgentLoad, bool) {
 
 // fakeExplainer maps job IDs to the reasons why they are waiting. For any other job, it returns
 // ErrNotLeader.
-type fakeExplainer map[job.ID][]scheduler.Reason
+type fakeExplainer map[job.ID][]scheduler.WaitReason
 
-func (e fakeExplainer) Explain(_ context.Context, id job.ID) ([]scheduler.Reason, error) {
+func (e fakeExplainer) Explain(_ context.Context, id job.ID) ([]scheduler.WaitReason, error) {
 	reasons, ok := e[id]
 	if !ok {
 		return nil, job.ErrNotLeader
@@ -214,7 +214,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 	cfg.setDefaults()
 	a.API, a.cfg = New(cfg), cfg
 	t.Cleanup(func() { a.Close() })
-	a.propose(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "c1"})
+	a.propose(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.InitCluster{ClusterID: "c1"})
 	a.node.proposedItemCount = 0
 	return a
 }
@@ -275,13 +275,13 @@ func (p *testAPI) dispatchJob(id job.ID) job.Fence {
 		ID: "a1", Name: "a1", Slots: 4, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "echo"}},
 		Status: job.AgentReady, Session: "s1", Node: "n1",
 	}})
-	return job.Fence(p.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1", Session: "s1", Node: "n1"}})[0].Index)
+	return job.Fence(p.propose(&command.Dispatch{Job: id, Assign: command.Assignment{Agent: "a1", Session: "s1", Node: "n1"}})[0].Index)
 }
 
 // finishJob moves a dispatched job to the given terminal state.
 func (p *testAPI) finishJob(id job.ID, fence job.Fence, state job.State) {
 	p.t.Helper()
-	c := &command.Finish{Job: id, Fence: fence, NextState: state}
+	c := &command.FinishAttempt{Job: id, Fence: fence, NextState: state}
 	switch state {
 	case job.Completed:
 		c.Outcome, c.Result = job.OutcomeCompleted, job.JSON(`{"ok":true}`)

@@ -201,7 +201,7 @@ func TestExplainBatch(t *testing.T) {
 	nested := a.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true}`, batch.ID)).wantStatus(201).batch()
 	a.post(at+"/close", "").wantStatus(200)
 	id := result.Items[0].ID
-	a.explainer[id] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles echo"}}
+	a.explainer[id] = []scheduler.WaitReason{{Kind: scheduler.NoAgent, Text: "no agent handles echo"}}
 	e := explain()
 	text := strings.Join(append(e.Reasons, e.Suggestions...), "\n")
 	for _, want := range []string{"1 of its jobs is pending", "no agent handles echo", "start an agent", "1 of its nested batches", fmt.Sprintf("parent=%d", batch.ID)} {

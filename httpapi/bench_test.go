@@ -72,7 +72,7 @@ func BenchmarkEncodeJob(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		buf.Reset()
-		if err := rest.EncodeJSON(&buf, j); err != nil {
+		if err := rest.AppendJSONLine(&buf, j); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -71,7 +71,7 @@ func TestBulkSubmitReturnsRows(t *testing.T) {
 	b := newTestAPI(t)
 	headers := []string{"Prefer", "return=representation", "Accept", model.RowsMediaType + ", application/json"}
 	r := b.post("/v1/jobs/batch", `[{"type":"a","idempotency_key":"k"},{"type":"b","payload":2}]`, headers...).wantStatus(200)
-	jobs, err := model.DecodeRows(r.body)
+	jobs, err := model.DecodeJobRows(r.body)
 	if err != nil || r.header.Get("Content-Type") != model.RowsMediaType || len(jobs) != 2 || jobs[0].Type != "a" || string(jobs[1].Payload) != "2" {
 		t.Fatalf("got %+v, %v; want both jobs as rows", jobs, err)
 	}

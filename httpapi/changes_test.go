@@ -89,7 +89,7 @@ func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 	a := newTestAPIWithMachine(t, fsm.Config{MinFlushInterval: 400 * time.Millisecond})
 	expectListed := func(when string, id job.ID) {
 		t.Helper()
-		jobs, _, err := a.node.machine.Query().ListJobsWithoutTimeout(t.Context(), model.Filter{}, 0, 1)
+		jobs, _, err := a.node.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 1)
 		if err != nil || len(jobs) == 0 || jobs[0].ID != id {
 			t.Errorf("%s, the list does not start with job %d: %v, %v", when, id, jobs, err)
 		}

@@ -16,7 +16,7 @@ import (
 func (a *API) registerDashboard(sessions *auth.SessionHandler) {
 	public := func(serve func(response *rest.Response, r *http.Request) error) http.HandlerFunc {
 		return func(rw http.ResponseWriter, r *http.Request) {
-			response := responseOf(rw)
+			response := unwrapResponseWriter(rw)
 			err := a.authenticator.Authorize(response, r, access.Public)
 			if err == nil {
 				err = serve(response, r)
@@ -37,7 +37,7 @@ func (a *API) registerDashboard(sessions *auth.SessionHandler) {
 	}))
 	a.mux.HandleFunc("GET "+dashboard.AssetPrefix+"{version}/{file...}", public(func(response *rest.Response, r *http.Request) error {
 		if !dashboard.Load().ServeAsset(response, r, r.PathValue("version"), r.PathValue("file")) {
-			return rest.NoRoute(r.Method, r.URL.Path, "")
+			return rest.RouteNotFound(r.Method, r.URL.Path, "")
 		}
 		return nil
 	}))

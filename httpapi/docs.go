@@ -27,7 +27,7 @@ func (a *API) registerDocs() rest.HandlerFunc {
 	// Register the handler directly instead of as a rest.Route, because the documentation pages are
 	// not API operations.
 	a.mux.HandleFunc("GET /docs/", func(rw http.ResponseWriter, r *http.Request) {
-		w := responseOf(rw)
+		w := unwrapResponseWriter(rw)
 		err := a.authenticator.Authorize(w, r, access.Public)
 		if err == nil {
 			err = serve(w, r, nil)

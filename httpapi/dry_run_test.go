@@ -91,7 +91,7 @@ func TestSubmissionDryRunUsesScheduler(t *testing.T) {
 	if r := dryRun(`{"type":"x"}`); r.Outcome != "wait" || r.Reasons[0] != "no leader is available, and jobs are not dispatched without one" {
 		t.Errorf("%+v", r)
 	}
-	a.explainer[0] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles x"}}
+	a.explainer[0] = []scheduler.WaitReason{{Kind: scheduler.NoAgent, Text: "no agent handles x"}}
 	if r := dryRun(`{"type":"x"}`); r.Outcome != "wait" || !r.Stuck || r.Reasons[0] != "no agent handles x" || !strings.HasPrefix(r.Suggestions[0], "start an agent") {
 		t.Errorf("%+v", r)
 	}

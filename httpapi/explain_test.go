@@ -35,17 +35,17 @@ func TestExplain(t *testing.T) {
 
 	const busy, drains, free = "agent a1 is busy", "agent a2 is draining", "an agent has a free slot, and the job is about to be dispatched"
 	for _, tt := range []struct {
-		reasons []scheduler.Reason
+		reasons []scheduler.WaitReason
 		stuck   bool
 		want    string
 		next    string // the expected prefix of the suggestions, once they are joined with "; "
 	}{
 		{nil, false, free, ""},
-		{[]scheduler.Reason{{Kind: scheduler.InvalidSelector, Text: "invalid"}}, true, "invalid", "POST /v1/jobs/" + id.String() + "/cancel"},
-		{[]scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent"}}, true, "no agent", "start an agent that handles job type email.send"},
-		{[]scheduler.Reason{{Kind: scheduler.AgentDraining, Text: drains}}, true, drains, "start an agent"},
-		{[]scheduler.Reason{{Kind: scheduler.AgentBusy, Text: busy}, {Kind: scheduler.AgentDraining, Text: drains}}, false, busy + "; " + drains, "the job will start when a slot is free"},
-		{[]scheduler.Reason{{Kind: scheduler.QueuePaused, Text: "paused"}, {Kind: scheduler.AgentBusy, Text: busy}}, true, "paused; " + busy, "POST /v1/queues/default/resume"},
+		{[]scheduler.WaitReason{{Kind: scheduler.InvalidSelector, Text: "invalid"}}, true, "invalid", "POST /v1/jobs/" + id.String() + "/cancel"},
+		{[]scheduler.WaitReason{{Kind: scheduler.NoAgent, Text: "no agent"}}, true, "no agent", "start an agent that handles job type email.send"},
+		{[]scheduler.WaitReason{{Kind: scheduler.AgentDraining, Text: drains}}, true, drains, "start an agent"},
+		{[]scheduler.WaitReason{{Kind: scheduler.AgentBusy, Text: busy}, {Kind: scheduler.AgentDraining, Text: drains}}, false, busy + "; " + drains, "the job will start when a slot is free"},
+		{[]scheduler.WaitReason{{Kind: scheduler.QueuePaused, Text: "paused"}, {Kind: scheduler.AgentBusy, Text: busy}}, true, "paused; " + busy, "POST /v1/queues/default/resume"},
 	} {
 		a.explainer[id] = tt.reasons
 		e := explain(id)
@@ -73,10 +73,10 @@ func TestExplain(t *testing.T) {
 
 func TestExplanationWarnsAboutPausesAndCordons(t *testing.T) {
 	t.Parallel()
-	paused := scheduler.Reason{Kind: scheduler.TypePaused, Text: "p", Until: 1}
-	cordoned := scheduler.Reason{Kind: scheduler.AgentCordoned, Text: "c", Until: 1}
-	busy := scheduler.Reason{Kind: scheduler.AgentBusy, Text: "b"}
-	for want, reasons := range map[string][]scheduler.Reason{"p": {paused, busy}, "c c": {cordoned, cordoned}, "": {cordoned, busy}} {
+	paused := scheduler.WaitReason{Kind: scheduler.TypePaused, Text: "p", Until: 1}
+	cordoned := scheduler.WaitReason{Kind: scheduler.AgentCordoned, Text: "c", Until: 1}
+	busy := scheduler.WaitReason{Kind: scheduler.AgentBusy, Text: "b"}
+	for want, reasons := range map[string][]scheduler.WaitReason{"p": {paused, busy}, "c c": {cordoned, cordoned}, "": {cordoned, busy}} {
 		var e jobapi.Explainer
 		e.ExplainPending(&model.Job{Spec: new(model.Spec)}, reasons, nil)
 		if got := strings.Join(e.Warnings, " "); got != want {

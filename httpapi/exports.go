@@ -17,7 +17,7 @@ type (
 	// writes. *cluster.Node implements it.
 	Node = backend.Node
 	// Caller sends calls to agents on any node.
-	Caller = callapi.Caller
+	Caller = callapi.AgentCaller
 	// Cluster adds and removes cluster members, and creates and restores backups.
 	Cluster = clusterapi.Cluster
 	// MemoryBudget limits the memory of requests in flight.

@@ -18,7 +18,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-type jobFilter = model.Filter
+type jobFilter = model.JobFilter
 
 // localHub adapts a Hub for a standalone node.
 type localHub struct{ *agentconn.Hub }

@@ -17,7 +17,7 @@ func TestJobStreamReportsMissingTail(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)
 	id := a.submitJob()
-	a.propose(&command.Finish{Job: id, Fence: a.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 500})
+	a.propose(&command.FinishAttempt{Job: id, Fence: a.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 500})
 	for _, tt := range []struct{ after, want string }{
 		{"", `"missing":500`},
 		{"1.0.200", `"missing":300`},
@@ -50,7 +50,7 @@ func TestJobStreamRetriesBusyNode(t *testing.T) {
 	a := newTestAPI(t)
 	a.reconfigure(func(c *Config) { c.Hub = &busyHub{localHub: localHub{a.hub}} })
 	id := a.submitJob()
-	a.propose(&command.Finish{Job: id, Fence: a.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
+	a.propose(&command.FinishAttempt{Job: id, Fence: a.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
 	if got := a.sendRequest("GET", "/v1/jobs/1/stream", "", "Accept", rest.MediaBinary); string(got.body) != "all of it" {
 		t.Errorf("got %d %s, want the complete output", got.status, got.body)
 	}

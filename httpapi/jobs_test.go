@@ -284,7 +284,7 @@ func TestDeadLettersInChunks(t *testing.T) {
 	b.propose(&command.SetAgent{Agent: agent})
 	for range n {
 		id := b.submitJob()
-		fence := job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1", Session: "s1", Node: "n1"}})[0].Index)
+		fence := job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assignment{Agent: "a1", Session: "s1", Node: "n1"}})[0].Index)
 		b.finishJob(id, fence, job.Failed)
 	}
 	var a api.DeadLetterResult

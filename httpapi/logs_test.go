@@ -224,7 +224,7 @@ func TestLogsFollow(t *testing.T) {
 		t.Errorf("%+v", ev)
 	}
 	// The stream continues with the next attempt.
-	a.propose(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Pending, Error: &job.Failure{Kind: "error"}})
+	a.propose(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Pending, Error: &job.Failure{Kind: "error"}})
 	second := a.dispatchJob(id)
 	a.dispatchToAgent(c, session, id, second)
 	logged(second, 1, "again")

@@ -34,7 +34,7 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *rest.Que
 		return "", nil
 	}
 	if problem := model.ValidateNamespace(name); problem != "" {
-		return "", rest.Invalid("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(name), problem)
+		return "", rest.BadRequest("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(name), problem)
 	}
 	if a.machine.HasNamespace(name) {
 		return name, nil

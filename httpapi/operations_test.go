@@ -187,7 +187,7 @@ func TestPatchJob(t *testing.T) {
 			t.Errorf("%s: %+v", tt.body, p)
 		}
 	}
-	fence := job.Fence(a.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1"}, ExpectedQueue: "mail"})[0].Index)
+	fence := job.Fence(a.propose(&command.Dispatch{Job: id, Assign: command.Assignment{Agent: "a1"}, ExpectedQueue: "mail"})[0].Index)
 	if p := patch(`{"priority":1}`).wantProblem(409, "wrong_state"); !strings.Contains(p.Detail, "is dispatched and cannot be changed") || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}

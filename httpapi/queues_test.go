@@ -72,7 +72,7 @@ type queueRemovingNode struct{ *fakeNode }
 
 func (n queueRemovingNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	results, err := n.fakeNode.Propose(ctx, items...)
-	if c, ok := items[0].Command.(*command.SetQueue); ok && err == nil {
+	if c, ok := items[0].Command.(*command.PauseQueue); ok && err == nil {
 		_, err = n.fakeNode.Propose(ctx, command.Item{Command: &command.DeleteQueue{Queue: c.Queue}})
 	}
 	return results, err

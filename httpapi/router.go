@@ -94,7 +94,7 @@ func (a *API) registerRoutes(routes []rest.Route) {
 		names := rt.QueryParamNames()
 		reserves := rt.ReservesListMemory()
 		a.mux.HandleFunc(rt.MuxPattern(), func(rw http.ResponseWriter, r *http.Request) {
-			response := responseOf(rw)
+			response := unwrapResponseWriter(rw)
 			if err := a.authenticator.Authorize(response, r, rt.Permission); err != nil {
 				response.WriteError(r, err)
 				return
@@ -146,7 +146,7 @@ func (a *API) unmatchedRouteError(response *rest.Response, r *http.Request) erro
 	if len(allow) > 0 {
 		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
 	}
-	return rest.NoRoute(textutil.Excerpt(r.Method), r.URL.Path, a.suggestRoute(r.URL.Path))
+	return rest.RouteNotFound(textutil.Excerpt(r.Method), r.URL.Path, a.suggestRoute(r.URL.Path))
 }
 
 // suggestRoute returns the route that is closest to a mistyped path, or "" if none is close.
@@ -172,8 +172,8 @@ func (a *API) suggestRoute(path string) string {
 	return ""
 }
 
-// responseOf returns the writer that ServeHTTP passed to the mux.
-func responseOf(rw http.ResponseWriter) *rest.Response {
+// unwrapResponseWriter returns the writer that ServeHTTP passed to the mux.
+func unwrapResponseWriter(rw http.ResponseWriter) *rest.Response {
 	r, _ := rw.(*rest.Response)
 	return r
 }

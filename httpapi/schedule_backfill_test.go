@@ -134,7 +134,7 @@ func TestBackfillFitsOneRequest(t *testing.T) {
 	for i := range times {
 		times[i], ids[i] = 253402300799999, 1<<62
 	}
-	item := command.Item{Command: &command.RunSchedule{Schedule: strings.Repeat("x", job.MaxNameBytes), BackfillTimes: times, Reason: strings.Repeat("x", rest.MaxReasonBytes)}}
+	item := command.Item{Command: &command.TriggerSchedule{Schedule: strings.Repeat("x", job.MaxNameBytes), BackfillTimes: times, Reason: strings.Repeat("x", rest.MaxReasonBytes)}}
 	res := command.Result{Jobs: ids}
 	if n, m := item.MaxEncodedSize(), res.Msgsize(); n > 512<<10 || m > 512<<10 {
 		t.Errorf("got a command of %d bytes and a result of %d, want at most 512 KiB each", n, m)

@@ -41,7 +41,7 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			a.propose(&command.Tick{Schedule: "s", ScheduleRev: row.Rev, Planned: row.TickCursor + 1, Action: job.TickQueued, RunSpec: run})
+			a.propose(&command.RecordTick{Schedule: "s", ScheduleRev: row.Rev, Planned: row.TickCursor + 1, Action: job.TickQueued, RunSpec: run})
 
 			a.sendRequest(http.MethodPut, "/v1/schedules/s", tt.after).wantStatus(200)
 			a.propose(&command.Cancel{Job: open})

@@ -17,16 +17,16 @@ func TestTicks(t *testing.T) {
 	a.put("/v1/schedules/s", hourlyScheduleJSON).wantStatus(201)
 	row := a.storedSchedule("s")
 	planned := row.Next
-	tick := func(c command.Tick) {
+	tick := func(c command.RecordTick) {
 		t.Helper()
 		c.Schedule, c.ScheduleRev, c.Planned = "s", row.Rev, planned
 		c.NextTickAt = max(c.Planned, c.LastPlanned).Add(job.Hour)
 		planned = c.NextTickAt
 		a.propose(&c)
 	}
-	tick(command.Tick{Action: job.TickFired})
-	tick(command.Tick{Action: job.TickSkipped, Reason: "job 2 has not ended"})
-	tick(command.Tick{Action: job.TickMissed, Count: 3, CountIsLowerBound: true, LastPlanned: planned.Add(2 * job.Hour), Reason: "too late"})
+	tick(command.RecordTick{Action: job.TickFired})
+	tick(command.RecordTick{Action: job.TickSkipped, Reason: "job 2 has not ended"})
+	tick(command.RecordTick{Action: job.TickMissed, Count: 3, CountIsLowerBound: true, LastPlanned: planned.Add(2 * job.Hour), Reason: "too late"})
 	a.post("/v1/schedules/s/run", "").wantStatus(201)
 
 	all := a.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList()
@@ -75,7 +75,7 @@ func TestTickLateness(t *testing.T) {
 	// can record a tick in the past.
 	a.propose(&command.DeleteSchedule{Name: "s"}, &command.SetSchedule{Name: "s", Spec: row.ScheduleSpec, TickCursor: 1})
 	at := now().Add(-90 * job.Second)
-	a.propose(&command.Tick{Schedule: "s", ScheduleRev: a.storedSchedule("s").Rev, Planned: at, Action: job.TickCaughtUp})
+	a.propose(&command.RecordTick{Schedule: "s", ScheduleRev: a.storedSchedule("s").Rev, Planned: at, Action: job.TickCaughtUp})
 	tick := a.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList().Ticks[0]
 	if tick.Late < 90*job.Second || tick.Late != tick.At.Sub(at) {
 		t.Errorf("%+v", tick)

@@ -293,11 +293,11 @@ func (t *leaderTerm) sendDropOrder(att *attempt, reason string, fx *deferredEffe
 
 // proposeFinish proposes the attempt's outcome. If onDone is not nil, it is called once the state
 // machine has accepted or rejected the command. It is not called if the proposal itself fails.
-func (t *leaderTerm) proposeFinish(att *attempt, fin *command.Finish, fx *deferredEffects, onDone func(accepted bool, reason string, fx *deferredEffects)) {
+func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx *deferredEffects, onDone func(accepted bool, reason string, fx *deferredEffects)) {
 	before := att.phase
 	att.advancePhase(onFinishProposed)
 	if fin.NextState.DeadLetter() && fin.Error != nil {
-		fin.ErrorPattern = model.ErrorPattern(fin.Error.Message)
+		fin.ErrorPattern = model.NormalizeErrorMessage(fin.Error.Message)
 	}
 	took := time.Duration(-1)
 	if att.dispatchSentAt > 0 {
@@ -359,7 +359,7 @@ func (t *leaderTerm) revokeAttempt(att *attempt, reason string, fx *deferredEffe
 		return
 	}
 	t.sendDropOrder(att, reason, fx)
-	fin := &command.Finish{
+	fin := &command.FinishAttempt{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
 		Error: &job.Failure{Kind: "revoked", Message: reason},
 	}
@@ -377,7 +377,7 @@ func (t *leaderTerm) finishAsLost(att *attempt, reason string, fx *deferredEffec
 		return
 	}
 	t.sendDropOrder(att, reason, fx)
-	fin := &command.Finish{
+	fin := &command.FinishAttempt{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeLost, NextState: job.Pending,
 		Error: &job.Failure{Kind: "lost", Message: reason},
 	}

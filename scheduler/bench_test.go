@@ -72,7 +72,7 @@ func (p *benchProposer) run(ctx context.Context) {
 		for _, proposal := range batch {
 			items = append(items, proposal.items...)
 		}
-		done := p.scheduler.Prepare(items)
+		done := p.scheduler.PrepareEntry(items)
 		p.lastLogIndex++
 		e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: "bench", Items: items}
 		var err error

@@ -60,7 +60,7 @@ func (t *leaderTerm) finishIfOverdue(att *attempt, fx *deferredEffects) bool {
 	case att.overdueReason == "":
 		return false
 	case att.cancelRequested:
-		t.proposeFinish(att, &command.Finish{
+		t.proposeFinish(att, &command.FinishAttempt{
 			Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled,
 			Error: &job.Failure{Kind: "cancelled", Message: att.overdueReason},
 		}, fx, nil)

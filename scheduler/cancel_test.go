@@ -142,7 +142,7 @@ func TestJobOfStoppingRunIsSetAside(t *testing.T) {
 			Run:          run,
 			Transition:   model.RunTransition{Status: running, ChangedSteps: []model.RunStep{{ID: "a", State: job.StepRunning}}},
 			JobsToSubmit: []command.Submit{{Spec: specWithTestDefaults(model.Spec{}), RunStep: &job.StepRef{Run: run, Step: "a"}}},
-		}, &command.TellRun{Run: run, Message: model.RunMessage{Kind: model.RunCancel}})
+		}, &command.SendRunMessage{Run: run, Message: model.RunMessage{Kind: model.RunCancel}})
 		stepJob, other := run+1, h.submitJob(model.Spec{})
 
 		x := h.connectAgent("x", 1)

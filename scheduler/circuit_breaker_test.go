@@ -142,7 +142,7 @@ func TestCircuitBreaker(t *testing.T) {
 			startedCount := 0
 			for range 5 {
 				for _, d := range a.takeDispatches() {
-					a.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+					a.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Start: &wire.AttemptStarted{Job: d.Job, Fence: d.Fence}})
 					startedCount++
 				}
 				synctest.Wait()

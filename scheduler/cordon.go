@@ -48,7 +48,7 @@ func (t *leaderTerm) loadCordonAndLabelsOnConnect(a *agent, env *wire.Envelope, 
 	t.loadCordonAndLabels(a)
 	if o := a.registration.PendingStop; o != nil && !env.Reannounced && env.OpenSessionHello.HighestDispatchSeq == 0 {
 		a.registration.PendingStop = nil
-		fx.queueProposal(&command.OrderAgents{IDs: []string{string(a.key)}, CompletedOrderIndex: o.LogIndex}, nil)
+		fx.queueProposal(&command.RequestAgentAction{IDs: []string{string(a.key)}, CompletedOrderIndex: o.LogIndex}, nil)
 	}
 }
 

@@ -76,7 +76,7 @@ func TestCordon(t *testing.T) {
 
 func TestStopAndRestartOrders(t *testing.T) {
 	t.Parallel()
-	restart := &command.OrderAgents{IDs: []string{"a"}, Action: job.StopRestart, Reason: "upgrade"}
+	restart := &command.RequestAgentAction{IDs: []string{"a"}, Action: job.StopRestart, Reason: "upgrade"}
 	t.Run("an agent restarts after its jobs have finished", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("a", 5)
@@ -108,7 +108,7 @@ func TestStopAndRestartOrders(t *testing.T) {
 			a := h.connectAgent("a", 5)
 			h.submitJob(model.Spec{})
 			a.acceptOnlyDispatch()
-			h.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.StopShutdown, Immediate: true})
+			h.mustApply(&command.RequestAgentAction{IDs: []string{"a"}, Action: job.StopShutdown, Immediate: true})
 			if got := a.takeLastDrainOrder(); got == nil || got.Restart {
 				t.Fatalf("unexpected drain message %+v", got)
 			}
@@ -119,7 +119,7 @@ func TestStopAndRestartOrders(t *testing.T) {
 			a := h.connectAgent("a", 5)
 			first := h.submitJob(model.Spec{})
 			a.acceptOnlyDispatch()
-			h.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.StopDrain, Deadline: job.TimeOf(time.Now().Add(time.Minute))})
+			h.mustApply(&command.RequestAgentAction{IDs: []string{"a"}, Action: job.StopDrain, Deadline: job.TimeOf(time.Now().Add(time.Minute))})
 			h.advanceClock(50 * time.Second)
 			if a.takeLastDrainOrder() != nil {
 				t.Fatal("got a drain message before the deadline")

@@ -67,10 +67,10 @@ func (k groupKey) queueNameUnlessDefault() string {
 	return ""
 }
 
-// toAssignCommand returns the command.Assign value that directs a job to the agent's current
+// toAssignCommand returns the command.Assignment value that directs a job to the agent's current
 // session.
-func (a *agent) toAssignCommand() command.Assign {
-	return command.Assign{Agent: a.id, Session: a.sessionID, Node: a.nodeID}
+func (a *agent) toAssignCommand() command.Assignment {
+	return command.Assignment{Agent: a.id, Session: a.sessionID, Node: a.nodeID}
 }
 
 // settleDispatches handles the results of proposed dispatches. If a dispatch was not committed, the

@@ -86,10 +86,10 @@ func TestDispatch(t *testing.T) {
 	t.Run("jobs in a paused queue wait until it is resumed", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("a", 5)
-			h.mustApply(&command.SetQueue{Queue: "default", Paused: true})
+			h.mustApply(&command.PauseQueue{Queue: "default", Paused: true})
 			id := h.submitJob(model.Spec{})
 			h.wantJobState(id, job.Pending)
-			h.mustApply(&command.SetQueue{Queue: "default"})
+			h.mustApply(&command.PauseQueue{Queue: "default"})
 			if d := a.acceptOnlyDispatch(); d.Job != id {
 				t.Errorf("unexpected dispatch of job %d", d.Job)
 			}
@@ -99,7 +99,7 @@ func TestDispatch(t *testing.T) {
 	t.Run("a paused queue that is deleted and recreated is not paused", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("a", 5)
-			h.mustApply(&command.SetQueue{Queue: "default", Paused: true})
+			h.mustApply(&command.PauseQueue{Queue: "default", Paused: true})
 			h.mustApply(&command.DeleteQueue{Queue: "default"})
 			id := h.submitJob(model.Spec{})
 			if d := a.acceptOnlyDispatch(); d.Job != id {

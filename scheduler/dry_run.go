@@ -12,8 +12,8 @@ import (
 type DryRunResult struct {
 	// Reasons lists why the job would wait, as in Explain. If the job would be dispatched
 	// immediately, Reasons is empty and Agent is the ID of the chosen agent.
-	Reasons []Reason `json:"reasons,omitempty"`
-	Agent   string   `json:"agent,omitempty"`
+	Reasons []WaitReason `json:"reasons,omitempty"`
+	Agent   string       `json:"agent,omitempty"`
 	// PlacementReason is a clause that explains why the job's placement strategy chose Agent. It is
 	// empty for the default strategy, which chooses the least loaded agent.
 	PlacementReason string `json:"placed,omitempty"`
@@ -38,7 +38,7 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *model.Sp
 	return t.waitExplainer.dryRun(row, matches), nil
 }
 
-func (ex *waitExplainer) dryRun(row *model.Job, matches selectorMatches) (r DryRunResult) {
+func (ex *waitExplainer) dryRun(row *model.Job, matches selectorMatchResult) (r DryRunResult) {
 	k := groupKeyOf(row)
 	// Gates check groups, not jobs, so create a temporary empty group to stand in for the job. An
 	// empty group sorts after all pending jobs, which is where a new job would be.

@@ -43,10 +43,10 @@ func TestDryRun(t *testing.T) {
 		check(model.Spec{}, "x") // x also receives the pending job that the previous check submitted
 		check(concurrencyLimitedSpec("k", 1), "x")
 		check(concurrencyLimitedSpec("k", 1), "", LimitFull, AgentBusy)
-		h.mustApply(&command.SetQueue{Queue: "default", Paused: true})
+		h.mustApply(&command.PauseQueue{Queue: "default", Paused: true})
 		h.connectAgent("y", 9)
 		check(model.Spec{}, "", QueuePaused)
-		h.mustApply(&command.SetQueue{Queue: "default"})
+		h.mustApply(&command.PauseQueue{Queue: "default"})
 		if agent, reasons := dryRun(model.Spec{}); agent != "y" || reasons != nil {
 			t.Errorf("got agent %q and reasons %v, want y and no reasons", agent, reasons)
 		}

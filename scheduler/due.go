@@ -151,7 +151,7 @@ func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error
 		items := make([]command.Item, 0, len(ids)/maxJobsPerReadyCommand+1)
 		for rest := ids; len(rest) > 0; {
 			n := p.nextReadyCommandJobCount(rest)
-			items = append(items, command.Item{Command: &command.Ready{Jobs: rest[:n:n]}})
+			items = append(items, command.Item{Command: &command.MarkPending{Jobs: rest[:n:n]}})
 			rest = rest[n:]
 		}
 		if err := p.proposeAndFlush(ctx, items); err != nil {
@@ -192,7 +192,7 @@ func (p *dueJobProcessor) expireAndReleaseDependents(ctx context.Context) (job.T
 				continue
 			}
 			if row.NotifyingDependents() {
-				items = append(items, command.Item{Command: &command.Release{Job: id}})
+				items = append(items, command.Item{Command: &command.NotifyDependents{Job: id}})
 			}
 			// The deadline applies only to the first attempt, not to retries.
 			if row.State.Waiting() && !row.EverStarted() && row.ExpiresAt != 0 && row.ExpiresAt <= now {

@@ -55,7 +55,7 @@ func TestDueAndExpiringJobs(t *testing.T) {
 
 	t.Run("a delayed job expires", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
-			h.mustApply(&command.SetQueue{Queue: "default", Paused: true})
+			h.mustApply(&command.PauseQueue{Queue: "default", Paused: true})
 			id := h.submitJob(model.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second)), ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
 			h.advanceClock(10 * time.Second)
 			h.wantJobState(id, job.Expired)

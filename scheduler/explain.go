@@ -52,8 +52,8 @@ const (
 	AgentBusy     WaitReasonKind = "agent_busy"
 )
 
-// Reason describes one condition that prevents a job from being dispatched.
-type Reason struct {
+// WaitReason describes one condition that prevents a job from being dispatched.
+type WaitReason struct {
 	Kind WaitReasonKind `json:"kind"`
 	// Text describes the condition in a sentence without a final period.
 	Text string `json:"text"`
@@ -68,7 +68,7 @@ type Reason struct {
 }
 
 // IsPersistent reports whether the condition is expected to last until an operator intervenes.
-func (r *Reason) IsPersistent() bool {
+func (r *WaitReason) IsPersistent() bool {
 	switch r.Kind {
 	case QueuePaused, TypePaused, KeyPaused:
 		return r.Until == 0
@@ -91,7 +91,7 @@ const maxAgentReasons = 10
 //
 // It returns job.ErrNotLeader if this node is not the leader, and job.ErrJobNotFound if the job
 // does not exist.
-func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
+func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]WaitReason, error) {
 	t := s.loadedTerm()
 	if t == nil {
 		return nil, job.ErrNotLeader
@@ -126,14 +126,14 @@ type waitExplainer struct {
 	rejectBackoffs *rejectBackoffs
 }
 
-func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatches) []Reason {
-	var reasons []Reason
+func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatchResult) []WaitReason {
+	var reasons []WaitReason
 	k := groupKeyOf(row)
 	if ex.readyGroups.groups[k] == nil && ex.readyGroups.memoryBudget.mayBeSpilled(k) {
 		g := ex.readyGroups.getOrAddGroup(k) // the gates check groups, not single jobs, so create a temporary group for this job
 		reasons = ex.explainGates(g)
 		if k.constraintKey != "" {
-			reasons = append(reasons, Reason{Kind: FairnessWait, Text: "queue " + nameWithoutNamespace(k.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs are loaded and dispatched in rotation"})
+			reasons = append(reasons, WaitReason{Kind: FairnessWait, Text: "queue " + nameWithoutNamespace(k.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs are loaded and dispatched in rotation"})
 		}
 		if !g.refilling {
 			ex.readyGroups.removeGroup(g)
@@ -155,7 +155,7 @@ func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatch
 }
 
 // explainGates returns a reason for each gate that blocks a group.
-func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []Reason) {
+func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 	for _, x := range ex.readyGroups.gates {
 		if b := x.blockerFor(g); b != nil {
 			reasons = append(reasons, ex.explainBlocker(b))
@@ -164,7 +164,7 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []Reason) {
 	return reasons
 }
 
-func (ex *waitExplainer) explainBlocker(b *dispatchBlocker) Reason {
+func (ex *waitExplainer) explainBlocker(b *dispatchBlocker) WaitReason {
 	switch l := b.limiter.(type) {
 	case *semaphore:
 		return ex.explainSemaphore(l)
@@ -177,7 +177,7 @@ func (ex *waitExplainer) explainBlocker(b *dispatchBlocker) Reason {
 
 // explainSemaphore describes a concurrency limit that has been reached, and lists the jobs that
 // hold its slots.
-func (ex *waitExplainer) explainSemaphore(s *semaphore) Reason {
+func (ex *waitExplainer) explainSemaphore(s *semaphore) WaitReason {
 	var holders []job.ID
 	for _, att := range ex.attempts.byJobID {
 		if att.constraints != nil && slices.ContainsFunc(att.constraints.semaphoreClaims, func(claim semaphoreClaim) bool { return claim.semaphore == s }) {
@@ -194,7 +194,7 @@ func (ex *waitExplainer) explainSemaphore(s *semaphore) Reason {
 	if len(holders) > 0 {
 		text += " by " + formatJobIDs(holders)
 	}
-	return Reason{Kind: LimitFull, Text: text, Key: name}
+	return WaitReason{Kind: LimitFull, Text: text, Key: name}
 }
 
 func formatJobIDs(ids []job.ID) string {
@@ -213,7 +213,7 @@ func formatJobIDs(ids []job.ID) string {
 }
 
 // explainRateLimit describes a rate limit that has been reached, and when the next job may start.
-func (ex *waitExplainer) explainRateLimit(l *rateLimiter) Reason {
+func (ex *waitExplainer) explainRateLimit(l *rateLimiter) WaitReason {
 	_, name := l.key.Split()
 	text := "rate limit " + name + " has been reached"
 	if l.declaredRate != nil {
@@ -223,12 +223,12 @@ func (ex *waitExplainer) explainRateLimit(l *rateLimiter) Reason {
 		in := time.Duration(max(0, l.claimOf(first.group.constraints).earliestStartMicros()-ex.limiters.rateClockMicros())) * time.Microsecond
 		text += fmt.Sprintf("; the next job can start in %s", job.DurationOf(in))
 	}
-	return Reason{Kind: RateLimited, Text: text, Key: name}
+	return WaitReason{Kind: RateLimited, Text: text, Key: name}
 }
 
 // explainFairness returns a FairnessWait reason if the fair queue q would serve another tenant
 // before the tenant of g. Otherwise it returns nil.
-func explainFairness(g *readyGroup, q *fairQueue) []Reason {
+func explainFairness(g *readyGroup, q *fairQueue) []WaitReason {
 	own := g.tenant()
 	if own == nil || !q.hasGroupBefore(g) {
 		return nil
@@ -237,8 +237,8 @@ func explainFairness(g *readyGroup, q *fairQueue) []Reason {
 	if first == own {
 		return nil
 	}
-	return []Reason{{Kind: FairnessWait, Text: fmt.Sprintf("queue %s is serving other tenants first: %s has %s in progress, and %s has %d",
-		nameWithoutNamespace(g.key.queue), describeTenant(own), textutil.Plural(own.inflightJobs, "job"), describeTenant(first), first.inflightJobs)}}
+	return []WaitReason{{Kind: FairnessWait, Text: fmt.Sprintf("queue %s is serving other tenants first: %s has %s in progress, and %s has %d",
+		nameWithoutNamespace(g.key.queue), describeTenant(own), textutil.FormatCount(own.inflightJobs, "job"), describeTenant(first), first.inflightJobs)}}
 }
 
 func describeTenant(t *tenant) string {
@@ -282,9 +282,9 @@ func describeStickyKey(placement string) string {
 }
 
 // findAgentOrReasons returns the agent that would receive a job, or the reasons why no agent would.
-func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatches) (agentReasons []Reason, free *agent) {
+func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatchResult) (agentReasons []WaitReason, free *agent) {
 	if matches.parseErr != nil {
-		return []Reason{{Kind: InvalidSelector, Text: "no agent can run the job because its selector (requires) " + matches.parseErr.Error()}}, nil
+		return []WaitReason{{Kind: InvalidSelector, Text: "no agent can run the job because its selector (requires) " + matches.parseErr.Error()}}, nil
 	}
 	var candidates []*agent
 	for _, a := range ex.agents.byKey {
@@ -299,7 +299,7 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 		}
 		candidates = slices.DeleteFunc(candidates, func(a *agent) bool { return !matches.matchedByAgentID[a.id] })
 		if len(candidates) == 0 && holder == "" && matches.mismatchText != "" {
-			return []Reason{{Kind: NoAgent, Text: matches.mismatchText}}, nil
+			return []WaitReason{{Kind: NoAgent, Text: matches.mismatchText}}, nil
 		}
 	}
 	if len(candidates) == 0 && holder == "" {
@@ -307,7 +307,7 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 		if text == "" {
 			text = "no agent is connected"
 		}
-		return []Reason{{Kind: NoAgent, Text: text}}, nil
+		return []WaitReason{{Kind: NoAgent, Text: text}}, nil
 	}
 	slices.SortFunc(candidates, func(a, b *agent) int {
 		// List draining agents last. They matter only if no other agent could run the job.
@@ -333,31 +333,31 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 		return nil, ex.placement.preferredAgent(row, ready)
 	}
 	if holder != "" && len(agentReasons) == 0 {
-		agentReasons = append(agentReasons, Reason{Kind: AgentBusy, Agent: holder, Text: fmt.Sprintf("agent %s is temporarily unavailable; the job must wait for this agent, which owns %s", holder, describeStickyKey(row.Placement))})
+		agentReasons = append(agentReasons, WaitReason{Kind: AgentBusy, Agent: holder, Text: fmt.Sprintf("agent %s is temporarily unavailable; the job must wait for this agent, which owns %s", holder, describeStickyKey(row.Placement))})
 	}
 	return agentReasons, nil
 }
 
 // explainAgentUnavailable returns the reason why an eligible agent cannot receive the job now. If
 // the agent can receive the job, there is no reason and ok is true.
-func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Reason, ok bool) {
+func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r WaitReason, ok bool) {
 	now := ex.clock.now()
 	switch av := ex.rejectBackoffs.byJob[row.ID]; {
 	case a.registration.PendingStop != nil:
-		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested", a.id, a.registration.PendingStop.Action)}, false
+		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested", a.id, a.registration.PendingStop.Action)}, false
 	case a.registration.Cordoned != nil:
-		return Reason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned), Until: a.registration.Cordoned.Until}, false
+		return WaitReason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned), Until: a.registration.Cordoned.Until}, false
 	case a.registration.Status == job.AgentDraining:
-		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false
+		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false
 	case av != nil && av.untilByAgent[a.id] > now:
 		retryIn := job.DurationOf(av.untilByAgent[a.id] - now).Duration().Round(time.Second)
-		return Reason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false
+		return WaitReason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false
 	case ex.credits.availableCredit(a) > 0 && ex.credits.mayDispatchTypeNow(a, row.Type):
-		return Reason{}, true
+		return WaitReason{}, true
 	case ex.credits.trippedBreakerStatus(a) != nil:
-		return Reason{Kind: AgentHeldBack, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
+		return WaitReason{Kind: AgentHeldBack, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
 	}
-	return Reason{Kind: AgentBusy, Text: fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.Plural(a.inflightJobs(), "job"), textutil.Plural(a.registration.Slots, "slot"))}, false
+	return WaitReason{Kind: AgentBusy, Text: fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))}, false
 }
 
 // lastErrorOnAgent returns the error message of the job's latest failed attempt on the agent, or
@@ -378,7 +378,7 @@ func describePause(p *job.Pause) string {
 	if p.By != "" {
 		text += " by " + p.By
 	}
-	return text + untilSuffix(p.Until) + reasonSuffix(p.Reason)
+	return text + formatUntilSuffix(p.Until) + reasonSuffix(p.Reason)
 }
 
 func reasonSuffix(text string) string {
@@ -424,9 +424,9 @@ func ExplainMissingHandler(agents []*model.Agent, namespace string, s *model.Spe
 	return fmt.Sprintf("no connected agent handles jobs of type %s%s", s.Type, textutil.DidYouMean(s.Type, types))
 }
 
-// selectorMatches holds the result of evaluating a job's selector for the agents that serve its
+// selectorMatchResult holds the result of evaluating a job's selector for the agents that serve its
 // type and queue.
-type selectorMatches struct {
+type selectorMatchResult struct {
 	matchedByAgentID map[string]bool
 	// mismatchText explains why no agent matched. It is empty if an agent matched, or if there were
 	// no agents to evaluate.
@@ -437,27 +437,27 @@ type selectorMatches struct {
 
 // matchSelectorForExplain evaluates a job's selector against the connected agents. It copies the
 // agents while holding the mutex, and evaluates the selector after releasing the mutex.
-func (t *leaderTerm) matchSelectorForExplain(ctx context.Context, row *model.Job) (selectorMatches, error) {
+func (t *leaderTerm) matchSelectorForExplain(ctx context.Context, row *model.Job) (selectorMatchResult, error) {
 	if row.Requires == "" {
-		return selectorMatches{}, nil
+		return selectorMatchResult{}, nil
 	}
 	s, invalid := t.placement.selectorCache.Parse(row.Requires)
 	if invalid != nil {
-		return selectorMatches{parseErr: invalid}, nil //nolint:nilerr // it is the explanation
+		return selectorMatchResult{parseErr: invalid}, nil //nolint:nilerr // it is the explanation
 	}
-	var candidates []selector.Agent
+	var candidates []selector.AgentAttributes
 	t.mu.Lock()
 	for _, a := range t.agents.byKey {
 		if a.connected && a.registration.Namespace == row.Namespace && servesQueueAndType(&a.registration, row.Spec) {
-			candidates = append(candidates, selector.Agent{Agent: new(a.registration), Gauges: a.gauges})
+			candidates = append(candidates, selector.AgentAttributes{Agent: new(a.registration), Gauges: a.gauges})
 		}
 	}
 	t.mu.Unlock()
 	selected, err := s.Select(ctx, candidates)
 	if err != nil {
-		return selectorMatches{}, err
+		return selectorMatchResult{}, err
 	}
-	m := selectorMatches{matchedByAgentID: make(map[string]bool, len(candidates))}
+	m := selectorMatchResult{matchedByAgentID: make(map[string]bool, len(candidates))}
 	for _, a := range candidates {
 		m.matchedByAgentID[a.ID] = false
 	}
@@ -472,8 +472,8 @@ func (t *leaderTerm) matchSelectorForExplain(ctx context.Context, row *model.Job
 
 // ExplainSelectorMismatch explains why s matches none of the candidates. The candidates are the
 // connected agents that could run the job if it had no selector.
-func ExplainSelectorMismatch(s *selector.Selector, candidates []selector.Agent) string {
-	text := fmt.Sprintf("the job's selector (%s) matches no connected agent that could run it (%s checked)", s, textutil.Plural(len(candidates), "agent"))
+func ExplainSelectorMismatch(s *selector.Selector, candidates []selector.AgentAttributes) string {
+	text := fmt.Sprintf("the job's selector (%s) matches no connected agent that could run it (%s checked)", s, textutil.FormatCount(len(candidates), "agent"))
 	if detail := s.DescribeUnknownNames(candidates); detail != "" {
 		return text + ": " + detail
 	}

@@ -43,14 +43,14 @@ func TestExplain(t *testing.T) {
 		id = h.submitJob(model.Spec{})
 		wantExplanation(id, "agent_busy: agent x is busy: it has 1 job and 1 slot")
 
-		h.propose(t.Context(), command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "default", Paused: true, Reason: "moving"}})
+		h.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseQueue{Queue: "default", Paused: true, Reason: "moving"}})
 		h.advanceClock(time.Second)
 		since := h.getQueue("default").PausedAt.String()
 		wantExplanation(id, "queue_paused: queue default has been paused since "+since+" by ci: moving", "agent_busy: agent x is busy: it has 1 job and 1 slot")
 		a.completeAttempt(d)
 		wantExplanation(id, "queue_paused: queue default has been paused since "+since+" by ci: moving")
 
-		h.mustApply(&command.SetQueue{Queue: "default"})
+		h.mustApply(&command.PauseQueue{Queue: "default"})
 		d = a.takeDispatches()[0]
 		a.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: "no disk"}})
 		wantExplanation(id, "agent_rejected: agent x did not accept the job: no disk; the job can be offered to this agent again in 1s")

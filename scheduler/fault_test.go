@@ -26,7 +26,7 @@ type faultyMachine struct {
 
 var errInjectedDiskFault = errors.New("injected disk fault")
 
-func (m *faultyMachine) ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyPos, limit int) ([]query.ReadyJob, error) {
+func (m *faultyMachine) ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyCursor, limit int) ([]query.ReadyJob, error) {
 	if group.Type == m.unreadableJobType {
 		return nil, errInjectedDiskFault
 	}
@@ -163,7 +163,7 @@ func TestMetricsCountEvents(t *testing.T) {
 		a.completeAttempt(a.acceptOnlyDispatch())
 		a.sendResult(a.acceptOnlyDispatch(), "failed", nil)
 		h.submitJob(model.Spec{Queue: "other"})
-		h.mustApply(&command.SetQueue{Queue: "other", Paused: true})
+		h.mustApply(&command.PauseQueue{Queue: "other", Paused: true})
 
 		families, err := reg.Gather()
 		if err != nil {

@@ -20,7 +20,7 @@ type dispatchBlocker struct {
 	// explain returns a description of the blocker for users. It is called with the mutex held. The
 	// field is nil if the blocker is a concurrency or rate limit, because waitExplainer builds
 	// those descriptions.
-	explain       func() Reason
+	explain       func() WaitReason
 	blockedGroups fairQueue
 	// limiter is set if the blocker is a concurrency or rate limit. When the limit has capacity
 	// again, the blocked groups are released one at a time.
@@ -30,7 +30,9 @@ type dispatchBlocker struct {
 	recheckQueued bool
 }
 
-func newBlocker(explain func() Reason) *dispatchBlocker { return &dispatchBlocker{explain: explain} }
+func newBlocker(explain func() WaitReason) *dispatchBlocker {
+	return &dispatchBlocker{explain: explain}
+}
 
 // passGatesOrBlock reports whether the group's next job may be dispatched. If a gate refuses, the
 // group is marked as blocked. The gates are not asked about the group again until it is unblocked.
@@ -101,7 +103,7 @@ func (dg *dispatchGates) setQueuePaused(queue model.Key, paused bool) {
 	b := dg.queuePauseGate[queue]
 	switch {
 	case paused && b == nil:
-		dg.queuePauseGate[queue] = newBlocker(func() Reason { return dg.explainQueuePause(queue) })
+		dg.queuePauseGate[queue] = newBlocker(func() WaitReason { return dg.explainQueuePause(queue) })
 	case !paused && b != nil:
 		delete(dg.queuePauseGate, queue)
 		dg.readyGroups.unblockGroups(b)
@@ -118,7 +120,7 @@ func (dg *dispatchGates) resumeNamespaceQueues(namespace string) {
 }
 
 // explainQueuePause describes who paused a queue, and when.
-func (dg *dispatchGates) explainQueuePause(queue model.Key) Reason {
+func (dg *dispatchGates) explainQueuePause(queue model.Key) WaitReason {
 	_, name := queue.Split()
 	text := "queue " + name + " has been paused"
 	if q, err := dg.store.Queue(queue); err == nil && q.Paused {
@@ -126,10 +128,10 @@ func (dg *dispatchGates) explainQueuePause(queue model.Key) Reason {
 		if q.PausedBy != "" {
 			text += " by " + q.PausedBy
 		}
-		text += untilSuffix(q.PausedUntil) + reasonSuffix(q.Reason)
-		return Reason{Kind: QueuePaused, Text: text, Until: q.PausedUntil}
+		text += formatUntilSuffix(q.PausedUntil) + reasonSuffix(q.Reason)
+		return WaitReason{Kind: QueuePaused, Text: text, Until: q.PausedUntil}
 	}
-	return Reason{Kind: QueuePaused, Text: text}
+	return WaitReason{Kind: QueuePaused, Text: text}
 }
 
 // restoreGate blocks dispatching for a while after a restore or recovery. Agents may still be
@@ -147,8 +149,8 @@ func (t *leaderTerm) holdDispatchAfterRestore(row *model.SettingsRow) {
 		return
 	}
 	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Elapsed(left.Duration()))
-	t.gates.restoreGate.dispatchBlocker = newBlocker(func() Reason {
-		return Reason{Kind: RestoreHold, Text: "dispatch is on hold for " + row.RestoreHoldDuration.String() + " after the cluster was restored or recovered, because agents may still be running earlier attempts"}
+	t.gates.restoreGate.dispatchBlocker = newBlocker(func() WaitReason {
+		return WaitReason{Kind: RestoreHold, Text: "dispatch is on hold for " + row.RestoreHoldDuration.String() + " after the cluster was restored or recovered, because agents may still be running earlier attempts"}
 	})
 	t.timers.Set(&timerq.Timer{Owner: &t.gates.restoreGate}, t.clock.now()+left.Duration())
 }

@@ -31,8 +31,8 @@ func (dg *dispatchGates) installDiskGate() {
 func (dg *dispatchGates) setDiskCritical(critical bool) {
 	switch d := &dg.diskGate; {
 	case critical && d.blocker == nil:
-		d.blocker = newBlocker(func() Reason {
-			return Reason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; add space, cancel and delete runs, or delete jobs"}
+		d.blocker = newBlocker(func() WaitReason {
+			return WaitReason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; add space, cancel and delete runs, or delete jobs"}
 		})
 	case !critical && d.blocker != nil:
 		was := d.blocker
@@ -71,7 +71,7 @@ func (t *leaderTerm) deferResultForDiskSpace(att *attempt, fx *deferredEffects) 
 // cancelAndDiscardResult finishes a cancelled attempt whose result could not be stored. The result
 // is discarded. Once the attempt is finished, the job can be deleted.
 func (t *leaderTerm) cancelAndDiscardResult(att *attempt, fx *deferredEffects) {
-	t.proposeFinish(att, &command.Finish{
+	t.proposeFinish(att, &command.FinishAttempt{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled,
 		Error: &job.Failure{Kind: "cancelled", Message: "the job was cancelled while the cluster had no disk space to store its result"},
 	}, fx, nil)
@@ -79,12 +79,12 @@ func (t *leaderTerm) cancelAndDiscardResult(att *attempt, fx *deferredEffects) {
 
 // explainResultAwaitingDisk returns a wait reason if the job's result cannot be stored until disk
 // space is freed, and nil otherwise.
-func (t *leaderTerm) explainResultAwaitingDisk(id job.ID) []Reason {
+func (t *leaderTerm) explainResultAwaitingDisk(id job.ID) []WaitReason {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if att := t.attempts.byJobID[id]; att == nil || !att.diskFullRejections.resultRejected {
 		return nil
 	}
-	return []Reason{{Kind: DiskCritical, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
+	return []WaitReason{{Kind: DiskCritical, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
 		"add space, or delete finished jobs and runs"}}
 }

@@ -52,7 +52,7 @@ func (dg *dispatchGates) setPausedKeys(limits []*model.Limit) {
 		}
 		id := l.ID()
 		if p.blockersByLimit[id] = before[id]; p.blockersByLimit[id] == nil {
-			p.blockersByLimit[id] = newBlocker(func() Reason { return dg.explainKeyPause(id) })
+			p.blockersByLimit[id] = newBlocker(func() WaitReason { return dg.explainKeyPause(id) })
 		}
 	}
 	for id, b := range before {
@@ -63,15 +63,15 @@ func (dg *dispatchGates) setPausedKeys(limits []*model.Limit) {
 }
 
 // explainKeyPause describes who paused a limit, and when.
-func (dg *dispatchGates) explainKeyPause(id model.Key) Reason {
+func (dg *dispatchGates) explainKeyPause(id model.Key) WaitReason {
 	_, name := id.Split()
-	r := Reason{Kind: KeyPaused, Key: name, Text: "limit " + name + " has been paused"}
+	r := WaitReason{Kind: KeyPaused, Key: name, Text: "limit " + name + " has been paused"}
 	if l := dg.keyPauseGate.pausedKeys.PausingLimitForKey(id); l != nil {
 		r.Text += " since " + l.Paused.At.String()
 		if l.Paused.By != "" {
 			r.Text += " by " + l.Paused.By
 		}
-		r.Text += untilSuffix(l.Paused.Until) + reasonSuffix(l.Paused.Reason)
+		r.Text += formatUntilSuffix(l.Paused.Until) + reasonSuffix(l.Paused.Reason)
 		r.Until = l.Paused.Until
 	}
 	return r

@@ -49,8 +49,8 @@ func TestPausedLimitKeyBlocksDispatch(t *testing.T) {
 func TestPauseBetweenDecisionAndCommit(t *testing.T) {
 	t.Parallel()
 	for name, pause := range map[string]func(on bool) command.Command{
-		"queue": func(on bool) command.Command { return &command.SetQueue{Queue: "default", Paused: on} },
-		"type":  func(on bool) command.Command { return &command.PauseType{Name: "work", Paused: on} },
+		"queue": func(on bool) command.Command { return &command.PauseQueue{Queue: "default", Paused: on} },
+		"type":  func(on bool) command.Command { return &command.PauseJobType{Name: "work", Paused: on} },
 		"limit": func(on bool) command.Command { return &command.PauseLimit{Key: "a", Paused: on} },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -27,7 +27,7 @@ func (dg *dispatchGates) setTypePaused(key model.Key, paused bool) {
 	b := dg.typePauseGate[key]
 	switch {
 	case paused && b == nil:
-		dg.typePauseGate[key] = newBlocker(func() Reason { return dg.explainTypePause(key) })
+		dg.typePauseGate[key] = newBlocker(func() WaitReason { return dg.explainTypePause(key) })
 	case !paused && b != nil:
 		delete(dg.typePauseGate, key)
 		dg.readyGroups.unblockGroups(b)
@@ -35,21 +35,21 @@ func (dg *dispatchGates) setTypePaused(key model.Key, paused bool) {
 }
 
 // explainTypePause describes who paused a job type, and when.
-func (dg *dispatchGates) explainTypePause(key model.Key) Reason {
+func (dg *dispatchGates) explainTypePause(key model.Key) WaitReason {
 	_, name := key.Split()
-	r := Reason{Kind: TypePaused, Text: "type " + name + " has been paused"}
+	r := WaitReason{Kind: TypePaused, Text: "type " + name + " has been paused"}
 	if row := dg.store.Type(key); row != nil && row.Paused {
 		r.Text += " since " + row.PausedAt.String()
 		if row.PausedBy != "" {
 			r.Text += " by " + row.PausedBy
 		}
-		r.Text += untilSuffix(row.PausedUntil) + reasonSuffix(row.PauseReason)
+		r.Text += formatUntilSuffix(row.PausedUntil) + reasonSuffix(row.PauseReason)
 		r.Until = row.PausedUntil
 	}
 	return r
 }
 
-func untilSuffix(t job.Time) string {
+func formatUntilSuffix(t job.Time) string {
 	if t == 0 {
 		return ""
 	}

@@ -16,7 +16,7 @@ func TestPausedType(t *testing.T) {
 		a.hello.Capabilities = append(a.hello.Capabilities, job.Capability{Type: "walk"})
 		a.disconnect()
 		a.connect()
-		h.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseType{Name: "work", Paused: true, Reason: "moving"}})
+		h.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseJobType{Name: "work", Paused: true, Reason: "moving"}})
 		h.advanceClock(time.Second)
 		id := h.submitJob(model.Spec{})
 		h.wantJobState(h.submitJob(model.Spec{Type: "walk"}), job.Dispatched) // other types are not blocked
@@ -30,13 +30,13 @@ func TestPausedType(t *testing.T) {
 		a.announceSession()
 		h.advanceClock(time.Second)
 		h.wantJobState(id, job.Pending)
-		h.mustApply(&command.PauseType{Name: "work"})
+		h.mustApply(&command.PauseJobType{Name: "work"})
 		h.wantJobState(id, job.Dispatched)
 
-		h.mustApply(&command.PauseType{Name: "work", Paused: true})
+		h.mustApply(&command.PauseJobType{Name: "work", Paused: true})
 		id = h.submitJob(model.Spec{})
 		h.wantJobState(id, job.Pending)
-		h.mustApply(&command.DeleteType{Name: "work"})
+		h.mustApply(&command.DeleteJobType{Name: "work"})
 		h.wantJobState(id, job.Dispatched)
 	})
 }

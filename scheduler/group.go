@@ -42,7 +42,7 @@ type readyGroup struct {
 	arrivedDuringRefill []window.Job
 
 	// These fields keep a new job from overtaking jobs whose submission is still being committed.
-	// Such jobs are not in the group's window yet. Scheduler.Prepare could therefore treat the
+	// Such jobs are not in the group's window yet. Scheduler.PrepareEntry could therefore treat the
 	// group as empty and dispatch the new job immediately.
 	//
 	// unassignedProposals counts the uncommitted log entries that add a job to this group without

@@ -73,7 +73,7 @@ func runWithWrappedMachine(t *testing.T, cfg Config, wrap func(stateMachine) sta
 			stopMachine()
 		}()
 		h.stopTerm = func() {}
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "test"})
+		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.InitCluster{ClusterID: "test"})
 		h.startTerm()
 		f(h)
 	})
@@ -138,7 +138,7 @@ func (h *harness) propose(ctx context.Context, items ...command.Item) ([]command
 			return nil, err
 		}
 	}
-	return h.logSequencer.Apply(h.t, h.machine, h.scheduler.Prepare, items)
+	return h.logSequencer.Apply(h.t, h.machine, h.scheduler.PrepareEntry, items)
 }
 
 // mustApply applies the commands and waits until the scheduler is idle.

@@ -11,7 +11,7 @@ import (
 
 func TestEditedJobIsRescheduled(t *testing.T) {
 	t.Parallel()
-	set := func(h *harness, id job.ID, c job.JobChange) { h.mustApply(&command.SetJob{Job: id, Change: c}) }
+	set := func(h *harness, id job.ID, c job.JobChange) { h.mustApply(&command.EditJob{Job: id, Change: c}) }
 
 	t.Run("a job moved to another queue goes to the agents of that queue", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
@@ -77,7 +77,7 @@ func TestEditedJobIsRescheduled(t *testing.T) {
 				h.proposeHook = nil
 				h.logMu.Unlock()
 				defer h.logMu.Lock()
-				_, err := h.propose(t.Context(), command.Item{Command: &command.SetJob{Job: id, Change: job.JobChange{Queue: "other"}}})
+				_, err := h.propose(t.Context(), command.Item{Command: &command.EditJob{Job: id, Change: job.JobChange{Queue: "other"}}})
 				return err
 			})
 			a := h.connectAgent("a", 5)

@@ -180,7 +180,7 @@ func (t *leaderTerm) lowerLongestLease(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	_, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.NarrowLease{SettingsRev: rev}})
+	_, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.ConfirmShorterLease{SettingsRev: rev}})
 	if err == nil {
 		t.mu.Lock()
 		t.setSettings(t.scheduler.machine.Settings())

@@ -81,9 +81,9 @@ type dispatchConstraints struct {
 	semaphoreClaims []semaphoreClaim
 	rateClaims      []rateClaim
 	tenant          *tenant
-	// stickyKey is nil unless the jobs use sticky placement. spreadZones is nil unless they use
+	// stickyKeyState is nil unless the jobs use sticky placement. spreadZones is nil unless they use
 	// spread placement.
-	stickyKey   *stickyKey
+	stickyKey   *stickyKeyState
 	spreadZones *spreadZones
 	// hasWhenFullPolicy is set if any limit has a when_full policy other than waiting.
 	hasWhenFullPolicy bool
@@ -260,7 +260,7 @@ func (li *limiters) retainRateLimiter(key model.Key) *rateLimiter {
 // require. For example, if a key's rate is raised from one job per hour to one per second, the next
 // job should not have to wait out the rest of the hour.
 func (l *rateLimiter) clampNextStartToRate(rate job.RateLimit) {
-	if interval := model.IntervalMicros(rate); interval > 0 {
+	if interval := model.RateIntervalMicros(rate); interval > 0 {
 		l.nextStartMicros = min(l.nextStartMicros, l.limiters.rateClockMicros()+model.EffectiveBurst(rate)*interval)
 	}
 }
@@ -321,7 +321,7 @@ func (li *limiters) unrefConstraints(s *dispatchConstraints) {
 
 // reserveForDispatch reserves limit capacity for a proposed dispatch, and returns the rate charges
 // to include in the command. The caller must then call settleReservation exactly once.
-func (li *limiters) reserveForDispatch(s *dispatchConstraints, to *agent) (res limitReservation, charges []command.RateCharge) {
+func (li *limiters) reserveForDispatch(s *dispatchConstraints, to *agent) (res limitReservation, charges []command.RateLimitUpdate) {
 	if s == nil {
 		return res, nil
 	}
@@ -333,7 +333,7 @@ func (li *limiters) reserveForDispatch(s *dispatchConstraints, to *agent) (res l
 	for _, c := range s.rateClaims {
 		if interval := c.intervalMicros(); interval > 0 {
 			c.nextStartMicros = max(c.nextStartMicros, li.rateClockMicros()) + c.unitsPerJob*interval
-			charges = append(charges, command.RateCharge{Key: c.rateLimiter.key, DelayMicros: c.nextStartMicros - li.rateClockMicros()})
+			charges = append(charges, command.RateLimitUpdate{Key: c.rateLimiter.key, DelayMicros: c.nextStartMicros - li.rateClockMicros()})
 		}
 	}
 	if t := s.tenant; t != nil {

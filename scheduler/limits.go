@@ -46,7 +46,7 @@ func (t *leaderTerm) pruneRatesLoop(ctx context.Context) error {
 		if !t.scheduler.machine.HasPrunableRates(before) {
 			continue
 		}
-		if _, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.ForgetRates{BeforeMicros: before}}); err != nil && ctx.Err() == nil {
+		if _, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.PruneRateLimiters{BeforeMicros: before}}); err != nil && ctx.Err() == nil {
 			t.log.WarnContext(ctx, "cannot prune expired rate limiter state", obs.Err(err))
 		}
 	}
@@ -80,15 +80,15 @@ func (c *rateClaim) effectiveRate() job.RateLimit {
 	return c.rateFromJob
 }
 
-func (c *rateClaim) intervalMicros() int64 { return model.IntervalMicros(c.effectiveRate()) }
+func (c *rateClaim) intervalMicros() int64 { return model.RateIntervalMicros(c.effectiveRate()) }
 
 // earliestStartMicros returns the time on the rate clock at which the next job may start.
 func (c *rateClaim) earliestStartMicros() int64 {
 	l := c.effectiveRate()
-	if model.IntervalMicros(l) == 0 {
+	if model.RateIntervalMicros(l) == 0 {
 		return 0
 	}
-	return c.nextStartMicros + (c.unitsPerJob-model.EffectiveBurst(l))*model.IntervalMicros(l)
+	return c.nextStartMicros + (c.unitsPerJob-model.EffectiveBurst(l))*model.RateIntervalMicros(l)
 }
 
 func (l *rateLimiter) claimOf(c *dispatchConstraints) *rateClaim {

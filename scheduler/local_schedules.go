@@ -61,14 +61,14 @@ func (l *localSchedules) remove(key model.Key) {
 //
 // It detects this by comparing the schedule's creation time with that of the stored schedule of the
 // same name. Comparing IDs is not enough, because another cluster may use the same ID.
-func (l *localSchedules) rejectForeignTicks(a *agent, m *wire.Ticks, fx *deferredEffects) bool {
+func (l *localSchedules) rejectForeignTicks(a *agent, m *wire.TickReport, fx *deferredEffects) bool {
 	namespace, _ := a.key.Split()
 	row, err := l.store.Schedule(model.KeyOf(namespace, m.ScheduleName))
 	if err != nil || m.ScheduleCreatedMillis == 0 || job.Time(m.ScheduleCreatedMillis) == row.CreatedAt {
 		return false
 	}
 	const reason = "the ticks belong to a deleted schedule or to a schedule of another cluster"
-	fx.sendToAgent(a, wire.Message{TicksAck: &wire.TicksAck{ReportSeq: m.ReportSeq, RejectionReason: reason}})
+	fx.sendToAgent(a, wire.Message{TicksAck: &wire.TickReportAck{ReportSeq: m.ReportSeq, RejectionReason: reason}})
 	return true
 }
 
@@ -133,8 +133,8 @@ func (l *localSchedules) sendToAgentIfChanged(a *agent) {
 
 // encodeForAgent returns the definitions of an agent's local schedules, including the defaults of
 // their job types. The version in the returned message is a checksum of the definitions.
-func (l *localSchedules) encodeForAgent(a *agent) (*wire.Schedules, error) {
-	m, sum := &wire.Schedules{LeaderUnixMillis: int64(wallNow())}, fnv.New64a()
+func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
+	m, sum := &wire.ScheduleSync{LeaderUnixMillis: int64(wallNow())}, fnv.New64a()
 	for _, key := range l.keysByAgent[a.key] {
 		row, err := l.store.Schedule(key)
 		if err != nil || row.Agent != a.id {
@@ -166,7 +166,7 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.Schedules, error) {
 //
 // Reports share a memory budget with log lines. The jobs that a report creates also count against
 // this budget. If a report does not fit, it is dropped, and the agent resends it later.
-func (buf *reportProposer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffects) {
+func (buf *reportProposer) handleTicks(a *agent, m *wire.TickReport, fx *deferredEffects) {
 	if a.scheduleSync.savingTicks || buf.usedBytes > 0 && !buf.fits(m.Msgsize()) {
 		return
 	}
@@ -183,7 +183,7 @@ func (buf *reportProposer) handleTicks(a *agent, m *wire.Ticks, fx *deferredEffe
 	done := func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		a.scheduleSync.savingTicks = false
-		ack := wire.TicksAck{ReportSeq: m.ReportSeq}
+		ack := wire.TickReportAck{ReportSeq: m.ReportSeq}
 		switch {
 		case a.sessionID != session, err != nil, r.Err != nil && r.Err.Kind != job.NotFound:
 			return // the agent resends the report
@@ -226,7 +226,7 @@ func localTickFromWire(m *wire.Tick) command.LocalTick {
 		c.FinalJobState = job.Failed
 	}
 	if last.Error != nil {
-		c.ErrorPattern = model.ErrorPattern(last.Error.Message)
+		c.ErrorPattern = model.NormalizeErrorMessage(last.Error.Message)
 	}
 	for i := range j.LogLines {
 		c.LogLines = append(c.LogLines, logLineFromWire(&j.LogLines[i]))

@@ -29,7 +29,7 @@ func TestLocalSchedulesAreSentInRounds(t *testing.T) {
 			agents = append(agents, h.connectAgent(id, 1))
 		}
 		for _, a := range agents { // send all requests before the leader next confirms its leadership
-			a.sendMessages(wire.Message{Schedules: &wire.Schedules{}})
+			a.sendMessages(wire.Message{Schedules: &wire.ScheduleSync{}})
 		}
 		served := func() (n int) {
 			for _, a := range agents {

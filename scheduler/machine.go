@@ -58,7 +58,7 @@ type pendingJobStore interface {
 	Flush(ctx context.Context) error
 	JobCost(id job.ID) int
 	NextReadyGroup(ctx context.Context, g *query.ReadyGroup) (found bool, err error)
-	ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyPos, limit int) ([]query.ReadyJob, error)
+	ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyCursor, limit int) ([]query.ReadyJob, error)
 	OldestReadyTime(ctx context.Context, queue model.Key, seeks int) (job.Time, error)
 	DueJobIDs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error)
 	JobIDsDueForCheck(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error)

@@ -70,7 +70,7 @@ type dispatchDecision struct {
 	group       *readyGroup
 	agent       *agent
 	reservation limitReservation
-	rateCharges []command.RateCharge
+	rateCharges []command.RateLimitUpdate
 }
 
 // matchJobsToAgents appends dispatch decisions to the slice. It stops when the slice has limit

@@ -112,7 +112,7 @@ func (m *metrics) observeDispatch(row *model.Job) {
 
 // observeOutcome records a finished attempt of a job type. The took argument is the time since the
 // dispatch was sent, or negative if that time is unknown.
-func (m *metrics) observeOutcome(typ string, fin *command.Finish, took time.Duration) {
+func (m *metrics) observeOutcome(typ string, fin *command.FinishAttempt, took time.Duration) {
 	m.attemptsByOutcome[fin.Outcome].Inc()
 	m.jobTypeMetrics.observeAttempt(typ, fin, took)
 	switch fin.Outcome {

@@ -161,7 +161,7 @@ func TestMetrics_types(t *testing.T) {
 	runWithHarness(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(h *harness) {
 		m := h.scheduler.metrics
 		end := func(typ string, outcome job.Outcome, kind string) {
-			fin := &command.Finish{Outcome: outcome, NextState: job.Completed}
+			fin := &command.FinishAttempt{Outcome: outcome, NextState: job.Completed}
 			if kind != "" {
 				fin.Error = &job.Failure{Kind: kind}
 			}
@@ -229,7 +229,7 @@ func BenchmarkObserveAttempt(b *testing.B) {
 			for i := range names {
 				names[i] = fmt.Sprintf("type%d", i)
 			}
-			fin := &command.Finish{Outcome: job.OutcomeCompleted, NextState: job.Completed}
+			fin := &command.FinishAttempt{Outcome: job.OutcomeCompleted, NextState: job.Completed}
 			i := 0
 			b.ReportAllocs()
 			for b.Loop() {

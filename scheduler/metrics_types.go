@@ -99,7 +99,7 @@ func (m *typeMetrics) seriesFor(name string) *jobTypeSeries {
 	return s
 }
 
-func (m *typeMetrics) observeAttempt(typ string, fin *command.Finish, took time.Duration) {
+func (m *typeMetrics) observeAttempt(typ string, fin *command.FinishAttempt, took time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.seriesFor(typ)

@@ -48,7 +48,7 @@ func TestNamespaces(t *testing.T) {
 			defaultAgent.announceSession()
 			teamAgent.announceSession()
 		}
-		within("team-a", &command.SetQueue{Queue: job.DefaultQueue, Paused: true})
+		within("team-a", &command.PauseQueue{Queue: job.DefaultQueue, Paused: true})
 		waits := within("team-a", &command.Submit{Spec: specWithTestDefaults(model.Spec{})})
 		within("", &command.Submit{Spec: specWithTestDefaults(model.Spec{})})
 		defaultAgent.completeAttempt(defaultAgent.acceptOnlyDispatch())
@@ -59,7 +59,7 @@ func TestNamespaces(t *testing.T) {
 func TestRecreatedNamespaceInheritsNoPauses(t *testing.T) {
 	t.Parallel()
 	for name, pause := range map[string]command.Command{
-		"queue": &command.SetQueue{Queue: job.DefaultQueue, Paused: true},
+		"queue": &command.PauseQueue{Queue: job.DefaultQueue, Paused: true},
 		"limit": &command.PauseLimit{Key: "k", Paused: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -43,7 +43,7 @@ func TestTicksOfAnotherClustersScheduleAreRejected(t *testing.T) {
 		a := h.connectAgent("x", 1)
 		for i, created := range []job.Time{row.CreatedAt, row.CreatedAt - 1} {
 			seq := uint64(i + 1)
-			a.sendMessages(wire.Message{Ticks: &wire.Ticks{ReportSeq: seq, ScheduleName: row.Name, ScheduleID: row.ID, ScheduleCreatedMillis: int64(created)}})
+			a.sendMessages(wire.Message{Ticks: &wire.TickReport{ReportSeq: seq, ScheduleName: row.Name, ScheduleID: row.ID, ScheduleCreatedMillis: int64(created)}})
 			h.advanceClock(time.Second)
 			wantRejected := created != row.CreatedAt
 			if !slices.ContainsFunc(a.peekInbox(), func(m wire.Message) bool {

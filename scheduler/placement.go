@@ -38,7 +38,7 @@ type placement struct {
 	// idlePoolSweepThreshold keeps closeIdlePools from scanning too often. No scan happens while
 	// there are fewer pools than this number. A negative value forces a scan.
 	idlePoolSweepThreshold int
-	stickyKeys             map[model.Key]*stickyKey
+	stickyKeys             map[model.Key]*stickyKeyState
 
 	store       stickyStore
 	agents      *agentRegistry
@@ -50,7 +50,7 @@ func newPlacement(cfg *matcherConfig, ready *readyGroups, credits *creditTracker
 	return &placement{
 		pools: make(map[agentRequirement]*agentClass), gaugeDependentPools: make(map[*agentClass]struct{}),
 		poolsByIndexKey: make(map[selector.IndexKey]map[*agentClass]struct{}), agentsByIndexKey: make(map[selector.IndexKey]map[*agent]struct{}),
-		poolsAwaitingSelection: make(map[string][]*agentClass), selectionWakeup: newWakeChannel(), stickyKeys: make(map[model.Key]*stickyKey),
+		poolsAwaitingSelection: make(map[string][]*agentClass), selectionWakeup: newWakeChannel(), stickyKeys: make(map[model.Key]*stickyKeyState),
 		store: cfg.store, agents: cfg.agents, readyGroups: ready, credits: credits,
 	}
 }

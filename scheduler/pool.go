@@ -172,8 +172,8 @@ func (c *agentClass) isPoolCandidate(a *agent) bool {
 func agentIDIndexKey(id string) selector.IndexKey { return selector.IndexKey{Field: "id", Value: id} }
 
 // selectorInput returns the agent's attributes for evaluating selectors.
-func (a *agent) selectorInput() selector.Agent {
-	return selector.Agent{Agent: &a.registration, Gauges: a.gauges}
+func (a *agent) selectorInput() selector.AgentAttributes {
+	return selector.AgentAttributes{Agent: &a.registration, Gauges: a.gauges}
 }
 
 // setPoolMembership adds an agent to a pool or removes it.

@@ -29,7 +29,7 @@ type preparedAssignment struct {
 	reservation limitReservation
 }
 
-// Prepare assigns agents to the jobs that a new log entry submits, just before the entry is
+// PrepareEntry assigns agents to the jobs that a new log entry submits, just before the entry is
 // encoded. A single entry can then both submit and dispatch a job. A job is assigned only if all of
 // these conditions hold:
 //   - The job is ready now.
@@ -38,7 +38,7 @@ type preparedAssignment struct {
 //
 // The proposer must call the returned function exactly once with the entry's outcome. If an
 // assignment did not take effect, the function releases its reservations.
-func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) {
+func (s *Scheduler) PrepareEntry(items []command.Item) func([]command.Result, error) {
 	t := s.activeTerm.Load()
 	if t == nil || !t.loaded.Load() {
 		return noopSettle
@@ -86,7 +86,7 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 			prepareTransition(i, c)
 		case *command.StartRun:
 			prepareTransition(i, c.FirstTransition)
-		case *command.Finish:
+		case *command.FinishAttempt:
 			prepareTransition(i, c.NextTransition)
 		}
 	}

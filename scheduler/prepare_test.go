@@ -15,7 +15,7 @@ func submitItem(spec model.Spec) command.Item {
 	return command.Item{Command: &command.Submit{Spec: specWithTestDefaults(spec)}}
 }
 
-func assignOf(item command.Item) *command.Assign { return item.Command.(*command.Submit).Assign }
+func assignOf(item command.Item) *command.Assignment { return item.Command.(*command.Submit).Assign }
 
 // newLoadedScheduler returns a scheduler whose term is marked as loaded but runs no background
 // loops.
@@ -55,7 +55,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 			{Command: &command.Cancel{Job: 1}},
 			submitItem(model.Spec{RunAt: 1}),
 		}
-		done := s.Prepare(items)
+		done := s.PrepareEntry(items)
 		for i, item := range items {
 			if sub, ok := item.Command.(*command.Submit); ok && (sub.Assign != nil) != (i == 5) {
 				t.Errorf("item %d has unexpected assignment %+v", i, sub.Assign)
@@ -68,7 +68,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 		s, term := newLoadedScheduler(t)
 		a := addTestAgent(term.matcher, "x", 2, queues, types)
 		items := []command.Item{submitItem(model.Spec{}), submitItem(model.Spec{}), submitItem(model.Spec{})}
-		done := s.Prepare(items)
+		done := s.PrepareEntry(items)
 		if assignOf(items[0]) == nil || assignOf(items[1]) == nil || assignOf(items[2]) != nil || a.inflightJobs() != 2 {
 			t.Fatalf("got %d jobs in flight, want exactly the first 2 assigned", a.inflightJobs())
 		}
@@ -76,7 +76,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 		if a.inflightJobs() != 1 {
 			t.Errorf("got %d jobs in flight after an assignment did not take effect, want 1", a.inflightJobs())
 		}
-		again := s.Prepare(items[1:2])
+		again := s.PrepareEntry(items[1:2])
 		again(nil, errors.New("no"))
 		if a.inflightJobs() != 1 {
 			t.Errorf("got %d jobs in flight after an error, want 1", a.inflightJobs())
@@ -87,12 +87,12 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 		s, term := newLoadedScheduler(t)
 		a := addTestAgent(term.matcher, "x", 2, queues, types)
 		term.feedCursor.logIndex = 8
-		done := s.Prepare([]command.Item{submitItem(model.Spec{}), submitItem(model.Spec{})})
+		done := s.PrepareEntry([]command.Item{submitItem(model.Spec{}), submitItem(model.Spec{})})
 		done([]command.Result{{Index: 7, Job: 1, Dispatched: true}, {Index: 9, Job: 2, Dispatched: true}}, nil)
 		if a.inflightJobs() != 1 {
 			t.Errorf("got %d jobs in flight after one new and one replayed dispatch, want 1", a.inflightJobs())
 		}
-		s.Prepare([]command.Item{submitItem(model.Spec{})})([]command.Result{{Index: 7, Job: 1, Dispatched: true}}, nil)
+		s.PrepareEntry([]command.Item{submitItem(model.Spec{})})([]command.Result{{Index: 7, Job: 1, Dispatched: true}}, nil)
 		if a.inflightJobs() != 1 {
 			t.Errorf("got %d jobs in flight after an entry with only a replayed result, want 1", a.inflightJobs())
 		}
@@ -102,7 +102,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			agent := h.connectAgent("x", 1)
 			item := submitItem(model.Spec{})
-			item.Request = command.NewRequest("once")
+			item.Request = command.NewIdempotentRequest("once")
 			for range 5 {
 				if _, err := h.propose(t.Context(), item); err != nil {
 					t.Fatal(err)
@@ -129,7 +129,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 		addPendingJobs(term.matcher, "default", "work", 1)
 		addTestAgent(term.matcher, "x", 2, queues, types)
 		items := []command.Item{submitItem(model.Spec{Priority: 9}), submitItem(model.Spec{})}
-		s.Prepare(items)
+		s.PrepareEntry(items)
 		if assignOf(items[0]) == nil || assignOf(items[1]) != nil {
 			t.Error("want only the job with the higher priority assigned")
 		}
@@ -138,12 +138,12 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	t.Run("a new job does not overtake a submission that the feed has not reported", func(t *testing.T) {
 		s, term := newLoadedScheduler(t)
 		a := addTestAgent(term.matcher, "x", 1, queues, types)
-		first := s.Prepare([]command.Item{submitItem(model.Spec{}), submitItem(model.Spec{})})
+		first := s.PrepareEntry([]command.Item{submitItem(model.Spec{}), submitItem(model.Spec{})})
 		term.removeAttempt(term.attempts.add(a, &model.Job{ID: 1, Spec: new(model.Spec)}))
 		term.credits.releaseCredit(a) // the agent is free again
 		try := func() bool {
 			items := []command.Item{submitItem(model.Spec{})}
-			s.Prepare(items)(nil, errors.New("no"))
+			s.PrepareEntry(items)(nil, errors.New("no"))
 			return assignOf(items[0]) != nil
 		}
 		if try() {
@@ -162,8 +162,8 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 	t.Run("a stale assignment is cleared", func(t *testing.T) {
 		s, _ := newLoadedScheduler(t)
 		item := submitItem(model.Spec{})
-		item.Command.(*command.Submit).Assign = &command.Assign{Agent: "gone"}
-		s.Prepare([]command.Item{item})
+		item.Command.(*command.Submit).Assign = &command.Assignment{Agent: "gone"}
+		s.PrepareEntry([]command.Item{item})
 		if assignOf(item) != nil {
 			t.Errorf("got %+v", assignOf(item))
 		}
@@ -197,7 +197,7 @@ func BenchmarkPrepare(b *testing.B) {
 			results := make([]command.Result, len(items))
 			b.ReportAllocs()
 			for b.Loop() {
-				s.Prepare(items)(results, nil)
+				s.PrepareEntry(items)(results, nil)
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*len(items)), "ns/item")
 		})

@@ -21,7 +21,7 @@ func (t *leaderTerm) handleAck(a *agent, m *wire.Ack) {
 
 // handleStart handles an agent's report that a handler has started, and proposes the job's
 // transition to running.
-func (t *leaderTerm) handleStart(a *agent, m *wire.Start, now time.Duration, fx *deferredEffects) {
+func (t *leaderTerm) handleStart(a *agent, m *wire.AttemptStarted, now time.Duration, fx *deferredEffects) {
 	att := t.attempts.findOwnedByAgent(a, m.Job, m.Fence)
 	if att == nil || att.phase.finishingOrFinished() {
 		return
@@ -35,7 +35,7 @@ func (t *leaderTerm) handleStart(a *agent, m *wire.Start, now time.Duration, fx 
 
 func (t *leaderTerm) proposeStart(att *attempt, fx *deferredEffects) {
 	att.advancePhase(onStartRecorded)
-	fx.queueProposal(&command.Start{Job: att.jobID, Fence: att.fence}, nil)
+	fx.queueProposal(&command.StartAttempt{Job: att.jobID, Fence: att.fence}, nil)
 }
 
 // handleProgress stores an attempt's latest progress and proposes it. If the previous proposal was
@@ -60,5 +60,5 @@ func (t *leaderTerm) handleProgress(a *agent, m *wire.Progress, now time.Duratio
 func (t *leaderTerm) proposePendingProgress(att *attempt, now time.Duration, fx *deferredEffects) {
 	p := *att.pendingProgress
 	att.pendingProgress, att.progressRecordedAt, att.nextProgressCommitAt = nil, max(now, 1), 0
-	fx.queueProposal(&command.Progress{Job: att.jobID, Fence: att.fence, Progress: p}, nil)
+	fx.queueProposal(&command.SetProgress{Job: att.jobID, Fence: att.fence, Progress: p}, nil)
 }

@@ -17,9 +17,9 @@ func TestProgressReports(t *testing.T) {
 			agent := h.connectAgent("x", 1)
 			id := h.submitJob(model.Spec{})
 			d := agent.acceptOnlyDispatch()
-			agent.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, ElapsedMillis: 1000}})
+			agent.sendMessages(wire.Message{Start: &wire.AttemptStarted{Job: d.Job, Fence: d.Fence, ElapsedMillis: 1000}})
 			rev := h.wantJobState(id, job.Running).Rev
-			agent.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, ElapsedMillis: 1000}})
+			agent.sendMessages(wire.Message{Start: &wire.AttemptStarted{Job: d.Job, Fence: d.Fence, ElapsedMillis: 1000}})
 			if j := h.getJob(id); j.Rev != rev {
 				t.Error("the start was recorded twice")
 			}
@@ -116,7 +116,7 @@ func TestAttemptTimeout(t *testing.T) {
 			if d.TimeoutMillis != 20_000 {
 				t.Errorf("TimeoutMillis = %d, want 20000", d.TimeoutMillis)
 			}
-			a.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+			a.sendMessages(wire.Message{Start: &wire.AttemptStarted{Job: d.Job, Fence: d.Fence}})
 			h.advanceClock(29 * time.Second)
 			h.wantJobState(id, job.Running)
 			h.advanceClock(2 * time.Second)
@@ -153,7 +153,7 @@ func TestAttemptTimeout(t *testing.T) {
 			a := h.connectAgent("x", 1)
 			id := h.submitJob(model.Spec{Timeout: job.Second, Lease: 5 * job.Minute})
 			d := a.acceptOnlyDispatch()
-			a.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+			a.sendMessages(wire.Message{Start: &wire.AttemptStarted{Job: d.Job, Fence: d.Fence}})
 			a.disconnect()
 			h.advanceClock(2 * time.Minute)
 			h.wantJobState(id, job.Running)

@@ -28,7 +28,7 @@ type readyGroups struct {
 	// deferredRemovals lists empty groups that cannot be removed yet, because the event feed may
 	// still report a job for them.
 	deferredRemovals []*readyGroup
-	windowUsage      *window.Usage
+	windowUsage      *window.SharedUsage
 	memoryBudget     groupMemoryBudget
 	// gates are checked in order before each dispatch.
 	gates []dispatchGate
@@ -51,7 +51,7 @@ type poolFinder interface {
 func newReadyGroups(cfg *matcherConfig, lim *limiters, dispatchKick chan struct{}) *readyGroups {
 	return &readyGroups{
 		groups: make(map[groupKey]*readyGroup), byRequirement: make(map[agentRequirement][]*readyGroup), classesByKey: make(map[string]*agentClass),
-		windowUsage: new(window.Usage), memoryBudget: newGroupBudget(cfg.maxGroupBytes), gates: []dispatchGate{lim},
+		windowUsage: new(window.SharedUsage), memoryBudget: newGroupBudget(cfg.maxGroupBytes), gates: []dispatchGate{lim},
 		limiters: lim, feedCursor: cfg.feedCursor, dispatchWakeup: dispatchKick, refillWakeup: newWakeChannel(),
 	}
 }

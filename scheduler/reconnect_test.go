@@ -152,7 +152,7 @@ func TestRevokedAttemptIsNotSent(t *testing.T) {
 		// Simulate a dispatch by the previous leader. The agent's session has not been announced to
 		// the new leader yet.
 		id := h.submitJob(model.Spec{MaxAttempts: 1})
-		h.mustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: a.sessionID, Node: "n1"}})
+		h.mustApply(&command.Dispatch{Job: id, Assign: command.Assignment{Agent: "x", Session: a.sessionID, Node: "n1"}})
 		a.announceSession()
 		if ds := a.takeDispatches(); len(ds) != 0 {
 			t.Errorf("the revoked dispatch was sent: %+v", ds[0])

@@ -136,7 +136,7 @@ func (k groupKey) toQueryGroup() query.ReadyGroup {
 // limit. The "reached" result is the position of the last job read. The "all" result is true if the
 // group has no further jobs.
 func (gl *groupLoader) readPendingJobs(ctx context.Context, k groupKey, after window.Job, limit int) (entries []window.Job, reached window.Job, all bool, err error) {
-	pos := query.ReadyPos{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}
+	pos := query.ReadyCursor{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}
 	rows, err := gl.store.ReadyJobs(ctx, k.toQueryGroup(), pos, limit)
 	if err != nil {
 		return nil, window.Job{}, false, err

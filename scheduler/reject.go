@@ -35,7 +35,7 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 	if reason == "" {
 		reason = "the agent rejected the job"
 	}
-	fin := &command.Finish{
+	fin := &command.FinishAttempt{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
 		Error: &job.Failure{Kind: "rejected", Message: reason},
 	}

@@ -28,7 +28,7 @@ func wireResultBytes(res *wire.Result) int64 {
 
 // finishCommandBytes is like wireResultBytes, but measures the Finish command that records a
 // result.
-func finishCommandBytes(fin *command.Finish) int64 {
+func finishCommandBytes(fin *command.FinishAttempt) int64 {
 	n := len(fin.Result) + len(fin.ResultBytes)
 	if fin.Error != nil {
 		n += len(fin.Error.Message) + len(fin.Error.Stack)

@@ -28,11 +28,11 @@ type outcomeStore interface {
 }
 
 // finishFromResult converts an agent's result to the command that ends the attempt.
-func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *command.Finish {
+func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *command.FinishAttempt {
 	failure, retryAfter := failureFromWire(res.Error)
 	switch res.Outcome {
 	case job.OutcomeCompleted.String():
-		return &command.Finish{
+		return &command.FinishAttempt{
 			Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeCompleted, NextState: job.Completed,
 			Result: res.Result, ResultBytes: res.ResultBytes,
 		}
@@ -72,7 +72,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 
 // finishAfterFailure returns the Finish command for an attempt that its agent reported as failed or
 // timed out.
-func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.Finish {
+func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.FinishAttempt {
 	return op.decideRetry(att, outcome, failure, att.retryPolicy.Allows(failure), retryAfter)
 }
 
@@ -82,7 +82,7 @@ func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, f
 //
 // It applies retry.except but ignores retry.on. Otherwise, if retry.on listed only the handler's
 // own errors, a single interruption would fail the job permanently.
-func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.Finish {
+func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.FinishAttempt {
 	filter := job.Retry{Except: att.retryPolicy.Except}
 	return op.decideRetry(att, outcome, failure, filter.Allows(failure), retryAfter)
 }
@@ -93,7 +93,7 @@ func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outco
 //   - If the handler reported a permanent error or requested a retry delay, that is honored.
 //   - If the job type has an error rule for the failure, the rule is applied.
 //   - Otherwise the job is retried with its own backoff, if it has attempts left.
-func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure *job.Failure, passesFilters bool, retryAfter job.Duration) *command.Finish {
+func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure *job.Failure, passesFilters bool, retryAfter job.Duration) *command.FinishAttempt {
 	last := failure.Permanent || !passesFilters
 	if !last && retryAfter <= 0 && !att.cancelRequested {
 		if p := op.errorPolicyFor(att, failure); p != nil {
@@ -111,8 +111,8 @@ func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure 
 // after retryAfter. If retryAfter is zero, the job's own backoff is used.
 //
 // If cancellation was requested, the job is cancelled instead.
-func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failure, last bool, retryAfter job.Duration) *command.Finish {
-	fin := &command.Finish{Job: att.jobID, Fence: att.fence, Outcome: outcome, Error: failure}
+func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failure, last bool, retryAfter job.Duration) *command.FinishAttempt {
+	fin := &command.FinishAttempt{Job: att.jobID, Fence: att.fence, Outcome: outcome, Error: failure}
 	if att.cancelRequested {
 		return asCancelled(fin)
 	}
@@ -159,7 +159,7 @@ const snoozeSchemaVersion = 6
 // finishAsSnoozed returns a Finish command that delays the job and does not count as a failure.
 // Once a job has been snoozed maxSnoozes times, each further snooze does count as a failure. This
 // keeps a job from being delayed forever without anyone noticing.
-func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, failure *job.Failure, wait job.Duration) *command.Finish {
+func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, failure *job.Failure, wait job.Duration) *command.FinishAttempt {
 	wait = min(max(wait, job.MinSnooze), job.MaxDuration)
 	if int64(att.snoozeCount) >= op.maxSnoozes {
 		limitFailure := *failure
@@ -169,7 +169,7 @@ func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, fail
 	if op.store.SchemaVersion() < snoozeSchemaVersion {
 		return op.retryOrFail(att, outcome, failure, false, wait)
 	}
-	fin := &command.Finish{
+	fin := &command.FinishAttempt{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, Error: failure,
 		NextState: job.Scheduled, RunAt: wallNow().Add(wait),
 	}
@@ -187,8 +187,8 @@ func (op *outcomePolicy) atStepLimit(att *attempt) bool {
 
 // finishForSuspendedStep returns the Finish command for an attempt that ended because a step is
 // sleeping or waiting for a signal. The attempt counts neither as a failure nor toward max_snoozes.
-func finishForSuspendedStep(att *attempt, res *wire.Result) *command.Finish {
-	fin := &command.Finish{
+func finishForSuspendedStep(att *attempt, res *wire.Result) *command.FinishAttempt {
+	fin := &command.FinishAttempt{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled,
 		StepWait: &job.StepWait{Step: res.StepWait.Step, Signal: res.StepWait.Signal},
 	}
@@ -203,7 +203,7 @@ func finishForSuspendedStep(att *attempt, res *wire.Result) *command.Finish {
 }
 
 // asCancelled returns a copy of fin that moves the job to the cancelled state.
-func asCancelled(fin *command.Finish) *command.Finish {
+func asCancelled(fin *command.FinishAttempt) *command.FinishAttempt {
 	c := *fin
 	c.NextState, c.RunAt = job.Cancelled, 0
 	switch fin.Outcome {

@@ -42,7 +42,7 @@ func TestOutcomePolicy(t *testing.T) {
 func TestRetryFilters(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
-		h.mustApply(&command.SetType{Name: "work", Spec: job.TypeSpec{ErrorRules: []job.ErrorPolicy{{Match: "smtp", Action: job.ErrorSnooze}}}})
+		h.mustApply(&command.SetJobType{Name: "work", Spec: job.TypeSpec{ErrorRules: []job.ErrorPolicy{{Match: "smtp", Action: job.ErrorSnooze}}}})
 		a := h.connectAgent("x", 1)
 		retry := job.Retry{Initial: job.Hour, Max: job.Hour, On: []string{"exit:75", "http:5xx"}, Except: []string{"http:501"}}
 		for _, tt := range []struct {

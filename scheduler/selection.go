@@ -97,17 +97,17 @@ func (pl *placement) queueSelectorEvaluation(c *agentClass) {
 	chanutil.Notify(pl.selectionWakeup)
 }
 
-// selectionRound is one unit of work for selectionLoop. A round either compiles a pool's selector,
+// selectorEvalBatch is one unit of work for selectionLoop. A round either compiles a pool's selector,
 // or evaluates the selector for a set of agents. All results of a round take effect together, so an
 // agent is never chosen from a new pool that is only partly filled.
-type selectionRound struct {
+type selectorEvalBatch struct {
 	pool        *agentClass
 	compileOnly bool
 	selector    *selector.Selector
 	compileErr  error
 
 	agents         []*agent
-	agentSnapshots []selector.Agent
+	agentSnapshots []selector.AgentAttributes
 	matchResults   []bool
 }
 
@@ -115,7 +115,7 @@ type selectionRound struct {
 // progress. The loop does a small slice of work for each namespace in turn, so an expensive
 // selector delays only its own namespace. mu is the mutex that guards pl.
 func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) error {
-	rounds := make(map[string]*selectionRound)
+	rounds := make(map[string]*selectorEvalBatch)
 	for ctx.Err() == nil {
 		mu.Lock()
 		pl.startSelectionRounds(rounds)
@@ -139,7 +139,7 @@ func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) error {
 }
 
 // startSelectionRounds starts a round for each namespace that has a waiting pool and no round.
-func (pl *placement) startSelectionRounds(rounds map[string]*selectionRound) {
+func (pl *placement) startSelectionRounds(rounds map[string]*selectorEvalBatch) {
 	for namespace, queue := range pl.poolsAwaitingSelection {
 		for len(queue) > 0 && rounds[namespace] == nil {
 			if !queue[0].closed {
@@ -153,8 +153,8 @@ func (pl *placement) startSelectionRounds(rounds map[string]*selectionRound) {
 	}
 }
 
-func (pl *placement) newSelectionRound(c *agentClass) *selectionRound {
-	r := &selectionRound{pool: c, compileOnly: !c.selectorCompiled}
+func (pl *placement) newSelectionRound(c *agentClass) *selectorEvalBatch {
+	r := &selectorEvalBatch{pool: c, compileOnly: !c.selectorCompiled}
 	candidates := c.agentsToEvaluate
 	if c.evaluateAllAgents {
 		candidates = pl.agentsByIndexKey[c.selectorIndexKey]
@@ -163,7 +163,7 @@ func (pl *placement) newSelectionRound(c *agentClass) *selectionRound {
 	for a := range candidates {
 		if a.class != nil && c.isPoolCandidate(a) {
 			r.agents = append(r.agents, a)
-			r.agentSnapshots = append(r.agentSnapshots, selector.Agent{Agent: a.registrationSnapshot, Gauges: a.gauges})
+			r.agentSnapshots = append(r.agentSnapshots, selector.AgentAttributes{Agent: a.registrationSnapshot, Gauges: a.gauges})
 		}
 	}
 	return r
@@ -171,7 +171,7 @@ func (pl *placement) newSelectionRound(c *agentClass) *selectionRound {
 
 // evaluateSlice continues a selection round until the round is complete or has cost
 // selectorCostPerSlice. It reports whether the round is complete. It runs without the mutex.
-func (r *selectionRound) evaluateSlice(cache *selector.Cache) bool {
+func (r *selectorEvalBatch) evaluateSlice(cache *selector.Cache) bool {
 	if r.selector == nil && (r.compileOnly || len(r.agents) > 0) {
 		r.selector, r.compileErr = cache.Parse(r.pool.poolRequirement.selectorText)
 	}
@@ -189,7 +189,7 @@ func (r *selectionRound) evaluateSlice(cache *selector.Cache) bool {
 }
 
 // finishSelectionRound applies the results of a round.
-func (pl *placement) finishSelectionRound(r *selectionRound) {
+func (pl *placement) finishSelectionRound(r *selectorEvalBatch) {
 	c := r.pool
 	if c.evaluationQueued = false; c.closed {
 		return

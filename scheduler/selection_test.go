@@ -13,7 +13,7 @@ import (
 
 // runSelectionRounds runs selection rounds, as selectionLoop would, until no rounds remain.
 func (t *dispatchMatcher) runSelectionRounds() {
-	rounds := make(map[string]*selectionRound)
+	rounds := make(map[string]*selectorEvalBatch)
 	for t.placement.startSelectionRounds(rounds); len(rounds) > 0; t.placement.startSelectionRounds(rounds) {
 		for namespace, r := range rounds {
 			if r.evaluateSlice(&t.placement.selectorCache) {
@@ -68,7 +68,7 @@ func TestResultForAnOutdatedAgentIsDiscarded(t *testing.T) {
 	m.runSelectionRounds()
 	a := m.placement.agents.byKey["agent-0"]
 	m.placement.enableAgent(a)
-	rounds := make(map[string]*selectionRound)
+	rounds := make(map[string]*selectorEvalBatch)
 	m.placement.startSelectionRounds(rounds)
 	a.registration.Labels = job.LabelsOf(map[string]string{"env": "dev"})
 	m.placement.enableAgent(a)

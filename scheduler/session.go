@@ -164,7 +164,7 @@ func (t *leaderTerm) proposeAgentRegistration(a *agent, fx *deferredEffects, don
 			// The registration was rejected, so the stored row still describes an earlier session.
 			// Mark that session as disconnected here, because no other code will do so.
 			if row, err := t.scheduler.machine.Agent(a.key); err == nil && !row.Status.Offline() {
-				fx.queueProposal(&command.AgentGone{AgentKey: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
+				fx.queueProposal(&command.EndAgentSession{AgentKey: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
 			}
 		}
 		if a.sessionID == session && a.connected {
@@ -194,7 +194,7 @@ func (t *leaderTerm) retryRegistration(a *agent, fx *deferredEffects) {
 // was never stored, it does nothing.
 func (a *agent) proposeOffline(status job.AgentStatus, fx *deferredEffects) {
 	if !a.registrationRejected {
-		fx.queueProposal(&command.AgentGone{AgentKey: string(a.key), Session: a.sessionID, Status: status}, nil)
+		fx.queueProposal(&command.EndAgentSession{AgentKey: string(a.key), Session: a.sessionID, Status: status}, nil)
 	}
 }
 

@@ -65,7 +65,7 @@ func TestRejectAfterStartIsIgnored(t *testing.T) {
 	t.Parallel()
 	for name, reportStart := range map[string]func(a *fakeAgent, d *wire.Dispatch){
 		"start": func(a *fakeAgent, d *wire.Dispatch) {
-			a.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+			a.sendMessages(wire.Message{Start: &wire.AttemptStarted{Job: d.Job, Fence: d.Fence}})
 		},
 		"progress": func(a *fakeAgent, d *wire.Dispatch) {
 			a.sendMessages(wire.Message{Progress: &wire.Progress{Job: d.Job, Fence: d.Fence}})
@@ -75,7 +75,7 @@ func TestRejectAfterStartIsIgnored(t *testing.T) {
 		},
 		"heartbeat": func(a *fakeAgent, d *wire.Dispatch) { a.holdAttempt(d); a.sendHeartbeat() },
 		"start recorded by the previous leader": func(a *fakeAgent, d *wire.Dispatch) {
-			a.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
+			a.sendMessages(wire.Message{Start: &wire.AttemptStarted{Job: d.Job, Fence: d.Fence}})
 			a.harness.restartTerm()
 		},
 	} {

@@ -86,7 +86,7 @@ func TestSnooze(t *testing.T) {
 func TestErrorPolicies(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
-		h.mustApply(&command.SetType{Name: "work", Spec: job.TypeSpec{ErrorRules: []job.ErrorPolicy{
+		h.mustApply(&command.SetJobType{Name: "work", Spec: job.TypeSpec{ErrorRules: []job.ErrorPolicy{
 			{Match: "smtp: 4*", Action: job.ErrorSnooze, Delay: job.Hour},
 			{Match: "smtp", Action: job.ErrorFail},
 			{Match: "timeout", Action: job.ErrorRetry, Delay: 2 * job.Hour},
@@ -115,7 +115,7 @@ func TestErrorPolicies(t *testing.T) {
 
 		// A changed type definition applies to existing jobs.
 		id := h.submitJob(exact)
-		h.mustApply(&command.SetType{Name: "work"})
+		h.mustApply(&command.SetJobType{Name: "work"})
 		a.sendResult(a.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "smtp", Message: "550 no such user"})
 		h.wantJobState(id, job.Scheduled)
 	})

@@ -18,8 +18,8 @@ import (
 //
 // Each committed dispatch also stores the key's holder.
 
-// stickyKey tracks the holder of a sticky key while pending or active jobs use the key.
-type stickyKey struct {
+// stickyKeyState tracks the holder of a sticky key while pending or active jobs use the key.
+type stickyKeyState struct {
 	key model.Key
 	// agentID is the ID of the agent that holds the key, or "" before the first dispatch.
 	agentID  string
@@ -32,12 +32,12 @@ type stickyStore interface {
 	StickyAgent(key model.Key) string
 }
 
-// retainStickyKey returns the stickyKey for key, creating it if needed, and increments its
+// retainStickyKey returns the stickyKeyState for key, creating it if needed, and increments its
 // reference count.
-func (pl *placement) retainStickyKey(key model.Key) *stickyKey {
+func (pl *placement) retainStickyKey(key model.Key) *stickyKeyState {
 	s := pl.stickyKeys[key]
 	if s == nil {
-		s = &stickyKey{key: key, agentID: pl.store.StickyAgent(key)}
+		s = &stickyKeyState{key: key, agentID: pl.store.StickyAgent(key)}
 		pl.stickyKeys[key] = s
 	}
 	s.refCount++
@@ -46,7 +46,7 @@ func (pl *placement) retainStickyKey(key model.Key) *stickyKey {
 
 // stickyAgentEligible reports whether the agent that is assigned to a sticky key may run jobs with
 // the given requirement.
-func (pl *placement) stickyAgentEligible(s *stickyKey, r agentRequirement) bool {
+func (pl *placement) stickyAgentEligible(s *stickyKeyState, r agentRequirement) bool {
 	namespace, _ := s.key.Split()
 	a := pl.agents.byKey[model.KeyOf(namespace, s.agentID)]
 	if s.agentID == "" || a == nil || a.leaseExpired || a.byeReceived || !a.registration.AcceptsJobs() || a.registration.Status == job.AgentDraining {

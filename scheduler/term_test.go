@@ -72,7 +72,7 @@ func TestLeaderTermChanges(t *testing.T) {
 
 	t.Run("a new leader loads pending jobs, delayed jobs and paused queues", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
-			b.mustApply(&command.SetQueue{Queue: "paused", Paused: true})
+			b.mustApply(&command.PauseQueue{Queue: "paused", Paused: true})
 			first, second := b.submitJob(model.Spec{}), b.submitJob(model.Spec{})
 			later := b.submitJob(model.Spec{RunAt: job.TimeOf(time.Now().Add(time.Minute))})
 			b.restartTerm()

@@ -32,7 +32,7 @@ func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
 					spec.Concurrency[0].WhenFull = policy
 					a := h.connectAgent("a", 10)
 					old := h.submitJob(spec)
-					end := &command.Finish{Job: old, Fence: a.acceptOnlyDispatch().Fence, Outcome: tt.outcome, NextState: tt.next}
+					end := &command.FinishAttempt{Job: old, Fence: a.acceptOnlyDispatch().Fence, Outcome: tt.outcome, NextState: tt.next}
 					if tt.next == job.Scheduled {
 						end.RunAt = job.TimeOf(time.Now().Add(time.Second))
 					}
@@ -72,13 +72,13 @@ func TestWhenFullAppliesToJobsThatAreNotInMemory(t *testing.T) {
 							h.submitJob(model.Spec{Requires: fmt.Sprint("env=", i)})
 						}
 					} else {
-						h.mustApply(&command.SetQueue{Queue: job.DefaultQueue, Paused: true})
+						h.mustApply(&command.PauseQueue{Queue: job.DefaultQueue, Paused: true})
 					}
 					older, newer := h.submitJob(spec), h.submitJob(spec)
 					if cause == "leader change" {
 						h.restartTerm()
 						a.announceSession()
-						h.mustApply(&command.SetQueue{Queue: job.DefaultQueue})
+						h.mustApply(&command.PauseQueue{Queue: job.DefaultQueue})
 					}
 					h.advanceClock(time.Second)
 					h.wantJobState(older, job.Cancelled)

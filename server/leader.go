@@ -115,7 +115,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 		Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		Definitions:  s.workflowDefinitionCache,
 		Admitter:     s.admitter,
-		DiskLevel:    func() disk.Level { return s.raftNode.DiskLevel() },
+		DiskLevel:    func() disk.SpaceLevel { return s.raftNode.DiskLevel() },
 		SelectAgents: func(namespace, selector string) []string { return s.httpAPI.ReadyAgentIDs(namespace, selector) },
 		CallAgent: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.httpAPI.ExecuteCallStep(ctx, namespace, c)
@@ -130,7 +130,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 // ready.
 func (s *Server) prepareEntryFunc(workflows *runs.Service) func([]command.Item) func([]command.Result, error) {
 	return func(items []command.Item) func([]command.Result, error) {
-		runsDone, schedulerDone := workflows.Prepare(items), s.scheduler.Prepare(items)
+		runsDone, schedulerDone := workflows.PrepareEntry(items), s.scheduler.PrepareEntry(items)
 		return func(results []command.Result, err error) {
 			schedulerDone(results, err)
 			runsDone(results, err)

@@ -35,7 +35,7 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 		if _, err := s.localBackups.Write(ctx, path, time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := backupfile.Check(ctx, path); err != nil {
+		if _, err := backupfile.Verify(ctx, path); err != nil {
 			t.Error(err)
 		}
 		if left, _ := os.ReadDir(s.dataDir.EntryPath(datadir.ScratchDir)); len(left) > 0 {

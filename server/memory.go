@@ -62,7 +62,7 @@ func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.LoopListCacheBytes = memoryShareBytes(b, 64, 2, 64)
 	cfg.MaxConcurrentActions = memoryShareBytes(b, 16, 8, 1024) / runs.BytesPerAction
 	cfg.MaxCalls = memoryShareBytes(b, 16, 8, 1024) / runs.BytesPerCall
-	cfg.IsMemoryFull = b.Full
+	cfg.IsMemoryFull = b.NearLimit
 	cfg.MaxActionPayloadBytes = memoryShareBytes(b, 32, 4, 128)
 	return cfg
 }
@@ -70,7 +70,7 @@ func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 // createCaches creates the caches that the API and the leader's services share.
 func (s *Server) createCaches() {
 	s.admitter = admission.NewWithCacheSize(s.stateMachine, 3*memoryShareBytes(s.memoryBudget, 128, 1, 32))
-	s.workflowDefinitionCache = runs.NewDefinitions(s.stateMachine, workflow.Options{ParseSubmission: httpapi.DecodeStepTemplate}, memoryShareBytes(s.memoryBudget, 32, 4, 128))
+	s.workflowDefinitionCache = runs.NewDefinitionCache(s.stateMachine, workflow.ParseOptions{ParseSubmission: httpapi.DecodeStepTemplate}, memoryShareBytes(s.memoryBudget, 32, 4, 128))
 }
 
 // pruneCaches periodically releases the cached data of deleted workflows and job types, until ctx ends.
@@ -98,8 +98,8 @@ func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Confi
 	cfg.MaxAppendBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.MaxEntryTouchedRowBytes = memoryShareBytes(b, 64, 2, 32)
-	cfg.IsMemoryFull = b.Full
-	cfg.MemoryUsage = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.Full()} }
+	cfg.IsMemoryFull = b.NearLimit
+	cfg.MemoryUsage = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.NearLimit()} }
 	if cfg.SnapshotThresholdBytes == 0 {
 		cfg.SnapshotThresholdBytes = b.ClampedShare(8, 16*mib, 64*mib) // keep the log small, because a follower may have to apply all of it
 	}
@@ -114,7 +114,7 @@ func newAPIMemoryBudget(b *memory.Budget) httpapi.MemoryBudget {
 		Responses:           b.NewPool("responses", b.ClampedShare(16, 8*mib, 512*mib)),
 		Streams:             b.NewPool("streams", b.ClampedShare(16, 8*mib, 1024*mib)),
 		HTTP2Requests:       b.NewPool("http2_requests", b.ClampedShare(8, 16*mib, 2048*mib)),
-		NodeMemoryExhausted: b.Full,
+		NodeMemoryExhausted: b.NearLimit,
 	}
 }
 

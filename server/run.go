@@ -93,7 +93,7 @@ func (s *Server) Run(ctx context.Context) error {
 	startFrontend("backups", s.localBackups.Run)
 	if s.profileListener != nil {
 		startFrontend("profiles", func(ctx context.Context) error {
-			return httpserver.ServeProfile(ctx, s.profileListener, httpapi.BodyTimeout)
+			return httpserver.ServePprof(ctx, s.profileListener, httpapi.BodyTimeout)
 		})
 	}
 	start("files", s.configReloader.Run)
@@ -107,7 +107,7 @@ func (s *Server) Run(ctx context.Context) error {
 		ctx := context.WithoutCancel(ctx)
 		s.log.ErrorContext(ctx, "the data directory has lost a file; saving a backup of the open database", obs.Err(lost))
 		index, term := s.stateMachine.AppliedPosition()
-		return s.dataDir.RescueAndExplainLostFiles(lost, s.isStandalone(), datadir.OpenDatabase{
+		return s.dataDir.RescueAndExplainLostFiles(lost, s.isStandalone(), datadir.RescuableDatabase{
 			ClusterID: s.stateMachine.ClusterID(), FormerClusterIDs: s.stateMachine.Settings().FormerClusterIDs, Index: index, Term: term,
 			Backup: func(path string) error { return s.stateMachine.BackupFromWriter(ctx, path, time.Now(), s.cfg.Version) },
 		})

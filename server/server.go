@@ -43,7 +43,7 @@ type Server struct {
 	stateMachine    *fsm.Machine
 	admitter        *admission.Admitter
 	// workflowDefinitionCache caches parsed workflows for the API and the runs service.
-	workflowDefinitionCache *runs.Definitions
+	workflowDefinitionCache *runs.DefinitionCache
 	peerNetwork             *peers.Network // nil on a standalone node
 	raftNode                seam.Node
 	scheduler               *scheduler.Scheduler

@@ -46,7 +46,7 @@ func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
 		return err
 	}
 	if s.cfg.PprofAddr != "" {
-		if s.profileListener, err = httpserver.ListenProfile(ctx, s.cfg.PprofAddr); err != nil {
+		if s.profileListener, err = httpserver.ListenPprof(ctx, s.cfg.PprofAddr); err != nil {
 			return err
 		}
 	}
@@ -125,11 +125,11 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 	}
 	s.leaderServiceList = s.leaderServices(workflows)
 	conf := withClusterMemoryLimits(s.memoryBudget, s.clusterConfig(s.prepareEntryFunc(workflows)))
-	conf.DiskReserveBytes, conf.DiskAllowance = s.diskBudget.ReserveBytes, s.diskBudget.Allowance
+	conf.DiskReserveBytes, conf.DiskAllowance = s.diskBudget.ReserveBytes, s.diskBudget.WriteAllowance
 	if s.cfg.DiskReserve >= 0 { // a negative reserve disables the disk budget, whose cached free space is then rarely refreshed
 		conf.CachedDiskFreeBytes = s.diskBudget.FreeBytes
 	}
-	conf.DiskLevel, conf.SnapshotThresholdBytes = s.diskBudget.Level, s.snapshotThreshold(conf.SnapshotThresholdBytes)
+	conf.DiskLevel, conf.SnapshotThresholdBytes = s.diskBudget.SpaceLevel, s.snapshotThreshold(conf.SnapshotThresholdBytes)
 	if s.raftNode, err = s.newRaftNode(conf); err != nil {
 		return err
 	}

@@ -122,7 +122,7 @@ func (s *workflowSample) add(seed uint64) *sampledProgram {
 	if slices.Contains(p.want, referencetest.RunEnded("cancelled", "", "")) {
 		return nil
 	}
-	for _, w := range p.Workflow.Family() {
+	for _, w := range p.Workflow.WithDescendants() {
 		if _, err := s.client.PutWorkflow(timeoutContext(s.t), w.Name, []byte(w.YAML()), client.Precondition{}); err != nil {
 			s.t.Fatalf("seed %d: store workflow %s: %v", seed, w.Name, err)
 		}
@@ -146,7 +146,7 @@ func (s *workflowSample) atJob(n int, action func()) <-chan struct{} {
 var seedInPayload = regexp.MustCompile(`"s(\d+)_`)
 
 func (s *workflowSample) work(ctx context.Context, j *agent.Job[json.RawMessage]) (string, error) {
-	o := s.outcome(j.ID, referencetest.Canonical(j.Args))
+	o := s.outcome(j.ID, referencetest.CanonicalJSON(j.Args))
 	if !ctxutil.Sleep(ctx, time.Duration(o.Duration)*5*time.Microsecond) {
 		return "", context.Cause(ctx)
 	}
@@ -167,7 +167,7 @@ func (s *workflowSample) outcome(id job.ID, payload string) referencetest.Outcom
 	p := s.programs[seed]
 	if _, known := p.outcomes[id]; !known {
 		p.got = append(p.got, payload)
-		p.outcomes[id] = p.Perform(payload, len(slices.DeleteFunc(slices.Clone(p.got), func(e string) bool { return e != payload })))
+		p.outcomes[id] = p.SimulateOutcome(payload, len(slices.DeleteFunc(slices.Clone(p.got), func(e string) bool { return e != payload })))
 		if s.jobsLeft--; s.jobsLeft == 0 {
 			go s.onJob()
 		}
@@ -184,13 +184,13 @@ func (s *workflowSample) run(p *sampledProgram) {
 		defer s.mu.Unlock()
 		p.got = append(p.got, text)
 	}
-	r, err := s.client.StartRun(ctx, p.Workflow.Name, map[string]string{"p": referencetest.Input}, client.RunOptions{})
+	r, err := s.client.StartRun(ctx, p.Workflow.Name, map[string]string{"p": referencetest.InitialInput}, client.RunOptions{})
 	for retried := false; err == nil; retried = true {
 		s.signal(ctx, p, r.ID)
 		if r, err = s.client.WaitRun(ctx, r.ID); err != nil {
 			break
 		}
-		record(referencetest.RunEnded(r.State.String(), cmp.Or(r.Error, &job.RunError{}).Kind, referencetest.Canonical(r.Output)))
+		record(referencetest.RunEnded(r.State.String(), cmp.Or(r.Error, &job.RunError{}).Kind, referencetest.CanonicalJSON(r.Output)))
 		if retried {
 			break
 		}
@@ -212,7 +212,7 @@ func (s *workflowSample) signal(ctx context.Context, p *sampledProgram, id job.I
 	if !strings.Contains(p.Workflow.YAML(), "'go'") {
 		return
 	}
-	for range referencetest.UntimedSignals {
+	for range referencetest.UntimedSignalCount {
 		if _, err := s.client.SignalRun(ctx, id, "go", "sent"); err != nil {
 			if !isConflict(err) {
 				s.t.Errorf("seed %d: send a signal: %v", p.Seed, err)
@@ -232,7 +232,7 @@ func isConflict(err error) bool {
 // deterministic, in their original order. A sorted copy of all events follows.
 func withoutInterleaving(events []string) []string {
 	ordered := slices.DeleteFunc(slices.Clone(events), func(e string) bool {
-		return strings.HasPrefix(e, "[") && !strings.HasPrefix(e, `["`+referencetest.Ordered)
+		return strings.HasPrefix(e, "[") && !strings.HasPrefix(e, `["`+referencetest.OrderedCompensationMark)
 	})
 	return append(ordered, slices.Sorted(slices.Values(events))...)
 }

@@ -56,7 +56,7 @@ func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Enve
 		return false
 	}
 	all := true
-	for batch, size := range splitEnvelopes(envs) {
+	for batch, size := range batchEnvelopes(envs) {
 		body := make([]byte, 0, size+binary.MaxVarintLen64)
 		if method == methodEnvelopesFromLeader {
 			body = binary.AppendUvarint(body, term)
@@ -71,9 +71,9 @@ func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Enve
 	return all
 }
 
-// splitEnvelopes splits envelopes, in order, into batches of about wire.TargetFrameSize. It yields
+// batchEnvelopes splits envelopes, in order, into batches of about wire.TargetFrameSize. It yields
 // each batch with an upper bound on its encoded size.
-func splitEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
+func batchEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 	return func(yield func([]wire.Envelope, int) bool) {
 		batch := make([]wire.Envelope, 0, len(envs))
 		size := 0

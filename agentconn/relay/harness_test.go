@@ -83,7 +83,7 @@ func runSimCluster(t *testing.T, n int, f func(c *simCluster)) {
 			time.Sleep(2 * time.Minute) // let abandoned dials time out
 			stopMachine()
 		}()
-		c.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "sim"})
+		c.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.InitCluster{ClusterID: "sim"})
 		for _, node := range c.nodes {
 			node.run()
 		}
@@ -179,7 +179,7 @@ func (n *simNode) run() {
 	srv := &http.Server{Handler: n.hub, ReadHeaderTimeout: time.Minute}
 	wg.Go(func() { _ = srv.Serve(n.cluster.network.listen(n.id)) })
 	for _, node := range n.cluster.nodes {
-		n.mesh.Connect(node.id)
+		n.mesh.KeepConnected(node.id)
 	}
 	n.stop = sync.OnceFunc(func() {
 		cancel()
@@ -250,7 +250,7 @@ func (n *simNode) propose(ctx context.Context, items ...command.Item) ([]command
 	if c.leader != n {
 		return nil, job.ErrNotLeader
 	}
-	return c.fakeRaftLog.Apply(c.t, c.sharedStateMachine, n.scheduler.Prepare, items)
+	return c.fakeRaftLog.Apply(c.t, c.sharedStateMachine, n.scheduler.PrepareEntry, items)
 }
 
 // mustApply applies commands, whether or not there is a leader.
@@ -261,7 +261,7 @@ func (s *simCluster) mustApply(commands ...command.Command) []command.Result {
 		defer s.fakeRaftLogMu.Unlock()
 		var prepare fsmtest.PrepareFunc
 		if s.leader != nil {
-			prepare = s.leader.scheduler.Prepare
+			prepare = s.leader.scheduler.PrepareEntry
 		}
 		return s.fakeRaftLog.Apply(s.t, s.sharedStateMachine, prepare, items)
 	}, commands...)

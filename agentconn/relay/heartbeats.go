@@ -12,14 +12,14 @@ import (
 // a short delay is harmless.
 const heartbeatBatchInterval = 50 * time.Millisecond
 
-// heartbeatBatch buffers the heartbeats of agents that hold no attempts. The first heartbeat is
+// idleHeartbeatBatch buffers the heartbeats of agents that hold no attempts. The first heartbeat is
 // sent immediately. Further heartbeats within heartbeatBatchInterval are buffered and sent
 // together.
 //
 // Later messages can overtake a buffered heartbeat. The agent may therefore hold an attempt by the
 // time its empty heartbeat reaches the leader. This is safe, because the leader expects a heartbeat
 // to list only the attempts that were dispatched before it was sent.
-type heartbeatBatch struct {
+type idleHeartbeatBatch struct {
 	mu           sync.Mutex
 	timerRunning bool
 	envelopes    []wire.Envelope

@@ -79,7 +79,7 @@ func (r *Relay) streamLogFromNode(ctx context.Context, s *agentconn.LogSubscribe
 			return
 		}
 		for _, u := range updates {
-			s.Publish(u)
+			s.Enqueue(u)
 		}
 	}
 }

@@ -90,11 +90,11 @@ func jsonHandler[Q, A any](handler func(context.Context, Q) (A, error)) func(con
 }
 
 // Explain returns the reasons why a job is waiting. It queries the leader.
-func (r *Relay) Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error) {
+func (r *Relay) Explain(ctx context.Context, id job.ID) ([]scheduler.WaitReason, error) {
 	return queryLeader(ctx, r, methodExplain, id, r.explainLocal)
 }
 
-func (r *Relay) explainLocal(ctx context.Context, id job.ID) ([]scheduler.Reason, error) {
+func (r *Relay) explainLocal(ctx context.Context, id job.ID) ([]scheduler.WaitReason, error) {
 	return r.scheduler.Explain(ctx, id)
 }
 

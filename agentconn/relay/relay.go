@@ -60,7 +60,7 @@ type Scheduler interface {
 	Deliver(envelopes []wire.Envelope)
 	AgentLoad(key model.Key) (api.AgentLoad, bool)
 	AgentLoads() (map[model.Key]api.AgentLoad, bool)
-	Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error)
+	Explain(ctx context.Context, id job.ID) ([]scheduler.WaitReason, error)
 	DryRun(ctx context.Context, namespace string, s *model.Spec) (scheduler.DryRunResult, error)
 	KeyUsage(namespace, prefix string, limit int) (usage []api.KeyUsage, total int, err error)
 	Tenants(queue model.Key, limit int) (tenants []api.TenantStatus, total int, err error)
@@ -84,7 +84,7 @@ type Relay struct {
 	leadershipSnapshot atomic.Pointer[leadershipView]
 	agentLoadCache     agentLoadCache
 	callInputRegistry  callInputRegistry
-	idleHeartbeats     heartbeatBatch
+	idleHeartbeats     idleHeartbeatBatch
 
 	// These channels ask the Run method to resynchronize sessions. After a signal on resyncSoon,
 	// Run first waits for resyncRetryInterval. After a signal on resyncNow, Run resynchronizes

@@ -18,10 +18,10 @@ const maxMergeDepth = 100
 //
 // The patch must be valid JSON. j must be either valid JSON or empty.
 func (j JSON) MergePatch(patch JSON) JSON {
-	return appendPatched(nil, parseJSONTree(j, false), parseJSONTree(patch, false))
+	return appendMergePatched(nil, parseJSONTree(j, false), parseJSONTree(patch, false))
 }
 
-func appendPatched(to JSON, target, patch *jsonNode) JSON {
+func appendMergePatched(to JSON, target, patch *jsonNode) JSON {
 	if !patch.isObject {
 		return append(to, patch.raw...)
 	}
@@ -46,7 +46,7 @@ func appendPatched(to JSON, target, patch *jsonNode) JSON {
 			continue
 		case !used[n.name] && !change.raw.isNull():
 			appendKey(n.quotedName)
-			to = appendPatched(to, n, change)
+			to = appendMergePatched(to, n, change)
 		}
 		used[n.name] = true
 	}
@@ -54,7 +54,7 @@ func appendPatched(to JSON, target, patch *jsonNode) JSON {
 		if change := patch.field(n.name); !used[n.name] && !change.raw.isNull() {
 			used[n.name] = true
 			appendKey(n.quotedName)
-			to = appendPatched(to, nil, change)
+			to = appendMergePatched(to, nil, change)
 		}
 	}
 	return append(to, '}')

@@ -66,7 +66,7 @@ type Bootstrapper struct {
 	store          stateStore
 	createdAt      time.Time
 	wakeSignal     chan struct{} // capacity 1; wakes the loop in Run
-	publishedState atomic.Pointer[publicState]
+	publishedState atomic.Pointer[cachedStatus]
 
 	mu               sync.Mutex
 	durableState     durableState
@@ -81,8 +81,8 @@ type Bootstrapper struct {
 	rpcTimeout           time.Duration
 }
 
-// publicState is the state that callers can read without waiting for disk I/O.
-type publicState struct {
+// cachedStatus is the state that callers can read without waiting for disk I/O.
+type cachedStatus struct {
 	undecided  bool
 	clusterID  string
 	proposerID string // ID of the node that bootstrapped the cluster; set only if this node is an initial voter
@@ -121,11 +121,11 @@ func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
 	return b, nil
 }
 
-func (s durableState) publicState() *publicState {
+func (s durableState) publicState() *cachedStatus {
 	if p := s.PromisedProposal; p != nil && (s.OwnProposalCommitted || s.JoinedClusterID == p.ClusterID) {
-		return &publicState{clusterID: p.ClusterID, proposerID: p.ProposerID}
+		return &cachedStatus{clusterID: p.ClusterID, proposerID: p.ProposerID}
 	}
-	return &publicState{}
+	return &cachedStatus{}
 }
 
 func (b *Bootstrapper) wake() {
@@ -168,7 +168,7 @@ func (b *Bootstrapper) publishState(waitReason string) {
 // saveState writes s to disk and then makes s the current state. The caller must hold b.mu.
 //
 // The err parameter lets callers pass the results of a durableState method directly, as in
-// b.saveState(b.durableState.join(id)). If err is not nil, saveState saves nothing and returns err.
+// b.saveState(b.durableState.recordJoin(id)). If err is not nil, saveState saves nothing and returns err.
 func (b *Bootstrapper) saveState(s durableState, err error) error {
 	if err == nil {
 		err = b.storeErr
@@ -320,7 +320,7 @@ func (b *Bootstrapper) bootstrapDelayReason() string {
 func (b *Bootstrapper) joinExisting(cluster string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s, err := b.durableState.join(cluster)
+	s, err := b.durableState.recordJoin(cluster)
 	if err != nil {
 		return b.storeErr
 	}
@@ -343,7 +343,7 @@ func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason
 		case promised == nil || promised.ProposerID != p.ProposerID || promised.SequenceNumber != p.SequenceNumber:
 			return "", nil // while the call was in flight, this node's promise was dropped or moved to another proposal
 		case resp.Status == statusCommitted:
-			return "", b.saveState(b.durableState.join(p.ClusterID))
+			return "", b.saveState(b.durableState.recordJoin(p.ClusterID))
 		case resp.Status == statusAborted:
 			return "", b.saveState(b.durableState.releasePromise(p), nil)
 		}
@@ -363,9 +363,9 @@ func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason
 // tryPropose makes one attempt to bootstrap a cluster with the given voters. If every voter
 // promises to accept the proposal, tryPropose commits the proposal. Otherwise, it aborts the
 // proposal.
-func (b *Bootstrapper) tryPropose(ctx context.Context, list []Server) (waitReason string, err error) {
-	others := slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return s.ID == b.cfg.NodeID })
-	waitReason = b.requestVotes(ctx, others, methodCheckReady, readyRequest{ProposedVoters: list, ExpectedNodes: b.cfg.ExpectedNodes})
+func (b *Bootstrapper) tryPropose(ctx context.Context, list []InitialVoter) (waitReason string, err error) {
+	others := slices.DeleteFunc(slices.Clone(list), func(s InitialVoter) bool { return s.ID == b.cfg.NodeID })
+	waitReason = b.requestVotes(ctx, others, methodCheckReady, preVoteRequest{ProposedVoters: list, ExpectedNodes: b.cfg.ExpectedNodes})
 	if waitReason != "" || ctx.Err() != nil {
 		return waitReason, context.Cause(ctx)
 	}
@@ -374,7 +374,7 @@ func (b *Bootstrapper) tryPropose(ctx context.Context, list []Server) (waitReaso
 		b.mu.Unlock()
 		return "", nil // this node accepted another node's proposal in the meantime
 	}
-	err = b.saveState(b.durableState.propose(b.cfg.NodeID, newClusterID(), list))
+	err = b.saveState(b.durableState.createProposal(b.cfg.NodeID, newClusterID(), list))
 	rec := b.durableState
 	b.mu.Unlock()
 	if err != nil {
@@ -395,7 +395,7 @@ func newClusterID() string { return rand.Text() }
 
 // requestVotes sends req to all the given nodes concurrently. It returns "" if they all accept the
 // request. Otherwise, it returns a message that lists their errors and rejection reasons.
-func (b *Bootstrapper) requestVotes(ctx context.Context, nodes []Server, method string, req any) (waitReason string) {
+func (b *Bootstrapper) requestVotes(ctx context.Context, nodes []InitialVoter, method string, req any) (waitReason string) {
 	reasons := make([]string, len(nodes))
 	start, limit := time.Now(), b.rpcTimeout
 	var wg sync.WaitGroup

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Server identifies an initial voter.
-type Server struct {
+// InitialVoter identifies an initial voter.
+type InitialVoter struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
 }
@@ -19,12 +19,12 @@ type Server struct {
 type Proposal struct {
 	ProposerID string `json:"proposer"`
 	// SequenceNumber increases with each proposal from the same proposer.
-	SequenceNumber uint64   `json:"number"`
-	ClusterID      string   `json:"cluster"`
-	InitialVoters  []Server `json:"servers"`
+	SequenceNumber uint64         `json:"number"`
+	ClusterID      string         `json:"cluster"`
+	InitialVoters  []InitialVoter `json:"servers"`
 }
 
-func serverIDs(servers []Server) []string {
+func serverIDs(servers []InitialVoter) []string {
 	list := make([]string, len(servers))
 	for i, s := range servers {
 		list[i] = s.ID
@@ -92,8 +92,8 @@ func (s durableState) ownPendingProposal(self string) (Proposal, bool) {
 	return *s.PromisedProposal, true
 }
 
-// propose creates a proposal. Creating it also counts as this node's promise to accept it.
-func (s durableState) propose(self, cluster string, servers []Server) (durableState, error) {
+// createProposal creates a proposal. Creating it also counts as this node's promise to accept it.
+func (s durableState) createProposal(self, cluster string, servers []InitialVoter) (durableState, error) {
 	if s.committedOrJoined() || s.PromisedProposal != nil {
 		return s, errors.New("cannot propose: this node already holds a promise or belongs to a cluster")
 	}
@@ -143,9 +143,9 @@ func (s durableState) releasePromise(p Proposal) durableState {
 	return s
 }
 
-// join records that this node joins the given cluster. If the node has promised to form a different
+// recordJoin records that this node joins the given cluster. If the node has promised to form a different
 // cluster, join returns an error.
-func (s durableState) join(cluster string) (durableState, error) {
+func (s durableState) recordJoin(cluster string) (durableState, error) {
 	if s.PromisedProposal != nil && s.PromisedProposal.ClusterID != cluster {
 		return s, errors.New("this node has promised to form a different cluster")
 	}

@@ -10,7 +10,7 @@ import (
 func failingCall(context.Context, string, string, []byte) ([]byte, error) { return nil, errMessageLost }
 
 func TestDurableStateTransitions(t *testing.T) {
-	list := []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}
+	list := []InitialVoter{{"n-a", "a:1"}, {"n-b", "b:1"}}
 	p := Proposal{ProposerID: "n-b", SequenceNumber: 2, ClusterID: "c", InitialVoters: list}
 	bound, err := durableState{}.promise(p)
 	if err != nil {
@@ -18,7 +18,7 @@ func TestDurableStateTransitions(t *testing.T) {
 	}
 	earlier, later, other := p, p, p
 	earlier.SequenceNumber, later.SequenceNumber, other.ProposerID = 1, 3, "n-c"
-	mine, err := durableState{}.propose("n-a", "mine", list)
+	mine, err := durableState{}.createProposal("n-a", "mine", list)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,9 +31,9 @@ func TestDurableStateTransitions(t *testing.T) {
 		{"later proposal from the same node is accepted", func() error { _, err := bound.promise(later); return err }, true},
 		{"earlier proposal is rejected", func() error { _, err := bound.promise(earlier); return err }, false},
 		{"proposal from another node is rejected", func() error { _, err := bound.promise(other); return err }, false},
-		{"node with a promise cannot propose", func() error { _, err := bound.propose("n-a", "x", list); return err }, false},
-		{"node with a promise cannot join another cluster", func() error { _, err := bound.join("x"); return err }, false},
-		{"node with a promise can join the promised cluster", func() error { _, err := bound.join("c"); return err }, true},
+		{"node with a promise cannot propose", func() error { _, err := bound.createProposal("n-a", "x", list); return err }, false},
+		{"node with a promise cannot join another cluster", func() error { _, err := bound.recordJoin("x"); return err }, false},
+		{"node with a promise can join the promised cluster", func() error { _, err := bound.recordJoin("c"); return err }, true},
 		{"proposer cannot promise", func() error { _, err := mine.promise(p); return err }, false},
 		{"aborted proposal cannot be committed", func() error {
 			s, err := mine.abortOwnProposal("n-a")
@@ -67,7 +67,7 @@ func TestDurableStateTransitions(t *testing.T) {
 		t.Error("the promise remains after it was released")
 	}
 	gone, _ := mine.abortOwnProposal("n-a")
-	again, err := gone.propose("n-a", "again", list)
+	again, err := gone.createProposal("n-a", "again", list)
 	if err != nil || again.PromisedProposal.SequenceNumber != 2 || again.proposalStatus("n-a", 1) != statusAborted || again.proposalStatus("n-a", 2) != statusPending {
 		t.Errorf("second proposal = %+v, %v; want number 2 pending and number 1 aborted", again, err)
 	}

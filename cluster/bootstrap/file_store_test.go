@@ -17,7 +17,7 @@ func TestFileStoreSaveIsAtomic(t *testing.T) {
 	if state, err := f.load(); err != nil || !reflect.DeepEqual(state, durableState{}) {
 		t.Fatalf("load of a missing file = %+v, %v; want the zero state", state, err)
 	}
-	first, err := durableState{}.promise(Proposal{ProposerID: "n-b", SequenceNumber: 3, ClusterID: "c", InitialVoters: []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}})
+	first, err := durableState{}.promise(Proposal{ProposerID: "n-b", SequenceNumber: 3, ClusterID: "c", InitialVoters: []InitialVoter{{"n-a", "a:1"}, {"n-b", "b:1"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

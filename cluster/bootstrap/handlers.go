@@ -15,13 +15,13 @@ const (
 	methodProposalStatus = "bootstrap.status"
 )
 
-// readyRequest asks whether a node would choose the same initial voters.
-type readyRequest struct {
-	ExpectedNodes  int      `json:"expect"`
-	ProposedVoters []Server `json:"servers"`
+// preVoteRequest asks whether a node would choose the same initial voters.
+type preVoteRequest struct {
+	ExpectedNodes  int            `json:"expect"`
+	ProposedVoters []InitialVoter `json:"servers"`
 }
 
-// voteReply is the response to a readyRequest or a Proposal.
+// voteReply is the response to a preVoteRequest or a Proposal.
 type voteReply struct {
 	OK           bool   `json:"ok"`
 	RejectReason string `json:"why,omitempty"`
@@ -95,7 +95,7 @@ func (b *Bootstrapper) inactiveReason() string {
 
 // handleReady reports whether this node would accept a proposal with the given voters. It does not
 // store a promise.
-func (b *Bootstrapper) handleReady(from string, r readyRequest) (voteReply, error) {
+func (b *Bootstrapper) handleReady(from string, r preVoteRequest) (voteReply, error) {
 	hold := b.bootstrapDelayReason()
 	v := newPeerView(b.cfg, b.cfg.Peers())
 	b.mu.Lock()

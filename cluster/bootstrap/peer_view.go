@@ -10,14 +10,14 @@ import (
 
 // peerView summarizes the gossip state for a node that is bootstrapping.
 type peerView struct {
-	existingClusterIDs     []string // clusters that live nodes belong to
-	newNodes               []Server // this node and the other new nodes with the same ExpectedNodes, sorted by ID
-	initialVoters          []Server // the first n entries of newNodes, where n is ExpectedNodes; nil if newNodes has fewer
-	expectMismatchMessages []string // one message for each new node with a different ExpectedNodes
+	existingClusterIDs     []string       // clusters that live nodes belong to
+	newNodes               []InitialVoter // this node and the other new nodes with the same ExpectedNodes, sorted by ID
+	initialVoters          []InitialVoter // the first n entries of newNodes, where n is ExpectedNodes; nil if newNodes has fewer
+	expectMismatchMessages []string       // one message for each new node with a different ExpectedNodes
 }
 
 func newPeerView(cfg Config, peers []gossip.Peer) peerView {
-	v := peerView{newNodes: []Server{{ID: cfg.NodeID, Address: cfg.Address}}}
+	v := peerView{newNodes: []InitialVoter{{ID: cfg.NodeID, Address: cfg.Address}}}
 	for _, p := range peers {
 		switch {
 		case !p.Alive:
@@ -27,12 +27,12 @@ func newPeerView(cfg Config, peers []gossip.Peer) peerView {
 			}
 		case !p.BootstrapUndecided:
 		case p.BootstrapExpect == cfg.ExpectedNodes:
-			v.newNodes = append(v.newNodes, Server{ID: p.NodeID, Address: p.Address})
+			v.newNodes = append(v.newNodes, InitialVoter{ID: p.NodeID, Address: p.Address})
 		case p.BootstrapExpect > 0 && cfg.ExpectedNodes > 0:
 			v.expectMismatchMessages = append(v.expectMismatchMessages, fmt.Sprintf("%s at %s was started with --bootstrap-expect %d", p.NodeID, p.Address, p.BootstrapExpect))
 		}
 	}
-	slices.SortFunc(v.newNodes, func(a, b Server) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(v.newNodes, func(a, b InitialVoter) int { return strings.Compare(a.ID, b.ID) })
 	if cfg.ExpectedNodes > 0 && len(v.newNodes) >= cfg.ExpectedNodes {
 		v.initialVoters = v.newNodes[:cfg.ExpectedNodes]
 	}

@@ -65,7 +65,7 @@ type Node struct {
 	runningNode       atomic.Pointer[cluster.Node]
 	atomicFakeMachine atomic.Pointer[machinetest.Machine] // same as FakeMachine
 	dir               string
-	fakeDisk          *machinetest.Disk
+	fakeDisk          *machinetest.DurableState
 	done              chan struct{} // closed when Run has returned
 	runErr            error
 	stop              context.CancelFunc
@@ -87,12 +87,12 @@ func Start(t testing.TB, cfg Config) *Cluster {
 	}
 	c := &Cluster{t: t, cfg: cfg, Net: NewNetwork(cfg.NetworkSeed)}
 	for i := range cfg.NodeCount {
-		n := &Node{ID: "n" + strconv.Itoa(i+1), c: c, dir: t.TempDir(), fakeDisk: &machinetest.Disk{}}
+		n := &Node{ID: "n" + strconv.Itoa(i+1), c: c, dir: t.TempDir(), fakeDisk: &machinetest.DurableState{}}
 		c.Nodes = append(c.Nodes, n)
 		c.initialVoters = append(c.initialVoters, raft.Server{ID: raft.ServerID(n.ID), Address: raft.ServerAddress(n.ID)})
 	}
 	for i := range c.Nodes {
-		c.Start(i)
+		c.StartNode(i)
 	}
 	t.Cleanup(func() {
 		var all sync.WaitGroup
@@ -111,8 +111,8 @@ func Start(t testing.TB, cfg Config) *Cluster {
 	return c
 }
 
-// Start starts node i with the data from its previous run, if any.
-func (c *Cluster) Start(i int) {
+// StartNode starts node i with the data from its previous run, if any.
+func (c *Cluster) StartNode(i int) {
 	c.t.Helper()
 	n := c.Nodes[i]
 	nodeCtx, kill := context.WithCancel(context.WithoutCancel(c.t.Context()))
@@ -280,7 +280,7 @@ func NewSubmitItem(payload, requestID string) command.Item {
 		Spec: model.Spec{Type: "noop", Queue: "default", Payload: job.JSON(payload), Priority: 4, MaxAttempts: 5},
 	}}
 	if requestID != "" {
-		it.Request = command.NewRequest(requestID, []byte(payload))
+		it.Request = command.NewIdempotentRequest(requestID, []byte(payload))
 	}
 	return it
 }
@@ -307,7 +307,7 @@ func (c *Cluster) MustProposeWithRetry(n *Node, items ...command.Item) []command
 func (c *Cluster) AwaitConvergence() {
 	c.t.Helper()
 	hashes := map[string]string{}
-	results := c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Command: &command.Verify{}})
+	results := c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Command: &command.VerifyState{}})
 	index := results[0].Index
 	for _, n := range c.Nodes {
 		if n.Node == nil {

@@ -92,7 +92,7 @@ func (n *Network) Reconnect(a, b string) {
 
 // Isolate drops all messages between a node and all other nodes.
 func (n *Network) Isolate(id string) {
-	for _, other := range n.ids() {
+	for _, other := range n.nodeIDs() {
 		if other != id {
 			n.Cut(id, other)
 		}
@@ -101,7 +101,7 @@ func (n *Network) Isolate(id string) {
 
 // EndIsolation reverses Isolate.
 func (n *Network) EndIsolation(id string) {
-	for _, other := range n.ids() {
+	for _, other := range n.nodeIDs() {
 		if other != id {
 			n.Reconnect(id, other)
 		}
@@ -125,8 +125,8 @@ func (n *Network) Partition(groups ...[]string) {
 			group[id] = i + 1
 		}
 	}
-	for _, a := range n.ids() {
-		for _, b := range n.ids() {
+	for _, a := range n.nodeIDs() {
+		for _, b := range n.nodeIDs() {
 			if a < b && (group[a] == 0 || group[a] != group[b]) {
 				n.Cut(a, b)
 			}
@@ -145,7 +145,7 @@ func (n *Network) updateFaults(from, to string, f func(*LinkFaults)) {
 	n.faults[directedLink{from, to}] = faults
 }
 
-func (n *Network) ids() []string {
+func (n *Network) nodeIDs() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var ids []string
@@ -165,20 +165,20 @@ func (n *Network) liveEndpoint(id string) *endpoint {
 	return nil
 }
 
-// deliveryPlan holds the faults chosen for one message.
-type deliveryPlan struct {
+// messageFaults holds the faults chosen for one message.
+type messageFaults struct {
 	lost, duplicated bool
 	delay            time.Duration
 }
 
-func (n *Network) planDelivery(from, to string) deliveryPlan {
+func (n *Network) planDelivery(from, to string) messageFaults {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	faults, ok := n.faults[directedLink{from, to}]
 	if !ok {
 		faults = n.defaultFaults
 	}
-	p := deliveryPlan{lost: faults.DropAll, delay: faults.Delay}
+	p := messageFaults{lost: faults.DropAll, delay: faults.Delay}
 	if faults.LossRate > 0 && n.rand.Float64() < faults.LossRate {
 		p.lost = true
 	}
@@ -193,7 +193,7 @@ func (n *Network) planDelivery(from, to string) deliveryPlan {
 
 // planRaftDelivery chooses the faults for one Raft message, as planDelivery does. It also drops the
 // message if SetRaftBlocked is in effect for the sender or the receiver.
-func (n *Network) planRaftDelivery(from, to string) deliveryPlan {
+func (n *Network) planRaftDelivery(from, to string) messageFaults {
 	p := n.planDelivery(from, to)
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -38,7 +38,7 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	x := c.Load()
 	const n = 10_050
 	ids := createDeadLetters(t, x, n)
-	f := model.Filter{}
+	f := model.JobFilter{}
 	if err := model.RestrictFilterStates(job.BulkRedrive, &f); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 		i := x.NodeIndex(node)
 		node.Crash()
 		x.AwaitLeader()
-		x.Start(i)
+		x.StartNode(i)
 	}
 	node := x.AwaitLeader()
 	o := awaitOperationOnNode(t, node, id)
@@ -74,7 +74,7 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 func awaitOperationOnNode(t *testing.T, n *Node, id job.ID) *model.Operation {
 	t.Helper()
 	for {
-		o, err := n.RealMachine.Operation(model.OperationKey("", id))
+		o, err := n.RealMachine.Operation(model.BulkOperationKey("", id))
 		if err == nil {
 			return o
 		}
@@ -105,10 +105,10 @@ func createDeadLetters(t *testing.T, c *Cluster, n int) (ids []job.ID) {
 		var dispatches, ends []command.Item
 		for _, r := range record(part) {
 			ids = append(ids, r.Job)
-			dispatches = append(dispatches, command.Item{Command: &command.Dispatch{Job: r.Job, Assign: command.Assign{Agent: "x"}}})
+			dispatches = append(dispatches, command.Item{Command: &command.Dispatch{Job: r.Job, Assign: command.Assignment{Agent: "x"}}})
 		}
 		for i, r := range record(dispatches) {
-			ends = append(ends, command.Item{Command: &command.Finish{
+			ends = append(ends, command.Item{Command: &command.FinishAttempt{
 				Job: dispatches[i].Command.(*command.Dispatch).Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeFailed, NextState: job.Failed,
 			}})
 		}

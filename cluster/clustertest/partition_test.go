@@ -99,13 +99,13 @@ func injectRandomFault(c *Cluster, r *rand.Rand) {
 	case 7:
 		n.Crash()
 		wait()
-		c.Start(c.NodeIndex(n))
+		c.StartNode(c.NodeIndex(n))
 	case 8:
 		if err := n.Stop(); err != nil {
 			c.t.Errorf("stop %s: %v", n.ID, err)
 		}
 		wait()
-		c.Start(c.NodeIndex(n))
+		c.StartNode(c.NodeIndex(n))
 	}
 }
 
@@ -162,7 +162,7 @@ func testRollingRestart(t *testing.T) {
 				t.Errorf("round %d: %s took %s to stop, want at most 2s", round, n.ID, took)
 			}
 			time.Sleep(500 * time.Millisecond)
-			c.Start(i)
+			c.StartNode(i)
 			c.AwaitFollowers()
 			time.Sleep(time.Second)
 		}

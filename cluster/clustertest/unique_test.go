@@ -31,7 +31,7 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 			all.Go(func() {
 				digest := client % digests
 				it := command.Item{
-					Request: command.NewRequest(fmt.Sprintf("%d of %d", round, client)),
+					Request: command.NewIdempotentRequest(fmt.Sprintf("%d of %d", round, client)),
 					Command: &command.Submit{Spec: model.Spec{
 						Type: "noop", Queue: "default", Priority: 4, MaxAttempts: 5,
 						Unique: &model.Unique{Digest: fmt.Sprint(digest), OnConflict: job.OnConflict(client % 2)}, // alternate between returning the existing job and rejecting the duplicate
@@ -57,7 +57,7 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 				if winners != 1 {
 					t.Errorf("job %d was reported as created to %d clients, want 1", id, winners)
 				}
-				c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Request: command.NewRequest(fmt.Sprint("cancel ", id)), Command: &command.Cancel{Job: id}})
+				c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Request: command.NewIdempotentRequest(fmt.Sprint("cancel ", id)), Command: &command.Cancel{Job: id}})
 			}
 		}
 		if round%4 == 3 {

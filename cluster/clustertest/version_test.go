@@ -80,7 +80,7 @@ func TestMixedVersions(t *testing.T) {
 		}
 		// Restart the old node with a state machine that supports the command. The node must then
 		// catch up.
-		c.Start(2)
+		c.StartNode(2)
 		c.AwaitConvergence()
 	})
 

@@ -145,11 +145,11 @@ func (i *incarnation) supersedes(t *incarnation) bool {
 	return i.startedUnixNano > t.startedUnixNano
 }
 
-// duplicateNode describes a node ID that two processes are using.
-type duplicateNode struct{ nodeID, oldestAddr, newestAddr string }
+// nodeIDConflict describes a node ID that two processes are using.
+type nodeIDConflict struct{ nodeID, oldestAddr, newestAddr string }
 
 // findDuplicateIDs returns the nodes that have had two live incarnations for longer than minAge.
-func (r *peerRegistry) findDuplicateIDs(minAge time.Duration) []duplicateNode {
+func (r *peerRegistry) findDuplicateIDs(minAge time.Duration) []nodeIDConflict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	alive := make(map[string][]*incarnation)
@@ -158,13 +158,13 @@ func (r *peerRegistry) findDuplicateIDs(minAge time.Duration) []duplicateNode {
 			alive[s.peer.NodeID] = append(alive[s.peer.NodeID], s)
 		}
 	}
-	var found []duplicateNode
+	var found []nodeIDConflict
 	for node, incarnations := range alive {
 		if len(incarnations) < 2 {
 			continue
 		}
 		slices.SortFunc(incarnations, func(a, b *incarnation) int { return cmp.Compare(a.startedUnixNano, b.startedUnixNano) })
-		found = append(found, duplicateNode{nodeID: node, oldestAddr: incarnations[0].peer.Address, newestAddr: incarnations[len(incarnations)-1].peer.Address})
+		found = append(found, nodeIDConflict{nodeID: node, oldestAddr: incarnations[0].peer.Address, newestAddr: incarnations[len(incarnations)-1].peer.Address})
 	}
 	return found
 }

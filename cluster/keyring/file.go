@@ -103,7 +103,7 @@ func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
 	}
 	log = log.With(obs.Path(r.keyFilePath))
 	guard := blocking.NewGuard(keyFileReadTimeout)
-	if open, _ := blocking.Call(ctx, guard, func() (bool, error) { return token.IsWorldAccessible(r.keyFilePath), nil }); open {
+	if open, _ := blocking.CallWithTimeout(ctx, guard, func() (bool, error) { return token.IsWorldAccessible(r.keyFilePath), nil }); open {
 		log.WarnContext(ctx, "the cluster key file is readable or writable by all users; restrict it with chmod 600")
 	}
 	tick := time.NewTicker(keyFilePollInterval)

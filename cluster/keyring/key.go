@@ -51,13 +51,13 @@ func parseKey(text string) (*clusterKey, error) {
 	case len(secret) != keySizeBytes:
 		return nil, fmt.Errorf("is not a valid cluster key: it is %d bytes long instead of %d", len(secret), keySizeBytes)
 	}
-	return deriveKey(secret)
+	return deriveClusterKey(secret)
 }
 
-// deriveKey derives the key ID, the gossip key and the CA from secret. The result must be identical
-// on every node and in every version, so deriveKey uses neither randomness nor the clock. Each
+// deriveClusterKey derives the key ID, the gossip key and the CA from secret. The result must be identical
+// on every node and in every version, so deriveClusterKey uses neither randomness nor the clock. Each
 // output has its own HKDF label.
-func deriveKey(secret []byte) (*clusterKey, error) {
+func deriveClusterKey(secret []byte) (*clusterKey, error) {
 	prk, err := hkdf.Extract(sha256.New, secret, []byte("orrery cluster key"))
 	if err != nil {
 		return nil, err

@@ -54,7 +54,7 @@ const (
 	// minBackoff and maxBackoff are the shortest and longest delay between connection attempts.
 	minBackoff, maxBackoff = 50 * time.Millisecond, 2 * time.Second
 	// idleTimeout is how long an unused connection stays open. Connections that were requested with
-	// Mesh.Connect stay open even when they are unused.
+	// Mesh.KeepConnected stay open even when they are unused.
 	idleTimeout = time.Minute
 )
 

@@ -75,7 +75,7 @@ func newConn(m *Mesh, node string, ws *websocket.Conn, nc net.Conn, dialed bool)
 // running when this method returns.
 func (c *conn) run(ctx context.Context) error {
 	connCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { c.close(errMeshStopped) })
+	stop := context.AfterFunc(ctx, func() { c.closeAfterFlush(errMeshStopped) })
 	defer stop()
 	var writing sync.WaitGroup
 	writing.Go(c.writeLoop)
@@ -91,7 +91,7 @@ func (c *conn) run(ctx context.Context) error {
 // closeImmediately closes the connection without flushing the queue. Only the first cause is
 // recorded.
 func (c *conn) closeImmediately(cause error) {
-	c.close(cause)
+	c.closeAfterFlush(cause)
 	_ = c.netConn.SetDeadline(time.Unix(1, 0)) // an expired deadline keeps the Close of a TLS connection from blocking on a write
 	_ = c.netConn.Close()
 }
@@ -99,9 +99,9 @@ func (c *conn) closeImmediately(cause error) {
 // closeFlushTimeout is how long the writer may spend flushing the queue during a graceful close.
 const closeFlushTimeout = time.Second
 
-// close stops accepting messages and closes the connection once the queue is flushed. All pending
+// closeAfterFlush stops accepting messages and closes the connection once the queue is flushed. All pending
 // calls and open streams fail.
-func (c *conn) close(cause error) {
+func (c *conn) closeAfterFlush(cause error) {
 	c.mu.Lock()
 	if c.closeErr != nil {
 		c.mu.Unlock()
@@ -272,7 +272,7 @@ func (c *conn) writeLoop() {
 		case <-c.writerWake:
 		case <-tick.C:
 			if c.outbound && c.idle() && !c.keepOpenWhenIdle() {
-				c.close(errConnNotNeeded)
+				c.closeAfterFlush(errConnNotNeeded)
 			}
 			c.enqueueBypassingLimit(message{Kind: kindHeartbeat})
 		}

@@ -105,7 +105,7 @@ func testConnectionBreakAfter(t *testing.T, out bool, bytes int64) {
 	a.OnPeerDisconnected(func(string) { states = append(states, "down") })
 	runMesh(t, a)
 	runMesh(t, b)
-	a.Connect("b")
+	a.KeepConnected("b")
 	var wg sync.WaitGroup
 	for i := range 12 {
 		wg.Go(func() {
@@ -171,7 +171,7 @@ func TestHeartbeatTimeout(t *testing.T) {
 		n.wrapConns = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return x, gone.wrap(y) }
 		runMesh(t, a)
 		runMesh(t, b)
-		a.Connect("b")
+		a.KeepConnected("b")
 		synctest.Wait()
 		time.Sleep(time.Hour) // an idle connection must stay open
 		if n.dialCount != 1 {
@@ -226,7 +226,7 @@ func TestCallCancellation(t *testing.T) {
 		// A request that times out while it is still queued must be removed from the queue, so that
 		// its handler never runs.
 		held.block()
-		a.Connect("b")
+		a.KeepConnected("b")
 		go func() { _, _ = a.Call(t.Context(), "b", "echo", nil) }() // the writer goroutine blocks on this request, so the next request stays queued
 		synctest.Wait()
 		_, err = a.Call(short(), "b", "never", nil)
@@ -269,7 +269,7 @@ func TestReconnect(t *testing.T) {
 		a.OnPeerDisconnected(func(string) { downs++ })
 		runMesh(t, a)
 		runMesh(t, b)
-		a.Connect("b")
+		a.KeepConnected("b")
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if n.dialCount < 25 || n.dialCount > 120 {
@@ -329,14 +329,14 @@ func TestNewConnectionSupersedesOld(t *testing.T) {
 		older, newer := n.newMesh("a", quiet), n.newMesh("a", quiet)
 		runMesh(t, older)
 		runMesh(t, newer)
-		older.Connect("b")
+		older.KeepConnected("b")
 		synctest.Wait()
 		for i := range 100 {
 			older.Send("b", "note", fmt.Append(nil, "old ", i))
 		}
 		time.Sleep(10 * time.Second)
 		older.Disconnect("b")
-		newer.Connect("b")
+		newer.KeepConnected("b")
 		time.Sleep(2 * time.Second)
 		for i := range 100 {
 			newer.Send("b", "note", fmt.Append(nil, "new ", i))

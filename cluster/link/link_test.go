@@ -256,7 +256,7 @@ func TestSend(t *testing.T) {
 		if a.Connected("b") {
 			t.Error("Send without Connect kept a connection open")
 		}
-		a.Connect("b")
+		a.KeepConnected("b")
 		synctest.Wait()
 		var want []string
 		for i := range 5000 {
@@ -304,7 +304,7 @@ func TestQueuedMessagesAreBatched(t *testing.T) {
 		b.HandleSend("note", func(string, []byte) { count++ })
 		runMesh(t, a)
 		runMesh(t, b)
-		a.Connect("b")
+		a.KeepConnected("b")
 		synctest.Wait()
 		held.block()
 		before := metricValue(t, a.metrics.framesOut)
@@ -336,7 +336,7 @@ func TestQueueFull(t *testing.T) {
 		b.HandleSend("note", func(string, []byte) { count++ })
 		runMesh(t, a)
 		runMesh(t, b)
-		a.Connect("b")
+		a.KeepConnected("b")
 		synctest.Wait()
 		held.block()
 		sent := 0

@@ -35,7 +35,7 @@ func (p *peer) skipBackoff() {
 	chanutil.Notify(p.retryNow)
 }
 
-// connNeeded reports whether a connection to p is needed, either because Mesh.Connect requested one
+// connNeeded reports whether a connection to p is needed, either because Mesh.KeepConnected requested one
 // or because an RPC is waiting for one.
 func (p *peer) connNeeded() bool {
 	p.mu.Lock()
@@ -91,9 +91,9 @@ func (m *Mesh) getOrCreatePeer(node string) *peer {
 	return p
 }
 
-// Connect keeps a connection to node open, reconnecting as needed, until Disconnect is called. It
+// KeepConnected keeps a connection to node open, reconnecting as needed, until Disconnect is called. It
 // does nothing for the local node.
-func (m *Mesh) Connect(node string) {
+func (m *Mesh) KeepConnected(node string) {
 	if node == m.cfg.NodeID {
 		return
 	}

@@ -32,7 +32,7 @@ func (r *streamReader) push(b []byte) error {
 	}
 	r.items = append(r.items, b)
 	r.bufferedBytes += len(b) + messageOverheadBytes
-	r.signal()
+	r.wakeReader()
 	return nil
 }
 
@@ -41,10 +41,10 @@ func (r *streamReader) close(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.closed, r.err = true, err
-	r.signal()
+	r.wakeReader()
 }
 
-func (r *streamReader) signal() {
+func (r *streamReader) wakeReader() {
 	chanutil.Notify(r.wake)
 }
 

@@ -50,7 +50,7 @@ type journal struct {
 	flushMu, writeMu sync.Mutex
 	activeFileIndex  int // the file that receives new records
 	nextRecordOffset int64
-	activeFileSalt   salt // random value stored in each record of the active file; replaced when the file is reused
+	activeFileSalt   saltedChecksummer // random value stored in each record of the active file; replaced when the file is reused
 	encodeBuf        []byte
 
 	// mu guards the fields below. It is held only briefly, except that FirstIndex and LastIndex
@@ -251,19 +251,19 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 	}
 	data, offset := record, j.nextRecordOffset
 	if j.nextRecordOffset == journalPageBytes {
-		j.activeFileSalt = newSalt()
+		j.activeFileSalt = newSaltedChecksummer()
 		copy(header, j.activeFileSalt.magicAndSalt)
 		data, offset = j.encodeBuf, 0
 	}
 	j.activeFileSalt.sealRecord(record, j.nextRecordOffset)
-	if err := writeSync(j.files[j.activeFileIndex], data, offset); err != nil {
+	if err := writeAtAndSync(j.files[j.activeFileIndex], data, offset); err != nil {
 		return err
 	}
 	j.nextRecordOffset += size
 	return j.addUnflushed(logs)
 }
 
-func writeSync(f *os.File, data []byte, offset int64) error {
+func writeAtAndSync(f *os.File, data []byte, offset int64) error {
 	if _, err := f.WriteAt(data, offset); err != nil {
 		return err
 	}
@@ -353,14 +353,14 @@ func (j *journal) DeleteRange(low, high uint64) error {
 // twice, and both copies are overwritten with a new salt that no record matches. The caller must
 // ensure that all entries have been flushed and that no write is in progress.
 func (j *journal) invalidateAllRecords() error {
-	pages, prefix := make([]byte, 2*journalPageBytes), newSalt().magicAndSalt
+	pages, prefix := make([]byte, 2*journalPageBytes), newSaltedChecksummer().magicAndSalt
 	copy(pages, prefix)
 	copy(pages[journalPageBytes:], prefix)
 	// Overwrite the first file last, in case the files still have the legacy format. In that
 	// format, the first file's header identifies the stale records of both files. The header must
 	// therefore stay intact until the second file's records are invalidated.
 	for _, f := range slices.Backward(j.files[:]) {
-		if err := writeSync(f, pages, 0); err != nil {
+		if err := writeAtAndSync(f, pages, 0); err != nil {
 			return err
 		}
 	}

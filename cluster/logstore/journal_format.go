@@ -38,20 +38,20 @@ const (
 
 var byteOrder = binary.LittleEndian
 
-// salt identifies one generation of a journal file and computes its checksums.
-type salt struct {
+// saltedChecksummer identifies one generation of a journal file and computes its checksums.
+type saltedChecksummer struct {
 	magicAndSalt []byte
 	gmac         cipher.AEAD
 }
 
-func newSalt() salt {
+func newSaltedChecksummer() saltedChecksummer {
 	prefix := make([]byte, magicAndSaltBytes)
 	_, _ = rand.Read(prefix) // never fails
 	copy(prefix, journalMagic)
 	return saltFromPrefix(prefix)
 }
 
-func saltFromPrefix(prefix []byte) salt {
+func saltFromPrefix(prefix []byte) saltedChecksummer {
 	block, err := aes.NewCipher(prefix[len(journalMagic):magicAndSaltBytes])
 	if err != nil {
 		panic(err) // the key size is constant
@@ -60,17 +60,17 @@ func saltFromPrefix(prefix []byte) salt {
 	if err != nil {
 		panic(err) // the block size is constant
 	}
-	return salt{magicAndSalt: prefix[:magicAndSaltBytes], gmac: gmac}
+	return saltedChecksummer{magicAndSalt: prefix[:magicAndSaltBytes], gmac: gmac}
 }
 
-func (s salt) checksum(data []byte, offset int64) []byte {
+func (s saltedChecksummer) checksum(data []byte, offset int64) []byte {
 	nonce := make([]byte, s.gmac.NonceSize())
 	byteOrder.PutUint64(nonce, uint64(offset)) //nolint:gosec // not negative
 	return s.gmac.Seal(nil, nonce, nil, data)
 }
 
 // sealRecord writes the salt and the checksum into a record that will be stored at offset.
-func (s salt) sealRecord(record []byte, offset int64) {
+func (s saltedChecksummer) sealRecord(record []byte, offset int64) {
 	copy(record, s.magicAndSalt)
 	end := recordHeaderBytes + int(byteOrder.Uint32(record[magicAndSaltBytes:]))
 	copy(record[end:], s.checksum(record[:end], offset))
@@ -78,7 +78,7 @@ func (s salt) sealRecord(record []byte, offset int64) {
 
 // verifyRecord returns the body and entry count of the record at offset in file. The ok result is
 // true only if a complete record with this salt starts at that offset.
-func (s salt) verifyRecord(file []byte, offset int) (body []byte, entries int, ok bool) {
+func (s saltedChecksummer) verifyRecord(file []byte, offset int) (body []byte, entries int, ok bool) {
 	b := file[offset:]
 	if len(b) < recordHeaderBytes+checksumBytes || !bytes.HasPrefix(b, s.magicAndSalt) {
 		return nil, 0, false
@@ -150,7 +150,7 @@ func readValidJournalEntries(file []byte) ([]*raft.Log, error) {
 	// The salt is stored in the header and again at the start of the first record. Try both copies,
 	// so that the records stay readable if one copy is damaged. Do not take a salt from any later
 	// page, because that page may hold leftover payload bytes.
-	var salts []salt
+	var salts []saltedChecksummer
 	for _, offset := range []int{0, journalPageBytes} {
 		if len(file) >= offset+magicAndSaltBytes && bytes.HasPrefix(file[offset:], []byte(journalMagic)) {
 			salts = append(salts, saltFromPrefix(file[offset:]))

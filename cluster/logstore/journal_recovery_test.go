@@ -48,7 +48,7 @@ func writeJournal(t *testing.T, dir string, files [2][]byte) {
 // client's payload might. Each forged record is well formed and will start on a page boundary of
 // the journal. It has one of three forms: the legacy format, the current format with a guessed
 // salt, or the current format with one of staleSalts.
-func entryWithForgedRecords(r *rand.Rand, j *journal, index, term uint64, staleSalts []salt, filler []byte) *raft.Log {
+func entryWithForgedRecords(r *rand.Rand, j *journal, index, term uint64, staleSalts []saltedChecksummer, filler []byte) *raft.Log {
 	l := &raft.Log{Index: index, Term: term, Data: bytes.Repeat([]byte{0xff}, (2+r.IntN(4))*journalPageBytes)}
 	start := bytes.Index(appendRecord(nil, []*raft.Log{l}), l.Data)
 	for i := range l.Data {
@@ -113,7 +113,7 @@ func FuzzJournalRecovery(f *testing.F) {
 		j := open()
 		defer func() { j.crash(t) }()
 		var want []*raft.Log
-		var salts []salt
+		var salts []saltedChecksummer
 		index, term := uint64(1), uint64(1)
 		appendEntry := func(hostile bool) {
 			l := makeEntries(term, index, index, r.IntN(200))[0]
@@ -178,7 +178,7 @@ func (memoryLog) Close() error { return nil }
 // FuzzJournalDecode checks that neither arbitrary files nor arbitrary record bodies cause a panic.
 func FuzzJournalDecode(f *testing.F) {
 	record := appendRecord(nil, makeEntries(1, 1, 2, 10))
-	newSalt().sealRecord(record, journalPageBytes)
+	newSaltedChecksummer().sealRecord(record, journalPageBytes)
 	f.Add(record[:200], 2)
 	f.Add(record[recordHeaderBytes:200], 1<<30)
 	f.Add(legacyRecord(legacyRecordMagic, 1, makeEntries(1, 1, 1, 10))[:200], 1)

@@ -28,8 +28,8 @@ const (
 	reannounceDelayAfterJoin = 5 * time.Second
 )
 
-// announcer sends join requests until the cluster lists this node at its current address.
-type announcer struct {
+// joinRequester sends join requests until the cluster lists this node at its current address.
+type joinRequester struct {
 	manager            *Manager
 	raft               *raft.Raft
 	leaderLastSeenAt   time.Time // last time that a leader was known
@@ -43,7 +43,7 @@ func (m *Manager) RunAnnouncer(ctx context.Context, r *raft.Raft) {
 	if m.cfg.Peers == nil || m.cfg.Address == "" {
 		return
 	}
-	a := announcer{manager: m, raft: r, leaderLastSeenAt: time.Now()}
+	a := joinRequester{manager: m, raft: r, leaderLastSeenAt: time.Now()}
 	tick := time.NewTicker(announceInterval)
 	defer tick.Stop()
 	for {
@@ -61,7 +61,7 @@ func (m *Manager) RunAnnouncer(ctx context.Context, r *raft.Raft) {
 
 // announceIfNeeded sends a join request if announceReason returns a reason for sending one. If
 // announceIfNeeded returns an error, the node stops.
-func (an *announcer) announceIfNeeded(ctx context.Context) error {
+func (an *joinRequester) announceIfNeeded(ctx context.Context) error {
 	if err := an.recordMembership(); err != nil {
 		return err
 	}
@@ -69,11 +69,11 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 	// the newer one and the cluster has a single member, assume that this process is the copy and
 	// stop it. In a larger cluster, the leader decides which process is the copy. See
 	// checkDuplicateID.
-	if an.manager.cfg.Conflicts.HasOlderClone() && len(Servers(an.raft)) == 1 {
+	if an.manager.cfg.Conflicts.HasOlderClone() && len(RaftServers(an.raft)) == 1 {
 		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), ErrDuplicateID)
 	}
 	an.reportSecondGroup(ctx)
-	if s, member := FindServer(Servers(an.raft), an.manager.cfg.ID); member && !s.Voter && an.manager.storedJoinPendingReason.Load() == nil {
+	if s, member := FindServer(RaftServers(an.raft), an.manager.cfg.ID); member && !s.Voter && an.manager.storedJoinPendingReason.Load() == nil {
 		if err := an.manager.setJoinPendingReason(reasonNotVoter); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 	if time.Now().Before(an.nextAnnounceAt) {
 		return nil
 	}
-	return an.announce(ctx, reason)
+	return an.requestJoin(ctx, reason)
 }
 
 // reportSecondGroup checks whether the cluster has split into two groups. This happens when a node
@@ -99,13 +99,13 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 // The other group has its own leader, so its nodes do not reveal themselves by asking to join. This
 // leader therefore polls each seed node that has never been a member. It records a conflict if the
 // node has this cluster's ID but follows another leader.
-func (an *announcer) reportSecondGroup(ctx context.Context) {
+func (an *joinRequester) reportSecondGroup(ctx context.Context) {
 	m := an.manager
 	if !m.node.IsLeader() || m.cfg.SeedNodeIDs == nil || m.cfg.WasMember == nil {
 		return
 	}
 	for _, id := range m.cfg.SeedNodeIDs() {
-		if _, member := FindServer(Servers(an.raft), id); member || m.cfg.WasMember(id) {
+		if _, member := FindServer(RaftServers(an.raft), id); member || m.cfg.WasMember(id) {
 			continue
 		}
 		timeoutCtx, cancel := context.WithTimeout(ctx, PollTimeout)
@@ -119,7 +119,7 @@ func (an *announcer) reportSecondGroup(ctx context.Context) {
 
 // recordMembership stores logstore.KeyWasMember once this node has become a member. From then on,
 // the node can no longer join a cluster as a new node.
-func (an *announcer) recordMembership() error {
+func (an *joinRequester) recordMembership() error {
 	if an.membershipRecorded {
 		return nil
 	}
@@ -136,12 +136,12 @@ func (an *announcer) recordMembership() error {
 }
 
 // announceReason returns the reason why this node must send a join request, or "" if there is none.
-func (an *announcer) announceReason() string {
+func (an *joinRequester) announceReason() string {
 	m := an.manager
 	if leader, _ := m.node.CurrentLeader(); leader != "" {
 		an.leaderLastSeenAt = time.Now()
 	}
-	s, member := FindServer(Servers(an.raft), m.cfg.ID)
+	s, member := FindServer(RaftServers(an.raft), m.cfg.ID)
 	switch {
 	case !member:
 		return "it is not a member yet"
@@ -157,8 +157,8 @@ func (an *announcer) announceReason() string {
 	return ""
 }
 
-// announce sends a join request to each known node in turn until one accepts it.
-func (an *announcer) announce(ctx context.Context, announceReason string) error {
+// requestJoin sends a join request to each known node in turn until one accepts it.
+func (an *joinRequester) requestJoin(ctx context.Context, announceReason string) error {
 	m := an.manager
 	j, err := an.joinRequest()
 	if err != nil {
@@ -188,7 +188,7 @@ func (an *announcer) announce(ctx context.Context, announceReason string) error 
 }
 
 // sendJoinRequest sends j to the node with the given ID, which may be this node.
-func (an *announcer) sendJoinRequest(ctx context.Context, id string, j JoinRequest) (JoinReply, error) {
+func (an *joinRequester) sendJoinRequest(ctx context.Context, id string, j JoinRequest) (JoinReply, error) {
 	m := an.manager
 	if id == m.cfg.ID {
 		return m.handleJoin(ctx, j)
@@ -198,7 +198,7 @@ func (an *announcer) sendJoinRequest(ctx context.Context, id string, j JoinReque
 
 // recordRejection stores the reason why the node with the given ID rejected this node's join
 // request. JoinRejection returns that reason. Network errors are not stored.
-func (an *announcer) recordRejection(id string, err error) {
+func (an *joinRequester) recordRejection(id string, err error) {
 	switch _, responded := errors.AsType[*job.Error](err); {
 	case errors.Is(err, job.ErrNotLeader):
 		an.manager.joinRejection.Store(new("node " + id + " is running, but its cluster has no leader to admit this node; start any members that are stopped; " +
@@ -210,7 +210,7 @@ func (an *announcer) recordRejection(id string, err error) {
 
 // handleJoinReply handles the leader's reply. A joining node repeats its request until the reply
 // has no PendingReason.
-func (an *announcer) handleJoinReply(ctx context.Context, reply JoinReply) error {
+func (an *joinRequester) handleJoinReply(ctx context.Context, reply JoinReply) error {
 	m := an.manager
 	m.joinRejection.Store(nil)
 	switch {
@@ -226,7 +226,7 @@ func (an *announcer) handleJoinReply(ctx context.Context, reply JoinReply) error
 	return m.setJoinPendingReason(reply.PendingReason)
 }
 
-func (an *announcer) joinRequest() (JoinRequest, error) {
+func (an *joinRequester) joinRequest() (JoinRequest, error) {
 	m := an.manager
 	memberID, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember)
 	return JoinRequest{
@@ -237,7 +237,7 @@ func (an *announcer) joinRequest() (JoinRequest, error) {
 
 // nodesToAsk returns the nodes to send a join request to: first the leader, then the members in the
 // local configuration, then the seed nodes.
-func (an *announcer) nodesToAsk() (ids []string) {
+func (an *joinRequester) nodesToAsk() (ids []string) {
 	m := an.manager
 	if m.node.IsLeader() {
 		return []string{m.cfg.ID} // the leader asks itself: it can be elected before it has finished joining, and there may be no other member to ask
@@ -249,7 +249,7 @@ func (an *announcer) nodesToAsk() (ids []string) {
 	}
 	leader, _ := m.node.CurrentLeader()
 	add(leader)
-	for _, s := range Servers(an.raft) {
+	for _, s := range RaftServers(an.raft) {
 		add(s.ID)
 	}
 	if m.cfg.SeedNodeIDs != nil {
@@ -262,7 +262,7 @@ func (an *announcer) nodesToAsk() (ids []string) {
 
 // fatalJoinError returns the error that must stop this node after a rejected join request, or nil
 // if the node may retry.
-func (an *announcer) fatalJoinError(j JoinRequest, err error) error {
+func (an *joinRequester) fatalJoinError(j JoinRequest, err error) error {
 	e, ok := errors.AsType[*job.Error](err)
 	if !ok {
 		return nil
@@ -296,7 +296,7 @@ func errorWithHint(err error) string {
 
 // shouldLog reports whether to log msg. It suppresses repeats of the previous message for 30
 // seconds.
-func (an *announcer) shouldLog(msg string) bool {
+func (an *joinRequester) shouldLog(msg string) bool {
 	const repeatInterval = 30 * time.Second
 	if an.lastLogged.message == msg && time.Since(an.lastLogged.loggedAt) < repeatInterval {
 		return false

@@ -22,14 +22,14 @@ const (
 	maxConflicts = 16
 )
 
-// Conflicts holds recent evidence of misconfigured nodes. A node is misconfigured in any of these
+// ConflictTracker holds recent evidence of misconfigured nodes. A node is misconfigured in any of these
 // cases:
 //   - It has this cluster's key but belongs to another cluster.
 //   - It uses another member's ID.
 //   - It claims to be a member, but the leader has no record of it.
 //
 // Conflicts is safe for concurrent use.
-type Conflicts struct {
+type ConflictTracker struct {
 	log           *slog.Logger
 	sawOlderClone atomic.Bool
 	permanent     atomic.Pointer[string] // see RecordPermanent
@@ -38,13 +38,13 @@ type Conflicts struct {
 	lastSeenByDescription map[string]time.Time
 }
 
-// NewConflicts returns an empty Conflicts, which writes each new conflict to log.
-func NewConflicts(log *slog.Logger) *Conflicts {
-	return &Conflicts{log: log, lastSeenByDescription: map[string]time.Time{}}
+// NewConflictTracker returns an empty Conflicts, which writes each new conflict to log.
+func NewConflictTracker(log *slog.Logger) *ConflictTracker {
+	return &ConflictTracker{log: log, lastSeenByDescription: map[string]time.Time{}}
 }
 
 // RecordForeignNode records contact with a node of another cluster.
-func (c *Conflicts) RecordForeignNode(node, address, cluster string) {
+func (c *ConflictTracker) RecordForeignNode(node, address, cluster string) {
 	c.add("node " + node + " at " + address + " has the same cluster key but belongs to another cluster (" + cluster + "), with different jobs; " +
 		"if you want only one cluster, stop the nodes of the unwanted cluster, move their data directories aside and start them with --join and without --bootstrap-expect " +
 		"(if the cluster that you keep has lost its majority or reports second_cluster, first stop it and run `orrery cluster recover` on its most recent node); " +
@@ -52,14 +52,14 @@ func (c *Conflicts) RecordForeignNode(node, address, cluster string) {
 }
 
 // RecordDuplicateID records that the processes at two addresses use the same node ID.
-func (c *Conflicts) RecordDuplicateID(node, address, other string) {
+func (c *ConflictTracker) RecordDuplicateID(node, address, other string) {
 	c.add("duplicate node ID " + node + " at " + min(address, other) + " and " + max(address, other) + ": one data directory is a copy of the other; " +
 		"one of the processes may exit by itself; if both keep running, check whether the copy has accepted any jobs of its own (`orrery job ls`), then stop the copy and move its data directory aside")
 }
 
 // RecordUnknownMember records that a node claims to be a member although the leader has no record
 // of it. It returns a description of the conflict.
-func (c *Conflicts) RecordUnknownMember(node, address string) string {
+func (c *ConflictTracker) RecordUnknownMember(node, address string) string {
 	description := "node " + node + " at " + address + " has data of this cluster, but the leader has no record of it. " +
 		"If " + node + " was removed or replaced, stop it. Otherwise, a node was started from an old copy of its data directory, and the cluster has split into two groups. " +
 		"Either the leader or " + node + " may be in the copy's group, so find out which node was started from a copy. " +
@@ -71,7 +71,7 @@ func (c *Conflicts) RecordUnknownMember(node, address string) string {
 
 // RecordClone records direct contact with another process that has this node's ID. The "older"
 // parameter is true if the other process started before this process.
-func (c *Conflicts) RecordClone(node, address, other string, older bool) {
+func (c *ConflictTracker) RecordClone(node, address, other string, older bool) {
 	c.RecordDuplicateID(node, address, other)
 	if older {
 		c.sawOlderClone.Store(true)
@@ -79,16 +79,16 @@ func (c *Conflicts) RecordClone(node, address, other string, older bool) {
 }
 
 // RecordPermanent records a conflict that does not expire. Only the first call has an effect.
-func (c *Conflicts) RecordPermanent(description string) {
+func (c *ConflictTracker) RecordPermanent(description string) {
 	if c.permanent.CompareAndSwap(nil, &description) {
 		c.log.Error("cluster conflict", obs.Reason(description))
 	}
 }
 
 // HasOlderClone reports whether this node has had contact with an older process that has its ID.
-func (c *Conflicts) HasOlderClone() bool { return c.sawOlderClone.Load() }
+func (c *ConflictTracker) HasOlderClone() bool { return c.sawOlderClone.Load() }
 
-func (c *Conflicts) add(description string) {
+func (c *ConflictTracker) add(description string) {
 	c.mu.Lock()
 	c.expire()
 	_, known := c.lastSeenByDescription[description]
@@ -104,7 +104,7 @@ func (c *Conflicts) add(description string) {
 
 // List returns a list with one description for each current conflict. Each description
 // includes advice on resolving the conflict.
-func (c *Conflicts) List() []string {
+func (c *ConflictTracker) List() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expire()
@@ -118,6 +118,6 @@ func (c *Conflicts) List() []string {
 	return list
 }
 
-func (c *Conflicts) expire() {
+func (c *ConflictTracker) expire() {
 	maps.DeleteFunc(c.lastSeenByDescription, func(_ string, at time.Time) bool { return time.Since(at) > conflictTTL })
 }

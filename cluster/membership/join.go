@@ -54,10 +54,10 @@ const (
 // reasonNotVoter is the JoinPendingReason of a node that is still catching up.
 const reasonNotVoter = "it is not a voter yet"
 
-// displacedAddress returns a placeholder address, such as "n3@10.0.0.3:7701", for a server whose
+// placeholderAddress returns a placeholder address, such as "n3@10.0.0.3:7701", for a server whose
 // address a new server has taken over. The placeholder includes the old address, so that a later
 // leader can tell which server is the replacement.
-func displacedAddress(id, address string) string { return id + "@" + address }
+func placeholderAddress(id, address string) string { return id + "@" + address }
 
 // handleJoin serves a join request on the leader.
 func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, error) {
@@ -79,7 +79,7 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 	if !m.node.IsLeader() {
 		return JoinReply{}, m.node.UnavailableError() // this node lost leadership while waiting for the lock, so its configuration may include an uncommitted change
 	}
-	s, member := FindServer(Servers(r), j.ID)
+	s, member := FindServer(RaftServers(r), j.ID)
 	if !member && m.cfg.CheckSplitBrain != nil {
 		// Check for a split brain before adding a member. CheckSplitBrain works only in a one-node
 		// cluster, so it could not detect the problem afterward.
@@ -101,14 +101,14 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 			m.log.InfoContext(ctx, "added a node as a non-voter; it will be promoted when it has caught up", obs.PeerNode(j.ID), obs.Addr(j.Address))
 		}
 	}
-	return JoinReply{LeaderID: m.cfg.ID, ClusterID: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(Servers(r), h, s)}, nil
+	return JoinReply{LeaderID: m.cfg.ID, ClusterID: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(RaftServers(r), h, s)}, nil
 }
 
 // checkDuplicateID rejects a join request from a second process that uses the ID of a running
 // member. Two processes with one ID could vote twice in an election. Each process would also lack
 // the log entries that the other process acknowledged.
 func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequest) error {
-	if _, member := FindServer(Servers(r), j.ID); !member || j.ProcessInstanceID == "" {
+	if _, member := FindServer(RaftServers(r), j.ID); !member || j.ProcessInstanceID == "" {
 		return nil
 	}
 	running := StatusReport{ProcessInstanceID: m.instanceID, Address: m.cfg.Address}
@@ -199,7 +199,7 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 			}
 		}
 	}
-	if _, member := FindServer(Servers(r), id); member {
+	if _, member := FindServer(RaftServers(r), id); member {
 		return job.ErrNotLeader
 	}
 	if m.cfg.WasMember != nil && !m.cfg.WasMember(id) {
@@ -216,9 +216,9 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 //
 // Another member may already have the same address in the configuration. If that member is still
 // running there, addOrMoveServer returns an error. Otherwise, it first moves that member to a
-// placeholder address (see displacedAddress).
+// placeholder address (see placeholderAddress).
 func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, h *peerHealth, s api.Server) error {
-	for _, other := range Servers(r) {
+	for _, other := range RaftServers(r) {
 		if other.Address != s.Address || other.ID == s.ID {
 			continue
 		}
@@ -231,7 +231,7 @@ func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, h *peerHeal
 				WithHint("give each node its own address with --cluster or --advertise")
 		}
 		m.log.InfoContext(ctx, "another node has taken the address of a member", obs.PeerNode(other.ID), obs.Addr(other.Address))
-		other.Address = displacedAddress(other.ID, other.Address)
+		other.Address = placeholderAddress(other.ID, other.Address)
 		if err := m.writeServerConfig(r, other); err != nil {
 			return err
 		}

@@ -75,7 +75,7 @@ type Config struct {
 	Node                Node
 	Machine             Machine
 	LogStore            *logstore.Store
-	Conflicts           *Conflicts
+	Conflicts           *ConflictTracker
 	// Peers is nil for a standalone node. SeedNodeIDs returns additional nodes to send join
 	// requests to.
 	Peers       peers.Peers
@@ -199,7 +199,7 @@ func (m *Manager) Handlers() map[string]peers.Handler {
 // cluster, or has had no leader for longer than an election normally takes.
 func (m *Manager) ListMembersLeaderWait() time.Duration {
 	r := m.node.Raft()
-	if r == nil || len(Servers(r)) == 0 {
+	if r == nil || len(RaftServers(r)) == 0 {
 		return 0
 	}
 	if since, unknown := m.node.LeaderlessDuration(); unknown && since > electionTimeoutsPerElection*m.cfg.ElectionTimeout {
@@ -229,7 +229,7 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 	}
 	others := m.Followers()
 	var list []api.Member
-	for _, s := range Servers(r) {
+	for _, s := range RaftServers(r) {
 		if s.ID == m.cfg.ID {
 			list = append(list, m.selfMember(s, true))
 			continue
@@ -300,7 +300,7 @@ func (m *Manager) LocallyKnownMembers() []api.Member {
 	var list []api.Member
 	self := api.Server{ID: m.cfg.ID, Address: m.cfg.Address}
 	if r := m.node.Raft(); r != nil {
-		for _, s := range Servers(r) {
+		for _, s := range RaftServers(r) {
 			if s.ID == m.cfg.ID {
 				self = s
 				continue
@@ -324,7 +324,7 @@ func (m *Manager) LocallyKnownMembers() []api.Member {
 //   - Another node has taken the server's address.
 //   - The server has never had a cluster port.
 func AddressUnlessPlaceholder(s api.Server) string {
-	if s.Address == s.ID || strings.HasPrefix(s.Address, displacedAddress(s.ID, "")) {
+	if s.Address == s.ID || strings.HasPrefix(s.Address, placeholderAddress(s.ID, "")) {
 		return ""
 	}
 	return s.Address

@@ -151,7 +151,7 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
 	defer tick.Stop()
 	var round sync.WaitGroup
 	for first := true; ; first = false {
-		for _, id := range h.beginPoll(Servers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
+		for _, id := range h.beginPoll(RaftServers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
 			round.Add(1)
 			h.pollWG.Go(func() {
 				defer round.Done()
@@ -176,7 +176,7 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
 // truncation, and it returns nil between two terms as leader.
 func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 	h := newPeerHealth()
-	for _, id := range h.beginPoll(Servers(r), m.cfg.ID, 0) {
+	for _, id := range h.beginPoll(RaftServers(r), m.cfg.ID, 0) {
 		h.pollWG.Go(func() { m.pollPeer(ctx, h, id) })
 	}
 	h.pollWG.Wait()
@@ -249,8 +249,8 @@ func (h *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
 	s.lastContact, s.lastReport, s.missedPolls = now, rep, 0
 }
 
-// Servers returns the servers in Raft's current configuration.
-func Servers(r *raft.Raft) (list []api.Server) {
+// RaftServers returns the servers in Raft's current configuration.
+func RaftServers(r *raft.Raft) (list []api.Server) {
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		list = append(list, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}

@@ -128,7 +128,7 @@ func (r *reconciler) shouldLog(id, msg string) bool {
 // updateOwnAddress corrects the leader's own address in the Raft configuration if it has changed.
 func (r *reconciler) updateOwnAddress(ctx context.Context) {
 	m := r.manager
-	s, ok := FindServer(Servers(r.raft), m.cfg.ID)
+	s, ok := FindServer(RaftServers(r.raft), m.cfg.ID)
 	if !ok || m.cfg.Address == "" || s.Address == m.cfg.Address {
 		return
 	}
@@ -149,7 +149,7 @@ func (r *reconciler) updateOwnAddress(ctx context.Context) {
 // promoteCaughtUpNonVoter promotes at most one non-voter that has caught up.
 func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
 	m := r.manager
-	for _, s := range Servers(r.raft) {
+	for _, s := range RaftServers(r.raft) {
 		if s.Voter {
 			continue
 		}
@@ -163,7 +163,7 @@ func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
 			continue
 		}
 		err := r.withChangeLock(ctx, func() error {
-			current, ok := FindServer(Servers(r.raft), s.ID)
+			current, ok := FindServer(RaftServers(r.raft), s.ID)
 			if !ok || current.Voter || r.health.promotionBlocker(s.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion()) != "" {
 				return nil // the node's state changed while the reconciler waited for the lock
 			}
@@ -185,14 +185,14 @@ func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
 }
 
 // removeDisplacedServers removes the unresponsive servers whose address a new node has taken over
-// (see displacedAddress). Call it after the new node has caught up, but before the node is promoted
+// (see placeholderAddress). Call it after the new node has caught up, but before the node is promoted
 // to voter. Removing first keeps the promotion from increasing the quorum size.
 func (r *reconciler) removeDisplacedServers(ctx context.Context, address string) error {
-	for _, old := range Servers(r.raft) {
-		if old.Address != displacedAddress(old.ID, address) || r.health.alive(old.ID) {
+	for _, old := range RaftServers(r.raft) {
+		if old.Address != placeholderAddress(old.ID, address) || r.health.alive(old.ID) {
 			continue
 		}
-		if err := r.manager.checkRemovable(r.health, Servers(r.raft), RemoveRequest{ID: old.ID}); err != nil {
+		if err := r.manager.checkRemovable(r.health, RaftServers(r.raft), RemoveRequest{ID: old.ID}); err != nil {
 			return err
 		}
 		r.manager.log.InfoContext(ctx, "retiring a member because a new node has replaced it", obs.PeerNode(old.ID), obs.Addr(address))
@@ -242,12 +242,12 @@ func (r *reconciler) removeDeadServer(ctx context.Context) {
 	if r.deadNodeCleanupAfter() < 0 {
 		return
 	}
-	for _, s := range Servers(r.raft) {
+	for _, s := range RaftServers(r.raft) {
 		if s.ID == m.cfg.ID || !r.isDead(s) {
 			continue
 		}
 		err := r.withChangeLock(ctx, func() error {
-			conf := Servers(r.raft)
+			conf := RaftServers(r.raft)
 			current, ok := FindServer(conf, s.ID)
 			if !ok || !r.isDead(current) {
 				return nil

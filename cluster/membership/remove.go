@@ -68,7 +68,7 @@ func (m *Manager) removePeerOrResign(ctx context.Context, r *raft.Raft, h *peerH
 		return err
 	}
 	defer release()
-	conf := Servers(r)
+	conf := RaftServers(r)
 	if _, ok := FindServer(conf, request.ID); !ok {
 		return memberNotFoundError(request.ID)
 	}

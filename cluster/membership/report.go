@@ -51,7 +51,7 @@ type StatusReport struct {
 	DivergenceAlarm string `json:"divergence,omitempty"`
 	// StallCause describes why the node's write path is stuck, or is "" if it is not stuck.
 	StallCause string `json:"stuck,omitempty"`
-	// Conflicts describes the misconfigured nodes that this node has seen; see Conflicts.List.
+	// Conflicts describes the misconfigured nodes that this node has seen; see ConflictTracker.List.
 	Conflicts []string `json:"conflicts,omitempty"`
 	// DiskFreeBytes is the node's free disk space, or zero if it is not reported.
 	DiskFreeBytes int64 `json:"free,omitempty"`
@@ -59,10 +59,10 @@ type StatusReport struct {
 	// reserve.
 	DiskReserveBytes int64 `json:"reserve,omitempty"`
 	// DiskLevel classifies how much free disk space the node has.
-	DiskLevel disk.Level `json:"disk,omitempty"`
+	DiskLevel disk.SpaceLevel `json:"disk,omitempty"`
 	// DiskAllowance limits how many bytes of commands may be written before the node measures its
 	// free disk space again.
-	DiskAllowance disk.Allowance `json:"room"`
+	DiskAllowance disk.WriteAllowance `json:"room"`
 	// Memory is the node's memory limit and usage.
 	Memory *api.Memory `json:"memory,omitempty"`
 }

@@ -68,7 +68,7 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, h *peerHealth, t
 	defer cancel()
 	target, err := m.transferWithRetry(limit, r, func() (api.Server, error) {
 		if to != "" {
-			return validateTransferTarget(Servers(r), h, to)
+			return validateTransferTarget(RaftServers(r), h, to)
 		}
 		return m.chooseTransferTarget(limit, r, PollTimeout, false)
 	})
@@ -92,9 +92,9 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, h *peerHealth, t
 	return "", job.Errorf(job.Unavailable, "transfer_failed", "leadership was transferred to node %s, but no leader has been elected yet", target.ID).WithHint("check again in a few seconds")
 }
 
-// Resign transfers leadership to any voter that can take it. It is called when this node is
+// TransferToAnyVoter transfers leadership to any voter that can take it. It is called when this node is
 // stopping or stuck.
-func (m *Manager) Resign(ctx context.Context, r *raft.Raft) error {
+func (m *Manager) TransferToAnyVoter(ctx context.Context, r *raft.Raft) error {
 	_, err := m.transferWithRetry(ctx, r, func() (api.Server, error) { return m.chooseTransferTarget(ctx, r, resignTargetProbeTimeout, true) })
 	return err
 }
@@ -192,7 +192,7 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 	}
 	results := make(chan candidate)
 	pending := 0
-	for _, s := range Servers(r) {
+	for _, s := range RaftServers(r) {
 		if !s.Voter || s.ID == m.cfg.ID {
 			continue
 		}

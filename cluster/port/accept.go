@@ -21,13 +21,13 @@ import (
 func (p *Port) acceptConn(c *net.TCPConn) {
 	conn := newTCPConn(c)
 	_ = conn.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
-	h := p.handshakeGate.add(conn)
+	h := p.handshakeLimiter.add(conn)
 	if h == nil {
 		_ = conn.Close()
 		return
 	}
 	p.inboundHandshakeWG.Go(func() {
-		defer p.handshakeGate.release(h)
+		defer p.handshakeLimiter.release(h)
 		p.serverHandshake(h)
 	})
 }
@@ -39,7 +39,7 @@ func (p *Port) serverHandshake(s *pendingHandshake) {
 	limiter := &handshakeSizeLimiter{Conn: s.tcp}
 	conn := tls.Server(limiter, p.serverTLSConfig)
 	reject := func(reason string, err error) {
-		if p.handshakeGate.release(s) {
+		if p.handshakeLimiter.release(s) {
 			reason, err = reasonEvicted, nil
 		}
 		p.recordRejection(reason, err, s.tcp.RemoteAddr())
@@ -59,7 +59,7 @@ func (p *Port) serverHandshake(s *pendingHandshake) {
 		return
 	}
 	// The peer has now proved that it has the cluster key.
-	if !p.handshakeGate.markAuthenticated(s) {
+	if !p.handshakeLimiter.markAuthenticated(s) {
 		reject(reasonEvicted, nil)
 		return
 	}

@@ -6,11 +6,11 @@ import (
 	"sync"
 )
 
-// handshakeGate limits the number of unauthenticated connections. At the limit, the gate makes
+// handshakeLimiter limits the number of unauthenticated connections. At the limit, the gate makes
 // space for each new connection by closing an older one. It picks the host with the most
 // unauthenticated connections, and closes that host's oldest connection. A legitimate handshake
 // takes milliseconds, so it normally finishes before it can be evicted.
-type handshakeGate struct {
+type handshakeLimiter struct {
 	maxPending int
 
 	mu                    sync.Mutex
@@ -24,16 +24,16 @@ type handshakeGate struct {
 type pendingHandshake struct {
 	tcp     *tcpConn
 	host    string
-	element *list.Element // position in handshakeGate.unauthenticated; nil once removed
+	element *list.Element // position in handshakeLimiter.unauthenticated; nil once removed
 	evicted bool
 }
 
-func newHandshakeGate(maxPending int) *handshakeGate {
-	return &handshakeGate{maxPending: maxPending, unauthenticated: list.New(), authenticatedSet: map[*pendingHandshake]struct{}{}, unauthenticatedByHost: map[string]int{}}
+func newHandshakeLimiter(maxPending int) *handshakeLimiter {
+	return &handshakeLimiter{maxPending: maxPending, unauthenticated: list.New(), authenticatedSet: map[*pendingHandshake]struct{}{}, unauthenticatedByHost: map[string]int{}}
 }
 
 // add registers a new connection. It returns nil if the gate is closed.
-func (g *handshakeGate) add(c *tcpConn) *pendingHandshake {
+func (g *handshakeLimiter) add(c *tcpConn) *pendingHandshake {
 	host, _, err := net.SplitHostPort(c.RemoteAddr().String())
 	if err != nil {
 		host = c.RemoteAddr().String()
@@ -54,7 +54,7 @@ func (g *handshakeGate) add(c *tcpConn) *pendingHandshake {
 
 // evictOldestOfBusiestHost finds the host with the most unauthenticated connections and closes the
 // oldest of them. The caller must hold g.mu.
-func (g *handshakeGate) evictOldestOfBusiestHost() {
+func (g *handshakeLimiter) evictOldestOfBusiestHost() {
 	maxCount := 0
 	for _, n := range g.unauthenticatedByHost {
 		maxCount = max(maxCount, n)
@@ -71,7 +71,7 @@ func (g *handshakeGate) evictOldestOfBusiestHost() {
 
 // removeUnauthenticated removes h from the unauthenticated list if it is there. The caller must
 // hold g.mu.
-func (g *handshakeGate) removeUnauthenticated(h *pendingHandshake) {
+func (g *handshakeLimiter) removeUnauthenticated(h *pendingHandshake) {
 	if h.element == nil {
 		return
 	}
@@ -84,7 +84,7 @@ func (g *handshakeGate) removeUnauthenticated(h *pendingHandshake) {
 
 // markAuthenticated records that the peer has the cluster key, so that h no longer counts against
 // the limit and cannot be evicted. It returns false if h was already evicted.
-func (g *handshakeGate) markAuthenticated(h *pendingHandshake) bool {
+func (g *handshakeLimiter) markAuthenticated(h *pendingHandshake) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.removeUnauthenticated(h)
@@ -95,7 +95,7 @@ func (g *handshakeGate) markAuthenticated(h *pendingHandshake) bool {
 }
 
 // release removes h from the gate and reports whether it was evicted.
-func (g *handshakeGate) release(h *pendingHandshake) (evicted bool) {
+func (g *handshakeLimiter) release(h *pendingHandshake) (evicted bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.removeUnauthenticated(h)
@@ -103,14 +103,14 @@ func (g *handshakeGate) release(h *pendingHandshake) (evicted bool) {
 	return h.evicted
 }
 
-func (g *handshakeGate) unauthenticatedCount() int {
+func (g *handshakeLimiter) unauthenticatedCount() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.unauthenticated.Len()
 }
 
 // close closes all pending connections and rejects new ones.
-func (g *handshakeGate) close() {
+func (g *handshakeLimiter) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.closed = true

@@ -273,7 +273,7 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 	}
 	attackers.Wait()
 	b.awaitMetric(t, "orrery_port_rejected_total", reasonEvicted, 1)
-	if n := b.handshakeGate.unauthenticatedCount(); n > limit {
+	if n := b.handshakeLimiter.unauthenticatedCount(); n > limit {
 		t.Errorf("got %d pending handshakes, want at most %d", n, limit)
 	}
 	if err := checkEcho(before, "still here"); err != nil {
@@ -304,7 +304,7 @@ func TestFloodResourceUseIsBounded(t *testing.T) {
 	}
 	// All connections over the limit are evicted.
 	p.awaitMetric(t, "orrery_port_rejected_total", reasonEvicted, flood-limit)
-	if n := p.handshakeGate.unauthenticatedCount(); n > limit {
+	if n := p.handshakeLimiter.unauthenticatedCount(); n > limit {
 		t.Errorf("got %d pending handshakes, want at most %d", n, limit)
 	}
 	for end := time.Now().Add(testTimeout); runtime.NumGoroutine() > goroutines+limit+8; time.Sleep(time.Millisecond) {
@@ -337,7 +337,7 @@ func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	g := newHandshakeGate(4)
+	g := newHandshakeLimiter(4)
 	enter := func(host string) *pendingHandshake {
 		c := dialRaw(t, l.Addr().String())
 		h := g.add(newTCPConn(c.(*net.TCPConn)))

@@ -16,7 +16,7 @@ const (
 	reasonWrongNode       = rejectWrongNode // the dialer wants another node
 	reasonTimeout         = "timeout"
 	reasonClosedByPeer    = "closed"  // closed by the peer during the handshake
-	reasonEvicted         = "evicted" // evicted by handshakeGate
+	reasonEvicted         = "evicted" // evicted by handshakeLimiter
 	reasonBusy            = rejectBusy
 	reasonStopping        = rejectStopping
 
@@ -49,6 +49,6 @@ func newMetrics(p *Port, reg prometheus.Registerer) *metrics {
 	metric.GaugeFunc(reg, "orrery_port_open_connections", "Open connections between this node and other nodes, in both directions.",
 		func() float64 { return float64(p.connCount()) })
 	metric.GaugeFunc(reg, "orrery_port_handshakes", "Connections to the cluster port that have not authenticated yet.",
-		func() float64 { return float64(p.handshakeGate.unauthenticatedCount()) })
+		func() float64 { return float64(p.handshakeLimiter.unauthenticatedCount()) })
 	return m
 }

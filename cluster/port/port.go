@@ -25,7 +25,7 @@ type Port struct {
 	startedUnixNano     int64 // see hello.StartedUnixNano
 	serverTLSConfig     *tls.Config
 	listeners           map[string]*protocolListener
-	handshakeGate       *handshakeGate
+	handshakeLimiter    *handshakeLimiter
 	rejectionLogLimiter warningLimiter
 	inboundHandshakeWG  sync.WaitGroup
 
@@ -42,7 +42,7 @@ func Listen(cfg Config) (*Port, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Port{cfg: cfg, log: cfg.Log, startedUnixNano: time.Now().UnixNano(), handshakeGate: newHandshakeGate(cfg.MaxPendingHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*protocolListener{}}
+	p := &Port{cfg: cfg, log: cfg.Log, startedUnixNano: time.Now().UnixNano(), handshakeLimiter: newHandshakeLimiter(cfg.MaxPendingHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*protocolListener{}}
 	if err := p.bind(); err != nil {
 		return nil, fmt.Errorf("the cluster port cannot listen on %s: %w", cfg.Listen, err)
 	}
@@ -149,7 +149,7 @@ func (p *Port) Close() {
 	p.conns = map[*Conn]struct{}{}
 	p.mu.Unlock()
 	_, _ = p.tcpListener.Close(), p.udpConn.Close()
-	p.handshakeGate.close()
+	p.handshakeLimiter.close()
 	for c := range conns {
 		c.abort()
 	}

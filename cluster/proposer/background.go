@@ -22,7 +22,7 @@ const budgetUnitsPerFullEntry = 1 << 20
 // A call that does not fit into one entry is proposed in parts. Other calls can run between the
 // parts. Waiting calls take turns by the namespace and kind of their first command.
 func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) ([]command.Result, error) {
-	if _, err := validatedSize(items); err != nil {
+	if _, err := validateAndBoundSize(items); err != nil {
 		return nil, err
 	}
 	var all []command.Result

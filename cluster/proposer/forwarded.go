@@ -99,7 +99,7 @@ func (p *Proposer) ProposeForwarded(ctx context.Context, calls [][]command.Item,
 	var items []command.Item
 	for i, c := range calls {
 		ClearAgentAssignments(c)
-		_, err := validatedSize(c)
+		_, err := validateAndBoundSize(c)
 		if err == nil {
 			calls[i], mergeFuncs[i], err = admit(c)
 		}

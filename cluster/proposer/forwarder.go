@@ -87,7 +87,7 @@ func NewForwarder(cfg ForwarderConfig) *Forwarder {
 // changes become visible on this node once the node has applied that index. Propose returns the
 // same errors as cluster.Node.Propose.
 func (f *Forwarder) Propose(ctx context.Context, items []command.Item) (index uint64, _ []command.Result, _ error) {
-	size, err := validatedSize(items)
+	size, err := validateAndBoundSize(items)
 	if err != nil {
 		return 0, nil, err
 	}

@@ -34,7 +34,7 @@ func TestForwarderCancelsRequestsToHungLeader(t *testing.T) {
 				f.SetLeader("a")
 				done := make(chan error, 1)
 				go func() {
-					_, _, err := f.Propose(t.Context(), []command.Item{{Command: &command.Verify{}}})
+					_, _, err := f.Propose(t.Context(), []command.Item{{Command: &command.VerifyState{}}})
 					done <- err
 				}()
 				synctest.Wait()

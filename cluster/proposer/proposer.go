@@ -103,11 +103,11 @@ func New(cfg Config) *Proposer {
 }
 
 // StartAccepting makes the proposer accept calls.
-func (p *Proposer) StartAccepting() { p.queue.open() }
+func (p *Proposer) StartAccepting() { p.queue.startAccepting() }
 
 // StopAccepting rejects new and queued calls with err, without committing them. In-flight entries
 // still complete.
-func (p *Proposer) StopAccepting(err error) { p.queue.close(err) }
+func (p *Proposer) StopAccepting(err error) { p.queue.rejectAll(err) }
 
 // Shutdown permanently rejects calls with err and makes Run return.
 func (p *Proposer) Shutdown(err error) { p.queue.shutdown(err) }
@@ -143,7 +143,7 @@ func (p *Proposer) Propose(ctx context.Context, items []command.Item) ([]command
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
-	size, err := validatedSize(items)
+	size, err := validateAndBoundSize(items)
 	if err != nil {
 		return nil, err
 	}
@@ -179,10 +179,10 @@ func (p *Proposer) returnCallToPool(c *proposeCall) {
 	p.callPool.Put(c)
 }
 
-// validatedSize returns an upper bound on the encoded size of items. It returns an error for any
+// validateAndBoundSize returns an upper bound on the encoded size of items. It returns an error for any
 // item that the decoder would reject. Such an item must not reach the log, because an entry that
 // cannot be decoded would stop every node.
-func validatedSize(items []command.Item) (int, error) {
+func validateAndBoundSize(items []command.Item) (int, error) {
 	size := 0
 	for i := range items {
 		switch {
@@ -213,7 +213,7 @@ func (p *Proposer) proposeLoop() {
 		}
 		e.onResults = p.cfg.PrepareEntry(e.items)
 		p.metrics.entryItems.Observe(float64(len(e.items)))
-		data, err := p.encode(e.items)
+		data, err := p.encodeEntry(e.items)
 		if err != nil {
 			p.finishEntry(e, nil, err)
 			continue
@@ -228,9 +228,9 @@ func (p *Proposer) proposeLoop() {
 	}
 }
 
-// encode returns items as an encoded log entry. Raft keeps the returned slice, so the result is a
+// encodeEntry returns items as an encoded log entry. Raft keeps the returned slice, so the result is a
 // new copy and never shares memory with the reusable p.encodeBuf.
-func (p *Proposer) encode(items []command.Item) ([]byte, error) {
+func (p *Proposer) encodeEntry(items []command.Item) ([]byte, error) {
 	e := command.Entry{LeaderTime: job.TimeOf(wallclock.Now()), WriterVersion: p.cfg.Version, Items: items}
 	b, err := e.Append(p.encodeBuf[:0])
 	if err != nil {

@@ -349,8 +349,8 @@ func (q *callQueue) finishMultipart(c *proposeCall) {
 	}
 }
 
-// open makes the queue accept calls, unless it has been shut down.
-func (q *callQueue) open() {
+// startAccepting makes the queue accept calls, unless it has been shut down.
+func (q *callQueue) startAccepting() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.stopped {
@@ -358,8 +358,8 @@ func (q *callQueue) open() {
 	}
 }
 
-// close rejects new and queued calls with err. In-flight entries still complete.
-func (q *callQueue) close(err error) {
+// rejectAll rejects new and queued calls with err. In-flight entries still complete.
+func (q *callQueue) rejectAll(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closeErr = err
@@ -385,7 +385,7 @@ func (q *callQueue) close(err error) {
 
 // shutdown closes the queue permanently and wakes the proposer so that it exits.
 func (q *callQueue) shutdown(err error) {
-	q.close(err)
+	q.rejectAll(err)
 	q.mu.Lock()
 	q.stopped = true
 	q.mu.Unlock()

@@ -18,25 +18,25 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// destination identifies the target of a connection. It is encoded as a Raft address string,
+// dialTarget identifies the target of a connection. It is encoded as a Raft address string,
 // because Raft's transport passes only that string to Dial. Raft also uses the string as the key of
 // its connection pool.
-type destination struct {
+type dialTarget struct {
 	nodeID, addr       string
 	snapshotTransferID uint64 // nonzero only for a connection that sends a snapshot
 }
 
-func (d destination) encode() raft.ServerAddress {
+func (d dialTarget) encode() raft.ServerAddress {
 	return raft.ServerAddress(strings.Join([]string{d.nodeID, d.addr, strconv.FormatUint(d.snapshotTransferID, 10)}, "\x00"))
 }
 
-func decodeDestination(addr raft.ServerAddress) (destination, error) {
+func decodeDialTarget(addr raft.ServerAddress) (dialTarget, error) {
 	parts := strings.Split(string(addr), "\x00")
 	if len(parts) != 3 {
-		return destination{}, fmt.Errorf("invalid Raft destination %q", addr)
+		return dialTarget{}, fmt.Errorf("invalid Raft destination %q", addr)
 	}
 	serial, err := strconv.ParseUint(parts[2], 10, 64)
-	return destination{nodeID: parts[0], addr: parts[1], snapshotTransferID: serial}, err
+	return dialTarget{nodeID: parts[0], addr: parts[1], snapshotTransferID: serial}, err
 }
 
 // Each connection starts with one of these type bytes. connTypeSnapshot is followed by the
@@ -70,7 +70,7 @@ func (s streamLayer) Accept() (net.Conn, error) {
 
 // Dial implements raft.StreamLayer.
 func (s streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	to, err := decodeDestination(address)
+	to, err := decodeDialTarget(address)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (t *Transport) untrackConn(c closer) {
 type outboundConn struct {
 	net.Conn
 	t        *Transport
-	to       destination
+	to       dialTarget
 	snapshot *snapshotTransfer // the snapshot being sent; nil on an RPC connection
 
 	awaitingResponse bool // the snapshot has been sent and the response deadline is set

@@ -293,7 +293,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 		defer t.mu.Unlock()
 		delete(t.outboundSnapshots, serial)
 	}()
-	target := destination{nodeID: string(id), addr: t.resolveAddress(id, addr), snapshotTransferID: serial}
+	target := dialTarget{nodeID: string(id), addr: t.resolveAddress(id, addr), snapshotTransferID: serial}
 	return transfer.failureCause(t.raftTransport.InstallSnapshot(id, target.encode(), req, resp, data))
 }
 
@@ -321,7 +321,7 @@ func (t *Transport) resolveAddress(id raft.ServerID, addr raft.ServerAddress) st
 }
 
 func (t *Transport) encodeTarget(id raft.ServerID, addr raft.ServerAddress) raft.ServerAddress {
-	return destination{nodeID: string(id), addr: t.resolveAddress(id, addr)}.encode()
+	return dialTarget{nodeID: string(id), addr: t.resolveAddress(id, addr)}.encode()
 }
 
 // retryOnStaleConn sends a request, and retries it if the connection turns out to be closed. The

@@ -29,7 +29,7 @@ func PauseSchedules(ctx context.Context, path, reason string) (n int, err error)
 // EditInTx calls the change function in a transaction on a backup file and then updates the file's
 // trailer. The file must not be in use.
 func EditInTx(ctx context.Context, path string, change func(*sql.Tx) error) error {
-	if err := removeTrailer(ctx, path); err != nil {
+	if err := verifyAndRemoveTrailer(ctx, path); err != nil {
 		return err
 	}
 	if err := database.EditFile(ctx, path, change); err != nil {
@@ -45,7 +45,7 @@ func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, err
 		return 0, err
 	}
 	var list []*model.Schedule
-	err := database.ForEachRow(ctx, tx, "SELECT doc FROM schedules ORDER BY name", func(r database.Row) error {
+	err := database.ForEachRow(ctx, tx, "SELECT doc FROM schedules ORDER BY name", func(r database.RowScanner) error {
 		s, err := database.DecodeRow[model.Schedule](r)
 		if err == nil && !s.Paused {
 			list = append(list, s)

@@ -55,9 +55,9 @@ func (i Info) CheckNotDiverged() error {
 		WithHint("use another backup if you have one; to restore this one anyway, pass --allow-diverged (allow_diverged=true in the API)")
 }
 
-// Check verifies that a file is an intact backup with a schema version that this build supports,
+// Verify verifies that a file is an intact backup with a schema version that this build supports,
 // and returns its Info. It reads the whole file and does not modify it.
-func Check(ctx context.Context, path string) (Info, error) {
+func Verify(ctx context.Context, path string) (Info, error) {
 	if err := checkBackupHeader(path); err != nil {
 		return Info{}, err
 	}

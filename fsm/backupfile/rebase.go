@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// rebaseRows raises the version numbers in a backup that could be confused with numbers that agents
+// bumpRowVersions raises the version numbers in a backup that could be confused with numbers that agents
 // or clients already hold. The new value is base, the log index of the restore. The version argument
 // is the backup's schema version.
 //
@@ -20,7 +20,7 @@ import (
 // restore discards. If the backup is from another cluster, the revisions of the other definitions
 // are raised too. Both clusters may have issued the same revision for different contents, so an
 // If-Match header from before the restore could match.
-func rebaseRows(ctx context.Context, tx *sql.Tx, version int, base uint64, foreign bool) error {
+func bumpRowVersions(ctx context.Context, tx *sql.Tx, version int, base uint64, foreign bool) error {
 	var errs []error
 	if version >= schema.VersionTwins {
 		errs = append(errs, editDocs(ctx, tx, "twins", "name", func(t *model.Twin) { model.RebaseTwin(t, base) }))
@@ -45,9 +45,9 @@ func rebaseRows(ctx context.Context, tx *sql.Tx, version int, base uint64, forei
 
 // editDocs passes each document of a table to change and stores the result. It holds only one
 // document in memory at a time.
-func editDocs[T any, P record.Document[T]](ctx context.Context, tx *sql.Tx, table, keyColumn string, change func(*T)) error {
+func editDocs[T any, P record.DocumentPtr[T]](ctx context.Context, tx *sql.Tx, table, keyColumn string, change func(*T)) error {
 	var keys []any
-	err := database.ForEachRow(ctx, tx, "SELECT "+keyColumn+" FROM "+table+" ORDER BY "+keyColumn, func(r database.Row) error {
+	err := database.ForEachRow(ctx, tx, "SELECT "+keyColumn+" FROM "+table+" ORDER BY "+keyColumn, func(r database.RowScanner) error {
 		keys = append(keys, nil)
 		return r.Scan(&keys[len(keys)-1])
 	})
@@ -61,7 +61,7 @@ func editDocs[T any, P record.Document[T]](ctx context.Context, tx *sql.Tx, tabl
 		if err := tx.QueryRowContext(ctx, read, key).Scan(&doc); err != nil {
 			return err
 		}
-		if doc, err = changeDoc[T, P](doc, change); err != nil {
+		if doc, err = editEncodedDoc[T, P](doc, change); err != nil {
 			return fmt.Errorf("row %.40q of table %s: %w", key, table, err)
 		}
 		if _, err := tx.ExecContext(ctx, write, doc, key); err != nil {
@@ -71,8 +71,8 @@ func editDocs[T any, P record.Document[T]](ctx context.Context, tx *sql.Tx, tabl
 	return nil
 }
 
-// changeDoc decodes a document with a checksum, passes it to change and encodes it again.
-func changeDoc[T any, P record.Document[T]](doc []byte, change func(*T)) ([]byte, error) {
+// editEncodedDoc decodes a document with a checksum, passes it to change and encodes it again.
+func editEncodedDoc[T any, P record.DocumentPtr[T]](doc []byte, change func(*T)) ([]byte, error) {
 	doc, err := record.VerifyChecksum(doc)
 	if err != nil {
 		return nil, err

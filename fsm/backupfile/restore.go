@@ -59,9 +59,9 @@ type RestoreTarget struct {
 	RestoreHoldDuration job.Duration
 }
 
-// ToSnapshot turns a backup file into a snapshot of the target cluster, in place.
-func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
-	if err := removeTrailer(ctx, path); err != nil {
+// ConvertToSnapshot turns a backup file into a snapshot of the target cluster, in place.
+func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
+	if err := verifyAndRemoveTrailer(ctx, path); err != nil {
 		return err
 	}
 	err := database.EditFile(ctx, path, func(tx *sql.Tx) error {
@@ -76,7 +76,7 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 			return err
 		}
 		foreign := sourceClusterID != to.ClusterID
-		return errors.Join(clearDigest(ctx, tx, version), rebaseRows(ctx, tx, version, to.Index, foreign), editSettings(ctx, tx, version, to.SchemaVersion, func(row *model.SettingsRow) {
+		return errors.Join(clearDigest(ctx, tx, version), bumpRowVersions(ctx, tx, version, to.Index, foreign), editSettings(ctx, tx, version, to.SchemaVersion, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
@@ -84,7 +84,7 @@ func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 				// claim the backup's attempts or bring attempts from the backup's clusters.
 				row.ForeignRestoreIndex, row.FormerClusterIDs = to.Index, nil
 				if row.Rev != 0 {
-					row.Rev = to.Index // see rebaseRows
+					row.Rev = to.Index // see bumpRowVersions
 				}
 				if slices.Contains(to.FormerClusterIDs, sourceClusterID) { // the cluster still descends from these clusters
 					row.FormerClusterIDs = to.FormerClusterIDs

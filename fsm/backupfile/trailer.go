@@ -87,8 +87,8 @@ func checkTrailer(ctx context.Context, path string) (size int64, diverged bool, 
 	return size, diverged, nil
 }
 
-// removeTrailer verifies a backup's trailer and truncates the file to remove it.
-func removeTrailer(ctx context.Context, path string) error {
+// verifyAndRemoveTrailer verifies a backup's trailer and truncates the file to remove it.
+func verifyAndRemoveTrailer(ctx context.Context, path string) error {
 	size, _, err := checkTrailer(ctx, path)
 	if err != nil {
 		return err

@@ -43,9 +43,9 @@ type CordonAgents struct {
 // Kind implements Command.
 func (*CordonAgents) Kind() Kind { return KindCordonAgents }
 
-// OrderAgents requests that agents drain, shut down or restart. No request is recorded for an agent
+// RequestAgentAction requests that agents drain, shut down or restart. No request is recorded for an agent
 // that has already exited.
-type OrderAgents struct {
+type RequestAgentAction struct {
 	IDs []string `msg:"i"`
 	// Action is the kind of stop to request.
 	//
@@ -59,9 +59,9 @@ type OrderAgents struct {
 }
 
 // Kind implements Command.
-func (*OrderAgents) Kind() Kind { return KindOrderAgents }
+func (*RequestAgentAction) Kind() Kind { return KindOrderAgents }
 
 // MinSchemaVersion implements Versioned.
-func (a *OrderAgents) MinSchemaVersion() int {
+func (a *RequestAgentAction) MinSchemaVersion() int {
 	return schemaVersionIf(a.Action == job.StopDrain || a.Deadline != 0, schema.VersionPlacement)
 }

@@ -301,7 +301,7 @@ func (z *LabelAgents) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *OrderAgents) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *RequestAgentAction) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(6)
@@ -371,7 +371,7 @@ func (z *OrderAgents) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *RequestAgentAction) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -466,7 +466,7 @@ func (z *OrderAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *OrderAgents) Msgsize() (s int) {
+func (z *RequestAgentAction) Msgsize() (s int) {
 	s = 1 + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.IDs {
 		s += msgp.StringPrefixSize + len(z.IDs[za0001])

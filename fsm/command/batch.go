@@ -21,7 +21,7 @@ type CreateBatch struct {
 	Jobs []Submit `msg:"j,omitempty"`
 	// CallerAttempt identifies the running job that is creating the batch. Such a job may add a
 	// child batch even if the parent batch is closed; see Submit.CallerAttempt.
-	CallerAttempt *Attempt `msg:"f,omitempty"`
+	CallerAttempt *AttemptRef `msg:"f,omitempty"`
 }
 
 // Kind implements Command.

@@ -291,7 +291,7 @@ func (z *CreateBatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.CallerAttempt = nil
 			} else {
 				if z.CallerAttempt == nil {
-					z.CallerAttempt = new(Attempt)
+					z.CallerAttempt = new(AttemptRef)
 				}
 				bts, err = z.CallerAttempt.UnmarshalMsg(bts)
 				if err != nil {

@@ -16,28 +16,28 @@ type SetAgent struct {
 // Kind implements Command.
 func (*SetAgent) Kind() Kind { return KindSetAgent }
 
-// AgentGone records that an agent's session has ended. It is ignored if the agent has a newer
+// EndAgentSession records that an agent's session has ended. It is ignored if the agent has a newer
 // session.
-type AgentGone struct {
+type EndAgentSession struct {
 	AgentKey string          `msg:"i"`
 	Session  string          `msg:"s"`
 	Status   job.AgentStatus `msg:"t"`
 }
 
 // Kind implements Command.
-func (*AgentGone) Kind() Kind { return KindAgentGone }
+func (*EndAgentSession) Kind() Kind { return KindAgentGone }
 
-// ForgetAgents deletes agents that have been offline for a long time. Connected agents are skipped.
-type ForgetAgents struct {
+// PruneAgents deletes agents that have been offline for a long time. Connected agents are skipped.
+type PruneAgents struct {
 	// IDs are the agents' keys.
 	IDs []string `msg:"i"`
 }
 
 // Kind implements Command.
-func (*ForgetAgents) Kind() Kind { return KindForgetAgents }
+func (*PruneAgents) Kind() Kind { return KindForgetAgents }
 
-// Init sets the cluster ID. It is rejected unless the current ID equals PreviousClusterID.
-type Init struct {
+// InitCluster sets the cluster ID. It is rejected unless the current ID equals PreviousClusterID.
+type InitCluster struct {
 	ClusterID string `msg:"c"`
 	// PreviousClusterID is the ID to replace, or "" for a new cluster.
 	PreviousClusterID string `msg:"r,omitempty"`
@@ -48,7 +48,7 @@ type Init struct {
 }
 
 // Kind implements Command.
-func (*Init) Kind() Kind { return KindInit }
+func (*InitCluster) Kind() Kind { return KindInit }
 
 // Migrate upgrades the schema to ToVersion. Every node migrates at the same log entry.
 type Migrate struct {
@@ -66,10 +66,10 @@ type TrimFeed struct {
 // Kind implements Command.
 func (*TrimFeed) Kind() Kind { return KindTrimFeed }
 
-// Verify makes every node hash its state as of this log entry. The hash covers the contents of the
+// VerifyState makes every node hash its state as of this log entry. The hash covers the contents of the
 // rows, not the bytes of the database file, and is computed in the background. Use
 // fsm.Machine.WaitForStateHash to get it.
-type Verify struct{}
+type VerifyState struct{}
 
 // Kind implements Command.
-func (*Verify) Kind() Kind { return KindVerify }
+func (*VerifyState) Kind() Kind { return KindVerify }

@@ -13,7 +13,7 @@ const (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z *AgentGone) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *EndAgentSession) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 3
 	// string "i"
@@ -33,7 +33,7 @@ func (z *AgentGone) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *AgentGone) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *EndAgentSession) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -85,95 +85,13 @@ func (z *AgentGone) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *AgentGone) Msgsize() (s int) {
+func (z *EndAgentSession) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.AgentKey) + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + z.Status.Msgsize()
 	return
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *ForgetAgents) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// map header, size 1
-	// string "i"
-	o = append(o, 0x81, 0xa1, 0x69)
-	o = msgp.AppendArrayHeader(o, uint32(len(z.IDs)))
-	if uint32(len(z.IDs)) > ze6613190limitArrays {
-		return nil, msgp.ErrLimitExceeded
-	}
-	for za0001 := range z.IDs {
-		o = msgp.AppendString(o, z.IDs[za0001])
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *ForgetAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	if zb0001 > ze6613190limitMaps {
-		err = msgp.ErrLimitExceeded
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "i":
-			var zb0002 uint32
-			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "IDs")
-				return
-			}
-			if zb0002 > ze6613190limitArrays {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			if cap(z.IDs) >= int(zb0002) {
-				z.IDs = (z.IDs)[:zb0002]
-			} else {
-				z.IDs = make([]string, zb0002)
-			}
-			for za0001 := range z.IDs {
-				z.IDs[za0001], bts, err = msgp.ReadStringBytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "IDs", za0001)
-					return
-				}
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *ForgetAgents) Msgsize() (s int) {
-	s = 1 + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.IDs {
-		s += msgp.StringPrefixSize + len(z.IDs[za0001])
-	}
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z Init) MarshalMsg(b []byte) (o []byte, err error) {
+func (z InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(3)
@@ -210,7 +128,7 @@ func (z Init) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Init) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *InitCluster) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -262,7 +180,7 @@ func (z *Init) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Init) Msgsize() (s int) {
+func (z InitCluster) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.PreviousClusterID) + 2 + msgp.BoolSize
 	return
 }
@@ -320,6 +238,88 @@ func (z *Migrate) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z Migrate) Msgsize() (s int) {
 	s = 1 + 2 + msgp.IntSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *PruneAgents) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 1
+	// string "i"
+	o = append(o, 0x81, 0xa1, 0x69)
+	o = msgp.AppendArrayHeader(o, uint32(len(z.IDs)))
+	if uint32(len(z.IDs)) > ze6613190limitArrays {
+		return nil, msgp.ErrLimitExceeded
+	}
+	for za0001 := range z.IDs {
+		o = msgp.AppendString(o, z.IDs[za0001])
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *PruneAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > ze6613190limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IDs")
+				return
+			}
+			if zb0002 > ze6613190limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.IDs) >= int(zb0002) {
+				z.IDs = (z.IDs)[:zb0002]
+			} else {
+				z.IDs = make([]string, zb0002)
+			}
+			for za0001 := range z.IDs {
+				z.IDs[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "IDs", za0001)
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *PruneAgents) Msgsize() (s int) {
+	s = 1 + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.IDs {
+		s += msgp.StringPrefixSize + len(z.IDs[za0001])
+	}
 	return
 }
 
@@ -440,7 +440,7 @@ func (z TrimFeed) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Verify) MarshalMsg(b []byte) (o []byte, err error) {
+func (z VerifyState) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 0
 	_ = z
@@ -449,7 +449,7 @@ func (z Verify) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Verify) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *VerifyState) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -483,7 +483,7 @@ func (z *Verify) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Verify) Msgsize() (s int) {
+func (z VerifyState) Msgsize() (s int) {
 	s = 1
 	return
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/minio/minlz"
 )
 
-// compressedFormat is the first byte of a compressed entry. It is followed by a MinLZ block that
+// compressedFormatByte is the first byte of a compressed entry. It is followed by a MinLZ block that
 // contains the output of Entry.Append.
 //
 // Entries compress well, because the jobs in one entry tend to be similar. The savings matter,
 // because every node must receive and fsync every byte of an entry. See
 // docs/decisions/0017-packed-entries.md.
-const compressedFormat = 4
+const compressedFormatByte = 4
 
 const (
 	// minCompressBytes is the size of the smallest entry that is worth compressing.
@@ -44,7 +44,7 @@ func Compress(entry []byte) []byte {
 	}
 	buffer, _ := compressionBufferPool.Get().(*[]byte)
 	defer releaseBuffer(buffer)
-	b, err := minlz.AppendEncoded(append((*buffer)[:0], compressedFormat), entry, minlz.LevelFastest)
+	b, err := minlz.AppendEncoded(append((*buffer)[:0], compressedFormatByte), entry, minlz.LevelFastest)
 	if err != nil || len(b) > len(entry)*7/8 {
 		return slices.Clone(entry)
 	}
@@ -64,7 +64,7 @@ func decodeCompressed(b []byte) (*Entry, error) {
 		return nil, fmt.Errorf("decompress entry: %w", err)
 	}
 	*buffer = plain
-	if len(plain) == 0 || plain[0] == compressedFormat {
+	if len(plain) == 0 || plain[0] == compressedFormatByte {
 		return nil, errMalformedEntry
 	}
 	return Decode(plain)

@@ -1,13 +1,13 @@
 // Package command defines the commands in the Raft log and the encoding of log entries.
 //
 // An [Entry] holds the leader's time and a list of items. An [Item] is a [Command] with its
-// namespace, its actor and an optional [Request] that makes it idempotent. The leader computes
+// namespace, its actor and an optional [IdempotentRequest] that makes it idempotent. The leader computes
 // everything that needs a clock, randomness or a policy and puts it into the command. Package fsm
 // checks preconditions, stores the change and returns a [Result] for each item.
 //
 // To add a command, define its struct, add it to the tables in kinds.go and fsm/apply_command.go,
 // and add a sample to the tests. A new command or field needs a new schema version, because
-// decoders skip unknown fields and a node stops at an unknown kind; see [Versioned] and
+// decoders skip unknown fields and a node stops at an unknown kind; see [VersionGated] and
 // docs/internals/compatibility.md.
 //
 // A list in a command has at most 100,000 elements, and a byte string at most 64 MiB. The decoder

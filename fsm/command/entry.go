@@ -23,7 +23,7 @@ type Item struct {
 	// Request makes the command idempotent. If the same request is proposed again, the command is
 	// not applied a second time, and the original result is returned. Request is nil if the
 	// command's own preconditions already prevent it from being applied twice.
-	Request *Request
+	Request *IdempotentRequest
 	// RequestPart is the position of this command in a request that consists of several commands.
 	RequestPart uint32
 	// Namespace is the namespace that the command applies to; "" means job.DefaultNamespace. Actor
@@ -48,9 +48,9 @@ type Entry struct {
 // below it.
 const MaxItemsPerEntry = 100_000
 
-// entryFormat is the first byte of an uncompressed entry. A change to the layout requires a new
+// entryFormatByte is the first byte of an uncompressed entry. A change to the layout requires a new
 // value.
-const entryFormat = 3
+const entryFormatByte = 3
 
 // UnknownKindError is returned by Decode when an entry contains a command that this build does not
 // support. The node must then stop. If it skipped the command, its state would diverge from the
@@ -75,7 +75,7 @@ var errMalformedEntry = errors.New("entry: truncated or malformed")
 //   - The request (see Item.appendRequest).
 //   - The command, encoded as a map.
 func (e *Entry) Append(b []byte) ([]byte, error) {
-	b = append(b, entryFormat)
+	b = append(b, entryFormatByte)
 	b = msgp.AppendInt64(b, int64(e.LeaderTime))
 	b = msgp.AppendString(b, e.WriterVersion)
 	b = msgp.AppendArrayHeader(b, uint32(len(e.Items))) //nolint:gosec // bounded by MaxItemsPerEntry
@@ -110,10 +110,10 @@ func Decode(b []byte) (*Entry, error) {
 	if len(b) == 0 {
 		return nil, errMalformedEntry
 	}
-	if b[0] == compressedFormat {
+	if b[0] == compressedFormatByte {
 		return decodeCompressed(b[1:])
 	}
-	if b[0] != entryFormat {
+	if b[0] != entryFormatByte {
 		return nil, fmt.Errorf("entry: unsupported layout %d; start this node with the Orrery version that wrote the entry, or a newer one", b[0])
 	}
 	t, b, err := msgp.ReadInt64Bytes(b[1:])

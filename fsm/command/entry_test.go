@@ -38,8 +38,8 @@ func sampleCommands() []Command {
 		Collect:   &job.Collect{Key: "k", Max: 2, Wait: 1},
 		DependsOn: &job.DependsOn{Jobs: []job.ID{1}, Items: []int{2}, OnFailure: job.DependencyFailureWait},
 	}
-	assign := Assign{Agent: "a", Session: "s", Node: "n", RateCharges: []RateCharge{{Key: "k", DelayMicros: 1}}}
-	submit := Submit{Spec: spec, Delay: 12, ExpiresIn: 13, BodyHash: []byte{9}, Assign: &assign, CompletedDeps: []job.ID{1}, CallerAttempt: &Attempt{Job: 1, Fence: 2}, RunStep: &job.StepRef{Run: 1, Step: "s", Item: 2}}
+	assign := Assignment{Agent: "a", Session: "s", Node: "n", RateCharges: []RateLimitUpdate{{Key: "k", DelayMicros: 1}}}
+	submit := Submit{Spec: spec, Delay: 12, ExpiresIn: 13, BodyHash: []byte{9}, Assign: &assign, CompletedDeps: []job.ID{1}, CallerAttempt: &AttemptRef{Job: 1, Fence: 2}, RunStep: &job.StepRef{Run: 1, Step: "s", Item: 2}}
 	return append(registeredSamples, []Command{
 		&submit,
 		&SubmitAll{Jobs: []Submit{submit, {Spec: model.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}}}},
@@ -47,35 +47,35 @@ func sampleCommands() []Command {
 			Run: 1, ExpectedTransitionCount: 2, Transition: model.RunTransition{ConsumedMessageCount: 1, Status: model.RunStatus{State: job.RunRunning}, ChangedSteps: []model.RunStep{{ID: "s", State: job.StepRunning}}}, JobsToSubmit: []Submit{submit},
 			RunsToStart: []model.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, StepEndedMessages: []model.RunMessage{{Kind: model.RunStepEnded, Step: "a"}}, JobsToCancel: []job.ID{3},
 			MessagesToRuns: []MessageToRun{{Run: 4, Message: model.RunMessage{Kind: model.RunCompensate, Text: "t"}, NewParentStep: &job.StepRef{Run: 1, Step: "~s"}}},
-			Events:         []model.CustomEvent{{Type: "a.b", Subject: "s", Data: job.JSON(`1`)}}, OutputRefs: []InboxOutput{{InboxIndex: 1, TargetIndex: 2, TargetIsItem: true}},
+			Events:         []model.CustomEvent{{Type: "a.b", Subject: "s", Data: job.JSON(`1`)}}, OutputRefs: []InboxOutputRef{{InboxIndex: 1, TargetIndex: 2, TargetIsItem: true}},
 		},
-		&Ready{Jobs: []job.ID{1, 2}},
+		&MarkPending{Jobs: []job.ID{1, 2}},
 		&Dispatch{Job: 1, Assign: assign, ExpectedQueue: "q"},
-		&Start{Job: 1, Fence: 2},
-		&Progress{Job: 1, Fence: 2, Progress: job.Progress{Percent: 50.5, Step: 1, Steps: 2, Message: "m", At: 5}},
+		&StartAttempt{Job: 1, Fence: 2},
+		&SetProgress{Job: 1, Fence: 2, Progress: job.Progress{Percent: 50.5, Step: 1, Steps: 2, Message: "m", At: 5}},
 		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}},
 		&AppendLog{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 2, Level: "info", Text: "hello"}}, Agent: "a"},
-		&Finish{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LastLogLineSeq: 3, OutputBytes: 4, ErrorPattern: "p", StepWait: &job.StepWait{Step: "s", Signal: "n", Until: 5}, NextTransition: &AdvanceRun{Run: 1, JobsToSubmit: []Submit{submit}}},
+		&FinishAttempt{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LastLogLineSeq: 3, OutputBytes: 4, ErrorPattern: "p", StepWait: &job.StepWait{Step: "s", Signal: "n", Until: 5}, NextTransition: &AdvanceRun{Run: 1, JobsToSubmit: []Submit{submit}}},
 		&Cancel{Job: 1, Reason: "r", ExpectedRev: 3},
 		&Expire{Job: 1},
 		&Retry{Job: 1, ExpectedRev: 3},
 		&Promote{Job: 1, ExpectedRev: 3},
 		&Redrive{Jobs: []job.ID{1}, NewPayload: job.JSON(`2`), NewQueue: "q"},
 		&Delete{Jobs: []job.ID{1}, OnlyDeadLetters: true},
-		&SetQueue{Queue: "q", Paused: true, Reason: "r", Until: 3},
+		&PauseQueue{Queue: "q", Paused: true, Reason: "r", Until: 3},
 		&SetAgent{Agent: model.Agent{
 			ID: "a", Name: "n", Group: "g", Labels: job.Labels{{Key: "k", Value: "v"}}, Capabilities: []job.Capability{{Type: "t", Version: "1"}},
 			Queues: []string{"q"}, Slots: 4, Version: "v", Status: job.AgentDraining, Session: "s", Node: "n", FirstSeenAt: 1, ConnectedAt: 2, DisconnectedAt: 3,
 		}},
-		&AgentGone{AgentKey: "a", Session: "s", Status: job.AgentLost},
-		&ForgetAgents{IDs: []string{"a"}},
+		&EndAgentSession{AgentKey: "a", Session: "s", Status: job.AgentLost},
+		&PruneAgents{IDs: []string{"a"}},
 		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, RemoveKeys: []string{"b"}},
 		&CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "r", Until: 1},
-		&OrderAgents{IDs: []string{"a"}, Action: job.StopRestart, Immediate: true, Deadline: 2, Reason: "r", CompletedOrderIndex: 1},
-		&Init{ClusterID: "c", PreviousClusterID: "before", AfterRecovery: true},
+		&RequestAgentAction{IDs: []string{"a"}, Action: job.StopRestart, Immediate: true, Deadline: 2, Reason: "r", CompletedOrderIndex: 1},
+		&InitCluster{ClusterID: "c", PreviousClusterID: "before", AfterRecovery: true},
 		&Migrate{ToVersion: 2},
 		&TrimFeed{ThroughIndex: 1 << 40},
-		&Verify{},
+		&VerifyState{},
 		&SetSchedule{
 			Name: "n", ExpectedRev: 4, IntervalAnchor: 5, TickCursor: 6, NextTickAt: 7, QueuedRunSpec: &model.RunSpec{Workflow: "w", Version: 1},
 			Spec: model.ScheduleSpec{
@@ -86,13 +86,13 @@ func sampleCommands() []Command {
 		},
 		&PauseSchedule{Name: "n", Paused: true, Reason: "r", Until: 5, ExpectedRev: 6},
 		&DeleteSchedule{Name: "n", ExpectedRev: 6},
-		&Tick{Schedule: "n", TemplateKeys: &TemplateKeys{ConcurrencyLimits: []job.Concurrency{{Key: "c"}}, RateLimits: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, ScheduleRev: 1, RequiredCursor: 1, Planned: 2, LastPlanned: 3, Count: 4, CountIsLowerBound: true, Action: job.TickMissed, Reason: "r", NextTickAt: 5, RunSpec: &model.RunSpec{Workflow: "w", Version: 1}},
-		&RunSchedule{Schedule: "n", TemplateKeys: &TemplateKeys{ConcurrencyLimits: []job.Concurrency{{Key: "c"}}, RateLimits: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, ExpectedRev: 3, BackfillTimes: []job.Time{1, 2}, Reason: "r", RunSpec: &model.RunSpec{Workflow: "w", Version: 1}},
+		&RecordTick{Schedule: "n", TemplateKeys: &TemplateKeys{ConcurrencyLimits: []job.Concurrency{{Key: "c"}}, RateLimits: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, ScheduleRev: 1, RequiredCursor: 1, Planned: 2, LastPlanned: 3, Count: 4, CountIsLowerBound: true, Action: job.TickMissed, Reason: "r", NextTickAt: 5, RunSpec: &model.RunSpec{Workflow: "w", Version: 1}},
+		&TriggerSchedule{Schedule: "n", TemplateKeys: &TemplateKeys{ConcurrencyLimits: []job.Concurrency{{Key: "c"}}, RateLimits: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, ExpectedRev: 3, BackfillTimes: []job.Time{1, 2}, Reason: "r", RunSpec: &model.RunSpec{Workflow: "w", Version: 1}},
 		&ReportTicks{Schedule: "n", ScheduleID: 1, Agent: "a", AgentRev: 2, NextTickAt: 5, Ticks: []LocalTick{{PreviousCursor: 3, Tick: model.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
 		&SetSettings{CheckRev: true, ExpectedRev: 1, Set: []model.SettingValue{{Name: "n", Value: 2}}, ResetNames: []string{"m"}},
-		&NarrowLease{SettingsRev: 1},
+		&ConfirmShorterLease{SettingsRev: 1},
 		&DeleteQueue{Queue: "q"},
-		&Release{Job: 1},
+		&NotifyDependents{Job: 1},
 	}...)
 }
 
@@ -109,8 +109,8 @@ func TestEntry(t *testing.T) {
 	t.Run("every kind survives a round trip", func(t *testing.T) {
 		e := &Entry{LeaderTime: 1_700_000_000_000, WriterVersion: "v1.2.3"}
 		for i, c := range sampleCommands() {
-			e.Items = append(e.Items, Item{Request: NewRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i), Command: c}, //nolint:gosec // small
-				Item{Request: NewRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i + 1), Command: c}, Item{Command: c}) //nolint:gosec // small
+			e.Items = append(e.Items, Item{Request: NewIdempotentRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i), Command: c}, //nolint:gosec // small
+				Item{Request: NewIdempotentRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i + 1), Command: c}, Item{Command: c}) //nolint:gosec // small
 		}
 		b := mustEncodeEntry(t, e)
 		got, err := Decode(b)
@@ -119,7 +119,7 @@ func TestEntry(t *testing.T) {
 		}
 	})
 	t.Run("the result shares no memory with the input", func(t *testing.T) {
-		e := &Entry{LeaderTime: 1, WriterVersion: "v", Items: []Item{{Request: NewRequest("r"), Command: sampleCommands()[0]}}}
+		e := &Entry{LeaderTime: 1, WriterVersion: "v", Items: []Item{{Request: NewIdempotentRequest("r"), Command: sampleCommands()[0]}}}
 		b := mustEncodeEntry(t, e)
 		got, err := Decode(b)
 		if err != nil {
@@ -140,7 +140,7 @@ func TestEntry(t *testing.T) {
 	})
 	t.Run("MaxEncodedSize is an upper bound", func(t *testing.T) {
 		for _, c := range sampleCommands() {
-			it := Item{Request: NewRequest(strings.Repeat("r", MaxRequestIDBytes)), RequestPart: math.MaxUint32, Command: c}
+			it := Item{Request: NewIdempotentRequest(strings.Repeat("r", MaxRequestIDBytes)), RequestPart: math.MaxUint32, Command: c}
 			b, err := it.append(nil, nil)
 			if err != nil || len(b) > it.MaxEncodedSize() {
 				t.Errorf("%T: encoded %d bytes, want at most %d (error: %v)", c, len(b), it.MaxEncodedSize(), err)
@@ -217,9 +217,9 @@ func sliceFieldsOf(v reflect.Value, seen map[string]bool) []reflect.Value {
 }
 
 func TestDecodeRejectsMalformedEntries(t *testing.T) {
-	good := mustEncodeEntry(t, &Entry{LeaderTime: 1, WriterVersion: "v7", Items: []Item{{Request: NewRequest("r"), Command: &Expire{Job: 7}}}})
+	good := mustEncodeEntry(t, &Entry{LeaderTime: 1, WriterVersion: "v7", Items: []Item{{Request: NewIdempotentRequest("r"), Command: &Expire{Job: 7}}}})
 	t.Run("unknown kind reports the writer version", func(t *testing.T) {
-		b := mustEncodeEntry(t, &Entry{WriterVersion: "v7", Items: []Item{{Command: &Verify{}}}})
+		b := mustEncodeEntry(t, &Entry{WriterVersion: "v7", Items: []Item{{Command: &VerifyState{}}}})
 		b[len(b)-3] = 100
 		_, err := Decode(b)
 		unknown, ok := errors.AsType[*UnknownKindError](err)
@@ -247,29 +247,29 @@ func TestDecodeRejectsMalformedEntries(t *testing.T) {
 		}
 	})
 	t.Run("too many items", func(t *testing.T) {
-		if _, err := Decode([]byte{entryFormat, 0, 0xa0, 0xdd, 0xff, 0xff, 0xff, 0xff}); err == nil {
+		if _, err := Decode([]byte{entryFormatByte, 0, 0xa0, 0xdd, 0xff, 0xff, 0xff, 0xff}); err == nil {
 			t.Error("Decode succeeded, want an error")
 		}
 	})
 	t.Run("oversized list fails to encode and decode", func(t *testing.T) {
-		e := &Entry{Items: []Item{{Command: &Ready{Jobs: make([]job.ID, 100_001)}}}}
+		e := &Entry{Items: []Item{{Command: &MarkPending{Jobs: make([]job.ID, 100_001)}}}}
 		if _, err := e.Append(nil); err == nil {
 			t.Error("Append succeeded, want an error")
 		}
-		b := []byte{entryFormat, 0, 0xa0, 0x91, byte(KindSubmitAll), 0xc0, 0x81, 0xa1, 'j', 0xdd, 0xff, 0xff, 0xff, 0xff}
+		b := []byte{entryFormatByte, 0, 0xa0, 0x91, byte(KindSubmitAll), 0xc0, 0x81, 0xa1, 'j', 0xdd, 0xff, 0xff, 0xff, 0xff}
 		if _, err := Decode(b); err == nil {
 			t.Error("Decode succeeded, want an error")
 		}
 	})
 	t.Run("request continuation without a previous request", func(t *testing.T) {
-		b := mustEncodeEntry(t, &Entry{Items: []Item{{Command: &Verify{}}}})
+		b := mustEncodeEntry(t, &Entry{Items: []Item{{Command: &VerifyState{}}}})
 		b[len(b)-2] = 0xc3
 		if _, err := Decode(b); err == nil {
 			t.Error("Decode succeeded, want an error")
 		}
 	})
 	t.Run("request ID too long", func(t *testing.T) {
-		b := mustEncodeEntry(t, &Entry{Items: []Item{{Request: NewRequest(strings.Repeat("x", MaxRequestIDBytes+1)), Command: &Verify{}}}})
+		b := mustEncodeEntry(t, &Entry{Items: []Item{{Request: NewIdempotentRequest(strings.Repeat("x", MaxRequestIDBytes+1)), Command: &VerifyState{}}}})
 		if _, err := Decode(b); err == nil {
 			t.Error("Decode succeeded, want an error")
 		}
@@ -279,13 +279,13 @@ func TestDecodeRejectsMalformedEntries(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	all := &Entry{LeaderTime: 5, WriterVersion: "v"}
 	for i, c := range sampleCommands() {
-		f.Add(mustEncodeEntry(f, &Entry{LeaderTime: job.Time(i), Items: []Item{{Request: NewRequest("r"), Command: c}}}))
-		all.Items = append(all.Items, Item{Command: c}, Item{Request: NewRequest("q"), RequestPart: uint32(i), Command: c}) //nolint:gosec // small
+		f.Add(mustEncodeEntry(f, &Entry{LeaderTime: job.Time(i), Items: []Item{{Request: NewIdempotentRequest("r"), Command: c}}}))
+		all.Items = append(all.Items, Item{Command: c}, Item{Request: NewIdempotentRequest("q"), RequestPart: uint32(i), Command: c}) //nolint:gosec // small
 	}
 	f.Add(mustEncodeEntry(f, all))
 	f.Add(mustEncodeEntry(f, scopedEntry()))
 	f.Add([]byte{})
-	f.Add([]byte{entryFormat, 0, 0xa0, 0xdd, 0, 1, 0, 0})
+	f.Add([]byte{entryFormatByte, 0, 0xa0, 0xdd, 0, 1, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := Decode(b)
 		if err != nil {

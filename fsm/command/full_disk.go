@@ -23,7 +23,7 @@ const (
 type Origin struct {
 	// FromLeaderService is true if a leader service generated the command, and false if a client sent it.
 	FromLeaderService bool
-	// BulkAction applies to a StepOperation command. It is the action that the command's bulk
+	// BulkAction applies to a AdvanceOperation command. It is the action that the command's bulk
 	// operation performs.
 	BulkAction job.BulkAction
 }
@@ -34,7 +34,7 @@ func AllowedOnFullDisk(c Command, from Origin) bool {
 	return rule != nil && rule(c, from)
 }
 
-// ConfiguresCleanup reports whether c is a configuration change that may help to free disk space
+// MayFreeDiskSpace reports whether c is a configuration change that may help to free disk space
 // later. Such a command does one of the following:
 //   - It changes the cluster settings or a retention policy.
 //   - It starts a bulk deletion.
@@ -42,11 +42,11 @@ func AllowedOnFullDisk(c Command, from Origin) bool {
 //
 // These commands are allowed while the disk is full. A client could send any number of them, so the
 // leader limits their total size.
-func ConfiguresCleanup(c Command) bool {
+func MayFreeDiskSpace(c Command) bool {
 	switch c := c.(type) {
 	case *SetSettings, *SetRetention:
 		return true
-	case *SetType:
+	case *SetJobType:
 		return c.Spec.Retention != nil
 	case *SetWorkflow:
 		return c.Precondition.MustExist && !c.HasTriggers
@@ -67,7 +67,7 @@ func allowAlways(Command, Origin) bool { return true }
 // finish while the disk is full. No new jobs are dispatched during that time, so the number of such
 // commands is bounded.
 func allowSmallResult(c Command, _ Origin) bool {
-	f, ok := c.(*Finish)
+	f, ok := c.(*FinishAttempt)
 	if !ok {
 		return false
 	}
@@ -88,7 +88,7 @@ func allowClientCancel(c Command, from Origin) bool {
 		size = len(c.Reason)
 	case *CancelBatch:
 		size = len(c.Reason)
-	case *TellRun:
+	case *SendRunMessage:
 		if c.Message.Kind != model.RunCancel {
 			return false
 		}
@@ -97,7 +97,7 @@ func allowClientCancel(c Command, from Origin) bool {
 	return !from.FromLeaderService && size <= job.MaxShortReasonBytes
 }
 
-func allowCleanupConfig(c Command, _ Origin) bool { return ConfiguresCleanup(c) }
+func allowCleanupConfig(c Command, _ Origin) bool { return MayFreeDiskSpace(c) }
 
 func allowBulkDelete(_ Command, from Origin) bool { return from.BulkAction == job.BulkDelete }
 
@@ -111,8 +111,8 @@ func allowSmallRunStop(c Command, _ Origin) bool {
 
 // allowLeaderCursorUpdate accepts commands in which a leader service records its progress, such as
 // its position in the event feed. They overwrite an existing value and need no additional space. A
-// SeenEvents command that also reports trigger errors is rejected.
+// AdvanceTriggerCursor command that also reports trigger errors is rejected.
 func allowLeaderCursorUpdate(c Command, from Origin) bool {
-	seen, ok := c.(*SeenEvents)
+	seen, ok := c.(*AdvanceTriggerCursor)
 	return from.FromLeaderService && (!ok || len(seen.Errors) == 0)
 }

@@ -28,18 +28,18 @@ func TestFullDiskAllowList(t *testing.T) {
 		from    Origin
 		want    bool
 	}{
-		{&Finish{Result: make(job.JSON, maxResultBytesOnFullDisk+1)}, Origin{}, false},
-		{&Finish{Error: &job.Failure{Message: strings.Repeat("x", maxResultBytesOnFullDisk)}}, Origin{}, false},
-		{&SetWorkflow{Precondition: Condition{MustExist: true}}, Origin{}, true},
-		{&SetWorkflow{Precondition: Condition{MustExist: true}, HasTriggers: true}, Origin{}, false},
+		{&FinishAttempt{Result: make(job.JSON, maxResultBytesOnFullDisk+1)}, Origin{}, false},
+		{&FinishAttempt{Error: &job.Failure{Message: strings.Repeat("x", maxResultBytesOnFullDisk)}}, Origin{}, false},
+		{&SetWorkflow{Precondition: Precondition{MustExist: true}}, Origin{}, true},
+		{&SetWorkflow{Precondition: Precondition{MustExist: true}, HasTriggers: true}, Origin{}, false},
 		{&SetAgent{}, Origin{FromLeaderService: true}, false},
 		{&Cancel{}, Origin{FromLeaderService: true}, false},
 		{&Cancel{Reason: long}, Origin{}, false},
 		{&Cancel{Reason: model.TruncateReason(long)}, Origin{}, true},
-		{&TellRun{Message: model.RunMessage{Kind: model.RunCancel}}, Origin{}, true},
+		{&SendRunMessage{Message: model.RunMessage{Kind: model.RunCancel}}, Origin{}, true},
 		{&StartOperation{Action: job.BulkDelete}, Origin{}, true},
-		{&StepOperation{}, Origin{FromLeaderService: true, BulkAction: job.BulkDelete}, true},
-		{&StepOperation{}, Origin{FromLeaderService: true, BulkAction: job.BulkCancel}, false},
+		{&AdvanceOperation{}, Origin{FromLeaderService: true, BulkAction: job.BulkDelete}, true},
+		{&AdvanceOperation{}, Origin{FromLeaderService: true, BulkAction: job.BulkCancel}, false},
 		{&AdvanceRun{JobsToSubmit: []Submit{{}}}, Origin{FromLeaderService: true}, false},
 		{&AdvanceRun{MessagesToRuns: []MessageToRun{{}}}, Origin{FromLeaderService: true}, false},
 	} {

@@ -29,14 +29,14 @@ type Submit struct {
 	// is ignored unless Spec.IdempotencyKey is set.
 	BodyHash []byte `msg:"h,omitempty,limit=67108864"`
 	// Assign, if set, dispatches the job to a free agent in the same entry.
-	Assign *Assign `msg:"a,omitempty"`
+	Assign *Assignment `msg:"a,omitempty"`
 	// CompletedDeps lists the jobs in Spec.DependsOn that had already completed when the submission
 	// was admitted. The state machine can skip reading these jobs, because a completed job never
 	// changes state.
 	CompletedDeps []job.ID `msg:"dn,omitempty"`
 	// CallerAttempt is the attempt that submits the job, or nil for any other caller. A running job
 	// may add jobs to its own batch even after the batch is closed.
-	CallerAttempt *Attempt `msg:"f,omitempty"`
+	CallerAttempt *AttemptRef `msg:"f,omitempty"`
 	// RunStep is the workflow step that the job executes, or nil if the job is not part of a run.
 	RunStep *job.StepRef `msg:"of,omitempty"`
 }
@@ -73,28 +73,28 @@ func (a *SubmitAll) Unassign() {
 	}
 }
 
-// Attempt identifies an attempt of a job.
-type Attempt struct {
+// AttemptRef identifies an attempt of a job.
+type AttemptRef struct {
 	Job job.ID `msg:"j"`
 	// Fence is the attempt's fencing token. Zero means the job's current attempt.
 	Fence job.Fence `msg:"f,omitempty"`
 }
 
-// Assign identifies the agent that a job is dispatched to.
-type Assign struct {
+// Assignment identifies the agent that a job is dispatched to.
+type Assignment struct {
 	Agent   string `msg:"a"`
 	Session string `msg:"s"`
 	Node    string `msg:"n"`
 	// RateCharges holds the updates that this dispatch makes to the rate limiters that the job
 	// uses.
-	RateCharges []RateCharge `msg:"r,omitempty"`
+	RateCharges []RateLimitUpdate `msg:"r,omitempty"`
 }
 
-// RateCharge sets the earliest time at which the next job that uses Key may start. The time is
+// RateLimitUpdate sets the earliest time at which the next job that uses Key may start. The time is
 // expressed as a delay from the entry's timestamp, because entry timestamps never decrease. An
 // absolute time from the leader's clock would be unreliable after a leader change, because the new
 // leader's clock may differ.
-type RateCharge struct {
+type RateLimitUpdate struct {
 	Key model.Key `msg:"k"`
 	// DelayMicros is the time from the log entry's timestamp until the next job may start, in
 	// microseconds. It is ignored if the key's next start is already set to a later time.
@@ -109,20 +109,20 @@ type Assignable interface {
 	Unassign()
 }
 
-// Ready moves scheduled jobs that are due to the pending state. Jobs that are no longer scheduled
+// MarkPending moves scheduled jobs that are due to the pending state. Jobs that are no longer scheduled
 // are skipped.
-type Ready struct {
+type MarkPending struct {
 	Jobs []job.ID `msg:"j"`
 }
 
 // Kind implements Command.
-func (*Ready) Kind() Kind { return KindReady }
+func (*MarkPending) Kind() Kind { return KindReady }
 
 // Dispatch assigns a pending job to an agent. The entry's log index becomes the attempt's fencing
 // token.
 type Dispatch struct {
-	Job    job.ID `msg:"j"`
-	Assign Assign `msg:"a"`
+	Job    job.ID     `msg:"j"`
+	Assign Assignment `msg:"a"`
 	// ExpectedQueue is the queue for which the agent was chosen; "" means "default". The job is not
 	// dispatched if it has since moved to another queue.
 	ExpectedQueue string `msg:"q,omitempty"`
@@ -131,25 +131,25 @@ type Dispatch struct {
 // Kind implements Command.
 func (*Dispatch) Kind() Kind { return KindDispatch }
 
-// Start records that the agent has started to execute an attempt, and marks the job as running. A
+// StartAttempt records that the agent has started to execute an attempt, and marks the job as running. A
 // short attempt can finish without this command.
-type Start struct {
+type StartAttempt struct {
 	Job   job.ID    `msg:"j"`
 	Fence job.Fence `msg:"f"`
 }
 
 // Kind implements Command.
-func (*Start) Kind() Kind { return KindStart }
+func (*StartAttempt) Kind() Kind { return KindStart }
 
-// Progress records the progress of an attempt.
-type Progress struct {
+// SetProgress records the progress of an attempt.
+type SetProgress struct {
 	Job      job.ID       `msg:"j"`
 	Fence    job.Fence    `msg:"f"`
 	Progress job.Progress `msg:"p"`
 }
 
 // Kind implements Command.
-func (*Progress) Kind() Kind { return KindProgress }
+func (*SetProgress) Kind() Kind { return KindProgress }
 
 // SaveCheckpoint stores data from which the job's next attempt can resume. It is ignored if the
 // attempt has already stored a checkpoint with the same or a higher Seq.
@@ -180,8 +180,8 @@ type AppendLog struct {
 // Kind implements Command.
 func (*AppendLog) Kind() Kind { return KindAppendLog }
 
-// Finish ends an attempt and sets the job's next state.
-type Finish struct {
+// FinishAttempt ends an attempt and sets the job's next state.
+type FinishAttempt struct {
 	Job     job.ID      `msg:"j"`
 	Fence   job.Fence   `msg:"f"`
 	Outcome job.Outcome `msg:"o"`
@@ -215,13 +215,13 @@ type Finish struct {
 }
 
 // Kind implements Command.
-func (*Finish) Kind() Kind { return KindFinish }
+func (*FinishAttempt) Kind() Kind { return KindFinish }
 
 // Unassign implements Assignable.
-func (f *Finish) Unassign() { f.NextTransition = nil }
+func (f *FinishAttempt) Unassign() { f.NextTransition = nil }
 
 // MinSchemaVersion implements Versioned.
-func (f *Finish) MinSchemaVersion() int {
+func (f *FinishAttempt) MinSchemaVersion() int {
 	return max(schemaVersionIf(f.Outcome == job.OutcomeSnoozed, schema.VersionTypesBatchesLimits), schemaVersionIf(f.StepWait != nil, schema.VersionDurableSteps))
 }
 
@@ -289,18 +289,18 @@ type Delete struct {
 // Kind implements Command.
 func (*Delete) Kind() Kind { return KindDelete }
 
-// Release notifies the next group of jobs that depend on a finished job. Normally, the log entry
+// NotifyDependents notifies the next group of jobs that depend on a finished job. Normally, the log entry
 // that finishes a job also notifies its dependents. Release is needed when there are too many
 // dependents for one entry.
-type Release struct {
+type NotifyDependents struct {
 	Job job.ID `msg:"j"`
 }
 
 // Kind implements Command.
-func (*Release) Kind() Kind { return KindRelease }
+func (*NotifyDependents) Kind() Kind { return KindRelease }
 
-// SetQueue pauses or resumes a queue. It is valid to pause a queue that does not exist yet.
-type SetQueue struct {
+// PauseQueue pauses or resumes a queue. It is valid to pause a queue that does not exist yet.
+type PauseQueue struct {
 	Queue  string `msg:"q"`
 	Paused bool   `msg:"p,omitempty"`
 	Reason string `msg:"r,omitempty"`
@@ -312,10 +312,10 @@ type SetQueue struct {
 }
 
 // Kind implements Command.
-func (*SetQueue) Kind() Kind { return KindSetQueue }
+func (*PauseQueue) Kind() Kind { return KindSetQueue }
 
 // MinSchemaVersion implements Versioned.
-func (q *SetQueue) MinSchemaVersion() int {
+func (q *PauseQueue) MinSchemaVersion() int {
 	return schemaVersionIf(q.Until != 0, schema.VersionTypesBatchesLimits)
 }
 

@@ -152,7 +152,7 @@ func (z *AppendLog) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Assign) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *Assignment) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(4)
@@ -198,7 +198,7 @@ func (z *Assign) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *Assignment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -251,7 +251,7 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.RateCharges) >= int(zb0002) {
 				z.RateCharges = (z.RateCharges)[:zb0002]
 			} else {
-				z.RateCharges = make([]RateCharge, zb0002)
+				z.RateCharges = make([]RateLimitUpdate, zb0002)
 			}
 			for za0001 := range z.RateCharges {
 				var zb0003 uint32
@@ -310,7 +310,7 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Assign) Msgsize() (s int) {
+func (z *Assignment) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.RateCharges {
 		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.RateCharges[za0001].Key)) + 2 + msgp.Int64Size
@@ -319,7 +319,7 @@ func (z *Assign) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Attempt) MarshalMsg(b []byte) (o []byte, err error) {
+func (z AttemptRef) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(2)
@@ -347,7 +347,7 @@ func (z Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Attempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *AttemptRef) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -401,7 +401,7 @@ func (z *Attempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Attempt) Msgsize() (s int) {
+func (z AttemptRef) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size
 	return
 }
@@ -826,7 +826,7 @@ func (z Expire) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(13)
@@ -959,7 +959,7 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -1161,7 +1161,7 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Finish) Msgsize() (s int) {
+func (z *FinishAttempt) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 2
 	if z.Error == nil {
 		s += msgp.NilSize
@@ -1184,27 +1184,100 @@ func (z *Finish) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Progress) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *MarkPending) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 3
+	// map header, size 1
 	// string "j"
-	o = append(o, 0x83, 0xa1, 0x6a)
-	o = msgp.AppendInt64(o, int64(z.Job))
-	// string "f"
-	o = append(o, 0xa1, 0x66)
-	o = msgp.AppendUint64(o, uint64(z.Fence))
-	// string "p"
-	o = append(o, 0xa1, 0x70)
-	o, err = z.Progress.MarshalMsg(o)
-	if err != nil {
-		err = msgp.WrapError(err, "Progress")
-		return
+	o = append(o, 0x81, 0xa1, 0x6a)
+	o = msgp.AppendArrayHeader(o, uint32(len(z.Jobs)))
+	if uint32(len(z.Jobs)) > zbb7e218elimitArrays {
+		return nil, msgp.ErrLimitExceeded
+	}
+	for za0001 := range z.Jobs {
+		o = msgp.AppendInt64(o, int64(z.Jobs[za0001]))
 	}
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Progress) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *MarkPending) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zbb7e218elimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "j":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Jobs")
+				return
+			}
+			if zb0002 > zbb7e218elimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Jobs) >= int(zb0002) {
+				z.Jobs = (z.Jobs)[:zb0002]
+			} else {
+				z.Jobs = make([]job.ID, zb0002)
+			}
+			for za0001 := range z.Jobs {
+				{
+					var zb0003 int64
+					zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Jobs", za0001)
+						return
+					}
+					z.Jobs[za0001] = job.ID(zb0003)
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *MarkPending) Msgsize() (s int) {
+	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size))
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z NotifyDependents) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 1
+	// string "j"
+	o = append(o, 0x81, 0xa1, 0x6a)
+	o = msgp.AppendInt64(o, int64(z.Job))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *NotifyDependents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -1235,21 +1308,119 @@ func (z *Progress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Job = job.ID(zb0002)
 			}
-		case "f":
-			{
-				var zb0003 uint64
-				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Fence")
-					return
-				}
-				z.Fence = job.Fence(zb0003)
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z NotifyDependents) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *PauseQueue) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.Paused == false {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Reason == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.Until == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "q"
+		o = append(o, 0xa1, 0x71)
+		o = msgp.AppendString(o, z.Queue)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBool(o, z.Paused)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendString(o, z.Reason)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendInt64(o, int64(z.Until))
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *PauseQueue) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zbb7e218elimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "q":
+			z.Queue, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Queue")
+				return
 			}
 		case "p":
-			bts, err = z.Progress.UnmarshalMsg(bts)
+			z.Paused, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Progress")
+				err = msgp.WrapError(err, "Paused")
 				return
+			}
+		case "r":
+			z.Reason, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Reason")
+				return
+			}
+		case "u":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Until")
+					return
+				}
+				z.Until = job.Time(zb0002)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -1264,8 +1435,8 @@ func (z *Progress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Progress) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Progress.Msgsize()
+func (z *PauseQueue) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Int64Size
 	return
 }
 
@@ -1354,7 +1525,7 @@ func (z Promote) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z RateCharge) MarshalMsg(b []byte) (o []byte, err error) {
+func (z RateLimitUpdate) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 2
 	// string "k"
@@ -1367,7 +1538,7 @@ func (z RateCharge) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *RateCharge) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *RateLimitUpdate) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -1417,91 +1588,8 @@ func (z *RateCharge) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z RateCharge) Msgsize() (s int) {
+func (z RateLimitUpdate) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(string(z.Key)) + 2 + msgp.Int64Size
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *Ready) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// map header, size 1
-	// string "j"
-	o = append(o, 0x81, 0xa1, 0x6a)
-	o = msgp.AppendArrayHeader(o, uint32(len(z.Jobs)))
-	if uint32(len(z.Jobs)) > zbb7e218elimitArrays {
-		return nil, msgp.ErrLimitExceeded
-	}
-	for za0001 := range z.Jobs {
-		o = msgp.AppendInt64(o, int64(z.Jobs[za0001]))
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *Ready) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	if zb0001 > zbb7e218elimitMaps {
-		err = msgp.ErrLimitExceeded
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "j":
-			var zb0002 uint32
-			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Jobs")
-				return
-			}
-			if zb0002 > zbb7e218elimitArrays {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			if cap(z.Jobs) >= int(zb0002) {
-				z.Jobs = (z.Jobs)[:zb0002]
-			} else {
-				z.Jobs = make([]job.ID, zb0002)
-			}
-			for za0001 := range z.Jobs {
-				{
-					var zb0003 int64
-					zb0003, bts, err = msgp.ReadInt64Bytes(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Jobs", za0001)
-						return
-					}
-					z.Jobs[za0001] = job.ID(zb0003)
-				}
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Ready) Msgsize() (s int) {
-	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size))
 	return
 }
 
@@ -1645,66 +1733,6 @@ func (z *Redrive) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Redrive) Msgsize() (s int) {
 	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 2 + msgp.BytesPrefixSize + len([]byte(z.NewPayload)) + 2 + msgp.StringPrefixSize + len(z.NewQueue)
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z Release) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// map header, size 1
-	// string "j"
-	o = append(o, 0x81, 0xa1, 0x6a)
-	o = msgp.AppendInt64(o, int64(z.Job))
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *Release) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	if zb0001 > zbb7e218elimitMaps {
-		err = msgp.ErrLimitExceeded
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "j":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Job")
-					return
-				}
-				z.Job = job.ID(zb0002)
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Release) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size
 	return
 }
 
@@ -1915,53 +1943,27 @@ func (z *SaveCheckpoint) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *SetQueue) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *SetProgress) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
-	_ = zb0001Mask
-	if z.Paused == false {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if z.Reason == "" {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	if z.Until == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "q"
-		o = append(o, 0xa1, 0x71)
-		o = msgp.AppendString(o, z.Queue)
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "p"
-			o = append(o, 0xa1, 0x70)
-			o = msgp.AppendBool(o, z.Paused)
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "r"
-			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendString(o, z.Reason)
-		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "u"
-			o = append(o, 0xa1, 0x75)
-			o = msgp.AppendInt64(o, int64(z.Until))
-		}
+	// map header, size 3
+	// string "j"
+	o = append(o, 0x83, 0xa1, 0x6a)
+	o = msgp.AppendInt64(o, int64(z.Job))
+	// string "f"
+	o = append(o, 0xa1, 0x66)
+	o = msgp.AppendUint64(o, uint64(z.Fence))
+	// string "p"
+	o = append(o, 0xa1, 0x70)
+	o, err = z.Progress.MarshalMsg(o)
+	if err != nil {
+		err = msgp.WrapError(err, "Progress")
+		return
 	}
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *SetQueue) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *SetProgress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -1982,33 +1984,31 @@ func (z *SetQueue) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			return
 		}
 		switch msgp.UnsafeString(field) {
-		case "q":
-			z.Queue, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Queue")
-				return
-			}
-		case "p":
-			z.Paused, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Paused")
-				return
-			}
-		case "r":
-			z.Reason, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Reason")
-				return
-			}
-		case "u":
+		case "j":
 			{
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Until")
+					err = msgp.WrapError(err, "Job")
 					return
 				}
-				z.Until = job.Time(zb0002)
+				z.Job = job.ID(zb0002)
+			}
+		case "f":
+			{
+				var zb0003 uint64
+				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Fence")
+					return
+				}
+				z.Fence = job.Fence(zb0003)
+			}
+		case "p":
+			bts, err = z.Progress.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Progress")
+				return
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -2023,13 +2023,13 @@ func (z *SetQueue) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *SetQueue) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Int64Size
+func (z *SetProgress) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Progress.Msgsize()
 	return
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Start) MarshalMsg(b []byte) (o []byte, err error) {
+func (z StartAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 2
 	// string "j"
@@ -2042,7 +2042,7 @@ func (z Start) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Start) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *StartAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -2096,7 +2096,7 @@ func (z *Start) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Start) Msgsize() (s int) {
+func (z StartAttempt) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size
 	return
 }
@@ -2313,7 +2313,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Assign = nil
 			} else {
 				if z.Assign == nil {
-					z.Assign = new(Assign)
+					z.Assign = new(Assignment)
 				}
 				bts, err = z.Assign.UnmarshalMsg(bts)
 				if err != nil {
@@ -2357,7 +2357,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.CallerAttempt = nil
 			} else {
 				if z.CallerAttempt == nil {
-					z.CallerAttempt = new(Attempt)
+					z.CallerAttempt = new(AttemptRef)
 				}
 				var zb0007 uint32
 				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)

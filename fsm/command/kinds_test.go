@@ -95,7 +95,7 @@ func TestUnassign(t *testing.T) {
 func countAssigned(v reflect.Value) (n int) {
 	switch v.Kind() {
 	case reflect.Pointer:
-		if v.Type() == reflect.TypeFor[*Assign]() && !v.IsNil() {
+		if v.Type() == reflect.TypeFor[*Assignment]() && !v.IsNil() {
 			return 1
 		}
 		return countAssigned(v.Elem())

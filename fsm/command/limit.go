@@ -36,7 +36,7 @@ type PauseLimit struct {
 	Key    string `msg:"k"`
 	Paused bool   `msg:"p,omitempty"`
 	Reason string `msg:"r,omitempty"`
-	// Until is when the pause expires; see SetQueue.Until.
+	// Until is when the pause expires; see PauseQueue.Until.
 	Until job.Time `msg:"u,omitempty"`
 	// ExpectedRev, if nonzero, rejects the command unless the limit has this revision.
 	ExpectedRev uint64 `msg:"v,omitempty"`
@@ -45,13 +45,13 @@ type PauseLimit struct {
 // Kind implements Command.
 func (*PauseLimit) Kind() Kind { return KindPauseLimit }
 
-// ForgetRates deletes the state of idle rate limiters. A limiter is idle if its next start time is
+// PruneRateLimiters deletes the state of idle rate limiters. A limiter is idle if its next start time is
 // before BeforeMicros.
-type ForgetRates struct {
+type PruneRateLimiters struct {
 	// BeforeMicros is a time in Unix microseconds, on the same clock as the timestamps of log
 	// entries.
 	BeforeMicros int64 `msg:"b"`
 }
 
 // Kind implements Command.
-func (*ForgetRates) Kind() Kind { return KindForgetRates }
+func (*PruneRateLimiters) Kind() Kind { return KindForgetRates }

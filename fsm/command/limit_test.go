@@ -11,7 +11,7 @@ var _ = registerSamples(
 		ExpectedRev: 8,
 	},
 	&DeleteLimit{Key: "k", ExpectedRev: 1},
-	&ForgetRates{BeforeMicros: 1},
-	&ForgetSticky{UnusedSince: 1},
+	&PruneRateLimiters{BeforeMicros: 1},
+	&PruneStickyKeys{UnusedSince: 1},
 	&PauseLimit{Key: "k", Paused: true, Reason: "r", Until: 1, ExpectedRev: 2},
 )

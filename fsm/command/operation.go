@@ -9,8 +9,8 @@ package command
 
 import "github.com/orrery-io/orrery/api/job"
 
-// SetJob edits a waiting job.
-type SetJob struct {
+// EditJob edits a waiting job.
+type EditJob struct {
 	Job job.ID `msg:"j"`
 	// If ExpectedRev is nonzero, the job must have this revision, or the command is rejected.
 	ExpectedRev uint64        `msg:"v,omitempty"`
@@ -18,7 +18,7 @@ type SetJob struct {
 }
 
 // Kind implements Command.
-func (*SetJob) Kind() Kind { return KindSetJob }
+func (*EditJob) Kind() Kind { return KindSetJob }
 
 // StartOperation starts a bulk operation on all jobs that match a filter. Its fields correspond to
 // those of job.Operation.
@@ -35,10 +35,10 @@ type StartOperation struct {
 // Kind implements Command.
 func (*StartOperation) Kind() Kind { return KindStartOperation }
 
-// StepOperation processes the next group of jobs in a bulk operation. It changes the jobs and
+// AdvanceOperation processes the next group of jobs in a bulk operation. It changes the jobs and
 // records the operation's progress atomically. To prevent a step from being applied twice, the
 // command is rejected if the operation's revision differs from ExpectedRev.
-type StepOperation struct {
+type AdvanceOperation struct {
 	Operation   job.ID `msg:"o"`
 	ExpectedRev uint64 `msg:"v"`
 	// Jobs lists the matching jobs. JobRevs holds the revision that each job had when the leader
@@ -55,22 +55,22 @@ type StepOperation struct {
 }
 
 // Kind implements Command.
-func (*StepOperation) Kind() Kind { return KindStepOperation }
+func (*AdvanceOperation) Kind() Kind { return KindStepOperation }
 
-// EndOperation stops a running operation. The operation is marked as failed if Error is set, and as
+// StopOperation stops a running operation. The operation is marked as failed if Error is set, and as
 // cancelled otherwise.
-type EndOperation struct {
+type StopOperation struct {
 	Operation job.ID `msg:"o"`
 	Error     string `msg:"e,omitempty"`
 }
 
 // Kind implements Command.
-func (*EndOperation) Kind() Kind { return KindEndOperation }
+func (*StopOperation) Kind() Kind { return KindEndOperation }
 
-// ForgetOperations deletes finished operations. Running operations are skipped.
-type ForgetOperations struct {
+// PruneOperations deletes finished operations. Running operations are skipped.
+type PruneOperations struct {
 	Keys []string `msg:"k"`
 }
 
 // Kind implements Command.
-func (*ForgetOperations) Kind() Kind { return KindForgetOperations }
+func (*PruneOperations) Kind() Kind { return KindForgetOperations }

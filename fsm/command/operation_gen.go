@@ -14,15 +14,27 @@ const (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z EndOperation) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *AdvanceOperation) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
-	if z.Error == "" {
+	if len(z.Jobs) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x2
+		zb0001Mask |= 0x4
+	}
+	if len(z.JobRevs) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if len(z.RejectedJobs) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.IsLastStep == false {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -32,17 +44,60 @@ func (z EndOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "o"
 		o = append(o, 0xa1, 0x6f)
 		o = msgp.AppendInt64(o, int64(z.Operation))
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "e"
-			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendString(o, z.Error)
+		// string "v"
+		o = append(o, 0xa1, 0x76)
+		o = msgp.AppendUint64(o, z.ExpectedRev)
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "j"
+			o = append(o, 0xa1, 0x6a)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Jobs)))
+			if uint32(len(z.Jobs)) > z96fab56dlimitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0001 := range z.Jobs {
+				o = msgp.AppendInt64(o, int64(z.Jobs[za0001]))
+			}
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "jv"
+			o = append(o, 0xa2, 0x6a, 0x76)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.JobRevs)))
+			if uint32(len(z.JobRevs)) > z96fab56dlimitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0002 := range z.JobRevs {
+				o = msgp.AppendUint64(o, z.JobRevs[za0002])
+			}
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "rj"
+			o = append(o, 0xa2, 0x72, 0x6a)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.RejectedJobs)))
+			if uint32(len(z.RejectedJobs)) > z96fab56dlimitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0003 := range z.RejectedJobs {
+				o, err = z.RejectedJobs[za0003].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "RejectedJobs", za0003)
+					return
+				}
+			}
+		}
+		// string "p"
+		o = append(o, 0xa1, 0x70)
+		o = msgp.AppendInt64(o, int64(z.ScannedThroughID))
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "l"
+			o = append(o, 0xa1, 0x6c)
+			o = msgp.AppendBool(o, z.IsLastStep)
 		}
 	}
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *EndOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *AdvanceOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -73,10 +128,99 @@ func (z *EndOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Operation = job.ID(zb0002)
 			}
-		case "e":
-			z.Error, bts, err = msgp.ReadStringBytes(bts)
+		case "v":
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Error")
+				err = msgp.WrapError(err, "ExpectedRev")
+				return
+			}
+		case "j":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Jobs")
+				return
+			}
+			if zb0003 > z96fab56dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Jobs) >= int(zb0003) {
+				z.Jobs = (z.Jobs)[:zb0003]
+			} else {
+				z.Jobs = make([]job.ID, zb0003)
+			}
+			for za0001 := range z.Jobs {
+				{
+					var zb0004 int64
+					zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Jobs", za0001)
+						return
+					}
+					z.Jobs[za0001] = job.ID(zb0004)
+				}
+			}
+		case "jv":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "JobRevs")
+				return
+			}
+			if zb0005 > z96fab56dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.JobRevs) >= int(zb0005) {
+				z.JobRevs = (z.JobRevs)[:zb0005]
+			} else {
+				z.JobRevs = make([]uint64, zb0005)
+			}
+			for za0002 := range z.JobRevs {
+				z.JobRevs[za0002], bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "JobRevs", za0002)
+					return
+				}
+			}
+		case "rj":
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RejectedJobs")
+				return
+			}
+			if zb0006 > z96fab56dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.RejectedJobs) >= int(zb0006) {
+				z.RejectedJobs = (z.RejectedJobs)[:zb0006]
+			} else {
+				z.RejectedJobs = make([]job.JobError, zb0006)
+			}
+			for za0003 := range z.RejectedJobs {
+				bts, err = z.RejectedJobs[za0003].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RejectedJobs", za0003)
+					return
+				}
+			}
+		case "p":
+			{
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "ScannedThroughID")
+					return
+				}
+				z.ScannedThroughID = job.ID(zb0007)
+			}
+		case "l":
+			z.IsLastStep, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IsLastStep")
 				return
 			}
 		default:
@@ -92,13 +236,114 @@ func (z *EndOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z EndOperation) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Error)
+func (z *AdvanceOperation) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize + (len(z.JobRevs) * (msgp.Uint64Size)) + 3 + msgp.ArrayHeaderSize
+	for za0003 := range z.RejectedJobs {
+		s += z.RejectedJobs[za0003].Msgsize()
+	}
+	s += 2 + msgp.Int64Size + 2 + msgp.BoolSize
 	return
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *ForgetOperations) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *EditJob) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.ExpectedRev == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "j"
+		o = append(o, 0xa1, 0x6a)
+		o = msgp.AppendInt64(o, int64(z.Job))
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "v"
+			o = append(o, 0xa1, 0x76)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
+		}
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o, err = z.Change.MarshalMsg(o)
+		if err != nil {
+			err = msgp.WrapError(err, "Change")
+			return
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *EditJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z96fab56dlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "j":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		case "v":
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ExpectedRev")
+				return
+			}
+		case "s":
+			bts, err = z.Change.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Change")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *EditJob) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Change.Msgsize()
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *PruneOperations) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 1
 	// string "k"
@@ -114,7 +359,7 @@ func (z *ForgetOperations) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *ForgetOperations) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *PruneOperations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -171,108 +416,11 @@ func (z *ForgetOperations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *ForgetOperations) Msgsize() (s int) {
+func (z *PruneOperations) Msgsize() (s int) {
 	s = 1 + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Keys {
 		s += msgp.StringPrefixSize + len(z.Keys[za0001])
 	}
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *SetJob) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
-	_ = zb0001Mask
-	if z.ExpectedRev == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "j"
-		o = append(o, 0xa1, 0x6a)
-		o = msgp.AppendInt64(o, int64(z.Job))
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "v"
-			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.ExpectedRev)
-		}
-		// string "s"
-		o = append(o, 0xa1, 0x73)
-		o, err = z.Change.MarshalMsg(o)
-		if err != nil {
-			err = msgp.WrapError(err, "Change")
-			return
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *SetJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	if zb0001 > z96fab56dlimitMaps {
-		err = msgp.ErrLimitExceeded
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "j":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Job")
-					return
-				}
-				z.Job = job.ID(zb0002)
-			}
-		case "v":
-			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ExpectedRev")
-				return
-			}
-		case "s":
-			bts, err = z.Change.UnmarshalMsg(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Change")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *SetJob) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Change.Msgsize()
 	return
 }
 
@@ -434,27 +582,15 @@ func (z *StartOperation) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
+func (z StopOperation) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if len(z.Jobs) == 0 {
+	if z.Error == "" {
 		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	if len(z.JobRevs) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if len(z.RejectedJobs) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	if z.IsLastStep == false {
-		zb0001Len--
-		zb0001Mask |= 0x40
+		zb0001Mask |= 0x2
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -464,60 +600,17 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "o"
 		o = append(o, 0xa1, 0x6f)
 		o = msgp.AppendInt64(o, int64(z.Operation))
-		// string "v"
-		o = append(o, 0xa1, 0x76)
-		o = msgp.AppendUint64(o, z.ExpectedRev)
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "j"
-			o = append(o, 0xa1, 0x6a)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Jobs)))
-			if uint32(len(z.Jobs)) > z96fab56dlimitArrays {
-				return nil, msgp.ErrLimitExceeded
-			}
-			for za0001 := range z.Jobs {
-				o = msgp.AppendInt64(o, int64(z.Jobs[za0001]))
-			}
-		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "jv"
-			o = append(o, 0xa2, 0x6a, 0x76)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.JobRevs)))
-			if uint32(len(z.JobRevs)) > z96fab56dlimitArrays {
-				return nil, msgp.ErrLimitExceeded
-			}
-			for za0002 := range z.JobRevs {
-				o = msgp.AppendUint64(o, z.JobRevs[za0002])
-			}
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "rj"
-			o = append(o, 0xa2, 0x72, 0x6a)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.RejectedJobs)))
-			if uint32(len(z.RejectedJobs)) > z96fab56dlimitArrays {
-				return nil, msgp.ErrLimitExceeded
-			}
-			for za0003 := range z.RejectedJobs {
-				o, err = z.RejectedJobs[za0003].MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "RejectedJobs", za0003)
-					return
-				}
-			}
-		}
-		// string "p"
-		o = append(o, 0xa1, 0x70)
-		o = msgp.AppendInt64(o, int64(z.ScannedThroughID))
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "l"
-			o = append(o, 0xa1, 0x6c)
-			o = msgp.AppendBool(o, z.IsLastStep)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			o = msgp.AppendString(o, z.Error)
 		}
 	}
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *StopOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -548,99 +641,10 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Operation = job.ID(zb0002)
 			}
-		case "v":
-			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
+		case "e":
+			z.Error, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "ExpectedRev")
-				return
-			}
-		case "j":
-			var zb0003 uint32
-			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Jobs")
-				return
-			}
-			if zb0003 > z96fab56dlimitArrays {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			if cap(z.Jobs) >= int(zb0003) {
-				z.Jobs = (z.Jobs)[:zb0003]
-			} else {
-				z.Jobs = make([]job.ID, zb0003)
-			}
-			for za0001 := range z.Jobs {
-				{
-					var zb0004 int64
-					zb0004, bts, err = msgp.ReadInt64Bytes(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Jobs", za0001)
-						return
-					}
-					z.Jobs[za0001] = job.ID(zb0004)
-				}
-			}
-		case "jv":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "JobRevs")
-				return
-			}
-			if zb0005 > z96fab56dlimitArrays {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			if cap(z.JobRevs) >= int(zb0005) {
-				z.JobRevs = (z.JobRevs)[:zb0005]
-			} else {
-				z.JobRevs = make([]uint64, zb0005)
-			}
-			for za0002 := range z.JobRevs {
-				z.JobRevs[za0002], bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "JobRevs", za0002)
-					return
-				}
-			}
-		case "rj":
-			var zb0006 uint32
-			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "RejectedJobs")
-				return
-			}
-			if zb0006 > z96fab56dlimitArrays {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			if cap(z.RejectedJobs) >= int(zb0006) {
-				z.RejectedJobs = (z.RejectedJobs)[:zb0006]
-			} else {
-				z.RejectedJobs = make([]job.JobError, zb0006)
-			}
-			for za0003 := range z.RejectedJobs {
-				bts, err = z.RejectedJobs[za0003].UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "RejectedJobs", za0003)
-					return
-				}
-			}
-		case "p":
-			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "ScannedThroughID")
-					return
-				}
-				z.ScannedThroughID = job.ID(zb0007)
-			}
-		case "l":
-			z.IsLastStep, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "IsLastStep")
+				err = msgp.WrapError(err, "Error")
 				return
 			}
 		default:
@@ -656,11 +660,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *StepOperation) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize + (len(z.JobRevs) * (msgp.Uint64Size)) + 3 + msgp.ArrayHeaderSize
-	for za0003 := range z.RejectedJobs {
-		s += z.RejectedJobs[za0003].Msgsize()
-	}
-	s += 2 + msgp.Int64Size + 2 + msgp.BoolSize
+func (z StopOperation) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Error)
 	return
 }

@@ -6,11 +6,11 @@ package command
 
 import "github.com/orrery-io/orrery/api/job"
 
-// ForgetSticky deletes the agent assignments of sticky keys that have not been used since
+// PruneStickyKeys deletes the agent assignments of sticky keys that have not been used since
 // UnusedSince.
-type ForgetSticky struct {
+type PruneStickyKeys struct {
 	UnusedSince job.Time `msg:"b"`
 }
 
 // Kind implements Command.
-func (*ForgetSticky) Kind() Kind { return KindForgetSticky }
+func (*PruneStickyKeys) Kind() Kind { return KindForgetSticky }

@@ -8,7 +8,7 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z ForgetSticky) MarshalMsg(b []byte) (o []byte, err error) {
+func (z PruneStickyKeys) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 1
 	// string "b"
@@ -18,7 +18,7 @@ func (z ForgetSticky) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *ForgetSticky) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *PruneStickyKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -58,7 +58,7 @@ func (z *ForgetSticky) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z ForgetSticky) Msgsize() (s int) {
+func (z PruneStickyKeys) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size
 	return
 }

@@ -7,7 +7,7 @@ import "sync"
 var (
 	submitPool   = sync.Pool{New: func() any { return new(Submit) }}
 	dispatchPool = sync.Pool{New: func() any { return new(Dispatch) }}
-	finishPool   = sync.Pool{New: func() any { return new(Finish) }}
+	finishPool   = sync.Pool{New: func() any { return new(FinishAttempt) }}
 )
 
 // newPooled is like New, but takes the most common commands from a pool.
@@ -39,8 +39,8 @@ func (e *Entry) Release() {
 		case *Dispatch:
 			*c = Dispatch{}
 			dispatchPool.Put(c)
-		case *Finish:
-			*c = Finish{}
+		case *FinishAttempt:
+			*c = FinishAttempt{}
 			finishPool.Put(c)
 		}
 	}

@@ -8,29 +8,29 @@ import (
 )
 
 // RequestTTL is how long the result of an applied request is kept, as measured by the timestamps of
-// log entries. The state machine does not read this constant. It reads Request.TTL from the log, so
+// log entries. The state machine does not read this constant. It reads IdempotentRequest.TTL from the log, so
 // nodes expire results at the same time even if their builds define different values here.
 const RequestTTL = 10 * job.Minute
 
 // MaxRequestIDBytes is the maximum length of a request ID.
 const MaxRequestIDBytes = 192
 
-// Request makes a proposal idempotent by giving it an ID. Repeating the request returns the
+// IdempotentRequest makes a proposal idempotent by giving it an ID. Repeating the request returns the
 // original result. A different request with the same ID is rejected. Both rules apply until the
 // request's TTL expires.
-type Request struct {
+type IdempotentRequest struct {
 	// ID is chosen by the caller. It is never empty.
 	ID string
 	// Digest is a hash of the operation and all of its arguments.
 	Digest [16]byte
-	// TTL is how long the result is kept. NewRequest sets it to RequestTTL.
+	// TTL is how long the result is kept. NewIdempotentRequest sets it to RequestTTL.
 	TTL job.Duration
 }
 
-// NewRequest returns a Request with the given ID and a digest of parts. Each part is hashed with
+// NewIdempotentRequest returns a Request with the given ID and a digest of parts. Each part is hashed with
 // its length, so splitting the same bytes differently produces a different digest.
-func NewRequest(id string, parts ...[]byte) *Request {
-	r := &Request{ID: id, TTL: RequestTTL}
+func NewIdempotentRequest(id string, parts ...[]byte) *IdempotentRequest {
+	r := &IdempotentRequest{ID: id, TTL: RequestTTL}
 	var scratch [256]byte
 	b := scratch[:0]
 	for _, part := range parts {
@@ -41,7 +41,7 @@ func NewRequest(id string, parts ...[]byte) *Request {
 	return r
 }
 
-func (r *Request) maxEncodedSize() int {
+func (r *IdempotentRequest) maxEncodedSize() int {
 	if r == nil {
 		return 1
 	}
@@ -84,7 +84,7 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 	if err != nil || n != 4 {
 		return nil, errMalformedEntry
 	}
-	r := &Request{}
+	r := &IdempotentRequest{}
 	if r.ID, b, err = msgp.ReadStringBytes(b); err != nil {
 		return nil, err
 	}

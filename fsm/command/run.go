@@ -24,7 +24,7 @@ type SetWorkflow struct {
 	HasTriggers        bool `msg:"t,omitempty"`
 	TriggerMemoryBytes int  `msg:"tb,omitempty"`
 	// Precondition is checked against the workflow's revision.
-	Precondition Condition `msg:"w,omitempty"`
+	Precondition Precondition `msg:"w,omitempty"`
 }
 
 // Kind implements Command.
@@ -33,8 +33,8 @@ func (*SetWorkflow) Kind() Kind { return KindSetWorkflow }
 // DeleteWorkflow deletes a workflow and all of its versions. It is rejected while the workflow has
 // active runs. Finished runs are kept.
 type DeleteWorkflow struct {
-	Name         string    `msg:"n"`
-	Precondition Condition `msg:"w,omitempty"`
+	Name         string       `msg:"n"`
+	Precondition Precondition `msg:"w,omitempty"`
 }
 
 // Kind implements Command.
@@ -67,14 +67,14 @@ func (*StartRun) Kind() Kind { return KindStartRun }
 // Unassign implements Assignable.
 func (r *StartRun) Unassign() { r.FirstTransition = nil }
 
-// TellRun sends a message to a run. The sender and time are taken from the log entry.
-type TellRun struct {
+// SendRunMessage sends a message to a run. The sender and time are taken from the log entry.
+type SendRunMessage struct {
 	Run     job.ID           `msg:"r"`
 	Message model.RunMessage `msg:"m"`
 }
 
 // Kind implements Command.
-func (*TellRun) Kind() Kind { return KindTellRun }
+func (*SendRunMessage) Kind() Kind { return KindTellRun }
 
 // ClaimRequest records that the leader is about to send the request of a call or notify step. It
 // clears model.RunStep.Unsent, and is rejected unless that flag is set for the given attempt. An
@@ -116,12 +116,12 @@ type AdvanceRun struct {
 	// OutputRefs refers to step outputs that are already stored in the run's inbox. The Transition
 	// field leaves these outputs out to keep the log entry small. The state machine copies them
 	// from the inbox.
-	OutputRefs []InboxOutput `msg:"o,omitempty"`
+	OutputRefs []InboxOutputRef `msg:"o,omitempty"`
 }
 
-// InboxOutput tells the state machine to copy the payload of an inbox message into the output of a
+// InboxOutputRef tells the state machine to copy the payload of an inbox message into the output of a
 // step or loop item.
-type InboxOutput struct {
+type InboxOutputRef struct {
 	// InboxIndex is the position of the message in the run's inbox.
 	InboxIndex int `msg:"m,omitempty"`
 	// TargetIndex is an index into Transition.ChangedItems if TargetIsItem is set, and into
@@ -161,9 +161,9 @@ type DeleteRuns struct {
 // Kind implements Command.
 func (*DeleteRuns) Kind() Kind { return KindDeleteRuns }
 
-// SeenEvents records how far workflow triggers have read the event feed, and which triggers failed
+// AdvanceTriggerCursor records how far workflow triggers have read the event feed, and which triggers failed
 // to start a run.
-type SeenEvents struct {
+type AdvanceTriggerCursor struct {
 	// ThroughIndex is the index of the last entry whose events have been processed.
 	ThroughIndex uint64         `msg:"t"`
 	Errors       []TriggerError `msg:"f,omitempty"`
@@ -180,4 +180,4 @@ type TriggerError struct {
 }
 
 // Kind implements Command.
-func (*SeenEvents) Kind() Kind { return KindSeenEvents }
+func (*AdvanceTriggerCursor) Kind() Kind { return KindSeenEvents }

@@ -351,7 +351,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.OutputRefs) >= int(zb0010) {
 				z.OutputRefs = (z.OutputRefs)[:zb0010]
 			} else {
-				z.OutputRefs = make([]InboxOutput, zb0010)
+				z.OutputRefs = make([]InboxOutputRef, zb0010)
 			}
 			for za0007 := range z.OutputRefs {
 				var zb0011 uint32
@@ -430,6 +430,164 @@ func (z *AdvanceRun) Msgsize() (s int) {
 		s += z.Events[za0006].Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize + (len(z.OutputRefs) * (7 + msgp.IntSize + msgp.IntSize + msgp.BoolSize))
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *AdvanceTriggerCursor) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if len(z.Errors) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "t"
+		o = append(o, 0xa1, 0x74)
+		o = msgp.AppendUint64(o, z.ThroughIndex)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Errors)))
+			for za0001 := range z.Errors {
+				// check for omitted fields
+				zb0002Len := uint32(3)
+				var zb0002Mask uint8 /* 3 bits */
+				_ = zb0002Mask
+				if z.Errors[za0001].SuppressEvent == false {
+					zb0002Len--
+					zb0002Mask |= 0x4
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					// string "w"
+					o = append(o, 0xa1, 0x77)
+					o = msgp.AppendString(o, string(z.Errors[za0001].Workflow))
+					// string "t"
+					o = append(o, 0xa1, 0x74)
+					o = msgp.AppendString(o, z.Errors[za0001].Text)
+					if (zb0002Mask & 0x4) == 0 { // if not omitted
+						// string "q"
+						o = append(o, 0xa1, 0x71)
+						o = msgp.AppendBool(o, z.Errors[za0001].SuppressEvent)
+					}
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *AdvanceTriggerCursor) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "t":
+			z.ThroughIndex, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ThroughIndex")
+				return
+			}
+		case "f":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Errors")
+				return
+			}
+			if cap(z.Errors) >= int(zb0002) {
+				z.Errors = (z.Errors)[:zb0002]
+			} else {
+				z.Errors = make([]TriggerError, zb0002)
+			}
+			for za0001 := range z.Errors {
+				var zb0003 uint32
+				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Errors", za0001)
+					return
+				}
+				for zb0003 > 0 {
+					zb0003--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Errors", za0001)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "w":
+						{
+							var zb0004 string
+							zb0004, bts, err = msgp.ReadStringBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Errors", za0001, "Workflow")
+								return
+							}
+							z.Errors[za0001].Workflow = model.Key(zb0004)
+						}
+					case "t":
+						z.Errors[za0001].Text, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Errors", za0001, "Text")
+							return
+						}
+					case "q":
+						z.Errors[za0001].SuppressEvent, bts, err = msgp.ReadBoolBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Errors", za0001, "SuppressEvent")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Errors", za0001)
+							return
+						}
+					}
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *AdvanceTriggerCursor) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Errors {
+		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.Errors[za0001].Workflow)) + 2 + msgp.StringPrefixSize + len(z.Errors[za0001].Text) + 2 + msgp.BoolSize
+	}
 	return
 }
 
@@ -678,7 +836,7 @@ func (z *DeleteWorkflow) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z InboxOutput) MarshalMsg(b []byte) (o []byte, err error) {
+func (z InboxOutputRef) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(3)
@@ -721,7 +879,7 @@ func (z InboxOutput) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *InboxOutput) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *InboxOutputRef) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -769,7 +927,7 @@ func (z *InboxOutput) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z InboxOutput) Msgsize() (s int) {
+func (z InboxOutputRef) Msgsize() (s int) {
 	s = 1 + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.BoolSize
 	return
 }
@@ -892,62 +1050,24 @@ func (z *MessageToRun) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *SeenEvents) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *SendRunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
-	_ = zb0001Mask
-	if len(z.Errors) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "t"
-		o = append(o, 0xa1, 0x74)
-		o = msgp.AppendUint64(o, z.ThroughIndex)
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "f"
-			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Errors)))
-			for za0001 := range z.Errors {
-				// check for omitted fields
-				zb0002Len := uint32(3)
-				var zb0002Mask uint8 /* 3 bits */
-				_ = zb0002Mask
-				if z.Errors[za0001].SuppressEvent == false {
-					zb0002Len--
-					zb0002Mask |= 0x4
-				}
-				// variable map header, size zb0002Len
-				o = append(o, 0x80|uint8(zb0002Len))
-
-				// skip if no fields are to be emitted
-				if zb0002Len != 0 {
-					// string "w"
-					o = append(o, 0xa1, 0x77)
-					o = msgp.AppendString(o, string(z.Errors[za0001].Workflow))
-					// string "t"
-					o = append(o, 0xa1, 0x74)
-					o = msgp.AppendString(o, z.Errors[za0001].Text)
-					if (zb0002Mask & 0x4) == 0 { // if not omitted
-						// string "q"
-						o = append(o, 0xa1, 0x71)
-						o = msgp.AppendBool(o, z.Errors[za0001].SuppressEvent)
-					}
-				}
-			}
-		}
+	// map header, size 2
+	// string "r"
+	o = append(o, 0x82, 0xa1, 0x72)
+	o = msgp.AppendInt64(o, int64(z.Run))
+	// string "m"
+	o = append(o, 0xa1, 0x6d)
+	o, err = z.Message.MarshalMsg(o)
+	if err != nil {
+		err = msgp.WrapError(err, "Message")
+		return
 	}
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *SendRunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -964,69 +1084,21 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			return
 		}
 		switch msgp.UnsafeString(field) {
-		case "t":
-			z.ThroughIndex, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ThroughIndex")
-				return
-			}
-		case "f":
-			var zb0002 uint32
-			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Errors")
-				return
-			}
-			if cap(z.Errors) >= int(zb0002) {
-				z.Errors = (z.Errors)[:zb0002]
-			} else {
-				z.Errors = make([]TriggerError, zb0002)
-			}
-			for za0001 := range z.Errors {
-				var zb0003 uint32
-				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+		case "r":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Errors", za0001)
+					err = msgp.WrapError(err, "Run")
 					return
 				}
-				for zb0003 > 0 {
-					zb0003--
-					field, bts, err = msgp.ReadMapKeyZC(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Errors", za0001)
-						return
-					}
-					switch msgp.UnsafeString(field) {
-					case "w":
-						{
-							var zb0004 string
-							zb0004, bts, err = msgp.ReadStringBytes(bts)
-							if err != nil {
-								err = msgp.WrapError(err, "Errors", za0001, "Workflow")
-								return
-							}
-							z.Errors[za0001].Workflow = model.Key(zb0004)
-						}
-					case "t":
-						z.Errors[za0001].Text, bts, err = msgp.ReadStringBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Errors", za0001, "Text")
-							return
-						}
-					case "q":
-						z.Errors[za0001].SuppressEvent, bts, err = msgp.ReadBoolBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Errors", za0001, "SuppressEvent")
-							return
-						}
-					default:
-						bts, err = msgp.Skip(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Errors", za0001)
-							return
-						}
-					}
-				}
+				z.Run = job.ID(zb0002)
+			}
+		case "m":
+			bts, err = z.Message.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Message")
+				return
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -1041,11 +1113,8 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *SeenEvents) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Errors {
-		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.Errors[za0001].Workflow)) + 2 + msgp.StringPrefixSize + len(z.Errors[za0001].Text) + 2 + msgp.BoolSize
-	}
+func (z *SendRunMessage) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + z.Message.Msgsize()
 	return
 }
 
@@ -1342,75 +1411,6 @@ func (z *StartRun) Msgsize() (s int) {
 	} else {
 		s += z.FirstTransition.Msgsize()
 	}
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *TellRun) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// map header, size 2
-	// string "r"
-	o = append(o, 0x82, 0xa1, 0x72)
-	o = msgp.AppendInt64(o, int64(z.Run))
-	// string "m"
-	o = append(o, 0xa1, 0x6d)
-	o, err = z.Message.MarshalMsg(o)
-	if err != nil {
-		err = msgp.WrapError(err, "Message")
-		return
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *TellRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "r":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Run")
-					return
-				}
-				z.Run = job.ID(zb0002)
-			}
-		case "m":
-			bts, err = z.Message.UnmarshalMsg(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Message")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *TellRun) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + z.Message.Msgsize()
 	return
 }
 

@@ -6,11 +6,11 @@ import (
 )
 
 var _ = registerSamples(
-	&SetWorkflow{Name: "w", Description: "d", Source: []byte("steps: []"), HasTriggers: true, TriggerMemoryBytes: 20_000, Precondition: Condition{MustExist: true, ExpectedRev: 2}},
-	&DeleteWorkflow{Name: "w", Precondition: Condition{ExpectedRev: 2}},
-	&StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Input: job.JSON(`{}`), Tags: []string{"t"}}, IdempotencyKey: "k", BodyHash: []byte{1}, TriggeringRunID: 3, AfterTriggerError: true, FirstTransition: &AdvanceRun{JobsToSubmit: []Submit{{Assign: &Assign{Agent: "a", RateCharges: []RateCharge{{}}}}}}},
-	&TellRun{Run: 1, Message: model.RunMessage{Kind: model.RunSignal, Name: "go", Payload: job.JSON(`1`)}},
+	&SetWorkflow{Name: "w", Description: "d", Source: []byte("steps: []"), HasTriggers: true, TriggerMemoryBytes: 20_000, Precondition: Precondition{MustExist: true, ExpectedRev: 2}},
+	&DeleteWorkflow{Name: "w", Precondition: Precondition{ExpectedRev: 2}},
+	&StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Input: job.JSON(`{}`), Tags: []string{"t"}}, IdempotencyKey: "k", BodyHash: []byte{1}, TriggeringRunID: 3, AfterTriggerError: true, FirstTransition: &AdvanceRun{JobsToSubmit: []Submit{{Assign: &Assignment{Agent: "a", RateCharges: []RateLimitUpdate{{}}}}}}},
+	&SendRunMessage{Run: 1, Message: model.RunMessage{Kind: model.RunSignal, Name: "go", Payload: job.JSON(`1`)}},
 	&ClaimRequest{Run: 1, Step: "a", AttemptID: 2},
-	&SeenEvents{ThroughIndex: 7, Errors: []TriggerError{{Workflow: "w", Text: "t", SuppressEvent: true}}},
+	&AdvanceTriggerCursor{ThroughIndex: 7, Errors: []TriggerError{{Workflow: "w", Text: "t", SuppressEvent: true}}},
 	&DeleteRuns{Runs: []job.ID{1}, AllNamespaces: true},
 )

@@ -71,10 +71,10 @@ type DeleteSchedule struct {
 // Kind implements Command.
 func (*DeleteSchedule) Kind() Kind { return KindDeleteSchedule }
 
-// Tick records the outcome of one tick of a schedule, or of several consecutive ticks, and advances
+// RecordTick records the outcome of one tick of a schedule, or of several consecutive ticks, and advances
 // the schedule's cursor. The command is rejected unless the time in the Planned field is after the
 // cursor. This check prevents a tick from being recorded twice.
-type Tick struct {
+type RecordTick struct {
 	Schedule string `msg:"s"`
 	// ScheduleRev is the schedule revision that the tick was computed from. The command is rejected
 	// if the revision has changed.
@@ -108,7 +108,7 @@ type Tick struct {
 }
 
 // Kind implements Command.
-func (*Tick) Kind() Kind { return KindTick }
+func (*RecordTick) Kind() Kind { return KindTick }
 
 // TemplateKeys holds the concurrency, rate and fairness keys of a model.Template. The leader
 // computes these keys when it admits a job. The keys depend on the job type's defaults, so they can
@@ -137,8 +137,8 @@ func (k *TemplateKeys) StoreIn(t *model.Template) {
 	}
 }
 
-// RunSchedule triggers a schedule manually, ignoring its timing and overlap policy.
-type RunSchedule struct {
+// TriggerSchedule triggers a schedule manually, ignoring its timing and overlap policy.
+type TriggerSchedule struct {
 	Schedule string `msg:"s"`
 	// ExpectedRev is the schedule revision that was used to compute BackfillTimes and RunSpec. The
 	// command is rejected if the schedule now has a different revision. Zero accepts any revision.
@@ -153,7 +153,7 @@ type RunSchedule struct {
 }
 
 // Kind implements Command.
-func (*RunSchedule) Kind() Kind { return KindRunSchedule }
+func (*TriggerSchedule) Kind() Kind { return KindRunSchedule }
 
 // ReportTicks records ticks that an agent has processed for a local schedule. Like Tick, it
 // advances the cursor. Ticks at or before the cursor are skipped, so each tick is recorded once.

@@ -595,6 +595,281 @@ func (z *PauseSchedule) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *RecordTick) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
+	_ = zb0001Mask
+	if z.RequiredCursor == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.LastPlanned == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.CountIsLowerBound == false {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.Reason == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.NextTickAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.RunSpec == nil {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.TemplateKeys == nil {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o = msgp.AppendString(o, z.Schedule)
+		// string "v"
+		o = append(o, 0xa1, 0x76)
+		o = msgp.AppendUint64(o, z.ScheduleRev)
+		// string "p"
+		o = append(o, 0xa1, 0x70)
+		o = msgp.AppendInt64(o, int64(z.Planned))
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "af"
+			o = append(o, 0xa2, 0x61, 0x66)
+			o = msgp.AppendInt64(o, int64(z.RequiredCursor))
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendInt64(o, int64(z.LastPlanned))
+		}
+		// string "c"
+		o = append(o, 0xa1, 0x63)
+		o = msgp.AppendInt(o, z.Count)
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "l"
+			o = append(o, 0xa1, 0x6c)
+			o = msgp.AppendBool(o, z.CountIsLowerBound)
+		}
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendUint8(o, uint8(z.Action))
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendString(o, z.Reason)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "x"
+			o = append(o, 0xa1, 0x78)
+			o = msgp.AppendInt64(o, int64(z.NextTickAt))
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "rn"
+			o = append(o, 0xa2, 0x72, 0x6e)
+			if z.RunSpec == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.RunSpec.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "RunSpec")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "k"
+			o = append(o, 0xa1, 0x6b)
+			if z.TemplateKeys == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.TemplateKeys.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "TemplateKeys")
+					return
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *RecordTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z895b4810limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			z.Schedule, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Schedule")
+				return
+			}
+		case "v":
+			z.ScheduleRev, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ScheduleRev")
+				return
+			}
+		case "p":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Planned")
+					return
+				}
+				z.Planned = job.Time(zb0002)
+			}
+		case "af":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RequiredCursor")
+					return
+				}
+				z.RequiredCursor = job.Time(zb0003)
+			}
+		case "t":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "LastPlanned")
+					return
+				}
+				z.LastPlanned = job.Time(zb0004)
+			}
+		case "c":
+			z.Count, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Count")
+				return
+			}
+		case "l":
+			z.CountIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CountIsLowerBound")
+				return
+			}
+		case "a":
+			{
+				var zb0005 uint8
+				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Action")
+					return
+				}
+				z.Action = job.TickAction(zb0005)
+			}
+		case "r":
+			z.Reason, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Reason")
+				return
+			}
+		case "x":
+			{
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "NextTickAt")
+					return
+				}
+				z.NextTickAt = job.Time(zb0006)
+			}
+		case "rn":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.RunSpec = nil
+			} else {
+				if z.RunSpec == nil {
+					z.RunSpec = new(model.RunSpec)
+				}
+				bts, err = z.RunSpec.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RunSpec")
+					return
+				}
+			}
+		case "k":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.TemplateKeys = nil
+			} else {
+				if z.TemplateKeys == nil {
+					z.TemplateKeys = new(TemplateKeys)
+				}
+				bts, err = z.TemplateKeys.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "TemplateKeys")
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *RecordTick) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Int64Size + 3
+	if z.RunSpec == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.RunSpec.Msgsize()
+	}
+	s += 2
+	if z.TemplateKeys == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.TemplateKeys.Msgsize()
+	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *ReportTicks) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -750,222 +1025,6 @@ func (z *ReportTicks) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Ticks {
 		s += z.Ticks[za0001].Msgsize()
-	}
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *RunSchedule) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
-	_ = zb0001Mask
-	if z.ExpectedRev == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if len(z.BackfillTimes) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	if z.Reason == "" {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if z.RunSpec == nil {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	if z.TemplateKeys == nil {
-		zb0001Len--
-		zb0001Mask |= 0x20
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "s"
-		o = append(o, 0xa1, 0x73)
-		o = msgp.AppendString(o, z.Schedule)
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "v"
-			o = append(o, 0xa1, 0x76)
-			o = msgp.AppendUint64(o, z.ExpectedRev)
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "t"
-			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.BackfillTimes)))
-			if uint32(len(z.BackfillTimes)) > z895b4810limitArrays {
-				return nil, msgp.ErrLimitExceeded
-			}
-			for za0001 := range z.BackfillTimes {
-				o = msgp.AppendInt64(o, int64(z.BackfillTimes[za0001]))
-			}
-		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "r"
-			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendString(o, z.Reason)
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "rn"
-			o = append(o, 0xa2, 0x72, 0x6e)
-			if z.RunSpec == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.RunSpec.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "RunSpec")
-					return
-				}
-			}
-		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "k"
-			o = append(o, 0xa1, 0x6b)
-			if z.TemplateKeys == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.TemplateKeys.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "TemplateKeys")
-					return
-				}
-			}
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *RunSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	if zb0001 > z895b4810limitMaps {
-		err = msgp.ErrLimitExceeded
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "s":
-			z.Schedule, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Schedule")
-				return
-			}
-		case "v":
-			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ExpectedRev")
-				return
-			}
-		case "t":
-			var zb0002 uint32
-			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "BackfillTimes")
-				return
-			}
-			if zb0002 > z895b4810limitArrays {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			if cap(z.BackfillTimes) >= int(zb0002) {
-				z.BackfillTimes = (z.BackfillTimes)[:zb0002]
-			} else {
-				z.BackfillTimes = make([]job.Time, zb0002)
-			}
-			for za0001 := range z.BackfillTimes {
-				{
-					var zb0003 int64
-					zb0003, bts, err = msgp.ReadInt64Bytes(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "BackfillTimes", za0001)
-						return
-					}
-					z.BackfillTimes[za0001] = job.Time(zb0003)
-				}
-			}
-		case "r":
-			z.Reason, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Reason")
-				return
-			}
-		case "rn":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.RunSpec = nil
-			} else {
-				if z.RunSpec == nil {
-					z.RunSpec = new(model.RunSpec)
-				}
-				bts, err = z.RunSpec.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "RunSpec")
-					return
-				}
-			}
-		case "k":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.TemplateKeys = nil
-			} else {
-				if z.TemplateKeys == nil {
-					z.TemplateKeys = new(TemplateKeys)
-				}
-				bts, err = z.TemplateKeys.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "TemplateKeys")
-					return
-				}
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *RunSchedule) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.BackfillTimes) * (msgp.Int64Size)) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3
-	if z.RunSpec == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.RunSpec.Msgsize()
-	}
-	s += 2
-	if z.TemplateKeys == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.TemplateKeys.Msgsize()
 	}
 	return
 }
@@ -1332,39 +1391,31 @@ func (z *TemplateKeys) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *TriggerSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.RequiredCursor == 0 {
+	if z.ExpectedRev == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x8
+		zb0001Mask |= 0x2
 	}
-	if z.LastPlanned == 0 {
+	if len(z.BackfillTimes) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	if z.CountIsLowerBound == false {
-		zb0001Len--
-		zb0001Mask |= 0x40
+		zb0001Mask |= 0x4
 	}
 	if z.Reason == "" {
 		zb0001Len--
-		zb0001Mask |= 0x100
-	}
-	if z.NextTickAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x200
+		zb0001Mask |= 0x8
 	}
 	if z.RunSpec == nil {
 		zb0001Len--
-		zb0001Mask |= 0x400
+		zb0001Mask |= 0x10
 	}
 	if z.TemplateKeys == nil {
 		zb0001Len--
-		zb0001Mask |= 0x800
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1374,44 +1425,28 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "s"
 		o = append(o, 0xa1, 0x73)
 		o = msgp.AppendString(o, z.Schedule)
-		// string "v"
-		o = append(o, 0xa1, 0x76)
-		o = msgp.AppendUint64(o, z.ScheduleRev)
-		// string "p"
-		o = append(o, 0xa1, 0x70)
-		o = msgp.AppendInt64(o, int64(z.Planned))
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "af"
-			o = append(o, 0xa2, 0x61, 0x66)
-			o = msgp.AppendInt64(o, int64(z.RequiredCursor))
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "v"
+			o = append(o, 0xa1, 0x76)
+			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendInt64(o, int64(z.LastPlanned))
+			o = msgp.AppendArrayHeader(o, uint32(len(z.BackfillTimes)))
+			if uint32(len(z.BackfillTimes)) > z895b4810limitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0001 := range z.BackfillTimes {
+				o = msgp.AppendInt64(o, int64(z.BackfillTimes[za0001]))
+			}
 		}
-		// string "c"
-		o = append(o, 0xa1, 0x63)
-		o = msgp.AppendInt(o, z.Count)
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "l"
-			o = append(o, 0xa1, 0x6c)
-			o = msgp.AppendBool(o, z.CountIsLowerBound)
-		}
-		// string "a"
-		o = append(o, 0xa1, 0x61)
-		o = msgp.AppendUint8(o, uint8(z.Action))
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
-			// string "x"
-			o = append(o, 0xa1, 0x78)
-			o = msgp.AppendInt64(o, int64(z.NextTickAt))
-		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "rn"
 			o = append(o, 0xa2, 0x72, 0x6e)
 			if z.RunSpec == nil {
@@ -1424,7 +1459,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			if z.TemplateKeys == nil {
@@ -1442,7 +1477,7 @@ func (z *Tick) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *TriggerSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -1470,78 +1505,43 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "v":
-			z.ScheduleRev, bts, err = msgp.ReadUint64Bytes(bts)
+			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "ScheduleRev")
+				err = msgp.WrapError(err, "ExpectedRev")
 				return
-			}
-		case "p":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Planned")
-					return
-				}
-				z.Planned = job.Time(zb0002)
-			}
-		case "af":
-			{
-				var zb0003 int64
-				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "RequiredCursor")
-					return
-				}
-				z.RequiredCursor = job.Time(zb0003)
 			}
 		case "t":
-			{
-				var zb0004 int64
-				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "LastPlanned")
-					return
-				}
-				z.LastPlanned = job.Time(zb0004)
-			}
-		case "c":
-			z.Count, bts, err = msgp.ReadIntBytes(bts)
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Count")
+				err = msgp.WrapError(err, "BackfillTimes")
 				return
 			}
-		case "l":
-			z.CountIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "CountIsLowerBound")
+			if zb0002 > z895b4810limitArrays {
+				err = msgp.ErrLimitExceeded
 				return
 			}
-		case "a":
-			{
-				var zb0005 uint8
-				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Action")
-					return
+			if cap(z.BackfillTimes) >= int(zb0002) {
+				z.BackfillTimes = (z.BackfillTimes)[:zb0002]
+			} else {
+				z.BackfillTimes = make([]job.Time, zb0002)
+			}
+			for za0001 := range z.BackfillTimes {
+				{
+					var zb0003 int64
+					zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "BackfillTimes", za0001)
+						return
+					}
+					z.BackfillTimes[za0001] = job.Time(zb0003)
 				}
-				z.Action = job.TickAction(zb0005)
 			}
 		case "r":
 			z.Reason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Reason")
 				return
-			}
-		case "x":
-			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "NextTickAt")
-					return
-				}
-				z.NextTickAt = job.Time(zb0006)
 			}
 		case "rn":
 			if msgp.IsNil(bts) {
@@ -1590,8 +1590,8 @@ func (z *Tick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Tick) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Int64Size + 3
+func (z *TriggerSchedule) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.BackfillTimes) * (msgp.Int64Size)) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3
 	if z.RunSpec == nil {
 		s += msgp.NilSize
 	} else {

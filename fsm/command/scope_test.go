@@ -14,9 +14,9 @@ import (
 func scopedEntry() *Entry {
 	e := &Entry{LeaderTime: 1, WriterVersion: "v"}
 	for _, x := range []Item{
-		{}, {}, {Actor: "ci"}, {Actor: "ci"}, {Namespace: "n", Actor: "ci"}, {Namespace: "n"}, {Namespace: "n", Request: NewRequest("r")}, {Actor: "ops"}, {}, {},
+		{}, {}, {Actor: "ci"}, {Actor: "ci"}, {Namespace: "n", Actor: "ci"}, {Namespace: "n"}, {Namespace: "n", Request: NewIdempotentRequest("r")}, {Actor: "ops"}, {}, {},
 	} {
-		x.Command = &Verify{}
+		x.Command = &VerifyState{}
 		e.Items = append(e.Items, x)
 	}
 	return e
@@ -31,7 +31,7 @@ func TestNamespaceAndActorEncoding(t *testing.T) {
 		}
 	})
 	t.Run("omitted when empty or equal to the previous item", func(t *testing.T) {
-		verify := Item{Command: &Verify{}}
+		verify := Item{Command: &VerifyState{}}
 		plain := len(mustEncodeEntry(t, &Entry{Items: []Item{verify, verify, verify}}))
 		verify.Namespace = job.DefaultNamespace
 		if n := len(mustEncodeEntry(t, &Entry{Items: []Item{verify, verify, verify}})); n != plain {
@@ -43,7 +43,7 @@ func TestNamespaceAndActorEncoding(t *testing.T) {
 		}
 	})
 	t.Run("the default namespace decodes as empty", func(t *testing.T) {
-		got, err := Decode(mustEncodeEntry(t, &Entry{Items: []Item{{Namespace: job.DefaultNamespace, Command: &Verify{}}, {Command: &Verify{}}}}))
+		got, err := Decode(mustEncodeEntry(t, &Entry{Items: []Item{{Namespace: job.DefaultNamespace, Command: &VerifyState{}}, {Command: &VerifyState{}}}}))
 		if err != nil || got.Items[0].Namespace != "" {
 			t.Errorf("got %+v, %v", got, err)
 		}
@@ -52,7 +52,7 @@ func TestNamespaceAndActorEncoding(t *testing.T) {
 		long := strings.Repeat("x", MaxNameBytes)
 		before := Item{Namespace: "n", Actor: "a"}
 		for _, it := range []Item{{}, {Namespace: long}, {Actor: long}, {Namespace: long, Actor: long}} {
-			it.Command = &Verify{}
+			it.Command = &VerifyState{}
 			if b, err := it.append(nil, &before); err != nil || len(b) > it.MaxEncodedSize() {
 				t.Errorf("encoded %d bytes, want at most %d (error: %v)", len(b), it.MaxEncodedSize(), err)
 			}
@@ -61,7 +61,7 @@ func TestNamespaceAndActorEncoding(t *testing.T) {
 	t.Run("a name that is too long is neither encoded nor decoded", func(t *testing.T) {
 		long := strings.Repeat("x", MaxNameBytes)
 		for _, it := range []Item{{Namespace: long}, {Actor: long}} {
-			it.Command = &Verify{}
+			it.Command = &VerifyState{}
 			b := mustEncodeEntry(t, &Entry{Items: []Item{it}})
 			at := bytes.Index(b, []byte(long))
 			b[at-1]++
@@ -75,7 +75,7 @@ func TestNamespaceAndActorEncoding(t *testing.T) {
 		}
 	})
 	t.Run("unknown fields are skipped", func(t *testing.T) {
-		b := mustEncodeEntry(t, &Entry{Items: []Item{{Actor: "ci", Command: &Verify{}}}})
+		b := mustEncodeEntry(t, &Entry{Items: []Item{{Actor: "ci", Command: &VerifyState{}}}})
 		i := bytes.Index(b, []byte{0x81, 0xa1, 'a'})
 		b[i] = 0x82
 		field := msgp.AppendString(msgp.AppendString(nil, "zz"), "new")

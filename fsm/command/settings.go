@@ -18,12 +18,12 @@ type SetSettings struct {
 // Kind implements Command.
 func (*SetSettings) Kind() Kind { return KindSetSettings }
 
-// NarrowLease records that every agent has switched to a shorter lease. The leader proposes it
+// ConfirmShorterLease records that every agent has switched to a shorter lease. The leader proposes it
 // after the lease setting has been reduced, once no agent holds a longer lease than the new
 // setting. The command is ignored if the settings have changed since revision SettingsRev.
-type NarrowLease struct {
+type ConfirmShorterLease struct {
 	SettingsRev uint64 `msg:"rv"`
 }
 
 // Kind implements Command.
-func (*NarrowLease) Kind() Kind { return KindNarrowLease }
+func (*ConfirmShorterLease) Kind() Kind { return KindNarrowLease }

@@ -14,7 +14,7 @@ const (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z NarrowLease) MarshalMsg(b []byte) (o []byte, err error) {
+func (z ConfirmShorterLease) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 1
 	// string "rv"
@@ -24,7 +24,7 @@ func (z NarrowLease) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *NarrowLease) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *ConfirmShorterLease) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -64,7 +64,7 @@ func (z *NarrowLease) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z NarrowLease) Msgsize() (s int) {
+func (z ConfirmShorterLease) Msgsize() (s int) {
 	s = 1 + 3 + msgp.Uint64Size
 	return
 }

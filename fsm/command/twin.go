@@ -21,7 +21,7 @@ type ChangeTwin struct {
 	Patch   job.JSON `msg:"p"`
 	Replace bool     `msg:"r,omitempty"`
 	// Precondition is checked against the document's version.
-	Precondition Condition `msg:"w"`
+	Precondition Precondition `msg:"w"`
 	// SeenDesiredVersion and Error are set when an agent reports its state. SeenDesiredVersion is
 	// the latest version of the desired state that the agent has received. The values are stored in
 	// the ObservedVersion and Error fields of job.Twin.

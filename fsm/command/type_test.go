@@ -12,7 +12,7 @@ var (
 	sampleRetention = &job.Retention{Completed: 1, Failed: 2, TimedOut: 3, Cancelled: 4, Expired: 5}
 
 	_ = registerSamples(
-		&SetType{
+		&SetJobType{
 			Name: "email.send",
 			Spec: job.TypeSpec{
 				Description: "mail", Schema: job.JSON(`{"type":"object"}`), Retention: sampleRetention,
@@ -21,10 +21,10 @@ var (
 				},
 				ErrorRules: []job.ErrorPolicy{{Match: "smtp*", Action: job.ErrorSnooze, Delay: 8}},
 			},
-			Precondition: Condition{MustExist: true, ExpectedRev: 9},
+			Precondition: Precondition{MustExist: true, ExpectedRev: 9},
 		},
-		&DeleteType{Name: "email.send", Precondition: Condition{MustExist: true}},
-		&PauseType{Name: "email.send", Paused: true, Reason: "r", Until: 10, Precondition: Condition{MustNotExist: true}},
+		&DeleteJobType{Name: "email.send", Precondition: Precondition{MustExist: true}},
+		&PauseJobType{Name: "email.send", Paused: true, Reason: "r", Until: 10, Precondition: Precondition{MustNotExist: true}},
 		&PauseJob{Job: 11, Paused: true, Reason: "r", Until: 12, ExpectedRev: 13},
 		&SetRetention{Queue: "mail", Retention: sampleRetention},
 	)
@@ -33,14 +33,14 @@ var (
 func TestCondition(t *testing.T) {
 	tests := []struct {
 		name      string
-		when      Condition
+		when      Precondition
 		none, is7 bool
 		is8       bool
 	}{
-		{"none", Condition{}, true, true, true},
-		{"must exist", Condition{MustExist: true}, false, true, true},
-		{"must not exist", Condition{MustNotExist: true}, true, false, false},
-		{"expected revision", Condition{ExpectedRev: 7}, false, true, false},
+		{"none", Precondition{}, true, true, true},
+		{"must exist", Precondition{MustExist: true}, false, true, true},
+		{"must not exist", Precondition{MustNotExist: true}, true, false, false},
+		{"expected revision", Precondition{ExpectedRev: 7}, false, true, false},
 	}
 	for _, tt := range tests {
 		if a, b, c := tt.when.Holds(0), tt.when.Holds(7), tt.when.Holds(8); a != tt.none || b != tt.is7 || c != tt.is8 {
@@ -57,10 +57,10 @@ func TestMinSchemaVersion(t *testing.T) {
 		c    Command
 		want int
 	}{
-		{"pause", &SetQueue{Queue: "q", Paused: true}, 1},
-		{"pause with an expiry", &SetQueue{Queue: "q", Paused: true, Until: 1}, schema.VersionTypesBatchesLimits},
-		{"failed attempt", &Finish{Outcome: job.OutcomeFailed}, 1},
-		{"snoozed attempt", &Finish{Outcome: job.OutcomeSnoozed}, schema.VersionTypesBatchesLimits},
+		{"pause", &PauseQueue{Queue: "q", Paused: true}, 1},
+		{"pause with an expiry", &PauseQueue{Queue: "q", Paused: true, Until: 1}, schema.VersionTypesBatchesLimits},
+		{"failed attempt", &FinishAttempt{Outcome: job.OutcomeFailed}, 1},
+		{"snoozed attempt", &FinishAttempt{Outcome: job.OutcomeSnoozed}, schema.VersionTypesBatchesLimits},
 		{"schedule", &SetSchedule{}, 2},
 		{"schedule that uses type defaults", &SetSchedule{Spec: model.ScheduleSpec{Template: model.Template{OmittedFields: 1}}}, schema.VersionTypesBatchesLimits},
 		{"newer kind", &PauseJob{}, schema.VersionTypesBatchesLimits},

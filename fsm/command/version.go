@@ -1,9 +1,9 @@
 package command
 
-// Versioned is implemented by commands that have fields that are newer than the command itself.
+// VersionGated is implemented by commands that have fields that are newer than the command itself.
 // Such a field must not be set until the cluster has migrated to the schema version that added it.
 // An older node would ignore the field, and its state would diverge.
-type Versioned interface {
+type VersionGated interface {
 	Command
 	// MinSchemaVersion returns the schema version required by the fields that are set in the
 	// command. It returns zero if the command uses no newer fields.
@@ -14,7 +14,7 @@ type Versioned interface {
 // set in c.
 func MinSchemaVersion(c Command) int {
 	minVersion := c.Kind().MinSchemaVersion()
-	if x, ok := c.(Versioned); ok {
+	if x, ok := c.(VersionGated); ok {
 		minVersion = max(minVersion, x.MinSchemaVersion())
 	}
 	return minVersion

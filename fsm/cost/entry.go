@@ -151,9 +151,9 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 	case *command.Dispatch:
 		e.addOneJobCost(cost, c.Job)
 		e.addEnclosingRunsCost(cost, c.Job)
-	case *command.Start:
+	case *command.StartAttempt:
 		e.addOneJobCost(cost, c.Job)
-	case *command.Progress:
+	case *command.SetProgress:
 		e.addOneJobCost(cost, c.Job)
 	case *command.SaveCheckpoint:
 		e.addOneJobCost(cost, c.Job)
@@ -161,7 +161,7 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 		e.addOneJobCost(cost, c.Job)
 	case *command.SignalJob:
 		e.addOneJobCost(cost, c.Job)
-	case *command.Finish:
+	case *command.FinishAttempt:
 		e.addOneJobCost(cost, c.Job)
 		e.addOwningRunCost(cost, c.Job)
 		if c.NextTransition != nil && len(c.NextTransition.JobsToSubmit) > 0 {
@@ -179,9 +179,9 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 		e.addOneJobCost(cost, c.Job)
 	case *command.PauseJob:
 		e.addOneJobCost(cost, c.Job)
-	case *command.Release:
+	case *command.NotifyDependents:
 		e.addOneJobCost(cost, c.Job)
-	case *command.Ready:
+	case *command.MarkPending:
 		e.AddJobCost(cost, c.Jobs...)
 	case *command.Redrive:
 		e.AddJobCost(cost, c.Jobs...)
@@ -196,7 +196,7 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 		for i := range c.Jobs {
 			e.addRelatedCost(cost, namespace, &c.Jobs[i])
 		}
-	case *command.SetJob:
+	case *command.EditJob:
 		e.addOneJobCost(cost, c.Job)
 	case *command.StartRun:
 		e.addRelatedRunCost(cost, c.TriggeringRunID)
@@ -205,7 +205,7 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 		for i := range c.MessagesToRuns {
 			e.addRelatedRunCost(cost, c.MessagesToRuns[i].Run)
 		}
-	case *command.TellRun:
+	case *command.SendRunMessage:
 		e.addChangedRunCost(cost, c.Run)
 	case *command.ClaimRequest:
 		e.addChangedRunCost(cost, c.Run)
@@ -213,7 +213,7 @@ func (e *Estimator) addCommandCost(cost *EntryCost, namespace string, c command.
 		for _, id := range c.Runs {
 			e.addRelatedRunCost(cost, id)
 		}
-	case *command.StepOperation:
+	case *command.AdvanceOperation:
 		e.AddJobCost(cost, c.Jobs...)
 	}
 }

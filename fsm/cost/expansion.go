@@ -18,18 +18,18 @@ func (e *Estimator) WriteAmplificationBytes(it *command.Item) int {
 		return 0
 	}
 	switch it.Command.(type) {
-	case *command.Tick, *command.RunSchedule, *command.ReportTicks, *command.ChangeTwin, *command.StepOperation:
+	case *command.RecordTick, *command.TriggerSchedule, *command.ReportTicks, *command.ChangeTwin, *command.AdvanceOperation:
 		e.liveStore.SwapMu.RLock()
 		defer e.liveStore.SwapMu.RUnlock()
 	}
 	switch c := it.Command.(type) {
-	case *command.Tick:
+	case *command.RecordTick:
 		row, template := e.scheduleAndTemplateBytes(it.Namespace, c.Schedule)
 		if c.RunSpec == nil && (c.Action.Fires() || c.Action == job.TickQueued) {
 			return row + template
 		}
 		return row
-	case *command.RunSchedule:
+	case *command.TriggerSchedule:
 		row, template := e.scheduleAndTemplateBytes(it.Namespace, c.Schedule)
 		n := max(1, len(c.BackfillTimes))
 		if c.RunSpec != nil {
@@ -56,8 +56,8 @@ func (e *Estimator) WriteAmplificationBytes(it *command.Item) int {
 		return len(c.IDs) * c.Set.Msgsize()
 	case *command.Redrive:
 		return max(0, len(c.Jobs)-1) * len(c.NewPayload)
-	case *command.StepOperation:
-		if o, _ := e.liveStore.Tables.Operations.Peek(model.OperationKey(it.Namespace, c.Operation)); o != nil {
+	case *command.AdvanceOperation:
+		if o, _ := e.liveStore.Tables.Operations.Peek(model.BulkOperationKey(it.Namespace, c.Operation)); o != nil {
 			return len(c.Jobs) * (len(o.Set.Payload) + len(o.Set.PayloadBytes))
 		}
 	}

@@ -65,7 +65,7 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	defer e.liveStore.SwapMu.RUnlock()
 	t := e.liveStore.Tables
 	switch c := it.Command.(type) {
-	case *command.SetSchedule, *command.SetType, *command.ChangeTwin:
+	case *command.SetSchedule, *command.SetJobType, *command.ChangeTwin:
 		return true
 	case *command.Submit:
 		return e.createsQueue(it.Namespace, *c)
@@ -77,19 +77,19 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 		return len(c.Set) > 0
 	case *command.AdvanceRun:
 		return e.createsQueue(it.Namespace, c.JobsToSubmit...)
-	case *command.SetJob:
+	case *command.EditJob:
 		return e.isNewQueue(it.Namespace, c.Change.Queue)
 	case *command.SetWorkflow:
 		old, _ := t.Workflows.Peek(model.KeyOf(it.Namespace, c.Name))
 		return old == nil || len(c.Description) > len(old.Description)
 	case *command.StartOperation:
 		return len(c.JobChange.Payload)+len(c.JobChange.PayloadBytes) > 0 || e.isNewQueue(it.Namespace, c.JobChange.Queue)
-	case *command.PauseType:
+	case *command.PauseJobType:
 		return t.JobTypeByKey(model.KeyOf(it.Namespace, c.Name)) == nil
 	case *command.SetRetention:
 		_, exists := t.Queues.Get(model.KeyOf(it.Namespace, c.Queue))
 		return !exists && c.Queue != ""
-	case *command.SetQueue:
+	case *command.PauseQueue:
 		_, exists := t.Queues.Get(model.KeyOf(it.Namespace, c.Queue))
 		return !exists
 	case *command.SetNamespace:

@@ -12,22 +12,22 @@ import (
 	"modernc.org/sqlite"
 )
 
-// ReadSnapshot is a read transaction on a dedicated connection. It sees the database as it was when
+// ReadTx is a read transaction on a dedicated connection. It sees the database as it was when
 // the transaction started, even while the writer continues.
-type ReadSnapshot struct {
+type ReadTx struct {
 	*sql.Conn
 	pool         *sql.DB
 	databasePath string
 }
 
-// BeginSnapshot starts a ReadSnapshot. It opens a new connection, so it never waits for a pooled
+// BeginSnapshot starts a ReadTx. It opens a new connection, so it never waits for a pooled
 // connection to become free.
-func (d *DB) BeginSnapshot(ctx context.Context) (*ReadSnapshot, error) {
+func (d *DB) BeginSnapshot(ctx context.Context) (*ReadTx, error) {
 	dsn, err := readerDSN(d.Path)
 	if err != nil {
 		return nil, err
 	}
-	r := &ReadSnapshot{databasePath: d.Path}
+	r := &ReadTx{databasePath: d.Path}
 	if r.pool, err = sql.Open("sqlite", dsn); err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (d *DB) BeginSnapshot(ctx context.Context) (*ReadSnapshot, error) {
 }
 
 // Close ends the transaction.
-func (r *ReadSnapshot) Close() error {
+func (r *ReadTx) Close() error {
 	if r.Conn != nil {
 		_ = r.Conn.Close()
 	}
@@ -55,7 +55,7 @@ func (r *ReadSnapshot) Close() error {
 //
 // The node normally keeps "reserve" bytes of the disk free, but the copy may use some of that
 // space. If the copy would leave too little free space, CopyTo fails without writing anything.
-func (r *ReadSnapshot) CopyTo(ctx context.Context, path string, reserve int64) (size int64, err error) {
+func (r *ReadTx) CopyTo(ctx context.Context, path string, reserve int64) (size int64, err error) {
 	before, err := os.Stat(r.databasePath)
 	if err != nil {
 		return 0, err

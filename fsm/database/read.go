@@ -13,13 +13,13 @@ type Queryer interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
-// Row is the current row of a query result.
-type Row struct{ *sql.Rows }
+// RowScanner is the current row of a query result.
+type RowScanner struct{ *sql.Rows }
 
 // ScanDoc scans a row whose last column is a document, verifies the document's checksum and returns
 // the document. The other columns are scanned into cols. The result is valid only until the next
 // row is read.
-func (r Row) ScanDoc(cols ...any) ([]byte, error) {
+func (r RowScanner) ScanDoc(cols ...any) ([]byte, error) {
 	var doc sql.RawBytes
 	if err := r.Scan(append(cols, &doc)...); err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ func (r Row) ScanDoc(cols ...any) ([]byte, error) {
 }
 
 // DecodeRow is like ScanDoc, but returns the decoded document.
-func DecodeRow[T any, P record.Document[T]](r Row, cols ...any) (*T, error) {
+func DecodeRow[T any, P record.DocumentPtr[T]](r RowScanner, cols ...any) (*T, error) {
 	doc, err := r.ScanDoc(cols...)
 	if err != nil {
 		return nil, err
@@ -37,12 +37,12 @@ func DecodeRow[T any, P record.Document[T]](r Row, cols ...any) (*T, error) {
 }
 
 // ForEachRow calls f for every row of a query that has no parameters.
-func (d *DB) ForEachRow(ctx context.Context, query string, f func(Row) error) error {
-	return d.QueryRows(ctx, query, nil, func(r Row) (bool, error) { return true, f(r) })
+func (d *DB) ForEachRow(ctx context.Context, query string, f func(RowScanner) error) error {
+	return d.QueryRows(ctx, query, nil, func(r RowScanner) (bool, error) { return true, f(r) })
 }
 
 // QueryRows calls f for each row of a query until f returns false.
-func (d *DB) QueryRows(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
+func (d *DB) QueryRows(ctx context.Context, query string, args []any, f func(RowScanner) (bool, error)) error {
 	return ExplainError(d.Path, QueryRows(ctx, d.ScanPool, query, args, f))
 }
 
@@ -57,7 +57,7 @@ func (d *DB) InReadTx(ctx context.Context, f func(Queryer) error) error {
 }
 
 // QueryRows calls f for each row of a query until f returns false.
-func QueryRows(ctx context.Context, q Queryer, query string, args []any, f func(Row) (bool, error)) error {
+func QueryRows(ctx context.Context, q Queryer, query string, args []any, f func(RowScanner) (bool, error)) error {
 	rows, err := q.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
@@ -66,10 +66,10 @@ func QueryRows(ctx context.Context, q Queryer, query string, args []any, f func(
 }
 
 // visitRows calls f for each row until f returns false, and closes rows.
-func visitRows(ctx context.Context, rows *sql.Rows, f func(Row) (bool, error)) error {
+func visitRows(ctx context.Context, rows *sql.Rows, f func(RowScanner) (bool, error)) error {
 	defer rows.Close()
 	for rows.Next() {
-		more, err := f(Row{rows})
+		more, err := f(RowScanner{rows})
 		if err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func (d *DB) LookupRow(ctx context.Context, query string, args []any, dest ...an
 }
 
 // LookupRows is like LookupRow, but calls f for each row until f returns false.
-func (d *DB) LookupRows(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
+func (d *DB) LookupRows(ctx context.Context, query string, args []any, f func(RowScanner) (bool, error)) error {
 	// Ignore cancellation. With a cancelable context, each query would start a goroutine, which is
 	// too costly for a query that takes a few microseconds.
 	ctx = context.WithoutCancel(ctx)
@@ -115,8 +115,8 @@ func (d *DB) LookupRows(ctx context.Context, query string, args []any, f func(Ro
 }
 
 // LookupDoc runs a query for one document and decodes it. It returns nil if there is none.
-func LookupDoc[T any, P record.Document[T]](ctx context.Context, d *DB, query string, args ...any) (v *T, err error) {
-	err = d.LookupRows(ctx, query, args, func(r Row) (_ bool, err error) {
+func LookupDoc[T any, P record.DocumentPtr[T]](ctx context.Context, d *DB, query string, args ...any) (v *T, err error) {
+	err = d.LookupRows(ctx, query, args, func(r RowScanner) (_ bool, err error) {
 		v, err = DecodeRow[T, P](r)
 		return false, err
 	})
@@ -150,6 +150,6 @@ func (d *DB) lookupStatement(ctx context.Context, query string) (*sql.Stmt, erro
 }
 
 // ForEachRow calls f for every row of a query that has no parameters.
-func ForEachRow(ctx context.Context, q Queryer, query string, f func(Row) error) error {
-	return QueryRows(ctx, q, query, nil, func(r Row) (bool, error) { return true, f(r) })
+func ForEachRow(ctx context.Context, q Queryer, query string, f func(RowScanner) error) error {
+	return QueryRows(ctx, q, query, nil, func(r RowScanner) (bool, error) { return true, f(r) })
 }

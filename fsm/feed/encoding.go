@@ -10,8 +10,8 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// feedFormat is the first byte of an encoded Entry.
-const feedFormat = 2
+// entryFormatByte is the first byte of an encoded Entry.
+const entryFormatByte = 2
 
 // These flags mark the optional field groups that are present in an encoded event. Most events
 // concern a job in the default namespace and need only fieldJob and fieldAttempt.
@@ -35,7 +35,7 @@ const (
 // a string is encoded as a one-element array. A repetition of a recent string is encoded as that
 // string's index in the entry's stringTable.
 func appendEntry(b []byte, entry *Entry) []byte {
-	b = append(b, feedFormat)
+	b = append(b, entryFormatByte)
 	b = msgp.AppendInt64(b, int64(entry.time))
 	b = msgp.AppendInt(b, len(entry.events))
 	t := stringTable{}
@@ -147,7 +147,7 @@ var errMalformedFeedRow = errors.New("feed: malformed row")
 
 // decodeEntry is the inverse of appendEntry.
 func decodeEntry(index uint64, b []byte) (*Entry, error) {
-	if len(b) == 0 || b[0] != feedFormat {
+	if len(b) == 0 || b[0] != entryFormatByte {
 		return nil, fmt.Errorf("feed: row %d has a format that this version does not support", index)
 	}
 	t, b, err := msgp.ReadInt64Bytes(b[1:])

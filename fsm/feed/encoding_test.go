@@ -71,7 +71,7 @@ func TestStoredEventTypeCodesDoNotChange(t *testing.T) {
 func FuzzDecodeFeedEntry(f *testing.F) {
 	f.Add(appendEntry(nil, &Entry{time: 1, events: []model.Event{{Type: job.JobReady, Job: 1, JobType: "a", Queue: "a"}, {Job: 3, Detail: "x"}}}))
 	f.Add(appendEntry(nil, &Entry{time: 1, events: []model.Event{{Type: job.QueuePaused, Subject: model.Subject{Namespace: "n", Name: "q", ID: 7}}}}))
-	f.Add([]byte{feedFormat, 0, 0xdd, 0xff, 0xff, 0xff, 0xff})
+	f.Add([]byte{entryFormatByte, 0, 0xdd, 0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, doc []byte) {
 		e, err := decodeEntry(1, doc)
 		if err != nil {

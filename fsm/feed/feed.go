@@ -122,7 +122,7 @@ func IsTrimmed(err error) bool {
 	return ok && e.Code == codeTrimmed
 }
 
-func errTrimmed(after job.EventID, trimmed uint64) error {
+func newTrimmedError(after job.EventID, trimmed uint64) error {
 	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer available", FormatCursor(after)).
 		WithHint("resume after event %d", trimmed)
 }
@@ -139,8 +139,8 @@ type Entry struct {
 // eventOverheadBytes is the approximate size of a model.Event, without the values that it points to.
 const eventOverheadBytes = 256
 
-// dataBytes returns the total size of the data of the custom events in a list.
-func dataBytes(events []model.Event) (n int) {
+// customEventBytes returns the total size of the data of the custom events in a list.
+func customEventBytes(events []model.Event) (n int) {
 	for i := range events {
 		n += len(events[i].Data)
 	}
@@ -153,7 +153,7 @@ func dataBytes(events []model.Event) (n int) {
 // events still refer to those specs, so their size counts toward UnsharedMemoryBytes.
 func NewEntry(index uint64, now job.Time, events []model.Event, replacedBytes int) *Entry {
 	e := &Entry{logIndex: index, time: now, events: make([]model.Event, len(events))}
-	e.retainedBytes = eventOverheadBytes*len(events) + dataBytes(events)
+	e.retainedBytes = eventOverheadBytes*len(events) + customEventBytes(events)
 	e.UnsharedMemoryBytes = e.retainedBytes + replacedBytes
 	copy(e.events, events)
 	for i := range events {

@@ -28,7 +28,7 @@ func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64
 	var events []model.Event
 	err := f.eachStoredFeedEntry(ctx, cursor.Index, last, func(e *Entry) bool {
 		rest := eventsAfterCursor(e, cursor)
-		events, maxData = append(events, rest...), maxData-dataBytes(rest)
+		events, maxData = append(events, rest...), maxData-customEventBytes(rest)
 		return len(events) < limit && maxData > 0
 	})
 	return events, err
@@ -36,7 +36,7 @@ func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64
 
 // storesEventsThrough reports whether SQLite contains any events at or before the given log index.
 func (f *Feed) storesEventsThrough(ctx context.Context, index uint64) (found bool, err error) {
-	err = f.liveStore.QueryRows(ctx, sqlFeedHasRowThrough, []any{int64(index)}, func(database.Row) (bool, error) { //nolint:gosec // a log index
+	err = f.liveStore.QueryRows(ctx, sqlFeedHasRowThrough, []any{int64(index)}, func(database.RowScanner) (bool, error) { //nolint:gosec // a log index
 		found = true
 		return false, nil
 	})
@@ -46,7 +46,7 @@ func (f *Feed) storesEventsThrough(ctx context.Context, index uint64) (found boo
 // eachStoredFeedEntry calls visit for each stored entry in an inclusive range of log indexes, until
 // visit returns false.
 func (f *Feed) eachStoredFeedEntry(ctx context.Context, first, last uint64, visit func(*Entry) bool) error {
-	return f.liveStore.QueryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r database.Row) (bool, error) { //nolint:gosec // log indexes
+	return f.liveStore.QueryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r database.RowScanner) (bool, error) { //nolint:gosec // log indexes
 		var index int64
 		doc, err := r.ScanDoc(&index)
 		if err != nil {
@@ -68,7 +68,7 @@ func (f *Feed) TrimIndexForSize(limit int64) (through uint64, err error) {
 		return 0, nil
 	}
 	excess += limit / 16 // trim extra so that the next trim is not needed immediately
-	err = f.liveStore.QueryRows(context.Background(), sqlFeedRowSizes, nil, func(r database.Row) (bool, error) {
+	err = f.liveStore.QueryRows(context.Background(), sqlFeedRowSizes, nil, func(r database.RowScanner) (bool, error) {
 		var index, n int64
 		if err := r.Scan(&index, &n); err != nil {
 			return false, err

@@ -93,7 +93,7 @@ func (s *Subscription) Next(ctx context.Context) ([]model.Event, error) {
 // feed.
 func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 	if trimmed := s.feed.trimmedThroughIndex.Load(); !s.includeTrimmed && s.isBehindTrim(trimmed) {
-		return nil, cmp.Or(s.feed.CheckCursorAfterRestore(s.cursor), errTrimmed(s.cursor, trimmed))
+		return nil, cmp.Or(s.feed.CheckCursorAfterRestore(s.cursor), newTrimmedError(s.cursor, trimmed))
 	}
 	limit, maxData := maxEventsPerRead, maxDataBytesPerRead
 	if s.omitJobRows {
@@ -158,7 +158,7 @@ func (s *Subscription) readFromDatabase(ctx context.Context, last uint64, limit,
 			kept, err = s.feed.storesEventsThrough(ctx, trimmed)
 		}
 		if !kept && ctx.Err() == nil {
-			return nil, errTrimmed(s.cursor, trimmed)
+			return nil, newTrimmedError(s.cursor, trimmed)
 		}
 	}
 	return events, err

@@ -23,7 +23,7 @@ func CreateMigratedDatabase(t testing.TB, dir string) {
 	if _, err := os.Stat(current); err == nil {
 		return
 	}
-	content, err := migratedDatabase()
+	content, err := emptyDatabaseBytes()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,8 +37,8 @@ func CreateMigratedDatabase(t testing.TB, dir string) {
 	}
 }
 
-// migratedDatabase returns the content of an empty database file with the newest schema.
-var migratedDatabase = sync.OnceValues(func() ([]byte, error) {
+// emptyDatabaseBytes returns the content of an empty database file with the newest schema.
+var emptyDatabaseBytes = sync.OnceValues(func() ([]byte, error) {
 	dir, err := os.MkdirTemp("", "orrery-fsmtest-")
 	if err != nil {
 		return nil, err

@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// Log is a stand-in for the Raft log that applies proposals immediately. It is safe for concurrent
+// FakeRaftLog is a stand-in for the Raft log that applies proposals immediately. It is safe for concurrent
 // use.
-type Log struct {
+type FakeRaftLog struct {
 	Machine *fsm.Machine
 	t       testing.TB
 
@@ -28,16 +28,16 @@ type Log struct {
 
 // Open starts a state machine in dir and returns a Log for it. Call stop to shut the machine down.
 // In a synctest bubble, stop must be called before the test function returns.
-func Open(t testing.TB, dir string) (l *Log, stop func()) {
+func Open(t testing.TB, dir string) (l *FakeRaftLog, stop func()) {
 	t.Helper()
 	m, stop := StartMachine(t, dir)
-	l = &Log{Machine: m, t: t, sequencer: Sequencer{Term: 1}}
-	l.MustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.Init{ClusterID: "test"})
+	l = &FakeRaftLog{Machine: m, t: t, sequencer: Sequencer{Term: 1}}
+	l.MustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.InitCluster{ClusterID: "test"})
 	return l, stop
 }
 
 // RunInVirtualTime runs f with a new Log in a synctest bubble.
-func RunInVirtualTime(t *testing.T, f func(t *testing.T, l *Log)) {
+func RunInVirtualTime(t *testing.T, f func(t *testing.T, l *FakeRaftLog)) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -49,7 +49,7 @@ func RunInVirtualTime(t *testing.T, f func(t *testing.T, l *Log)) {
 
 // SetRejectHook sets a function that is called before each proposal is applied. If f returns an
 // error, the proposal fails with that error. Pass nil to remove the hook.
-func (l *Log) SetRejectHook(f func(items []command.Item) error) {
+func (l *FakeRaftLog) SetRejectHook(f func(items []command.Item) error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.rejectHook = f
@@ -57,14 +57,14 @@ func (l *Log) SetRejectHook(f func(items []command.Item) error) {
 
 // SetPrepareHook sets a function that is called before each entry is encoded. The real proposer
 // calls Scheduler.Prepare at that point. Pass nil to remove the hook.
-func (l *Log) SetPrepareHook(f PrepareFunc) {
+func (l *FakeRaftLog) SetPrepareHook(f PrepareFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.prepareHook = f
 }
 
 // Propose applies items as one log entry. It has the signature of leader.Propose.
-func (l *Log) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+func (l *FakeRaftLog) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -79,13 +79,13 @@ func (l *Log) Propose(ctx context.Context, items ...command.Item) ([]command.Res
 }
 
 // MustApply applies commands as one entry and fails the test unless all of them succeed.
-func (l *Log) MustApply(commands ...command.Command) []command.Result {
+func (l *FakeRaftLog) MustApply(commands ...command.Command) []command.Result {
 	l.t.Helper()
 	return MustPropose(l.t, l.Propose, commands...)
 }
 
 // Backup writes a backup of the current state and returns its path.
-func (l *Log) Backup() string {
+func (l *FakeRaftLog) Backup() string {
 	l.t.Helper()
 	path := filepath.Join(l.t.TempDir(), "backup.db")
 	if _, err := l.Machine.Backup(l.t.Context(), path, time.Now(), "test"); err != nil {
@@ -96,7 +96,7 @@ func (l *Log) Backup() string {
 
 // Restore replaces the state with a backup. The backup file cannot be used again afterward. Stop
 // all services first, as a leader does.
-func (l *Log) Restore(path string) {
+func (l *FakeRaftLog) Restore(path string) {
 	l.t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,7 +108,7 @@ func (l *Log) Restore(path string) {
 
 // StartLeaderService runs the given service function in a goroutine until stop is called. The test
 // fails if the service returns an error.
-func (l *Log) StartLeaderService(lead func(ctx context.Context, term uint64) error) (stop func()) {
+func (l *FakeRaftLog) StartLeaderService(lead func(ctx context.Context, term uint64) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // stopped before the machine
 	done := make(chan struct{})
 	go func() {

@@ -26,7 +26,7 @@ type Findings struct {
 const restoreRepairAdvice = "stop submitting work, then run `orrery backup FILE` and `orrery restore FILE`; the restore recomputes this data"
 
 func (f *Findings) reportAnomaly(resource, problem, repair string) {
-	f.Add(job.Anomaly{Resource: resource, Problem: record.TruncateDetail(problem), Repair: repair})
+	f.Add(job.Anomaly{Resource: resource, Problem: record.TruncateEventDetail(problem), Repair: repair})
 }
 
 // reportByKey reports an anomaly in the resource that has the given key. It does nothing if the
@@ -89,7 +89,7 @@ func problemIf(found bool, problem string) string {
 //
 // ApplyCorrections later calls change with the row's document, or with a zero value if the row does
 // not exist. If change returns true, the changed document is stored. Otherwise, the row is deleted.
-func addCorrection[T any, P record.Document[T]](f *Findings, table, columns string, key []any, change func(*T) (keep bool)) {
+func addCorrection[T any, P record.DocumentPtr[T]](f *Findings, table, columns string, key []any, change func(*T) (keep bool)) {
 	placeholders := "?" + strings.Repeat(", ?", len(key)-1)
 	where := fmt.Sprintf(" WHERE (%s) = (%s)", columns, placeholders)
 	f.corrections = append(f.corrections, func(ctx context.Context, tx *sql.Tx) error {

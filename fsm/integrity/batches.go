@@ -19,7 +19,7 @@ func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
 		return nil
 	}
 	unfinished := make(map[job.ID]int64)
-	err := v.forEachRow(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.Row) error {
+	err := v.forEachRow(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.RowScanner) error {
 		var id, parent job.ID
 		var namespace string
 		var state job.BatchState

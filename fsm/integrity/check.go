@@ -38,7 +38,7 @@ func ForEachVerifiedJob(ctx context.Context, db *database.DB, f func(*model.Job)
 	return (&dbView{db.ScanPool, db.SchemaVersion()}).forEachVerifiedJob(ctx, f)
 }
 
-func (v *dbView) forEachRow(ctx context.Context, query string, f func(database.Row) error) error {
+func (v *dbView) forEachRow(ctx context.Context, query string, f func(database.RowScanner) error) error {
 	return database.ForEachRow(ctx, v, query, f)
 }
 

@@ -77,7 +77,7 @@ func (c *checker) runAllChecks(ctx context.Context, v *dbView) error {
 	if err := v.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&c.lastID); err != nil {
 		return err
 	}
-	if model.RaftGroup(c.lastID) != 0 {
+	if model.RaftGroupOf(c.lastID) != 0 {
 		return fmt.Errorf("the last issued ID, %d, belongs to a different Raft group", c.lastID)
 	}
 	if err := v.checkKeyColumnsAreText(ctx); err != nil {
@@ -150,8 +150,8 @@ func (c *checker) reconcileAll() error {
 }
 
 // eachNamedDoc calls f with each row of a query that returns a string key and a document.
-func eachNamedDoc[T any, P record.Document[T]](ctx context.Context, v *dbView, query string, f func(model.Key, *T) error) error {
-	return v.forEachRow(ctx, query, func(r database.Row) error {
+func eachNamedDoc[T any, P record.DocumentPtr[T]](ctx context.Context, v *dbView, query string, f func(model.Key, *T) error) error {
+	return v.forEachRow(ctx, query, func(r database.RowScanner) error {
 		var key model.Key
 		x, err := database.DecodeRow[T, P](r, &key)
 		if err != nil {

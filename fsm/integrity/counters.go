@@ -31,9 +31,9 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 		return nil
 	}
 	c.counterCheck.countedAfterID = 0 // count all jobs unless a row below sets another start ID; TypeCountTable.load does the same
-	err := v.forEachRow(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.Row) error {
+	err := v.forEachRow(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.RowScanner) error {
 		var key record.QueueTypeKey
-		counts, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
+		counts, err := database.DecodeRow[record.JobTypeCounts](r, &key.Queue, &key.Type)
 		if err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM error_groups", func(key model.Key, g *record.ErrorGroup) error {
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM error_groups", func(key model.Key, g *record.DeadLetterGroup) error {
 		c.counterCheck.unmatchedGroupCounts[key] = g.Count
 		if record.ErrorGroupKey(model.KeyOf(g.Namespace, g.Queue), g.ID) != key {
 			return fmt.Errorf("dead-letter group %.40q does not match its key", key)
@@ -84,7 +84,7 @@ func (c *checker) reconcileCounters() {
 			continue
 		}
 		c.reportByKey("queue", key.Queue, fmt.Sprintf("has wrong job counts for type %.200q", key.Type), restoreRepairAdvice)
-		addCorrection(&c.Findings, "type_counts", "queue, type", []any{key.Queue, key.Type}, func(counts *record.TypeCounts) bool {
+		addCorrection(&c.Findings, "type_counts", "queue, type", []any{key.Queue, key.Type}, func(counts *record.JobTypeCounts) bool {
 			counts.Namespace, counts.Queue = key.Queue.Split()
 			counts.Type = key.Type
 			for state, n := range excess {
@@ -99,7 +99,7 @@ func (c *checker) reconcileCounters() {
 			continue
 		}
 		c.reportByKey("dead-letter group", key, "has a wrong job count", restoreRepairAdvice)
-		addCorrection(&c.Findings, "error_groups", "name", []any{key}, func(g *record.ErrorGroup) bool {
+		addCorrection(&c.Findings, "error_groups", "name", []any{key}, func(g *record.DeadLetterGroup) bool {
 			if g.ID == "" { // the row is missing
 				queue, id, _ := strings.Cut(string(key), " ")
 				g.Namespace, g.Queue = model.Key(queue).Split()

@@ -58,7 +58,7 @@ func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 }
 
 func (h *rowHasher) hashTable(ctx context.Context, tx database.Queryer, query string) error {
-	return database.QueryRows(ctx, tx, query, nil, func(r database.Row) (bool, error) { return true, h.hashRow(r) })
+	return database.QueryRows(ctx, tx, query, nil, func(r database.RowScanner) (bool, error) { return true, h.hashRow(r) })
 }
 
 // hashJobs hashes all jobs in ID order. A job produces the same hash whether it is stored in its
@@ -75,7 +75,7 @@ func (h *rowHasher) hashJobs(ctx context.Context, tx database.Queryer, query str
 		h.writeBytes('v', sealed)
 		return true, nil
 	}}
-	return s.MergeWithRows(ctx, query, nil, func(r database.Row) (job.ID, func() (bool, error), error) {
+	return s.MergeWithRows(ctx, query, nil, func(r database.RowScanner) (job.ID, func() (bool, error), error) {
 		if err := h.scanAndVerifyRow(r); err != nil {
 			return 0, nil, err
 		}
@@ -92,7 +92,7 @@ type rowHasher struct {
 	docColumnIndex int // index of the doc column, or -1 if there is none
 }
 
-func (h *rowHasher) hashRow(r database.Row) error {
+func (h *rowHasher) hashRow(r database.RowScanner) error {
 	err := h.scanAndVerifyRow(r)
 	if err == nil {
 		h.writeRow()
@@ -101,7 +101,7 @@ func (h *rowHasher) hashRow(r database.Row) error {
 }
 
 // scanAndVerifyRow scans a row into columnValues and verifies the checksum of its document.
-func (h *rowHasher) scanAndVerifyRow(r database.Row) error {
+func (h *rowHasher) scanAndVerifyRow(r database.RowScanner) error {
 	if len(h.scanTargets) == 0 {
 		cols, err := r.Columns()
 		if err != nil {

@@ -161,7 +161,7 @@ func (v *dbView) forEachVerifiedJob(ctx context.Context, f func(*model.Job) erro
 	if err := segment.Check(ctx, v, v.schemaVersion, f); err != nil {
 		return err
 	}
-	return v.forEachRow(ctx, "SELECT "+record.JobColumnsSQL(v.schemaVersion)+" FROM jobs", func(r database.Row) error {
+	return v.forEachRow(ctx, "SELECT "+record.JobColumnsSQL(v.schemaVersion)+" FROM jobs", func(r database.RowScanner) error {
 		have, to := make([]any, len(args)), make([]any, len(args))
 		var doc sql.RawBytes
 		for i := range have {
@@ -195,15 +195,15 @@ func (v *dbView) checkLegacyTableEmpty(ctx context.Context) error {
 	if v.schemaVersion < schema.VersionLegacyYoungTable {
 		return nil
 	}
-	return v.forEachRow(ctx, "SELECT id FROM young", func(database.Row) error {
+	return v.forEachRow(ctx, "SELECT id FROM young", func(database.RowScanner) error {
 		return errors.New("the legacy table \"young\" is not empty")
 	})
 }
 
 func (c *checker) checkIdempotencyKeys(ctx context.Context, v *dbView) error {
-	return v.forEachRow(ctx, "SELECT key, job, hash FROM keys", func(r database.Row) error {
+	return v.forEachRow(ctx, "SELECT key, job, hash FROM keys", func(r database.RowScanner) error {
 		var key any // scanning into a string would hide a key that is wrongly stored as a number
-		var row record.KeyRow
+		var row record.KeyOwnerRow
 		if err := r.Scan(&key, &row.JobOrRunID, &row.BodyHashOrExpiry); err != nil {
 			return err
 		}

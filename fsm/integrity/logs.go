@@ -10,10 +10,10 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// chunkSummary describes a log chunk for the consistency check in checker.logChunkBalance. The
+// logChunkSummary describes a log chunk for the consistency check in checker.logChunkBalance. The
 // checker builds two summaries of each chunk, and they must be equal. One comes from the chunk's
-// own row, and the other from the record.LogHead that lists the chunk.
-type chunkSummary struct {
+// own row, and the other from the record.LogManifest that lists the chunk.
+type logChunkSummary struct {
 	id                 int64
 	fence              job.Fence
 	lineCount          int
@@ -25,9 +25,9 @@ type chunkSummary struct {
 }
 
 func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
-	return v.forEachRow(ctx, "SELECT job, fence, doc FROM log_heads", func(r database.Row) error {
+	return v.forEachRow(ctx, "SELECT job, fence, doc FROM log_heads", func(r database.RowScanner) error {
 		var k record.AttemptKey
-		h, err := database.DecodeRow[record.LogHead](r, &k.Job, &k.Fence)
+		h, err := database.DecodeRow[record.LogManifest](r, &k.Job, &k.Fence)
 		if err != nil {
 			return err
 		}
@@ -41,7 +41,7 @@ func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
 
 // checkLogHead reports whether the counts in h are consistent. It also adds the chunks listed in h
 // to logChunkBalance.
-func (c *checker) checkLogHead(h *record.LogHead, fence job.Fence) bool {
+func (c *checker) checkLogHead(h *record.LogManifest, fence job.Fence) bool {
 	if h.HeadChunkCount < 0 || h.HeadChunkCount > len(h.Chunks) || !h.HeadIsFull && h.HeadChunkCount != len(h.Chunks) || h.DroppedLines < 0 ||
 		h.DroppedLines > 0 && h.HeadChunkCount == len(h.Chunks) {
 		return false
@@ -61,19 +61,19 @@ func (c *checker) checkLogHead(h *record.LogHead, fence job.Fence) bool {
 		if r.LineCount < 1 || r.DroppedLines < 0 || last <= before {
 			return false
 		}
-		addToHash(&c.logChunkBalance, chunkSummary{r.ID, fence, r.LineCount, r.Bytes, r.DroppedLines, r.DroppedBytes, before, last})
+		addToHash(&c.logChunkBalance, logChunkSummary{r.ID, fence, r.LineCount, r.Bytes, r.DroppedLines, r.DroppedBytes, before, last})
 	}
 	return last == h.LastSeq && sizes[0] == h.HeadBytes && sizes[1] == h.TailBytes
 }
 
 func (c *checker) checkLogChunks(ctx context.Context, v *dbView) error {
-	return v.forEachRow(ctx, "SELECT id, doc FROM log_chunks", func(r database.Row) error {
+	return v.forEachRow(ctx, "SELECT id, doc FROM log_chunks", func(r database.RowScanner) error {
 		var id int64
 		chunk, err := database.DecodeRow[model.LogChunk](r, &id)
 		if err != nil {
 			return err
 		}
-		sum := chunkSummary{id: id, fence: chunk.Fence, lineCount: len(chunk.Lines)}
+		sum := logChunkSummary{id: id, fence: chunk.Fence, lineCount: len(chunk.Lines)}
 		for i := range chunk.Lines {
 			line := &chunk.Lines[i]
 			if i == 0 {

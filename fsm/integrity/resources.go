@@ -34,7 +34,7 @@ func (c *checker) checkOperations(ctx context.Context, v *dbView) error {
 		return nil
 	}
 	return eachNamedDoc(ctx, v, "SELECT name, doc FROM operations", func(key model.Key, o *model.Operation) error {
-		_, err := model.ParseFilter(o.Filter)
+		_, err := model.ParseJobFilter(o.Filter)
 		switch {
 		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
 			return fmt.Errorf("operation %.40q does not match its key or contains an ID that is out of range", key)
@@ -65,10 +65,10 @@ func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, v, "SELECT key, doc FROM rates", func(key model.Key, r *record.RateRow) error {
+	return eachNamedDoc(ctx, v, "SELECT key, doc FROM rates", func(key model.Key, r *record.RateLimiterRow) error {
 		if r.NextStartMicros < 0 || r.NextStartMicros/1000 > int64(record.MaxTimestamp) {
 			c.reportByKey("rate limiter", key, problemBadTimestamp, restoreRepairAdvice)
-			addCorrection(&c.Findings, "rates", "key", []any{key}, func(*record.RateRow) bool { return false })
+			addCorrection(&c.Findings, "rates", "key", []any{key}, func(*record.RateLimiterRow) bool { return false })
 		}
 		return nil
 	})

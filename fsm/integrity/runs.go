@@ -62,7 +62,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 	if s.schemaVersion < schema.VersionRuns {
 		return nil
 	}
-	err := s.forEachRow(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.Row) error {
+	err := s.forEachRow(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.RowScanner) error {
 		var id, parent job.ID
 		var wake job.Time
 		var namespace, workflow string
@@ -100,7 +100,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 	if err != nil {
 		return err
 	}
-	return s.forEachRow(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r database.Row) error {
+	return s.forEachRow(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r database.RowScanner) error {
 		var ref job.StepRef
 		var state job.RunStepState
 		i, err := database.DecodeRow[model.RunItem](r, &ref.Run, &ref.Step, &ref.Item, &state)

@@ -92,7 +92,7 @@ func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
 		})
 	}
 	newest := make(map[model.Key]int64)
-	err := v.forEachRow(ctx, sqlTickRows, func(r database.Row) error {
+	err := v.forEachRow(ctx, sqlTickRows, func(r database.RowScanner) error {
 		var key model.Key
 		var seq int64
 		t, err := database.DecodeRow[model.Tick](r, &key, &seq)

@@ -41,8 +41,8 @@ const (
 	sqlBatchesAfterID    = "SELECT id, doc FROM batches NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
 )
 
-// candidates returns the queries that select the batches that may match the filter.
-func (f *BatchFilter) candidates() (queries []idQuery) {
+// candidateQueries returns the queries that select the batches that may match the filter.
+func (f *BatchFilter) candidateQueries() (queries []idQuery) {
 	if f.Parent != 0 {
 		return []idQuery{{sqlBatchesOfParent, []any{int64(f.Parent)}}}
 	}
@@ -69,8 +69,8 @@ func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
 		return nil, 0, nil
 	}
-	return listPage(ctx, rd, after, limit, listing[model.Batch]{
-		candidates: f.candidates(),
+	return listPage(ctx, rd, after, limit, listSpec[model.Batch]{
+		candidates: f.candidateQueries(),
 		get:        func(id job.ID) (*model.Batch, error) { return rd.live.Tables.Batches.Get(ctx, id) },
 		matches:    f.matches,
 		size:       record.BatchSize,
@@ -92,7 +92,7 @@ func (rd *Reader) CancellingBatchIDs(ctx context.Context) (ids []job.ID, err err
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
-	err = rd.live.QueryRows(ctx, sqlCancellingBatches, nil, appendID(&ids))
+	err = rd.live.QueryRows(ctx, sqlCancellingBatches, nil, idCollector(&ids))
 	return ids, err
 }
 
@@ -103,5 +103,5 @@ func (rd *Reader) AllBatches(ctx context.Context, after job.ID, limit int) (list
 	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
 		return nil, nil
 	}
-	return sweep(ctx, rd, sqlBatchesAfterID, after, limit, (*model.Batch).Msgsize)
+	return scanDocPage(ctx, rd, sqlBatchesAfterID, after, limit, (*model.Batch).Msgsize)
 }

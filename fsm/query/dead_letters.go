@@ -15,7 +15,7 @@ import (
 
 // DeadLetterGroup describes the dead letters of one type that failed in the same way.
 type DeadLetterGroup struct {
-	// ID is the value to use in model.Filter.ErrorGroup to select this group. It is empty for dead
+	// ID is the value to use in model.JobFilter.ErrorGroup to select this group. It is empty for dead
 	// letters that have no stored error group ID. The query combines such dead letters by job type
 	// and error kind.
 	ID        string
@@ -47,7 +47,7 @@ type DeadLetterSummary struct {
 // If f filters only by queue, type, error kind or error group, the result usually comes from
 // counters. Otherwise, DeadLetterGroups scans the jobs. The scan stops when the timeout expires. A
 // timeout of zero means no limit.
-func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.Filter, timeout time.Duration) (*DeadLetterSummary, error) {
+func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.JobFilter, timeout time.Duration) (*DeadLetterSummary, error) {
 	requested := f.States
 	f.States = nil
 	for _, s := range []job.State{job.Failed, job.TimedOut} {
@@ -100,7 +100,7 @@ func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 // tryGroupFromCounters fills g from the stored counters, without reading any jobs. It returns false
 // if the filter uses a field that the counters do not track. It also returns false if some dead
 // letters do not belong to an error group.
-func (rd *Reader) tryGroupFromCounters(f *model.Filter, g *deadLetterGrouper) bool {
+func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper) bool {
 	remaining := *f
 	remaining.States, remaining.Queues, remaining.Types, remaining.ErrorKinds, remaining.ErrorGroup = nil, nil, nil, nil, ""
 	if remaining.String() != "" || rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
@@ -114,7 +114,7 @@ func (rd *Reader) tryGroupFromCounters(f *model.Filter, g *deadLetterGrouper) bo
 	rd.live.Tables.Queues.EachQueueJobCounts(func(_ model.Key, counts *[10]atomic.Int64) {
 		ungrouped += counts[job.Failed].Load() + counts[job.TimedOut].Load()
 	})
-	rd.live.Tables.ErrorGroups.Each(func(_ model.Key, group *record.ErrorGroup) {
+	rd.live.Tables.ErrorGroups.Each(func(_ model.Key, group *record.DeadLetterGroup) {
 		ungrouped -= group.Count
 		if group.Namespace == f.Namespace && emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) &&
 			emptyOrContains(f.ErrorKinds, group.ErrorKind) && (f.ErrorGroup == "" || f.ErrorGroup == group.ID) {
@@ -132,7 +132,7 @@ func (rd *Reader) tryGroupFromCounters(f *model.Filter, g *deadLetterGrouper) bo
 func emptyOrContains(list []string, s string) bool { return len(list) == 0 || slices.Contains(list, s) }
 
 // groupDeadLettersByScan fills g by reading each matching dead letter.
-func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.Filter, g *deadLetterGrouper, timeout time.Duration) error {
+func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.JobFilter, g *deadLetterGrouper, timeout time.Duration) error {
 	s := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxJobPageBytes}
 	if timeout > 0 {
 		s.deadline = time.Now().Add(timeout)
@@ -147,7 +147,7 @@ func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.Filter, g
 				g.ScannedJobCount++
 				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Count: 1, FirstFailedAt: j.FinishedAt, LastFailedAt: j.FinishedAt, NewestJob: j.ID}
 				if j.Error != nil {
-					one.ErrorKind, one.NewestMessage = j.Error.Kind, record.TruncateDetail(j.Error.Message)
+					one.ErrorKind, one.NewestMessage = j.Error.Kind, record.TruncateEventDetail(j.Error.Message)
 				}
 				g.add(one)
 			}

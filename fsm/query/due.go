@@ -34,7 +34,7 @@ func (rd *Reader) DueJobIDs(ctx context.Context, until job.Time, limit int) (due
 		}
 		return record.IndexedReadyAt(j)
 	})
-	if next == record.NeverReady {
+	if next == record.NeverReadyTime {
 		next = 0
 	}
 	return due, next, err
@@ -57,7 +57,7 @@ func (rd *Reader) JobIDsDueForCheck(ctx context.Context, until job.Time, limit i
 func (rd *Reader) scanTimeIndex(ctx context.Context, query string, until job.Time, limit int, at func(*model.Job) job.Time) (ids []job.ID, next job.Time, err error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	err = rd.live.DB.QueryRows(ctx, query, []any{-1}, func(r database.Row) (bool, error) {
+	err = rd.live.DB.QueryRows(ctx, query, []any{-1}, func(r database.RowScanner) (bool, error) {
 		var id, t int64
 		if err := r.Scan(&id, &t); err != nil {
 			return false, err
@@ -121,7 +121,7 @@ func (rd *Reader) ActiveJobs(ctx context.Context, after job.ID, limit int) ([]*m
 		end := job.ID(math.MaxInt64) // if a query reaches its byte limit, the page must end at the last ID that it read
 		for i, s := range []string{"3", "4"} {
 			size := 0
-			err := rd.live.DB.QueryRows(ctx, sqlActiveJobs+s+sqlActiveOrder, []any{int64(after), limit}, func(r database.Row) (bool, error) {
+			err := rd.live.DB.QueryRows(ctx, sqlActiveJobs+s+sqlActiveOrder, []any{int64(after), limit}, func(r database.RowScanner) (bool, error) {
 				j, err := database.DecodeRow[model.Job](r, new(int64))
 				if err != nil {
 					return false, err

@@ -92,7 +92,7 @@ func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 			e.decodeKeyRetentionColumn(record.KeyFlagAndExpiryColumn(j))
 			return add(e), nil
 		}
-		return scan.MergeWithRows(ctx, query, []any{int64(q.AfterID), q.Limit}, func(r database.Row) (job.ID, func() (bool, error), error) {
+		return scan.MergeWithRows(ctx, query, []any{int64(q.AfterID), q.Limit}, func(r database.RowScanner) (job.ID, func() (bool, error), error) {
 			var e FinishedJob
 			var keyed int64
 			var queueType string

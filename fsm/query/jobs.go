@@ -32,7 +32,7 @@ type JobPage struct {
 //
 // If timeout is nonzero, the search stops when the timeout expires. A page may then be empty even
 // though more pages follow.
-func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, limit int, timeout time.Duration) (*JobPage, error) {
+func (rd *Reader) ListJobs(ctx context.Context, f model.JobFilter, after job.ID, limit int, timeout time.Duration) (*JobPage, error) {
 	limit = max(limit, 1)
 	s := &jobSearch{filter: &f, highID: max(after, 0), maxJobs: limit + 1, maxBytes: maxJobPageBytes}
 	if timeout > 0 {
@@ -68,7 +68,7 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, li
 }
 
 // ListJobsWithoutTimeout is ListJobs without a time limit.
-func (rd *Reader) ListJobsWithoutTimeout(ctx context.Context, f model.Filter, after job.ID, limit int) (jobs []*model.Job, next job.ID, err error) {
+func (rd *Reader) ListJobsWithoutTimeout(ctx context.Context, f model.JobFilter, after job.ID, limit int) (jobs []*model.Job, next job.ID, err error) {
 	page, err := rd.ListJobs(ctx, f, after, limit, 0)
 	if err != nil {
 		return nil, 0, err
@@ -88,7 +88,7 @@ type JobRevision struct {
 //
 // The search stops early if the timeout expires. The "reached" result tells how far the search got:
 // all jobs up to that ID have been examined.
-func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.Filter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
+func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
 	s := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxJobPageBytes, deadline: time.Now().Add(timeout), shouldPinJobCache: true}
 	err = rd.withSearch(ctx, s, func() error {
 		for {
@@ -117,21 +117,21 @@ func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.Filter, after,
 
 // answerableByCounters reports whether the jobs that match f can be counted from the queue counters
 // alone.
-func answerableByCounters(f model.Filter) bool {
+func answerableByCounters(f model.JobFilter) bool {
 	f.States, f.Queues = nil, nil
 	return f.String() == ""
 }
 
 // CountJobs counts the matching jobs. If f filters only by state, queue or type, the count usually
 // comes from counters, without a scan.
-func (rd *Reader) CountJobs(ctx context.Context, f model.Filter) (int64, error) {
+func (rd *Reader) CountJobs(ctx context.Context, f model.JobFilter) (int64, error) {
 	n, _, err := rd.CountJobsWithin(ctx, f, 0)
 	return n, err
 }
 
 // CountJobsWithin is like CountJobs, but stops when the timeout expires. A timeout of zero means no
 // limit. The boolean result reports whether the count is complete.
-func (rd *Reader) CountJobsWithin(ctx context.Context, f model.Filter, timeout time.Duration) (n int64, all bool, err error) {
+func (rd *Reader) CountJobsWithin(ctx context.Context, f model.JobFilter, timeout time.Duration) (n int64, all bool, err error) {
 	if answerableByCounters(f) {
 		return rd.countFromQueueCounters(&f), true, nil
 	}
@@ -186,12 +186,12 @@ func (js *jobSearch) countNextChunk(ctx context.Context, s *sourceCursor) (n int
 	return n, err
 }
 
-func (rd *Reader) countFromQueueCounters(f *model.Filter) (n int64) {
+func (rd *Reader) countFromQueueCounters(f *model.JobFilter) (n int64) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	for _, q := range rd.live.Tables.Queues.All() {
 		if q.Namespace == f.Namespace && (len(f.Queues) == 0 || slices.Contains(f.Queues, q.Name)) {
-			n += sumStates(&q.CountsByState, f.States)
+			n += sumStateCounts(&q.CountsByState, f.States)
 		}
 	}
 	return n
@@ -200,7 +200,7 @@ func (rd *Reader) countFromQueueCounters(f *model.Filter) (n int64) {
 // countFromTypeCounters counts the matching jobs from the per-type counters. ok is false if the
 // filter uses fields that the counters do not track, or if some jobs are not included in the
 // counters.
-func (rd *Reader) countFromTypeCounters(f model.Filter) (n int64, ok bool) {
+func (rd *Reader) countFromTypeCounters(f model.JobFilter) (n int64, ok bool) {
 	types := f.Types
 	f.Types = nil
 	if !answerableByCounters(f) {
@@ -232,9 +232,9 @@ func (rd *Reader) countFromTypeCounters(f model.Filter) (n int64, ok bool) {
 	return n, missing == 0
 }
 
-// sumStates returns the sum of the counts for the given states, or for all states if the list is
+// sumStateCounts returns the sum of the counts for the given states, or for all states if the list is
 // empty.
-func sumStates(counts *[10]int64, states []job.State) (n int64) {
+func sumStateCounts(counts *[10]int64, states []job.State) (n int64) {
 	for _, s := range job.States {
 		if len(states) == 0 || slices.Contains(states, s) {
 			n += counts[s]

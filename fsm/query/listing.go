@@ -17,9 +17,9 @@ type idQuery struct {
 	args []any
 }
 
-// appendID returns a row callback that appends each row's only column to ids.
-func appendID(ids *[]job.ID) func(database.Row) (bool, error) {
-	return func(r database.Row) (bool, error) {
+// idCollector returns a row callback that appends each row's only column to ids.
+func idCollector(ids *[]job.ID) func(database.RowScanner) (bool, error) {
+	return func(r database.RowScanner) (bool, error) {
 		*ids = append(*ids, 0)
 		return true, r.Scan(&(*ids)[len(*ids)-1])
 	}
@@ -28,9 +28,9 @@ func appendID(ids *[]job.ID) func(database.Row) (bool, error) {
 // sqlNewestFirst is appended to each query of a listing.
 const sqlNewestFirst = " AND id < ? ORDER BY id DESC LIMIT ?"
 
-// listing describes a filtered list of batches or workflow runs. SQLite selects the IDs of the
+// listSpec describes a filtered list of batches or workflow runs. SQLite selects the IDs of the
 // candidates, and the filter is applied to the current version of each row.
-type listing[T any] struct {
+type listSpec[T any] struct {
 	candidates []idQuery
 	get        func(job.ID) (*T, error) // called with SwapMu held; returns nil for a deleted row
 	matches    func(*T) bool
@@ -41,7 +41,7 @@ type listing[T any] struct {
 
 // listPage returns up to limit matching rows, newest first, and the cursor of the next page. The
 // cursor is 0 before the first page and after the last one.
-func listPage[T any](ctx context.Context, rd *Reader, after job.ID, limit int, l listing[T]) (list []*T, next job.ID, err error) {
+func listPage[T any](ctx context.Context, rd *Reader, after job.ID, limit int, l listSpec[T]) (list []*T, next job.ID, err error) {
 	const chunk = 200 // rows per query
 	if next = after; next <= 0 {
 		next = math.MaxInt64
@@ -51,7 +51,7 @@ func listPage[T any](ctx context.Context, rd *Reader, after job.ID, limit int, l
 	for size, scanned := 0, 0; len(list) < limit && size < l.maxBytes && scanned < l.maxScanned; {
 		var ids []job.ID
 		for _, q := range l.candidates {
-			if err := rd.live.DB.QueryRows(ctx, q.sql+sqlNewestFirst, append(q.args, int64(next), chunk), appendID(&ids)); err != nil {
+			if err := rd.live.DB.QueryRows(ctx, q.sql+sqlNewestFirst, append(q.args, int64(next), chunk), idCollector(&ids)); err != nil {
 				return nil, 0, rd.live.HandleReadError(err)
 			}
 		}
@@ -81,10 +81,10 @@ func listPage[T any](ctx context.Context, rd *Reader, after job.ID, limit int, l
 // AllBatches. A result can exceed it by one row.
 const MaxSweepBytes = 8 << 20
 
-// sweep implements AllRuns and AllBatches. The query selects an ID and a document.
-func sweep[T any, P record.Document[T]](ctx context.Context, rd *Reader, query string, after job.ID, limit int, msgsize func(*T) int) (list []*T, err error) {
+// scanDocPage implements AllRuns and AllBatches. The query selects an ID and a document.
+func scanDocPage[T any, P record.DocumentPtr[T]](ctx context.Context, rd *Reader, query string, after job.ID, limit int, msgsize func(*T) int) (list []*T, err error) {
 	size := 0
-	err = rd.live.QueryRows(ctx, query, []any{int64(after), limit}, func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, query, []any{int64(after), limit}, func(r database.RowScanner) (bool, error) {
 		var id int64
 		row, err := database.DecodeRow[T, P](r, &id)
 		if err != nil {

@@ -25,8 +25,8 @@ type LogQuery struct {
 	MaxBytes int
 }
 
-// LogRow is one line of a job's log.
-type LogRow struct {
+// JobLogLine is one line of a job's log.
+type JobLogLine struct {
 	Attempt int
 	Fence   job.Fence
 	// LogLine is the line itself. Its DroppedLines and DroppedBytes fields measure the output that
@@ -36,14 +36,14 @@ type LogRow struct {
 }
 
 // JobLog returns lines of a job's log, oldest first, including those that have not been flushed.
-func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, error) {
+func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]JobLogLine, error) {
 	j, err := rd.live.Job(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	var rows []LogRow
+	var rows []JobLogLine
 	for i := range j.Attempts {
 		a := &j.Attempts[i]
 		switch {
@@ -66,7 +66,7 @@ func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 // seqBeforeTail finds where the last q.TailLines lines of a log begin. It returns the sequence
 // number to use as AfterSeq in order to read only those lines. It holds one chunk of the log in
 // memory at a time.
-func (rd *Reader) seqBeforeTail(ctx context.Context, head *record.LogHead, q LogQuery) (int64, error) {
+func (rd *Reader) seqBeforeTail(ctx context.Context, head *record.LogManifest, q LogQuery) (int64, error) {
 	left := q.TailLines
 	for _, c := range slices.Backward(head.Chunks) {
 		chunk, err := rd.live.Tables.LogChunks.Get(ctx, c.ID)
@@ -89,7 +89,7 @@ func (rd *Reader) seqBeforeTail(ctx context.Context, head *record.LogHead, q Log
 }
 
 // appendAttemptLog appends the lines of one attempt that match q.
-func (rd *Reader) appendAttemptLog(ctx context.Context, rows []LogRow, id job.ID, a *job.Attempt, q LogQuery) ([]LogRow, error) {
+func (rd *Reader) appendAttemptLog(ctx context.Context, rows []JobLogLine, id job.ID, a *job.Attempt, q LogQuery) ([]JobLogLine, error) {
 	head, err := rd.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: id, Fence: a.Fence})
 	if err != nil || head == nil {
 		return rows, err
@@ -112,7 +112,7 @@ func (rd *Reader) appendAttemptLog(ctx context.Context, rows []LogRow, id job.ID
 			if line.Seq <= q.AfterSeq || q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {
 				continue
 			}
-			r := LogRow{Attempt: a.Number, Fence: a.Fence, LogLine: line}
+			r := JobLogLine{Attempt: a.Number, Fence: a.Fence, LogLine: line}
 			if i == head.HeadChunkCount && n == 0 {
 				r.DroppedLines += head.DroppedLines
 				r.DroppedBytes += head.DroppedBytes

@@ -12,11 +12,11 @@ func TestQueryPlans(t *testing.T) {
 	t.Parallel()
 	r := newTestReader(t, testJob(1, job.Pending, nil), testJob(2, job.Pending, func(s *model.Spec) { s.Queue = "b" }))
 	// These additional filter fields must not affect the choice of index.
-	others := model.Filter{Tags: []string{"x"}, Agents: []string{"g"}, FinishedAfter: 3, FinishedBefore: 4, ErrorKinds: []string{"e"}}
+	others := model.JobFilter{Tags: []string{"x"}, Agents: []string{"g"}, FinishedAfter: 3, FinishedBefore: 4, ErrorKinds: []string{"e"}}
 	// For a given filter, the list helper returns the two SQL queries that a search runs on its
 	// first index. The first query reads the matching jobs. The second finds the ID at which the
 	// next chunk of the scan ends.
-	list := func(change func(*model.Filter), up bool) (list, part string) {
+	list := func(change func(*model.JobFilter), up bool) (list, part string) {
 		f := others
 		change(&f)
 		search := &jobSearch{filter: &f, ascending: up}
@@ -26,17 +26,19 @@ func TestQueryPlans(t *testing.T) {
 		s := search.cursors[0]
 		return "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + search.orderedIDRangeSQL(), "SELECT count(*), min(id) FROM (SELECT id" + s.fromWhereSQL + search.orderedIDRangeSQL() + " LIMIT ?)"
 	}
-	byState := func(states ...job.State) func(*model.Filter) { return func(f *model.Filter) { f.States = states } }
+	byState := func(states ...job.State) func(*model.JobFilter) {
+		return func(f *model.JobFilter) { f.States = states }
+	}
 	all, allParts := list(byState(), false)
 	open, openParts := list(byState(job.Pending), false)
 	openUp, _ := list(byState(job.Failed), true)
-	queueType, placeParts := list(func(f *model.Filter) {
+	queueType, placeParts := list(func(f *model.JobFilter) {
 		f.States, f.Queues, f.Types = []job.State{job.Pending}, []string{"b"}, []string{"email.send"}
 	}, false)
-	schedule, _ := list(func(f *model.Filter) { f.Schedules = []string{"s"} }, false)
-	batch, _ := list(func(f *model.Filter) { f.Batches = []job.ID{1} }, false)
-	correlation, _ := list(func(f *model.Filter) { f.CorrelationID = "c" }, false)
-	group, _ := list(func(f *model.Filter) { f.ErrorGroup = "g" }, false)
+	schedule, _ := list(func(f *model.JobFilter) { f.Schedules = []string{"s"} }, false)
+	batch, _ := list(func(f *model.JobFilter) { f.Batches = []job.ID{1} }, false)
+	correlation, _ := list(func(f *model.JobFilter) { f.CorrelationID = "c" }, false)
+	group, _ := list(func(f *model.JobFilter) { f.ErrorGroup = "g" }, false)
 	plantest.CheckQueryPlans(t, []plantest.Query{
 		{Name: "ready jobs, same ready time", SQL: sqlReadyAtSameTime},
 		{Name: "ready jobs, same priority", SQL: sqlReadyAtLaterTime},

@@ -12,7 +12,7 @@ import (
 
 // Queries on pending jobs. Like the queries in due.go, they reflect only the last flush.
 const (
-	// These two queries continue reading the jobs of one priority from a ReadyPos. The first reads
+	// These two queries continue reading the jobs of one priority from a ReadyCursor. The first reads
 	// the remaining jobs that have the same ready time, and the second reads jobs with later ready
 	// times. One query with the condition (ready_at, id) > (?, ?) would be slow, because SQLite
 	// would scan all jobs with the same ready time.
@@ -35,16 +35,16 @@ const (
 // holds a job's queue and type.
 const maxQueueTypeColumn = "\x7f"
 
-// ReadyPos is a cursor in the order in which pending jobs are dispatched. It points just past the
+// ReadyCursor is a cursor in the order in which pending jobs are dispatched. It points just past the
 // job with the given priority, ready time and ID. The zero value points before the first job.
-type ReadyPos struct {
+type ReadyCursor struct {
 	Priority int
 	ReadyAt  job.Time
 	ID       job.ID
 }
 
 // ReadyPosOf returns the position of a job in the dispatch order.
-func ReadyPosOf(j *model.Job) ReadyPos { return ReadyPos{j.Priority, j.ReadyAt, j.ID} }
+func ReadyPosOf(j *model.Job) ReadyCursor { return ReadyCursor{j.Priority, j.ReadyAt, j.ID} }
 
 // ReadyGroup identifies the pending jobs with the same queue, type and constraints.
 type ReadyGroup struct {
@@ -78,7 +78,7 @@ func (rd *Reader) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end stri
 }
 
 // queryReady runs a query on pending jobs, adapted to the schema version.
-func (rd *Reader) queryReady(ctx context.Context, query string, args []any, f func(database.Row) (bool, error)) error {
+func (rd *Reader) queryReady(ctx context.Context, query string, args []any, f func(database.RowScanner) (bool, error)) error {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	if err := rd.live.DB.QueryRows(ctx, record.AdaptQueryToSchema(rd.live.DB.SchemaVersion(), query), args, f); err != nil {
@@ -88,7 +88,7 @@ func (rd *Reader) queryReady(ctx context.Context, query string, args []any, f fu
 }
 
 func (rd *Reader) seekReadyGroup(ctx context.Context, g *ReadyGroup, query string, args ...any) (found bool, err error) {
-	err = rd.queryReady(ctx, query, args, func(r database.Row) (bool, error) {
+	err = rd.queryReady(ctx, query, args, func(r database.RowScanner) (bool, error) {
 		found = true
 		var queueType string
 		var constraintKey []byte
@@ -155,7 +155,7 @@ func (rd *Reader) oldestReadyTimeInGroup(ctx context.Context, g *ReadyGroup, see
 	found := true
 	for priority := job.MaxPriority + 1; found && *seeks > 0; *seeks-- {
 		found = false
-		err = rd.queryReady(ctx, sqlOldestReady, g.queryArgs(priority), func(r database.Row) (bool, error) {
+		err = rd.queryReady(ctx, sqlOldestReady, g.queryArgs(priority), func(r database.RowScanner) (bool, error) {
 			found = true
 			var at job.Time
 			err := r.Scan(&priority, &at)
@@ -171,7 +171,7 @@ func (rd *Reader) oldestReadyTimeInGroup(ctx context.Context, g *ReadyGroup, see
 
 // ReadyJob is the part of a pending job that the scheduler keeps in memory.
 type ReadyJob struct {
-	ReadyPos
+	ReadyCursor
 	// StartDeadline is the deadline for the first start; 0 means none.
 	StartDeadline job.Time
 	// MemoryBytes is the approximate size of the job in memory.
@@ -189,7 +189,7 @@ func ReadyJobOf(j *model.Job) ReadyJob {
 //
 // A job is omitted if its group or position has changed since the last flush. The event feed
 // reports such changes.
-func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPos, limit int) ([]ReadyJob, error) {
+func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyCursor, limit int) ([]ReadyJob, error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	t := rd.live.Tables.Jobs
@@ -197,7 +197,7 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 	defer unpin()
 	var jobs []ReadyJob
 	last, scanned := after, 0
-	collect := func(r database.Row) (bool, error) {
+	collect := func(r database.RowScanner) (bool, error) {
 		j, err := database.DecodeRow[model.Job](r, new(int64))
 		if err != nil {
 			return false, err
@@ -210,7 +210,7 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 		}
 		return len(jobs) < limit, nil
 	}
-	if after == (ReadyPos{}) {
+	if after == (ReadyCursor{}) {
 		last.Priority = job.MaxPriority + 1
 	}
 	// Keep reading until there are enough jobs or the index ends. One query may not be enough,

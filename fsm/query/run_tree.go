@@ -26,7 +26,7 @@ func (rd *Reader) DeletedParentRunIDs(ctx context.Context, after job.ID, limit i
 		return nil, 0, nil
 	}
 	examined := 0
-	err = rd.live.QueryRows(ctx, sqlRunParents, []any{int64(after), limit}, func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, sqlRunParents, []any{int64(after), limit}, func(r database.RowScanner) (bool, error) {
 		var exists int64
 		if err := r.Scan(&next, &exists); err != nil {
 			return false, err
@@ -51,7 +51,7 @@ type ChildRun struct {
 // ChildRuns lists the direct children of a workflow run in ID order, starting after the given ID.
 // It returns no more than "limit" children. Only flushed rows are considered.
 func (rd *Reader) ChildRuns(ctx context.Context, parent, after job.ID, limit int) (list []ChildRun, err error) {
-	err = rd.live.QueryRows(ctx, sqlChildRuns, []any{int64(parent), int64(after), limit}, func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, sqlChildRuns, []any{int64(parent), int64(after), limit}, func(r database.RowScanner) (bool, error) {
 		var id, size int64
 		err := r.Scan(&id, &size)
 		list = append(list, ChildRun{ID: job.ID(id), StoredBytes: int(size)})

@@ -50,8 +50,8 @@ const (
 	sqlItemsOrder            = " AND item > ? ORDER BY item LIMIT ?"
 )
 
-// candidates returns the queries that select the workflow runs that may match the filter.
-func (f *RunFilter) candidates() (queries []idQuery) {
+// candidateQueries returns the queries that select the workflow runs that may match the filter.
+func (f *RunFilter) candidateQueries() (queries []idQuery) {
 	rare := len(f.States) > 0 && !slices.Contains(f.States, job.RunCompleted)
 	switch {
 	case f.Parent != 0 && !f.AnyParent:
@@ -81,8 +81,8 @@ func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, 0, nil
 	}
-	return listPage(ctx, rd, after, limit, listing[model.Run]{
-		candidates: f.candidates(),
+	return listPage(ctx, rd, after, limit, listSpec[model.Run]{
+		candidates: f.candidateQueries(),
 		get:        func(id job.ID) (*model.Run, error) { return rd.live.Tables.Runs.Get(ctx, id) },
 		matches:    f.matches,
 		size:       record.RunSize,
@@ -108,7 +108,7 @@ func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states 
 		stateSQL += ")"
 	}
 	size := 0
-	err = rd.live.QueryRows(ctx, sqlRunItemsOfStep+stateSQL+sqlItemsOrder, append(args, after, limit), func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, sqlRunItemsOfStep+stateSQL+sqlItemsOrder, append(args, after, limit), func(r database.RowScanner) (bool, error) {
 		doc, err := r.ScanDoc()
 		if err != nil {
 			return false, err
@@ -137,7 +137,7 @@ func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, lim
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
 	}
-	err = rd.live.QueryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.WakeAt), int64(after.ID), limit}, func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.WakeAt), int64(after.ID), limit}, func(r database.RowScanner) (bool, error) {
 		list = append(list, DueRun{})
 		run := &list[len(list)-1]
 		return true, r.Scan(&run.ID, &run.Namespace, &run.WakeAt)
@@ -175,7 +175,7 @@ func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, er
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
-	err = rd.live.QueryRows(ctx, sqlRunsWithLeaderActions, nil, appendID(&ids))
+	err = rd.live.QueryRows(ctx, sqlRunsWithLeaderActions, nil, idCollector(&ids))
 	return ids, err
 }
 
@@ -184,7 +184,7 @@ func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, er
 // fit in memory.
 func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...any) (list []*model.Run, err error) {
 	var ids []job.ID
-	err = rd.live.QueryRows(ctx, query, args, appendID(&ids))
+	err = rd.live.QueryRows(ctx, query, args, idCollector(&ids))
 	for _, id := range ids {
 		rd.live.SwapMu.RLock()
 		run, e := rd.live.Tables.Runs.Get(ctx, id)
@@ -225,5 +225,5 @@ func (rd *Reader) AllRuns(ctx context.Context, after job.ID, limit int) (list []
 	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
 	}
-	return sweep(ctx, rd, sqlRunsAfterID, after, limit, (*model.Run).Msgsize)
+	return scanDocPage(ctx, rd, sqlRunsAfterID, after, limit, (*model.Run).Msgsize)
 }

@@ -23,7 +23,7 @@ import (
 // If no index covers the whole filter, the search must examine jobs one by one. Such a search may
 // stop at a deadline. The results are then complete up to the ID that the search reached.
 type jobSearch struct {
-	filter    *model.Filter
+	filter    *model.JobFilter
 	ascending bool
 	// Job IDs must be greater than lowID and less than highID. A highID of zero means no upper
 	// bound.
@@ -53,7 +53,7 @@ type jobSearch struct {
 
 // sourceCursor tracks the progress of a search through one source.
 type sourceCursor struct {
-	indexSource
+	candidateSource
 	residualWhereSQL  string // filter conditions that the index does not cover
 	residualWhereArgs []any
 	// readThroughID is how far this cursor has read its source. endID is where the cursor stops
@@ -120,7 +120,7 @@ func (js *jobSearch) openCursors(ctx context.Context) error {
 	}
 	sources, err := js.chooseIndexSources(ctx)
 	for _, from := range sources {
-		s := &sourceCursor{indexSource: from, readThroughID: high, endID: low + 1, maxMatchesPerRead: js.maxJobs/len(sources) + 1, maxRowsPerScan: minScanRows}
+		s := &sourceCursor{candidateSource: from, readThroughID: high, endID: low + 1, maxMatchesPerRead: js.maxJobs/len(sources) + 1, maxRowsPerScan: minScanRows}
 		if js.ascending {
 			s.readThroughID, s.endID = low, high-1
 		}
@@ -342,7 +342,7 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	size, stopped := 0, false
 	var id job.ID // the last row scanned
 	query := "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + js.orderedIDRangeSQL()
-	err = database.QueryRows(ctx, js.readTx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(end)}), func(r database.Row) (bool, error) {
+	err = database.QueryRows(ctx, js.readTx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(end)}), func(r database.RowScanner) (bool, error) {
 		if s.bytesSinceDeadlineCheck >= deadlineCheckBytes {
 			s.bytesSinceDeadlineCheck = 0
 			if stopped = js.pastDeadline() || ctx.Err() != nil; stopped {

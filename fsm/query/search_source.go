@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// These SQL fragments define the sources that a search reads jobs from (see indexSource). Each
+// These SQL fragments define the sources that a search reads jobs from (see candidateSource). Each
 // source returns rows in ID order. If a filter has several states, types or queues, the search uses
 // a separate source for each combination and merges the results.
 const (
@@ -60,9 +60,9 @@ const (
 	coversQueueTypeState = coversNamespace | coversQueue | coversType | coversState
 )
 
-// indexSource is a source of candidate jobs for a search: an index range, the whole jobs table, or
+// candidateSource is a source of candidate jobs for a search: an index range, the whole jobs table, or
 // the segments.
-type indexSource struct {
+type candidateSource struct {
 	fromWhereSQL string
 	args         []any
 	// coveredFilterFields are the filter fields that the source already guarantees. Every job that
@@ -81,7 +81,7 @@ const (
 )
 
 // chooseIndexSources returns the sources to search for the filter.
-func (js *jobSearch) chooseIndexSources(ctx context.Context) ([]indexSource, error) {
+func (js *jobSearch) chooseIndexSources(ctx context.Context) ([]candidateSource, error) {
 	f := js.filter
 	switch {
 	case len(f.Schedules) > 0:
@@ -92,13 +92,13 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) ([]indexSource, err
 		if js.schemaVersion < schema.VersionTypesBatchesLimits {
 			return nil, nil
 		}
-		return []indexSource{{fromWhereSQL: sqlFromErrorGroup, args: []any{string(model.KeyOf(f.Namespace, f.ErrorGroup))}, coveredFilterFields: coversNamespace}}, nil
+		return []candidateSource{{fromWhereSQL: sqlFromErrorGroup, args: []any{string(model.KeyOf(f.Namespace, f.ErrorGroup))}, coveredFilterFields: coversNamespace}}, nil
 	}
 	packed := js.schemaVersion >= schema.VersionSegments && stateFilterAllows(f.States, job.Completed)
-	var list []indexSource
+	var list []candidateSource
 	switch {
 	case f.CorrelationID != "" && js.schemaVersion >= schema.VersionTypesBatchesLimits:
-		list = []indexSource{{fromWhereSQL: sqlFromCorrelation, args: []any{f.CorrelationID}, coveredFilterFields: coversCorrelationID}}
+		list = []candidateSource{{fromWhereSQL: sqlFromCorrelation, args: []any{f.CorrelationID}, coveredFilterFields: coversCorrelationID}}
 	case js.schemaVersion >= schema.VersionTypesBatchesLimits && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !js.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
 		var err error
 		if list, err = js.queueTypeSources(ctx); err != nil {
@@ -108,7 +108,7 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) ([]indexSource, err
 		list = js.stateSources()
 	}
 	if packed {
-		list = append(list, indexSource{isSegments: true})
+		list = append(list, candidateSource{isSegments: true})
 	}
 	return list, nil
 }
@@ -119,28 +119,28 @@ func stateFilterAllows(list []job.State, s job.State) bool {
 
 // scheduleSources returns a source for each schedule in the filter, or none if the schema predates
 // schedules.
-func (js *jobSearch) scheduleSources() (list []indexSource) {
+func (js *jobSearch) scheduleSources() (list []candidateSource) {
 	if js.schemaVersion < schema.VersionSchedules {
 		return nil
 	}
 	names := record.KeysToStrings(model.KeysOf(js.filter.Namespace, js.filter.Schedules))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		list = append(list, indexSource{fromWhereSQL: sqlFromSchedule, args: []any{name}, coveredFilterFields: coversNamespace})
+		list = append(list, candidateSource{fromWhereSQL: sqlFromSchedule, args: []any{name}, coveredFilterFields: coversNamespace})
 	}
 	return list
 }
 
 // batchSources returns a source for each batch in the filter, or none if the schema predates
 // batches.
-func (js *jobSearch) batchSources() (list []indexSource) {
+func (js *jobSearch) batchSources() (list []candidateSource) {
 	if js.schemaVersion < schema.VersionTypesBatchesLimits {
 		return nil
 	}
 	ids := slices.Clone(js.filter.Batches)
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		list = append(list, indexSource{fromWhereSQL: sqlFromBatch, args: []any{int64(id)}})
+		list = append(list, candidateSource{fromWhereSQL: sqlFromBatch, args: []any{int64(id)}})
 	}
 	return list
 }
@@ -150,7 +150,7 @@ func (js *jobSearch) batchSources() (list []indexSource) {
 //
 // These sources use the jobs_place index, which omits dispatched and running jobs. There are few
 // such jobs, so the search reads them by state and tests each against the filter.
-func (js *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, err error) {
+func (js *jobSearch) queueTypeSources(ctx context.Context) (list []candidateSource, err error) {
 	rest := job.StatesOf(job.States...)
 	if len(js.filter.States) > 0 {
 		rest = job.StatesOf(js.filter.States...)
@@ -169,17 +169,17 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, 
 		return js.stateSources(), err
 	}
 	for _, state := range ranges {
-		list = append(list, indexSource{fromWhereSQL: sqlFromQueueType + strconv.Itoa(int(state.state)), args: []any{record.QueueTypeColumn(state.queue, state.typ)}, coveredFilterFields: coversQueueTypeState})
+		list = append(list, candidateSource{fromWhereSQL: sqlFromQueueType + strconv.Itoa(int(state.state)), args: []any{record.QueueTypeColumn(state.queue, state.typ)}, coveredFilterFields: coversQueueTypeState})
 	}
 	return list, nil
 }
 
 // stateSources returns one source for each state in the filter. If the state indexes do not cover
 // all of those states, it instead returns a single source that scans the whole table.
-func (js *jobSearch) stateSources() (list []indexSource) {
+func (js *jobSearch) stateSources() (list []candidateSource) {
 	states := job.StatesOf(js.filter.States...)
 	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && js.schemaVersion >= schema.VersionTypesBatchesLimits {
-		return []indexSource{{fromWhereSQL: sqlFromTable}}
+		return []candidateSource{{fromWhereSQL: sqlFromTable}}
 	}
 	for _, s := range states.List() {
 		list = append(list, js.stateSource(s))
@@ -187,11 +187,11 @@ func (js *jobSearch) stateSources() (list []indexSource) {
 	return list
 }
 
-func (js *jobSearch) stateSource(s job.State) indexSource {
+func (js *jobSearch) stateSource(s job.State) candidateSource {
 	if s == job.Pending {
-		return indexSource{fromWhereSQL: sqlFromPending, coveredFilterFields: coversState}
+		return candidateSource{fromWhereSQL: sqlFromPending, coveredFilterFields: coversState}
 	}
-	return indexSource{fromWhereSQL: sqlFromState + strconv.Itoa(int(s)), coveredFilterFields: coversState}
+	return candidateSource{fromWhereSQL: sqlFromState + strconv.Itoa(int(s)), coveredFilterFields: coversState}
 }
 
 // queueTypeState identifies a range of the jobs_place index.
@@ -258,7 +258,7 @@ func (s *queueTypeScanner) seek(query string, args ...any) (state queueTypeState
 		return state, false
 	}
 	s.seeksLeft--
-	s.err = database.QueryRows(s.ctx, s.search.readTx, query, args, func(r database.Row) (bool, error) {
+	s.err = database.QueryRows(s.ctx, s.search.readTx, query, args, func(r database.RowScanner) (bool, error) {
 		found = true
 		var at string
 		err := r.Scan(&at, &state.state)
@@ -323,7 +323,7 @@ func (js *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low,
 // remainingConditionsSQL returns SQL conditions for the filter fields that the source's index does
 // not already enforce. It needs no condition on the creation time, because the search enforces that
 // part of the filter through a range of job IDs.
-func (js *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args []any) {
+func (js *jobSearch) remainingConditionsSQL(s *candidateSource) (text string, args []any) {
 	f := js.filter
 	var b strings.Builder
 	cond := func(on bool, text string, values ...any) {

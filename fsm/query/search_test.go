@@ -42,7 +42,7 @@ func TestSearchStopsWhenCanceled(t *testing.T) {
 		}
 		r := newTestReader(t, jobs...)
 		ctx, cancel := context.WithCancel(t.Context())
-		search := &jobSearch{filter: &model.Filter{Text: strings.Repeat("a", 199) + "b"}, maxJobs: 10, maxBytes: maxJobPageBytes}
+		search := &jobSearch{filter: &model.JobFilter{Text: strings.Repeat("a", 199) + "b"}, maxJobs: 10, maxBytes: maxJobPageBytes}
 		err := r.withSearch(ctx, search, func() error {
 			cancel()
 			_, _, _, err := search.nextMatch(ctx)

@@ -21,7 +21,7 @@ func (rd *Reader) Ticks(ctx context.Context, schedule model.Key, before int64, l
 		before = 1<<63 - 1
 	}
 	var list []*model.Tick
-	err := rd.live.QueryRows(ctx, sqlTicks, []any{string(schedule), before, limit}, func(r database.Row) (bool, error) {
+	err := rd.live.QueryRows(ctx, sqlTicks, []any{string(schedule), before, limit}, func(r database.RowScanner) (bool, error) {
 		t, err := database.DecodeRow[model.Tick](r)
 		if err != nil {
 			return false, err

@@ -8,8 +8,8 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// Document is a pointer to a row that is stored as MessagePack.
-type Document[T any] interface {
+// DocumentPtr is a pointer to a row that is stored as MessagePack.
+type DocumentPtr[T any] interface {
 	*T
 	msgp.Marshaler
 	msgp.Unmarshaler
@@ -20,7 +20,7 @@ var ErrNoSpec = errors.New("decode job: missing spec")
 
 // DecodeDoc decodes a document whose checksum has been removed. The result does not share memory
 // with doc.
-func DecodeDoc[T any, P Document[T]](doc []byte) (*T, error) {
+func DecodeDoc[T any, P DocumentPtr[T]](doc []byte) (*T, error) {
 	v := P(new(T))
 	if _, err := v.UnmarshalMsg(doc); err != nil {
 		return nil, fmt.Errorf("decode %T: %w", v, err)

@@ -15,9 +15,9 @@ const LogLineOverhead = 16
 // event describes keeps the full text.
 const MaxEventDetailBytes = 256
 
-// TruncateDetail returns s unchanged if it fits in MaxEventDetailBytes. Otherwise it truncates s at
+// TruncateEventDetail returns s unchanged if it fits in MaxEventDetailBytes. Otherwise it truncates s at
 // a rune boundary and appends an ellipsis.
-func TruncateDetail(s string) string {
+func TruncateEventDetail(s string) string {
 	if len(s) <= MaxEventDetailBytes {
 		return s
 	}

@@ -124,16 +124,16 @@ func KeyFlagAndExpiryColumn(j *model.Job) (n int64) {
 // the longest allowed delay.
 const MaxTimestamp = job.Time(253402300799999) + job.Time(job.MaxDuration)
 
-// NeverReady is later than every valid time.
-const NeverReady = MaxTimestamp + 1
+// NeverReadyTime is later than every valid time.
+const NeverReadyTime = MaxTimestamp + 1
 
 // IndexedReadyAt returns the value of the ready_at column. The column orders pending jobs by age
 // and scheduled jobs by due time. A job has no due time while it waits for other jobs or is paused
-// indefinitely. For such a job, the value is NeverReady.
+// indefinitely. For such a job, the value is NeverReadyTime.
 func IndexedReadyAt(j *model.Job) job.Time {
 	at := j.WakesAt()
 	if at == 0 && j.State == job.Scheduled {
-		return NeverReady
+		return NeverReadyTime
 	}
 	return at
 }

@@ -30,7 +30,7 @@ func DedupKey(s *model.Spec) string {
 
 // ExpiresAt returns when a deduplication key expires. It returns 0 if the key has no fixed expiry,
 // in which case the key is released by a change in its job's state.
-func (k *KeyRow) ExpiresAt() job.Time {
+func (k *KeyOwnerRow) ExpiresAt() job.Time {
 	if len(k.BodyHashOrExpiry) != 8 {
 		return 0
 	}
@@ -54,7 +54,7 @@ func RunIdempotencyKey(namespace, key string) model.Key { return model.KeyOf(nam
 func ErrorGroupKey(queue model.Key, group string) model.Key { return queue + model.Key(" "+group) }
 
 // QueueTypeKey identifies a job type in a queue. The zero key is reserved for a special row that
-// stores TypeCounts.CountedAfterID.
+// stores JobTypeCounts.CountedAfterID.
 type QueueTypeKey struct {
 	Queue model.Key
 	Type  string

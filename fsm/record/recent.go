@@ -2,10 +2,10 @@ package record
 
 import "github.com/orrery-io/orrery/api/job"
 
-// RecentCounts holds event counts for recent ten-second time slots. The upper 32 bits of each
+// SlidingWindowCounts holds event counts for recent ten-second time slots. The upper 32 bits of each
 // element identify the slot, as the number of ten-second periods since the Unix epoch. The lower 32
 // bits hold the slot's count.
-type RecentCounts [RecentSlotCount]uint64
+type SlidingWindowCounts [RecentSlotCount]uint64
 
 const (
 	RecentSlotCount = 7 // the current slot and six complete slots
@@ -14,7 +14,7 @@ const (
 
 // LastMinute returns the total count for the last minute. It adds up the six most recent complete
 // ten-second slots, so the result omits up to ten seconds before now.
-func (c RecentCounts) LastMinute(now job.Time) (n int64) {
+func (c SlidingWindowCounts) LastMinute(now job.Time) (n int64) {
 	slot := uint64(now / job.Time(RecentSlotWidth)) //nolint:gosec // timestamps are not negative
 	for _, v := range c {
 		if at := v >> 32; at < slot && at+RecentSlotCount > slot {

@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// KeyRow maps an idempotency or deduplication key to its job or run.
-type KeyRow struct {
+// KeyOwnerRow maps an idempotency or deduplication key to its job or run.
+type KeyOwnerRow struct {
 	JobOrRunID       job.ID `msg:"j"`
 	BodyHashOrExpiry []byte `msg:"h,omitempty"`
 }
@@ -30,14 +30,14 @@ type TickKey struct {
 	Seq      int64
 }
 
-// LogHead describes the log of an attempt and lists its chunks. A log that grows too long keeps its
-// first lines (the head) and its latest lines (the tail). LogHead records how much was dropped
+// LogManifest describes the log of an attempt and lists its chunks. A log that grows too long keeps its
+// first lines (the head) and its latest lines (the tail). LogManifest records how much was dropped
 // between them.
-type LogHead struct {
+type LogManifest struct {
 	// Chunks lists the log's chunks in line order. The first HeadChunkCount chunks form the head of
 	// the log and are never dropped. The remaining chunks form the tail.
-	Chunks         []ChunkRef `msg:"c"`
-	HeadChunkCount int        `msg:"h,omitempty"`
+	Chunks         []LogChunkRef `msg:"c"`
+	HeadChunkCount int           `msg:"h,omitempty"`
 	// HeadBytes and TailBytes are the sizes of the lines kept in the head and the tail. HeadIsFull
 	// is set as soon as a line does not fit in the head. That line and all later lines go to the
 	// tail.
@@ -47,7 +47,7 @@ type LogHead struct {
 	// LastSeq is the sequence number of the newest line. Every line up to LastSeq has been either
 	// stored or counted as dropped, so such a line is ignored if it is sent again.
 	//
-	// A dropped line is counted in one of two places: LogHead.DroppedLines, or the DroppedLines
+	// A dropped line is counted in one of two places: LogManifest.DroppedLines, or the DroppedLines
 	// field of the next stored line.
 	LastSeq int64 `msg:"s,omitempty"`
 	// DroppedLines and DroppedBytes count the lines dropped between the head and the tail.
@@ -55,8 +55,8 @@ type LogHead struct {
 	DroppedBytes int64 `msg:"cb,omitempty"`
 }
 
-// ChunkRef summarizes one chunk of a log.
-type ChunkRef struct {
+// LogChunkRef summarizes one chunk of a log.
+type LogChunkRef struct {
 	ID        int64 `msg:"i"`
 	LineCount int   `msg:"l"`
 	Bytes     int   `msg:"b"`
@@ -77,16 +77,16 @@ type QueueInfo struct {
 	Removed bool `msg:"r,omitempty"`
 }
 
-// TypeCounts holds the counts for one job type in one queue: the number of jobs in each state, and
+// JobTypeCounts holds the counts for one job type in one queue: the number of jobs in each state, and
 // the numbers of recent completions and failures.
-type TypeCounts struct {
+type JobTypeCounts struct {
 	Namespace string `msg:"ns,omitempty"`
 	Queue     string `msg:"q"`
 	Type      string `msg:"t"`
 	// CountsByState is indexed by job.State; index 0 is not used.
 	CountsByState [10]int64 `msg:"c"`
 	// RecentCompleted counts completed jobs, and RecentFailed counts attempts that failed or timed
-	// out. Both have the layout of RecentCounts.
+	// out. Both have the layout of SlidingWindowCounts.
 	RecentCompleted [7]uint64 `msg:"d"`
 	RecentFailed    [7]uint64 `msg:"f"`
 	// CountedAfterID is the highest job ID at the time when the per-type counters were enabled. The
@@ -96,8 +96,8 @@ type TypeCounts struct {
 	CountedAfterID job.ID `msg:"a,omitempty"`
 }
 
-// ErrorGroup counts the dead letters of a queue that have the same type and failed in the same way.
-type ErrorGroup struct {
+// DeadLetterGroup counts the dead letters of a queue that have the same type and failed in the same way.
+type DeadLetterGroup struct {
 	Namespace string `msg:"ns,omitempty"`
 	Queue     string `msg:"q"`
 	ID        string `msg:"i"`
@@ -117,9 +117,9 @@ type ErrorGroup struct {
 // PendingCount returns the number of pending jobs.
 func (q QueueInfo) PendingCount() int64 { return q.CountsByState[job.Pending] }
 
-// RateRow holds the state of one rate limit key: the earliest time at which the next job with that
+// RateLimiterRow holds the state of one rate limit key: the earliest time at which the next job with that
 // key may start.
-type RateRow struct {
+type RateLimiterRow struct {
 	// NextStartMicros is the earliest start time of the next job, in Unix microseconds. It uses the
 	// same clock as the timestamps of log entries.
 	NextStartMicros int64 `msg:"n"`

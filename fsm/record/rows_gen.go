@@ -8,116 +8,7 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z *ChunkRef) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
-	_ = zb0001Mask
-	if z.DroppedLines == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if z.DroppedBytes == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "i"
-		o = append(o, 0xa1, 0x69)
-		o = msgp.AppendInt64(o, z.ID)
-		// string "l"
-		o = append(o, 0xa1, 0x6c)
-		o = msgp.AppendInt(o, z.LineCount)
-		// string "b"
-		o = append(o, 0xa1, 0x62)
-		o = msgp.AppendInt(o, z.Bytes)
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "c"
-			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendInt64(o, z.DroppedLines)
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "cb"
-			o = append(o, 0xa2, 0x63, 0x62)
-			o = msgp.AppendInt64(o, z.DroppedBytes)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *ChunkRef) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "i":
-			z.ID, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ID")
-				return
-			}
-		case "l":
-			z.LineCount, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "LineCount")
-				return
-			}
-		case "b":
-			z.Bytes, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Bytes")
-				return
-			}
-		case "c":
-			z.DroppedLines, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "DroppedLines")
-				return
-			}
-		case "cb":
-			z.DroppedBytes, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "DroppedBytes")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *ChunkRef) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *ErrorGroup) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *DeadLetterGroup) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(10)
@@ -181,7 +72,7 @@ func (z *ErrorGroup) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *DeadLetterGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -283,13 +174,189 @@ func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *ErrorGroup) Msgsize() (s int) {
+func (z *DeadLetterGroup) Msgsize() (s int) {
 	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.ErrorKind) + 2 + msgp.StringPrefixSize + len(z.NewestMessage) + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *KeyRow) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *JobTypeCounts) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
+	_ = zb0001Mask
+	if z.Namespace == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.CountedAfterID == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "ns"
+			o = append(o, 0xa2, 0x6e, 0x73)
+			o = msgp.AppendString(o, z.Namespace)
+		}
+		// string "q"
+		o = append(o, 0xa1, 0x71)
+		o = msgp.AppendString(o, z.Queue)
+		// string "t"
+		o = append(o, 0xa1, 0x74)
+		o = msgp.AppendString(o, z.Type)
+		// string "c"
+		o = append(o, 0xa1, 0x63)
+		o = msgp.AppendArrayHeader(o, uint32(10))
+		for za0001 := range z.CountsByState {
+			o = msgp.AppendInt64(o, z.CountsByState[za0001])
+		}
+		// string "d"
+		o = append(o, 0xa1, 0x64)
+		o = msgp.AppendArrayHeader(o, uint32(7))
+		for za0002 := range z.RecentCompleted {
+			o = msgp.AppendUint64(o, z.RecentCompleted[za0002])
+		}
+		// string "f"
+		o = append(o, 0xa1, 0x66)
+		o = msgp.AppendArrayHeader(o, uint32(7))
+		for za0003 := range z.RecentFailed {
+			o = msgp.AppendUint64(o, z.RecentFailed[za0003])
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "a"
+			o = append(o, 0xa1, 0x61)
+			o = msgp.AppendInt64(o, int64(z.CountedAfterID))
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *JobTypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "ns":
+			z.Namespace, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Namespace")
+				return
+			}
+		case "q":
+			z.Queue, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Queue")
+				return
+			}
+		case "t":
+			z.Type, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Type")
+				return
+			}
+		case "c":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CountsByState")
+				return
+			}
+			if zb0002 != uint32(10) {
+				err = msgp.ArrayError{Wanted: uint32(10), Got: zb0002}
+				return
+			}
+			for za0001 := range z.CountsByState {
+				z.CountsByState[za0001], bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "CountsByState", za0001)
+					return
+				}
+			}
+		case "d":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RecentCompleted")
+				return
+			}
+			if zb0003 != uint32(7) {
+				err = msgp.ArrayError{Wanted: uint32(7), Got: zb0003}
+				return
+			}
+			for za0002 := range z.RecentCompleted {
+				z.RecentCompleted[za0002], bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RecentCompleted", za0002)
+					return
+				}
+			}
+		case "f":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RecentFailed")
+				return
+			}
+			if zb0004 != uint32(7) {
+				err = msgp.ArrayError{Wanted: uint32(7), Got: zb0004}
+				return
+			}
+			for za0003 := range z.RecentFailed {
+				z.RecentFailed[za0003], bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RecentFailed", za0003)
+					return
+				}
+			}
+		case "a":
+			{
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "CountedAfterID")
+					return
+				}
+				z.CountedAfterID = job.ID(zb0005)
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *JobTypeCounts) Msgsize() (s int) {
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.ArrayHeaderSize + (10 * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (7 * (msgp.Uint64Size)) + 2 + msgp.ArrayHeaderSize + (7 * (msgp.Uint64Size)) + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *KeyOwnerRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(2)
@@ -317,7 +384,7 @@ func (z *KeyRow) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *KeyRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *KeyOwnerRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -363,13 +430,122 @@ func (z *KeyRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *KeyRow) Msgsize() (s int) {
+func (z *KeyOwnerRow) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len(z.BodyHashOrExpiry)
 	return
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *LogHead) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *LogChunkRef) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
+	_ = zb0001Mask
+	if z.DroppedLines == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.DroppedBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendInt64(o, z.ID)
+		// string "l"
+		o = append(o, 0xa1, 0x6c)
+		o = msgp.AppendInt(o, z.LineCount)
+		// string "b"
+		o = append(o, 0xa1, 0x62)
+		o = msgp.AppendInt(o, z.Bytes)
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "c"
+			o = append(o, 0xa1, 0x63)
+			o = msgp.AppendInt64(o, z.DroppedLines)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "cb"
+			o = append(o, 0xa2, 0x63, 0x62)
+			o = msgp.AppendInt64(o, z.DroppedBytes)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *LogChunkRef) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			z.ID, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "l":
+			z.LineCount, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LineCount")
+				return
+			}
+		case "b":
+			z.Bytes, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Bytes")
+				return
+			}
+		case "c":
+			z.DroppedLines, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "DroppedLines")
+				return
+			}
+		case "cb":
+			z.DroppedBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "DroppedBytes")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *LogChunkRef) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *LogManifest) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(8)
@@ -458,7 +634,7 @@ func (z *LogHead) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *LogHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *LogManifest) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -485,7 +661,7 @@ func (z *LogHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.Chunks) >= int(zb0002) {
 				z.Chunks = (z.Chunks)[:zb0002]
 			} else {
-				z.Chunks = make([]ChunkRef, zb0002)
+				z.Chunks = make([]LogChunkRef, zb0002)
 			}
 			for za0001 := range z.Chunks {
 				bts, err = z.Chunks[za0001].UnmarshalMsg(bts)
@@ -549,7 +725,7 @@ func (z *LogHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *LogHead) Msgsize() (s int) {
+func (z *LogManifest) Msgsize() (s int) {
 	s = 1 + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Chunks {
 		s += z.Chunks[za0001].Msgsize()
@@ -663,7 +839,7 @@ func (z *QueueInfo) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z RateRow) MarshalMsg(b []byte) (o []byte, err error) {
+func (z RateLimiterRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 1
 	// string "n"
@@ -673,7 +849,7 @@ func (z RateRow) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *RateRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *RateLimiterRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -709,7 +885,7 @@ func (z *RateRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z RateRow) Msgsize() (s int) {
+func (z RateLimiterRow) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size
 	return
 }
@@ -776,181 +952,5 @@ func (z *StickyRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z StickyRow) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.Int64Size
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *TypeCounts) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
-	_ = zb0001Mask
-	if z.Namespace == "" {
-		zb0001Len--
-		zb0001Mask |= 0x1
-	}
-	if z.CountedAfterID == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x40
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "ns"
-			o = append(o, 0xa2, 0x6e, 0x73)
-			o = msgp.AppendString(o, z.Namespace)
-		}
-		// string "q"
-		o = append(o, 0xa1, 0x71)
-		o = msgp.AppendString(o, z.Queue)
-		// string "t"
-		o = append(o, 0xa1, 0x74)
-		o = msgp.AppendString(o, z.Type)
-		// string "c"
-		o = append(o, 0xa1, 0x63)
-		o = msgp.AppendArrayHeader(o, uint32(10))
-		for za0001 := range z.CountsByState {
-			o = msgp.AppendInt64(o, z.CountsByState[za0001])
-		}
-		// string "d"
-		o = append(o, 0xa1, 0x64)
-		o = msgp.AppendArrayHeader(o, uint32(7))
-		for za0002 := range z.RecentCompleted {
-			o = msgp.AppendUint64(o, z.RecentCompleted[za0002])
-		}
-		// string "f"
-		o = append(o, 0xa1, 0x66)
-		o = msgp.AppendArrayHeader(o, uint32(7))
-		for za0003 := range z.RecentFailed {
-			o = msgp.AppendUint64(o, z.RecentFailed[za0003])
-		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "a"
-			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendInt64(o, int64(z.CountedAfterID))
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "ns":
-			z.Namespace, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Namespace")
-				return
-			}
-		case "q":
-			z.Queue, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Queue")
-				return
-			}
-		case "t":
-			z.Type, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Type")
-				return
-			}
-		case "c":
-			var zb0002 uint32
-			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "CountsByState")
-				return
-			}
-			if zb0002 != uint32(10) {
-				err = msgp.ArrayError{Wanted: uint32(10), Got: zb0002}
-				return
-			}
-			for za0001 := range z.CountsByState {
-				z.CountsByState[za0001], bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "CountsByState", za0001)
-					return
-				}
-			}
-		case "d":
-			var zb0003 uint32
-			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "RecentCompleted")
-				return
-			}
-			if zb0003 != uint32(7) {
-				err = msgp.ArrayError{Wanted: uint32(7), Got: zb0003}
-				return
-			}
-			for za0002 := range z.RecentCompleted {
-				z.RecentCompleted[za0002], bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "RecentCompleted", za0002)
-					return
-				}
-			}
-		case "f":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "RecentFailed")
-				return
-			}
-			if zb0004 != uint32(7) {
-				err = msgp.ArrayError{Wanted: uint32(7), Got: zb0004}
-				return
-			}
-			for za0003 := range z.RecentFailed {
-				z.RecentFailed[za0003], bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "RecentFailed", za0003)
-					return
-				}
-			}
-		case "a":
-			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "CountedAfterID")
-					return
-				}
-				z.CountedAfterID = job.ID(zb0005)
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *TypeCounts) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.ArrayHeaderSize + (10 * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (7 * (msgp.Uint64Size)) + 2 + msgp.ArrayHeaderSize + (7 * (msgp.Uint64Size)) + 2 + msgp.Int64Size
 	return
 }

@@ -64,7 +64,7 @@ func generate(modelDir string) (map[string][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("format the public types: %w", err)
 	}
-	conversions, err := format.Source(fmt.Appendf(nil, "%spackage model\n\nimport %s\n\n%s", header, jobImport, g.conversions()))
+	conversions, err := format.Source(fmt.Appendf(nil, "%spackage model\n\nimport %s\n\n%s", header, jobImport, g.publicMethodsSource()))
 	if err != nil {
 		return nil, fmt.Errorf("format the conversions: %w", err)
 	}
@@ -79,17 +79,17 @@ type generator struct {
 	fset    *token.FileSet
 	public  bytes.Buffer    // the declarations for package job
 	imports map[string]bool // quoted import paths that the declarations need
-	rows    []row
+	rows    []publicStruct
 }
 
-// row is a struct marked with //apigen:public, without its fields tagged json:"-".
-type row struct {
+// publicStruct is a struct marked with //apigen:public, without its fields tagged json:"-".
+type publicStruct struct {
 	name   string
 	fields []*ast.Field
 }
 
-// jobQualifier matches the package name in an identifier such as job.Time.
-var jobQualifier = regexp.MustCompile(`\bjob\.([A-Z])`)
+// jobQualifierPattern matches the package name in an identifier such as job.Time.
+var jobQualifierPattern = regexp.MustCompile(`\bjob\.([A-Z])`)
 
 // copyFile copies the marked declarations of one file.
 func (g *generator) copyFile(path string) error {
@@ -105,13 +105,13 @@ func (g *generator) copyFile(path string) error {
 	for _, decl := range file.Decls {
 		switch decl := decl.(type) {
 		case *ast.FuncDecl:
-			if isMarked(decl.Doc) {
+			if hasPublicDirective(decl.Doc) {
 				text := string(src[g.fset.Position(decl.Pos()).Offset:g.fset.Position(decl.End()).Offset])
 				g.addImports(file, text)
 				code.WriteString(firstParagraph(decl.Doc) + text + "\n\n")
 			}
 		case *ast.GenDecl:
-			if isMarked(decl.Doc) {
+			if hasPublicDirective(decl.Doc) {
 				text, err := g.copyStruct(decl)
 				if err != nil {
 					return fmt.Errorf("%s: %w", g.fset.Position(decl.Pos()), err)
@@ -120,7 +120,7 @@ func (g *generator) copyFile(path string) error {
 			}
 		}
 	}
-	g.public.WriteString(jobQualifier.ReplaceAllString(code.String(), "$1"))
+	g.public.WriteString(jobQualifierPattern.ReplaceAllString(code.String(), "$1"))
 	return nil
 }
 
@@ -145,7 +145,7 @@ func (g *generator) copyStruct(decl *ast.GenDecl) (string, error) {
 	if !ok {
 		return "", errors.New(directive + " must mark a struct or a method")
 	}
-	r := row{name: spec.Name.Name}
+	r := publicStruct{name: spec.Name.Name}
 	var b strings.Builder
 	fmt.Fprintf(&b, "type %s struct {\n", r.name)
 	lastLine := g.fset.Position(spec.Pos()).Line
@@ -180,7 +180,7 @@ func (g *generator) copyStruct(decl *ast.GenDecl) (string, error) {
 	return b.String() + "}", nil
 }
 
-const conversionFormat = `// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+const publicMethodTemplate = `// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
 func (r *%[1]s) Public() *job.%[1]s {
 	if r == nil {
 		return nil
@@ -195,8 +195,8 @@ func (r *%[1]s) publicValue() job.%[1]s {
 
 `
 
-// conversions returns the Go source of the Public method for each row type.
-func (g *generator) conversions() string {
+// publicMethodsSource returns the Go source of the Public method for each row type.
+func (g *generator) publicMethodsSource() string {
 	var b strings.Builder
 	for _, r := range g.rows {
 		var fields strings.Builder
@@ -208,7 +208,7 @@ func (g *generator) conversions() string {
 			}
 			fmt.Fprintf(&fields, "%s: %s,\n", name, g.convert("r."+name, fieldType))
 		}
-		fmt.Fprintf(&b, conversionFormat, r.name, &fields)
+		fmt.Fprintf(&b, publicMethodTemplate, r.name, &fields)
 	}
 	return b.String()
 }
@@ -230,7 +230,7 @@ func (g *generator) convert(value, valueType string) string {
 	return value
 }
 
-func isMarked(doc *ast.CommentGroup) bool {
+func hasPublicDirective(doc *ast.CommentGroup) bool {
 	return doc != nil && doc.List[len(doc.List)-1].Text == directive
 }
 

@@ -19,7 +19,7 @@ func LockDir(dir, owner string) (io.Closer, error) {
 	if err := MkdirAll(dir); err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(LockPath(dir), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(LockFilePath(dir), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -43,8 +43,8 @@ func UnlockAndClose(f *os.File) error {
 	return f.Close()
 }
 
-// LockPath returns the file that LockDir locks.
-func LockPath(dir string) string { return filepath.Join(dir, "lock") }
+// LockFilePath returns the file that LockDir locks.
+func LockFilePath(dir string) string { return filepath.Join(dir, "lock") }
 
 func recordOrCheckOwner(dir, owner string) error {
 	name := filepath.Join(dir, "owner")

@@ -26,14 +26,14 @@ func NewGuard(timeout time.Duration) *Guard {
 	return &Guard{timeout: timeout, semaphore: make(chan struct{}, 1)}
 }
 
-// Call runs f and returns its result. Call stops waiting in two cases:
+// CallWithTimeout runs f and returns its result. Call stops waiting in two cases:
 //   - If the guard's timeout expires, Call returns ErrTimeout.
 //   - If ctx is cancelled, Call returns context.Cause(ctx).
 //
 // If f has already started, it keeps running in the background. Once it has run for longer than the
 // timeout, other calls with the same guard fail immediately with ErrTimeout. They work again when f
 // returns.
-func Call[T any](ctx context.Context, g *Guard, f func() (T, error)) (T, error) {
+func CallWithTimeout[T any](ctx context.Context, g *Guard, f func() (T, error)) (T, error) {
 	var zero T
 	if started := g.callStartedAt.Load(); started != nil && time.Since(*started) >= g.timeout {
 		return zero, ErrTimeout
@@ -72,7 +72,7 @@ var ErrNamedPipe = errors.New("a named pipe cannot be reread; use a regular file
 // Opening a pipe blocks until the pipe has a writer. Replacing the pipe with a regular file would
 // not unblock the call, so the guard would remain stuck.
 func CallRejectingPipes[T any](ctx context.Context, g *Guard, read func() (T, error), paths ...string) (T, error) {
-	value, err := Call(ctx, g, func() (T, error) {
+	value, err := CallWithTimeout(ctx, g, func() (T, error) {
 		for _, path := range paths {
 			if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
 				return *new(T), fmt.Errorf("%s: %w", path, ErrNamedPipe)

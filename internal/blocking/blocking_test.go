@@ -18,12 +18,12 @@ func TestHungCallIsAbandonedAndNotRepeated(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if _, err := Call(ctx, g, f); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := CallWithTimeout(ctx, g, f); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("Call with an expiring context: got %v, want context.DeadlineExceeded", err)
 		}
 		start := time.Now()
 		for range 3 {
-			if _, err := Call(t.Context(), g, f); !errors.Is(err, ErrTimeout) {
+			if _, err := CallWithTimeout(t.Context(), g, f); !errors.Is(err, ErrTimeout) {
 				t.Errorf("Call while the first call hangs: got %v, want ErrTimeout", err)
 			}
 		}
@@ -32,7 +32,7 @@ func TestHungCallIsAbandonedAndNotRepeated(t *testing.T) {
 		}
 		close(release)
 		synctest.Wait()
-		if n, err := Call(t.Context(), g, f); n != 2 || err != nil {
+		if n, err := CallWithTimeout(t.Context(), g, f); n != 2 || err != nil {
 			t.Errorf("Call after recovery = %d, %v; want 2, nil", n, err)
 		}
 	})

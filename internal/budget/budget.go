@@ -34,8 +34,8 @@ func WithLimit(steps int) *Budget { return &Budget{stepLimit: steps} }
 // Unlimited returns a budget without a limit, for measuring work that is limited by other means.
 func Unlimited() *Budget { return WithLimit(math.MaxInt) }
 
-// Sub returns a child budget with its own limit. Steps spent from the child are also spent from b.
-func (b *Budget) Sub(steps int) *Budget { return &Budget{stepLimit: steps, parent: b} }
+// Child returns a child budget with its own limit. Steps spent from the child are also spent from b.
+func (b *Budget) Child(steps int) *Budget { return &Budget{stepLimit: steps, parent: b} }
 
 // Extend raises the limit of b, but not of its parent. An exhausted budget stays exhausted.
 func (b *Budget) Extend(steps int) { b.stepLimit += steps }

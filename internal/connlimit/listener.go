@@ -243,7 +243,7 @@ func (c *conn) chargedBytes() int64 {
 	return c.bufferChargeBytes + c.reservedRequestBytes + c.socketChargeBytes
 }
 
-func inputCharge(input int64) int64 {
+func inputMemoryCost(input int64) int64 {
 	return min(inputChargeFactor*max(input-unchargedInputBytes, 0), maxInputCharge)
 }
 
@@ -260,9 +260,9 @@ func (c *conn) Read(b []byte) (int, error) {
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
 	if !c.servingHTTP1 {
-		before := inputCharge(c.bytesReadSinceIdle)
+		before := inputMemoryCost(c.bytesReadSinceIdle)
 		c.bytesReadSinceIdle += int64(n)
-		c.chargeBuffers(inputCharge(c.bytesReadSinceIdle) - before)
+		c.chargeBuffers(inputMemoryCost(c.bytesReadSinceIdle) - before)
 	}
 	if c.closed {
 		return 0, net.ErrClosed

@@ -2,8 +2,8 @@ package cron
 
 import "math/bits"
 
-// calendar is a parsed cron expression. It represents a set of civil times.
-type calendar struct {
+// calendarExpr is a parsed cron expression. It represents a set of civil times.
+type calendarExpr struct {
 	secondBits, minuteBits uint64 // one bit per value
 	// secondWildcardStep and minuteWildcardStep are n if the field was written as "*/n", 1 if it
 	// was "*", and 0 otherwise.
@@ -54,12 +54,12 @@ const (
 	allWeekdays  = 1<<7 - 1
 )
 
-func (c *calendar) coversAllHours() bool { return c.hourBits == allHours }
+func (c *calendarExpr) coversAllHours() bool { return c.hourBits == allHours }
 
 // hasFixedHours reports whether the expression fires at fixed wall-clock times, even across a clock
 // change such as daylight saving time. Other expressions fire by elapsed time. See the package
 // documentation.
-func (c *calendar) hasFixedHours() bool {
+func (c *calendarExpr) hasFixedHours() bool {
 	return !c.coversAllHours() && c.minuteWildcardStep == 0 && c.secondWildcardStep == 0
 }
 
@@ -67,7 +67,7 @@ func (c *calendar) hasFixedHours() bool {
 // describe a month: its number of days, and the weekday of its first day. If the expression
 // restricts both the day of the month and the day of the week, a day needs to match only one of
 // them. Exclusions are not applied.
-func (c *calendar) matchingDayBits(n, first int) uint32 {
+func (c *calendarExpr) matchingDayBits(n, first int) uint32 {
 	switch {
 	case c.dayOfMonth.wildcard && c.dayOfWeek.wildcard:
 		return 1<<(n+1) - 2
@@ -149,7 +149,7 @@ func dayBitsForWeekdays(days weekdaySet, first int) uint32 {
 
 // nextTimeOfDay returns the first matching time of day at or after the given second, or -1 if there
 // is none. The argument and the result are in seconds since midnight.
-func (c *calendar) nextTimeOfDay(second int64) int64 {
+func (c *calendarExpr) nextTimeOfDay(second int64) int64 {
 	h, m, s := int(second/3600), int(second/60%60), int(second%60)
 	if c.hourBits>>h&1 != 0 {
 		if c.minuteBits>>m&1 != 0 {
@@ -171,7 +171,7 @@ func (c *calendar) nextTimeOfDay(second int64) int64 {
 }
 
 // nextAllowedTimeOfDay is like nextTimeOfDay but skips the exclusion windows of the given weekday.
-func (c *calendar) nextAllowedTimeOfDay(weekday int, second int64) int64 {
+func (c *calendarExpr) nextAllowedTimeOfDay(weekday int, second int64) int64 {
 	for second < secondsPerDay {
 		t := c.nextTimeOfDay(second)
 		if t < 0 {
@@ -186,7 +186,7 @@ func (c *calendar) nextAllowedTimeOfDay(weekday int, second int64) int64 {
 
 // precompute computes excludedWeekdays and resets the search cache. Call it after setting all other
 // fields.
-func (c *calendar) precompute() {
+func (c *calendarExpr) precompute() {
 	c.excludedWeekdays, c.searchCache = 0, new(searchCache)
 	for d := range 7 {
 		if c.nextAllowedTimeOfDay(d, 0) < 0 {
@@ -197,7 +197,7 @@ func (c *calendar) precompute() {
 
 // matchesAnyDate reports whether the day and month fields match at least one date in some year. It
 // ignores exclusions.
-func (c *calendar) matchesAnyDate() bool {
+func (c *calendarExpr) matchesAnyDate() bool {
 	for month := 1; month <= 12; month++ {
 		if c.monthBits>>month&1 == 0 {
 			continue

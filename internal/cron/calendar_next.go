@@ -8,12 +8,12 @@ import (
 // maxSearchYears is the number of years without a matching day after which the search gives up.
 const maxSearchYears = 100
 
-func (c *calendar) next(after int64) (tick, planned int64, ok bool) {
+func (c *calendarExpr) next(after int64) (tick, planned int64, ok bool) {
 	return c.searchCache.next(after, c.searchNextTick)
 }
 
 // searchNextTick returns the first tick later than the given Unix time, without using the cache.
-func (c *calendar) searchNextTick(after int64) (tick, planned int64, ok bool) {
+func (c *calendarExpr) searchNextTick(after int64) (tick, planned int64, ok bool) {
 	if c.hasFixedHours() {
 		return c.nextByWallClock(after)
 	}
@@ -24,7 +24,7 @@ func (c *calendar) searchNextTick(after int64) (tick, planned int64, ok bool) {
 // fixed hours. If the clock is set back, some civil times occur twice, and only the first
 // occurrence fires. The search therefore starts just after the highest civil time that the clock
 // has ever shown.
-func (c *calendar) nextByWallClock(after int64) (tick, planned int64, ok bool) {
+func (c *calendarExpr) nextByWallClock(after int64) (tick, planned int64, ok bool) {
 	wall, p := c.zone.maxWallTime(after)
 	planned, ok = c.nextCivilTime(wall + 1)
 	if !ok {
@@ -40,7 +40,7 @@ func (c *calendar) nextByWallClock(after int64) (tick, planned int64, ok bool) {
 // The loop reuses the result of its last search for a match. That search started at the civil time
 // "low" and found the match "planned". The loop searches again only if a clock change sets the
 // clock to before "low" or after "planned".
-func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool) {
+func (c *calendarExpr) nextByElapsedTime(after int64) (tick, planned int64, ok bool) {
 	t := after + 1
 	p := c.zone.periodAt(t)
 	low := t + p.utcOffsetSeconds
@@ -73,7 +73,7 @@ func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool)
 
 // nextCivilTime returns the first civil time, at or after the given one, that matches the
 // expression and is not excluded.
-func (c *calendar) nextCivilTime(from int64) (int64, bool) {
+func (c *calendarExpr) nextCivilTime(from int64) (int64, bool) {
 	if from > maxUnixTime+maxOffsetSpreadSeconds {
 		return 0, false
 	}

@@ -77,7 +77,7 @@ func formatTimeOfDay(c int64) string {
 
 func formatDate(c int64) string { return civilToTime(c).Format("2 January 2006") }
 
-func (c *calendar) describe() string {
+func (c *calendarExpr) describe() string {
 	when := c.describeTimes()
 	days := c.describeDays()
 	if days == "" && strings.HasPrefix(when, "at ") && !c.coversAllHours() {
@@ -87,7 +87,7 @@ func (c *calendar) describe() string {
 }
 
 // describeTimes describes the times of day at which the expression fires.
-func (c *calendar) describeTimes() string {
+func (c *calendarExpr) describeTimes() string {
 	times := bits.OnesCount64(c.secondBits) * bits.OnesCount64(c.minuteBits) * bits.OnesCount32(c.hourBits)
 	if times <= 3 {
 		return c.describeTimeList()
@@ -122,7 +122,7 @@ func (c *calendar) describeTimes() string {
 	return text + " of every hour"
 }
 
-func (c *calendar) describeTimeList() string {
+func (c *calendarExpr) describeTimeList() string {
 	var times []string
 	for second := int64(0); second < secondsPerDay; second++ {
 		if second = c.nextTimeOfDay(second); second < 0 {
@@ -135,7 +135,7 @@ func (c *calendar) describeTimeList() string {
 
 // describeStepPattern describes an expression that fires every n seconds, minutes or hours, either
 // all day or during one range of hours. It returns "" for other expressions.
-func (c *calendar) describeStepPattern() string {
+func (c *calendarExpr) describeStepPattern() string {
 	var every string
 	switch minute := uniformStep(c.minuteBits, 60); {
 	case c.secondBits == allSixtyBits && c.minuteBits == allSixtyBits:
@@ -165,7 +165,7 @@ func (c *calendar) describeStepPattern() string {
 
 // describeHourlyPattern describes an expression that fires at one fixed minute of the hour, as in
 // "every hour at minute 15". It is a helper for describeStepPattern.
-func (c *calendar) describeHourlyPattern() string {
+func (c *calendarExpr) describeHourlyPattern() string {
 	minute := bits.TrailingZeros64(c.minuteBits)
 	if c.coversAllHours() {
 		if minute == 0 {
@@ -183,7 +183,7 @@ func (c *calendar) describeHourlyPattern() string {
 }
 
 // lastTimeOfDay returns the last matching time of day, in seconds since midnight.
-func (c *calendar) lastTimeOfDay() int64 {
+func (c *calendarExpr) lastTimeOfDay() int64 {
 	h, m, s := bits.Len32(c.hourBits)-1, bits.Len64(c.minuteBits)-1, bits.Len64(c.secondBits)-1
 	return int64(h*3600 + m*60 + s)
 }

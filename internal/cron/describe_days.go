@@ -10,7 +10,7 @@ import (
 
 // describeDays describes the days and months on which the expression fires, with a leading space.
 // It returns "" if the day and month fields are all wildcards.
-func (c *calendar) describeDays() string {
+func (c *calendarExpr) describeDays() string {
 	months := ""
 	if c.monthBits != allMonths {
 		months = describeBitSet(uint64(c.monthBits), func(m int) string { return time.Month(m).String() })
@@ -42,7 +42,7 @@ func withOnPrefix(days string) string {
 
 const everyDayPhrase = "every day"
 
-func (c *calendar) describeInMonths(days, months string) string {
+func (c *calendarExpr) describeInMonths(days, months string) string {
 	if months == "" {
 		return days
 	}

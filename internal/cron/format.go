@@ -9,7 +9,7 @@ import (
 
 // String returns the expression in canonical form, with numbers instead of names. The seconds field
 // is omitted if it is just 0.
-func (c *calendar) String() string {
+func (c *calendarExpr) String() string {
 	fields := []string{
 		formatMinutesOrSeconds(c.minuteWildcardStep, c.minuteBits), formatSet(uint64(c.hourBits), &hourFieldSpec),
 		c.dayOfMonth.String(), formatSet(uint64(c.monthBits), &monthFieldSpec), c.dayOfWeek.String(),

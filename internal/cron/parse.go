@@ -126,7 +126,7 @@ func (p *parser) parseFields(words []token) tickSource {
 			"to restrict the years, set the schedule's start and end", n)
 		return nil
 	}
-	c := &calendar{secondBits: 1, zone: p.zone, exclusions: p.exclusions}
+	c := &calendarExpr{secondBits: 1, zone: p.zone, exclusions: p.exclusions}
 	if len(words) == 6 {
 		c.secondBits, c.secondWildcardStep = p.parseFieldBits(&secondFieldSpec, words[0]), wildcardStepOf(words[0].text)
 		words = words[1:]
@@ -164,7 +164,7 @@ func wildcardStepOf(field string) int {
 
 // describeImpossibleDays returns part of an error message, such as "February has no day 30". The
 // text lists every month that the expression selects.
-func (c *calendar) describeImpossibleDays(days string) string {
+func (c *calendarExpr) describeImpossibleDays(days string) string {
 	var names []string
 	for m := 1; m <= 12; m++ {
 		if c.monthBits>>m&1 != 0 {

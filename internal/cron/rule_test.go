@@ -151,7 +151,7 @@ func TestExcludedCalendarIsSearchedOnce(t *testing.T) {
 	for range 100 {
 		at, _ = r.Next(at)
 	}
-	if last := r.tickSources[1].(*calendar).searchCache; at != start.Add(100*time.Second) || last.found || last.searchedAfter != start.Unix() {
+	if last := r.tickSources[1].(*calendarExpr).searchCache; at != start.Add(100*time.Second) || last.found || last.searchedAfter != start.Unix() {
 		t.Errorf("reached %s; the last search started at %d, want %d", at, last.searchedAfter, start.Unix())
 	}
 }

@@ -18,7 +18,7 @@ func (r *Rule) Warnings(from time.Time) []string {
 	}
 	var warnings []string
 	for i, t := range r.tickSources {
-		if c, ok := t.(*calendar); ok {
+		if c, ok := t.(*calendarExpr); ok {
 			text := quoteTruncated(r.config.Expressions[i])
 			warnings = append(warnings, c.warnBothDayFields(text)...)
 			warnings = append(warnings, c.warnSkippedMonths(text, r.zone.toWallTime(max(now, r.startUnix)))...)
@@ -62,7 +62,7 @@ func (r *Rule) warnNeverFires(now int64) string {
 // copyWithExclusions returns a copy of t that uses the exclusions e.
 func copyWithExclusions(t tickSource, e *exclusions) tickSource {
 	switch t := t.(type) {
-	case *calendar:
+	case *calendarExpr:
 		c := *t
 		c.exclusions = e
 		c.precompute()
@@ -82,7 +82,7 @@ func copyWithExclusions(t tickSource, e *exclusions) tickSource {
 // warnBothDayFields warns if an expression restricts both the day of the month and the day of the
 // week. Such an expression fires when either field matches. Users often expect it to fire only when
 // both fields match.
-func (c *calendar) warnBothDayFields(text string) []string {
+func (c *calendarExpr) warnBothDayFields(text string) []string {
 	if c.dayOfMonth.wildcard || c.dayOfWeek.wildcard {
 		return nil
 	}
@@ -96,7 +96,7 @@ const lookaheadMonths = 12
 
 // warnSkippedMonths warns if some upcoming months lack a day that the expression specifies, such as
 // day 31.
-func (c *calendar) warnSkippedMonths(text string, wall int64) (warnings []string) {
+func (c *calendarExpr) warnSkippedMonths(text string, wall int64) (warnings []string) {
 	if c.dayOfMonth.wildcard == c.dayOfWeek.wildcard {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (c *calendar) warnSkippedMonths(text string, wall int64) (warnings []string
 
 // describeMissingDays describes the days in the expression that do not exist in every month. It
 // also suggests an alternative that does exist in every month.
-func (c *calendar) describeMissingDays() string {
+func (c *calendarExpr) describeMissingDays() string {
 	switch {
 	case c.dayOfMonth.wildcard:
 		day := bits.TrailingZeros64(c.dayOfWeek.nthWeekdayBits) / 8
@@ -158,7 +158,7 @@ func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 	switch t := t.(type) {
 	case *interval:
 		return nil
-	case *calendar:
+	case *calendarExpr:
 		if t.coversAllHours() {
 			return nil
 		}
@@ -221,7 +221,7 @@ func (r *Rule) countPlannedBetween(t tickSource, low, high, now int64) (first in
 		n++
 	}
 	switch t := t.(type) {
-	case *calendar:
+	case *calendarExpr:
 		for c, ok := t.nextCivilTime(low); ok && c < high && n < maxCountedTicks; c, ok = t.nextCivilTime(c + 1) {
 			each(c, r.zone.toInstant(c))
 		}

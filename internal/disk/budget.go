@@ -12,12 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Level classifies the available disk space. Higher is worse.
-type Level int32
+// SpaceLevel classifies the available disk space. Higher is worse.
+type SpaceLevel int32
 
 // The levels. See the package documentation for their effects.
 const (
-	OK Level = iota
+	OK SpaceLevel = iota
 	Low
 	Critical
 	Full
@@ -66,9 +66,9 @@ type DatabaseUsage struct {
 // to the database.
 func (d DatabaseUsage) headroom() int64 { return d.UsedBytes + d.UnflushedBytes + 2*d.ProjectedBytes }
 
-// Allowance limits how many bytes of commands may be written before the disk space is measured
+// WriteAllowance limits how many bytes of commands may be written before the disk space is measured
 // again. Without this limit, a burst of commands could fill the disk between two measurements.
-type Allowance struct {
+type WriteAllowance struct {
 	// NewWorkBytes limits the total size of commands that add new work. These are the commands that
 	// the Low level rejects.
 	NewWorkBytes int64 `json:"new_work"`
@@ -77,19 +77,19 @@ type Allowance struct {
 	AnyWriteBytes int64 `json:"writes"`
 }
 
-// UnlimitedAllowance allows any number of bytes. It applies when the disk budget is disabled.
-var UnlimitedAllowance = Allowance{NewWorkBytes: math.MaxInt64, AnyWriteBytes: math.MaxInt64}
+// UnlimitedWriteAllowance allows any number of bytes. It applies when the disk budget is disabled.
+var UnlimitedWriteAllowance = WriteAllowance{NewWorkBytes: math.MaxInt64, AnyWriteBytes: math.MaxInt64}
 
 // allowanceFor computes the Allowance from the current disk space. The allowance deliberately lets
 // writes go slightly past the thresholds of the Low and Full levels. Otherwise, small writes would
 // be rejected just short of a threshold, and the budget would never report that level.
-func allowanceFor(free, available, needed, reserve int64) Allowance {
+func allowanceFor(free, available, needed, reserve int64) WriteAllowance {
 	if reserve == 0 {
-		return UnlimitedAllowance
+		return UnlimitedWriteAllowance
 	}
 	// A command takes space in the Raft log, the write-ahead log and the database.
 	const copies = 3
-	return Allowance{
+	return WriteAllowance{
 		NewWorkBytes:  (max(min(available-needed, free-reserve/2), 0) + reserve/4) / copies,
 		AnyWriteBytes: (max(min(available-reserve/2, free-reserve/4), 0) + reserve/8) / copies,
 	}
@@ -129,8 +129,8 @@ type Budget struct {
 	freeBytes         atomic.Int64
 	requiredBytes     atomic.Int64 // the reserve plus the database's headroom
 	level             atomic.Int32
-	allowance         atomic.Pointer[Allowance]
-	lastMeasuredLevel Level         // the result of the latest complete check; used only by Run
+	allowance         atomic.Pointer[WriteAllowance]
+	lastMeasuredLevel SpaceLevel    // the result of the latest complete check; used only by Run
 	scratchBytes      int64         // the size of Config.ScratchDir at the latest check; used only by Run
 	usageAtLastShrink DatabaseUsage // the database's usage at the latest call of ShrinkDatabase; used only by Run
 }
@@ -159,19 +159,19 @@ func New(cfg Config) (*Budget, error) {
 		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.freeBytes.Load)
 		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.ReserveBytes)
 		gauge("orrery_disk_needed_bytes", "Minimum available disk space required to accept new work. This is the disk reserve plus space for a copy of the database.", b.requiredBytes.Load)
-		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is critical, 3 if it is full.", func() int64 { return int64(b.Level()) })
+		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is critical, 3 if it is full.", func() int64 { return int64(b.SpaceLevel()) })
 	}
 	return b, nil
 }
 
-// Level returns the level as of the latest check.
-func (b *Budget) Level() Level { return Level(b.level.Load()) }
+// SpaceLevel returns the level as of the latest check.
+func (b *Budget) SpaceLevel() SpaceLevel { return SpaceLevel(b.level.Load()) }
 
 // FreeBytes returns the free space in bytes as of the latest check.
 func (b *Budget) FreeBytes() int64 { return b.freeBytes.Load() }
 
-// Allowance returns the allowance as of the latest check.
-func (b *Budget) Allowance() Allowance { return *b.allowance.Load() }
+// WriteAllowance returns the allowance as of the latest check.
+func (b *Budget) WriteAllowance() WriteAllowance { return *b.allowance.Load() }
 
 // ReserveBytes returns the reserved space in bytes, or zero if the budget is disabled.
 func (b *Budget) ReserveBytes() int64 { return b.reserveBytes.Load() }
@@ -286,13 +286,13 @@ func (b *Budget) shrinkIfWorthwhile(ctx context.Context, db DatabaseUsage, free 
 //
 // Each level has a separate threshold for each measurement, because the Raft log and the
 // write-ahead log cannot use the database's free pages.
-func classifyLevel(free, available, needed, reserve int64, old Level) Level {
+func classifyLevel(free, available, needed, reserve int64, old SpaceLevel) SpaceLevel {
 	if reserve == 0 {
 		return OK
 	}
 	// Returning to a better level requires some extra space. This margin keeps the level from
 	// switching back and forth near a threshold.
-	margin := func(l Level) int64 {
+	margin := func(l SpaceLevel) int64 {
 		if old >= l {
 			return reserve / 8
 		}

@@ -30,7 +30,7 @@ func TestLevels(t *testing.T) {
 	for _, step := range []struct {
 		name                      string
 		free, reusable, unflushed int64
-		want                      Level
+		want                      SpaceLevel
 		wantBackups               int64
 	}{
 		{"plenty of space", 1200, 0, 0, OK, 5},
@@ -49,8 +49,8 @@ func TestLevels(t *testing.T) {
 	} {
 		free, reusable, unflushed = step.free, step.reusable, step.unflushed
 		b.updateLevel(t.Context())
-		if b.Level() != step.want || backups != step.wantBackups {
-			t.Errorf("%s: level %d with %d backups, want level %d with %d", step.name, b.Level(), backups, step.want, step.wantBackups)
+		if b.SpaceLevel() != step.want || backups != step.wantBackups {
+			t.Errorf("%s: level %d with %d backups, want level %d with %d", step.name, b.SpaceLevel(), backups, step.want, step.wantBackups)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func TestDatabaseNeedsHeadroom(t *testing.T) {
 	for _, step := range []struct {
 		name         string
 		db           DatabaseUsage
-		want         Level
+		want         SpaceLevel
 		wantReusable int64
 	}{
 		{"a copy of the database and the reserve fit", DatabaseUsage{UsedBytes: 4400}, OK, 0},
@@ -85,8 +85,8 @@ func TestDatabaseNeedsHeadroom(t *testing.T) {
 	} {
 		db = step.db
 		b.updateLevel(t.Context())
-		if b.Level() != step.want || db.FreePageBytes != step.wantReusable {
-			t.Errorf("%s: level %d with %d reusable bytes, want level %d with %d", step.name, b.Level(), db.FreePageBytes, step.want, step.wantReusable)
+		if b.SpaceLevel() != step.want || db.FreePageBytes != step.wantReusable {
+			t.Errorf("%s: level %d with %d reusable bytes, want level %d with %d", step.name, b.SpaceLevel(), db.FreePageBytes, step.want, step.wantReusable)
 		}
 	}
 }
@@ -96,7 +96,7 @@ func TestTemporaryCopyCountsAsAvailable(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(scratch, "backup.db"), make([]byte, 4000), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for dir, want := range map[string]Level{scratch: OK, "": Critical} {
+	for dir, want := range map[string]SpaceLevel{scratch: OK, "": Critical} {
 		b, err := New(Config{
 			ScratchDir: dir, ReserveBytes: 1000,
 			measureFileSystem: func(string) (int64, int64, error) { return 2000, 10_000, nil },
@@ -105,8 +105,8 @@ func TestTemporaryCopyCountsAsAvailable(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b.updateLevel(t.Context()); b.Level() != want {
-			t.Errorf("scratch directory %q: level %d, want %d", dir, b.Level(), want)
+		if b.updateLevel(t.Context()); b.SpaceLevel() != want {
+			t.Errorf("scratch directory %q: level %d, want %d", dir, b.SpaceLevel(), want)
 		}
 	}
 }
@@ -125,8 +125,8 @@ func TestReserve(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b.ReserveBytes() != tt.want || (b.Level() == OK) != (tt.want == 0) {
-			t.Errorf("%s: reserve %d and level %d on a full disk, want reserve %d", tt.name, b.ReserveBytes(), b.Level(), tt.want)
+		if b.ReserveBytes() != tt.want || (b.SpaceLevel() == OK) != (tt.want == 0) {
+			t.Errorf("%s: reserve %d and level %d on a full disk, want reserve %d", tt.name, b.ReserveBytes(), b.SpaceLevel(), tt.want)
 		}
 	}
 }

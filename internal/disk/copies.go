@@ -10,16 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SpaceError reports that there is not enough disk space for a temporary copy of the database. All
+// CopySpaceError reports that there is not enough disk space for a temporary copy of the database. All
 // sizes are in bytes.
-type SpaceError struct {
+type CopySpaceError struct {
 	Dir string
 	// FreeBytes is the free space. WriteBytes is the amount that was about to be written.
 	// MinFreeBytes is the space that must remain free.
 	FreeBytes, WriteBytes, MinFreeBytes int64
 }
 
-func (e *SpaceError) Error() string {
+func (e *CopySpaceError) Error() string {
 	return fmt.Sprintf("not enough disk space for a copy of the database: %s has %d MiB free and needs %d MiB, including %d MiB that must stay free for the Raft log; add disk space",
 		e.Dir, e.FreeBytes>>20, CeilMiB(e.WriteBytes+e.MinFreeBytes), e.MinFreeBytes>>20)
 }
@@ -32,7 +32,7 @@ func CeilMiB(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 // they are most important when disk space is low.
 func MinFreeBytes(reserve int64) int64 { return reserve / 4 }
 
-// CheckSnapshotFits returns a [*SpaceError] if writing size bytes of a Raft snapshot to dir would leave
+// CheckSnapshotFits returns a [*CopySpaceError] if writing size bytes of a Raft snapshot to dir would leave
 // less than [MinFreeBytes]. A reserve of zero disables the check.
 func CheckSnapshotFits(dir string, size, reserve int64) error {
 	if reserve == 0 {
@@ -40,13 +40,13 @@ func CheckSnapshotFits(dir string, size, reserve int64) error {
 	}
 	free, err := FreeBytes(dir)
 	if keep := MinFreeBytes(reserve); err == nil && free-size < keep {
-		return &SpaceError{Dir: dir, FreeBytes: free, WriteBytes: size, MinFreeBytes: keep}
+		return &CopySpaceError{Dir: dir, FreeBytes: free, WriteBytes: size, MinFreeBytes: keep}
 	}
 	return err
 }
 
 // CancelWhenLow returns a context for work that holds a temporary copy of the database in dir. If
-// free space falls below half of [MinFreeBytes], the context is cancelled with a [*SpaceError] as
+// free space falls below half of [MinFreeBytes], the context is cancelled with a [*CopySpaceError] as
 // its cause. The work can then delete its copy before the disk is full. The caller must call stop.
 func CancelWhenLow(ctx context.Context, dir string, reserve func() int64) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -63,7 +63,7 @@ func CancelWhenLow(ctx context.Context, dir string, reserve func() int64) (_ con
 			}
 			keep := MinFreeBytes(reserve()) / 2
 			if free, err := FreeBytes(dir); err == nil && free < keep {
-				cancel(&SpaceError{Dir: dir, FreeBytes: free, MinFreeBytes: keep})
+				cancel(&CopySpaceError{Dir: dir, FreeBytes: free, MinFreeBytes: keep})
 			}
 		}
 	}()

@@ -16,7 +16,7 @@
 // The threshold for Critical is at least three quarters of the reserve, so that Critical is always
 // reached before Full.
 //
-// The level is measured periodically. [Allowance] limits how much may be written between two
+// The level is measured periodically. [WriteAllowance] limits how much may be written between two
 // measurements.
 //
 // Requested backups, restores and Raft snapshots may use most of the fixed reserve. See

@@ -22,8 +22,8 @@ var (
 	variableExprs   = []string{`.*`, timestampExpr, idExpr, durationExpr}
 )
 
-// normalize removes blank lines and collapses the spaces within each line.
-func normalize(text string) string {
+// normalizeWhitespace removes blank lines and collapses the spaces within each line.
+func normalizeWhitespace(text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
 		if fields := strings.Fields(line); len(fields) > 0 {
@@ -33,17 +33,17 @@ func normalize(text string) string {
 	return b.String()
 }
 
-// matches reports whether the actual output (got) matches the expected output (want).
-func matches(want, got string) bool {
+// outputMatches reports whether the actual output (got) matches the expected output (want).
+func outputMatches(want, got string) bool {
 	var expr strings.Builder
-	for line := range strings.Lines(normalize(want)) {
-		expr.WriteString(lineExpr(line))
+	for line := range strings.Lines(normalizeWhitespace(want)) {
+		expr.WriteString(lineToRegexp(line))
 	}
-	return regexp.MustCompile("^" + expr.String() + "$").MatchString(normalize(got))
+	return regexp.MustCompile("^" + expr.String() + "$").MatchString(normalizeWhitespace(got))
 }
 
-// lineExpr converts a line of expected output, including its newline, to a regular expression.
-func lineExpr(line string) string {
+// lineToRegexp converts a line of expected output, including its newline, to a regular expression.
+func lineToRegexp(line string) string {
 	if line == "...\n" {
 		return `(?:.*\n)*`
 	}
@@ -66,7 +66,7 @@ func lineExpr(line string) string {
 func firstMismatch(want, got string) string {
 	end := 0
 	for line := range strings.Lines(want) {
-		if end += len(line); !matches(want[:end]+"\n...", got) {
+		if end += len(line); !outputMatches(want[:end]+"\n...", got) {
 			return strings.TrimSpace(line)
 		}
 	}

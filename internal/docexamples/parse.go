@@ -17,16 +17,16 @@ import (
 	"github.com/yuin/goldmark/text"
 )
 
-// commandStart matches the beginning of an orrery command line: any variable assignments, followed
+// orreryCommandPrefixPattern matches the beginning of an orrery command line: any variable assignments, followed
 // by the program name.
-const commandStart = `^(?:\w+=\S* +)*orrery +`
+const orreryCommandPrefixPattern = `^(?:\w+=\S* +)*orrery +`
 
 var (
 	titlePattern   = regexp.MustCompile(`\btitle="([^"]+)"`)
 	notRunPattern  = regexp.MustCompile(`^\s*<!--\s*not run:\s*\w`)
 	commentPattern = regexp.MustCompile(`[ \t]+# ([^'"\n]*)$`)
-	nodePattern    = regexp.MustCompile(commandStart + `(dev|server)(\s|$)`)
-	daemonPattern  = regexp.MustCompile(commandStart + `(dev|server|agent)([\s\\]+-|\s*&?$)`)
+	nodePattern    = regexp.MustCompile(orreryCommandPrefixPattern + `(dev|server)(\s|$)`)
+	daemonPattern  = regexp.MustCompile(orreryCommandPrefixPattern + `(dev|server|agent)([\s\\]+-|\s*&?$)`)
 	helpPattern    = regexp.MustCompile(`\s(-h|--help)\b`)
 )
 
@@ -88,10 +88,10 @@ func parseConsole(ctx context.Context, content string, line int, options []strin
 		switch command, isCommand := strings.CutPrefix(row, "$ "); {
 		case !complete:
 			steps[last].command += "\n" + row
-			complete = isComplete(ctx, steps[last].command)
+			complete = isCompleteCommand(ctx, steps[last].command)
 		case isCommand:
 			steps = append(steps, step{line: line + 1 + i, command: command, retry: slices.Contains(options, "retry")})
-			complete = isComplete(ctx, command)
+			complete = isCompleteCommand(ctx, command)
 		case last < 0:
 			return nil, fmt.Errorf(`line %d: a console block must start with "$ "; use a text block for output alone`, line)
 		default:
@@ -113,10 +113,10 @@ func parseConsole(ctx context.Context, content string, line int, options []strin
 	return steps, nil
 }
 
-// isComplete reports whether Bash would run the command without prompting for another line. It
+// isCompleteCommand reports whether Bash would run the command without prompting for another line. It
 // checks the output of "bash -n" as well as the exit status. For an unfinished here-document, Bash
 // prints a warning but still exits with status 0.
-func isComplete(ctx context.Context, command string) bool {
+func isCompleteCommand(ctx context.Context, command string) bool {
 	if strings.HasSuffix(command, `\`) {
 		return false
 	}

@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// A process that is killed by signal number n has the exit status signalStatus+n.
-const signalStatus = 128
+// A process that is killed by signal number n has the exit status signalExitStatusBase+n.
+const signalExitStatusBase = 128
 
 var (
 	httpPortPattern = regexp.MustCompile(`--http[ =]\S*:(\d+)`)
@@ -34,12 +34,12 @@ type pageRun struct {
 	cfg        config
 	sandbox    *sandbox
 	shell      *shell
-	processes  []process
+	processes  []backgroundProcess
 	transcript io.Writer
 }
 
-// process is a command that runs in the background.
-type process struct {
+// backgroundProcess is a command that runs in the background.
+type backgroundProcess struct {
 	step
 	pid int
 }
@@ -104,13 +104,13 @@ func (r *pageRun) runStep(ctx context.Context, s step) error {
 	return r.checkProcesses(ctx)
 }
 
-// source runs a script in the page's shell and redirects the script's output to the step's log
+// sourceScript runs a script in the page's shell and redirects the script's output to the step's log
 // file. It then evaluates a Bash expression, such as "$?", and returns the value.
-func (r *pageRun) source(ctx context.Context, s step, script, expression string) (int, error) {
+func (r *pageRun) sourceScript(ctx context.Context, s step, script, expression string) (int, error) {
 	if err := r.sandbox.write("command", script+"\n"); err != nil {
 		return 0, err
 	}
-	return r.shell.eval(ctx, fmt.Sprintf("source %q </dev/null >%q 2>&1; echo %s", r.sandbox.path("command"), r.logFile(s), expression))
+	return r.shell.evalInt(ctx, fmt.Sprintf("source %q </dev/null >%q 2>&1; echo %s", r.sandbox.path("command"), r.logFile(s), expression))
 }
 
 func (r *pageRun) logFile(s step) string { return r.sandbox.path(fmt.Sprint("output-", s.line)) }
@@ -121,7 +121,7 @@ func (r *pageRun) output(s step) string {
 }
 
 func (r *pageRun) runCommand(ctx context.Context, s step) error {
-	status, err := r.source(ctx, s, s.command, "$?")
+	status, err := r.sourceScript(ctx, s, s.command, "$?")
 	want, got := r.sandbox.mapPorts(s.want), r.output(s)
 	switch {
 	case err != nil:
@@ -130,9 +130,9 @@ func (r *pageRun) runCommand(ctx context.Context, s step) error {
 		return errors.New("the command was not found")
 	case s.fails && status == 0:
 		return errors.New(`the command is marked "# fails" but succeeded`)
-	case !s.fails && status != 0 && status != signalStatus+int(syscall.SIGPIPE): // SIGPIPE is expected in a pipeline such as "| head"
+	case !s.fails && status != 0 && status != signalExitStatusBase+int(syscall.SIGPIPE): // SIGPIPE is expected in a pipeline such as "| head"
 		return fmt.Errorf(`exit status %d; if that is intended, add "# fails" after the command`, status)
-	case normalize(want) != "":
+	case normalizeWhitespace(want) != "":
 		return r.compare(want, got)
 	case !s.fails && strings.Contains(s.command, "curl ") && problemPattern.MatchString(got):
 		return errors.New("the API returned an error; if that is intended, show the response")
@@ -141,7 +141,7 @@ func (r *pageRun) runCommand(ctx context.Context, s step) error {
 }
 
 func (r *pageRun) compare(want, got string) error {
-	if matches(want, got) {
+	if outputMatches(want, got) {
 		return nil
 	}
 	if line := firstMismatch(want, got); line != "" {
@@ -157,11 +157,11 @@ func (r *pageRun) startProcess(ctx context.Context, s step) error {
 	if s.line == 0 {
 		script += " disown" // keep job number %1 free for the page's first background job; this process is the implicit default node
 	}
-	pid, err := r.source(ctx, s, script, "$!")
+	pid, err := r.sourceScript(ctx, s, script, "$!")
 	if err != nil {
 		return err
 	}
-	r.processes = append(r.processes, process{s, pid})
+	r.processes = append(r.processes, backgroundProcess{s, pid})
 	for start := time.Now(); ; time.Sleep(25 * time.Millisecond) {
 		exited := syscall.Kill(pid, 0) != nil
 		err := r.compare(r.sandbox.mapPorts(s.want)+"...", r.output(s))
@@ -202,11 +202,11 @@ func (r *pageRun) checkProcesses(ctx context.Context) error {
 			continue
 		}
 		r.processes[i].pid = 0
-		status, err := r.shell.eval(ctx, fmt.Sprintf("wait %d; echo $?", p.pid))
+		status, err := r.shell.evalInt(ctx, fmt.Sprintf("wait %d; echo $?", p.pid))
 		if err != nil {
 			return err
 		}
-		if status != 0 && status <= signalStatus && !p.fails {
+		if status != 0 && status <= signalExitStatusBase && !p.fails {
 			return fmt.Errorf("the background command on line %d exited with status %d", p.line, status)
 		}
 	}

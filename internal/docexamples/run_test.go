@@ -29,7 +29,7 @@ func TestMatches(t *testing.T) {
 		{"n-cr7d43csnm leads Y5KNHU55ZEBP6DHBFMDPWVE4BM", "n-kiunsv7w73 leads VA2BUAGWOAM7V3B6YG4C3XIAMG", true},
 		{"after 3ms", "after failure", false},
 	} {
-		if got := matches(tt.want, tt.got); got != tt.match {
+		if got := outputMatches(tt.want, tt.got); got != tt.match {
 			t.Errorf("matches(%q, %q) = %v", tt.want, tt.got, got)
 		}
 	}

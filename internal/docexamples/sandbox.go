@@ -204,24 +204,24 @@ func (s *sandbox) installPythonSDK(repo string) error {
 	)
 }
 
-// nodeBuild compiles the Node.js SDK once for all pages.
-var nodeBuild struct {
+// nodeSDKBuild compiles the Node.js SDK once for all pages.
+var nodeSDKBuild struct {
 	once sync.Once
 	err  error
 }
 
 func (s *sandbox) installNodeSDK(ctx context.Context, repo string) error {
 	sdk := filepath.Join(repo, "sdk/node")
-	nodeBuild.once.Do(func() {
+	nodeSDKBuild.once.Do(func() {
 		cmd := exec.CommandContext(ctx, "bash", "-ec", `
 			[[ -d node_modules ]] || npm ci --ignore-scripts --no-audit --no-fund
 			[[ -e dist/index.js && -z $(find src -newer dist/index.js) ]] || npm run build`)
 		cmd.Dir = sdk
 		if out, err := cmd.CombinedOutput(); err != nil {
-			nodeBuild.err = fmt.Errorf("build the Node.js SDK: %w\n%s", err, out)
+			nodeSDKBuild.err = fmt.Errorf("build the Node.js SDK: %w\n%s", err, out)
 		}
 	})
-	return errors.Join(nodeBuild.err,
+	return errors.Join(nodeSDKBuild.err,
 		s.copyFiles(filepath.Join(sdk, "dist"), "node_modules/orrery/dist"),
 		s.copyFiles(filepath.Join(sdk, "package.json"), "node_modules/orrery/package.json"),
 		os.Symlink(filepath.Join(sdk, "node_modules"), s.path("node_modules/orrery/node_modules")),

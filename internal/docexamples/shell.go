@@ -52,8 +52,8 @@ func startShell(ctx context.Context, dir string, env []string) (*shell, error) {
 	return sh, nil
 }
 
-// eval runs a line of Bash that prints one number, and returns the number.
-func (sh *shell) eval(ctx context.Context, line string) (int, error) {
+// evalInt runs a line of Bash that prints one number, and returns the number.
+func (sh *shell) evalInt(ctx context.Context, line string) (int, error) {
 	if _, err := fmt.Fprintln(sh.stdin, line); err != nil {
 		return 0, err
 	}
@@ -70,7 +70,7 @@ func (sh *shell) eval(ctx context.Context, line string) (int, error) {
 
 // stop sends SIGTERM to the process group. It waits up to two seconds for the background processes
 // to exit, so that they can stop their own children, and then sends SIGKILL.
-func (sh *shell) stop(background []process) {
+func (sh *shell) stop(background []backgroundProcess) {
 	group := -sh.cmd.Process.Pid
 	_ = syscall.Kill(group, syscall.SIGTERM)
 	deadline := time.Now().Add(2 * time.Second)

@@ -22,9 +22,9 @@ const (
 	exactArithmeticCost = 100
 )
 
-// operator is an arithmetic operation with up to three implementations. They are tried from the
+// arithmeticOperator is an arithmetic operation with up to three implementations. They are tried from the
 // fastest to the most general: onInts, onFloats and then exact. onFloats may be nil.
-type operator struct {
+type arithmeticOperator struct {
 	// onInts computes the result for two integers. It succeeds only if the exact result is a 64-bit
 	// integer. Otherwise, it returns nil or an error value, and the caller tries the next
 	// implementation.
@@ -35,22 +35,22 @@ type operator struct {
 }
 
 var (
-	addition = operator{
+	addition = arithmeticOperator{
 		onInts:   func(a, b types.Int) ref.Val { return a.Add(b) },
 		onFloats: func(a, b float64) float64 { return a + b },
 		exact:    (*big.Rat).Add,
 	}
-	subtraction = operator{
+	subtraction = arithmeticOperator{
 		onInts:   func(a, b types.Int) ref.Val { return a.Subtract(b) },
 		onFloats: func(a, b float64) float64 { return a - b },
 		exact:    (*big.Rat).Sub,
 	}
-	multiplication = operator{
+	multiplication = arithmeticOperator{
 		onInts:   func(a, b types.Int) ref.Val { return a.Multiply(b) },
 		onFloats: func(a, b float64) float64 { return a * b },
 		exact:    (*big.Rat).Mul,
 	}
-	division = operator{
+	division = arithmeticOperator{
 		onInts: func(a, b types.Int) ref.Val {
 			if a%b != 0 {
 				return nil
@@ -61,12 +61,12 @@ var (
 		exact:    (*big.Rat).Quo,
 		divides:  true,
 	}
-	integerDivision = operator{
+	integerDivision = arithmeticOperator{
 		onInts:  func(a, b types.Int) ref.Val { return a.Divide(b) },
 		exact:   func(result, a, b *big.Rat) *big.Rat { return truncate(result.Quo(a, b)) },
 		divides: true,
 	}
-	remainder = operator{
+	remainder = arithmeticOperator{
 		onInts: func(a, b types.Int) ref.Val { return a.Modulo(b) },
 		exact: func(result, a, b *big.Rat) *big.Rat {
 			return result.Sub(a, result.Mul(truncate(result.Quo(a, b)), b))
@@ -77,15 +77,15 @@ var (
 
 func truncate(r *big.Rat) *big.Rat { return r.SetInt(new(big.Int).Quo(r.Num(), r.Denom())) }
 
-// run applies the operator if both arguments are numbers. Other types use CEL's implementation.
-func (o *operator) run(c call) ref.Val {
+// applyIfNumeric applies the operator if both arguments are numbers. Other types use CEL's implementation.
+func (o *arithmeticOperator) applyIfNumeric(c call) ref.Val {
 	if !isNumber(c.args[0]) || !isNumber(c.args[1]) {
-		return c.builtin()
+		return c.callBuiltin()
 	}
-	return o.apply(c.evalState, normalize(c.args[0]), normalize(c.args[1]))
+	return o.apply(c.evalState, normalizeNumber(c.args[0]), normalizeNumber(c.args[1]))
 }
 
-func (o *operator) apply(s *evalState, a, b ref.Val) ref.Val {
+func (o *arithmeticOperator) apply(s *evalState, a, b ref.Val) ref.Val {
 	if o.divides && b == types.IntZero {
 		return types.NewErr("division by zero")
 	}
@@ -96,9 +96,9 @@ func (o *operator) apply(s *evalState, a, b ref.Val) ref.Val {
 			}
 		}
 	}
-	if x, y := smallFloat(a), smallFloat(b); o.onFloats != nil {
+	if x, y := toSmallFloat(a), toSmallFloat(b); o.onFloats != nil {
 		if result := o.onFloats(x, y); math.Abs(result) < maxFraction { // false for NaN
-			return normalize(types.Double(result))
+			return normalizeNumber(types.Double(result))
 		}
 	}
 	s.spendOrAbort(exactArithmeticCost)
@@ -109,11 +109,11 @@ func (o *operator) apply(s *evalState, a, b ref.Val) ref.Val {
 	return fromRat(o.exact(new(big.Rat), x, y))
 }
 
-// smallFloat converts v to a float64 for fast arithmetic. It returns NaN for the values that need
+// toSmallFloat converts v to a float64 for fast arithmetic. It returns NaN for the values that need
 // exact arithmetic:
 //   - Decimals.
 //   - Integers with a magnitude of maxFraction or more.
-func smallFloat(v ref.Val) float64 {
+func toSmallFloat(v ref.Val) float64 {
 	switch x := v.(type) {
 	case types.Double:
 		return float64(x)
@@ -128,7 +128,7 @@ func smallFloat(v ref.Val) float64 {
 // toRat converts a finite number. It returns nil if the number has too many digits.
 func toRat(v ref.Val) *big.Rat {
 	d := toDecimal(v)
-	if d.magnitude() > maxArithmeticDigits || d.exponent < -maxArithmeticDigits {
+	if d.integerDigits() > maxArithmeticDigits || d.exponent < -maxArithmeticDigits {
 		return nil
 	}
 	r, _ := new(big.Rat).SetString(d.String())
@@ -151,7 +151,7 @@ func fromRat(r *big.Rat) ref.Val {
 	if math.Abs(f) >= maxFraction {
 		return types.NewErr("the result, about %g, is too large to represent with a fractional part; use div(a, b) for integer division", f)
 	}
-	return normalize(types.Double(f))
+	return normalizeNumber(types.Double(f))
 }
 
 func tooManyDigits() ref.Val {
@@ -161,14 +161,14 @@ func tooManyDigits() ref.Val {
 func celAdd(c call) ref.Val {
 	// If the result is a list, copy it. CEL represents a concatenated list as a view of the two
 	// operands, so repeated concatenation would make access to the elements slower and slower.
-	return copyIfList(addition.run(c))
+	return copyIfList(addition.applyIfNumeric(c))
 }
 
 func celNegate(c call) ref.Val {
 	if !isNumber(c.args[0]) {
-		return c.builtin()
+		return c.callBuiltin()
 	}
-	return negate(c.evalState, normalize(c.args[0]))
+	return negate(c.evalState, normalizeNumber(c.args[0]))
 }
 
 func negate(s *evalState, v ref.Val) ref.Val {
@@ -180,31 +180,31 @@ func negate(s *evalState, v ref.Val) ref.Val {
 	// is evaluated as the negation of a positive literal, and it must not lose digits.
 	s.spendOrAbort(1 + byteLength(d)/bytesPerStep)
 	d.negative = !d.negative
-	if d.magnitude() == 19 { // 2^63 (19 digits) does not fit in a types.Int but -2^63 does, so parse the negated number again
+	if d.integerDigits() == 19 { // 2^63 (19 digits) does not fit in a types.Int but -2^63 does, so parse the negated number again
 		v, _ = parseNumber(d.String())
 		return v
 	}
 	return d
 }
 
-// comparison returns the implementation of a comparison operator. The operator is true if
+// comparisonFunc returns the implementation of a comparison operator. The operator is true if
 // compareValues returns a result in the range [lowest, highest]. For example, comparison(-1, 0)
 // implements <=.
-func comparison(lowest, highest types.Int) func(call) ref.Val {
+func comparisonFunc(lowest, highest types.Int) func(call) ref.Val {
 	return func(c call) ref.Val {
 		if order, ok := compareValues(c.args[0], c.args[1]).(types.Int); ok {
 			return types.Bool(lowest <= order && order <= highest)
 		}
-		return c.builtin()
+		return c.callBuiltin()
 	}
 }
 
-// rounding returns a function that rounds a number to an integer with f.
-func rounding(f func(float64) float64) func(call) ref.Val {
+// roundingFunc returns a function that rounds a number to an integer with f.
+func roundingFunc(f func(float64) float64) func(call) ref.Val {
 	return func(c call) ref.Val {
 		switch x := c.args[0].(type) {
 		case types.Double:
-			return normalize(types.Double(f(float64(x))))
+			return normalizeNumber(types.Double(f(float64(x))))
 		case decimal:
 			if x.exponent >= 0 {
 				return x
@@ -213,7 +213,7 @@ func rounding(f func(float64) float64) func(call) ref.Val {
 			// result to the whole part. The exact fraction is not needed. Use 0.25 for any fraction
 			// below 0.5, and 0.75 for any other, with the sign of x.
 			fraction := 0.25
-			if point := x.magnitude(); point >= 0 && x.digits[point] >= '5' {
+			if point := x.integerDigits(); point >= 0 && x.digits[point] >= '5' {
 				fraction = 0.75
 			}
 			whole := integerDivision.apply(c.evalState, x, types.IntOne)
@@ -236,16 +236,16 @@ func celAbs(c call) ref.Val {
 func celSign(c call) ref.Val { return compareValues(c.args[0], types.IntZero) }
 
 func celSqrt(c call) ref.Val {
-	f := smallFloat(c.args[0])
+	f := toSmallFloat(c.args[0])
 	if f < 0 || math.IsNaN(f) {
-		return types.NewErr("math.sqrt(%s): the argument must be from 0 to 2^52, with at most 15 significant digits", shortText(c.args[0]))
+		return types.NewErr("math.sqrt(%s): the argument must be from 0 to 2^52, with at most 15 significant digits", valueExcerpt(c.args[0]))
 	}
-	return normalize(types.Double(math.Sqrt(f)))
+	return normalizeNumber(types.Double(math.Sqrt(f)))
 }
 
-// extreme returns the implementation of math.least if its argument is -1, and of math.greatest if
+// minMaxFunc returns the implementation of math.least if its argument is -1, and of math.greatest if
 // its argument is 1.
-func extreme(order types.Int) func(call) ref.Val {
+func minMaxFunc(order types.Int) func(call) ref.Val {
 	return func(c call) ref.Val {
 		all := c.args
 		if _, ok := all[0].(traits.Lister); ok {
@@ -285,12 +285,12 @@ func celInt(c call) ref.Val {
 		if v, ok := parseNumber(string(text)); ok && v.Type() == types.IntType {
 			return v
 		}
-		return types.NewErr("int(%q): the string is not an integer; use trim() to remove spaces, or double() for a fraction", shortText(text))
+		return types.NewErr("int(%q): the string is not an integer; use trim() to remove spaces, or double() for a fraction", valueExcerpt(text))
 	}
 	if isNumber(c.args[0]) {
-		return rounding(math.Trunc)(c)
+		return roundingFunc(math.Trunc)(c)
 	}
-	return c.builtin()
+	return c.callBuiltin()
 }
 
 func celDouble(c call) ref.Val {
@@ -298,12 +298,12 @@ func celDouble(c call) ref.Val {
 		if v, ok := parseNumber(string(text)); ok {
 			return v
 		}
-		return types.NewErr("double(%q): the string is not a number; use trim() to remove spaces", shortText(text))
+		return types.NewErr("double(%q): the string is not a number; use trim() to remove spaces", valueExcerpt(text))
 	}
 	if isNumber(c.args[0]) {
-		return normalize(c.args[0])
+		return normalizeNumber(c.args[0])
 	}
-	return c.builtin()
+	return c.callBuiltin()
 }
 
 // toText converts a value as the CEL function string() does.
@@ -314,8 +314,8 @@ func toText(v ref.Val) ref.Val {
 	return v.ConvertToType(types.StringType)
 }
 
-// shortText returns the start of a string or number, for an error message.
-func shortText(v ref.Val) string {
+// valueExcerpt returns the start of a string or number, for an error message.
+func valueExcerpt(v ref.Val) string {
 	text, _ := toText(v).(types.String)
 	return textutil.Truncate(string(text), 40)
 }
@@ -324,7 +324,7 @@ func celString(c call) ref.Val {
 	if isNumber(c.args[0]) {
 		return toText(c.args[0])
 	}
-	return c.builtin()
+	return c.callBuiltin()
 }
 
-func celType(c call) ref.Val { return normalize(c.args[0]).ConvertToType(types.TypeType) }
+func celType(c call) ref.Val { return normalizeNumber(c.args[0]).ConvertToType(types.TypeType) }

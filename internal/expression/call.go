@@ -69,7 +69,7 @@ func (n *callNode) evalWithStack(s *evalState, frame *interpreter.ExecutionFrame
 	s.spendOrAbort(n.cost(c.args, s.budget.Remaining()))
 	run := n.run
 	if run == nil {
-		run = call.builtin
+		run = call.callBuiltin
 	}
 	v := run(c)
 	if err, ok := v.(*types.Err); ok && n.signatures == nil {
@@ -87,16 +87,16 @@ func (c call) explainFraction(err *types.Err) ref.Val {
 	if i < 0 || isOperator || !strings.Contains(err.Error(), "no such overload") {
 		return err
 	}
-	return types.NewErr("%s() does not accept the fraction %s; if it needs an integer, use math.round(x)", c.node.name, shortText(c.args[i]))
+	return types.NewErr("%s() does not accept the fraction %s; if it needs an integer, use math.round(x)", c.node.name, valueExcerpt(c.args[i]))
 }
 
-// builtin calls cel-go's implementation of the function.
-func (c call) builtin() ref.Val {
+// callBuiltin calls cel-go's implementation of the function.
+func (c call) callBuiltin() ref.Val {
 	for _, arg := range c.args {
 		if d, ok := arg.(decimal); ok && !c.node.acceptsAnyNumber {
 			// Do not pass a decimal value to cel-go. A decimal reports its type as int or double,
 			// so cel-go would accept the argument and then fail to convert it to a Go number.
-			return types.NewErr("no such overload: %s does not accept the number %s", c.node.name, shortText(d))
+			return types.NewErr("no such overload: %s does not accept the number %s", c.node.name, valueExcerpt(d))
 		}
 	}
 	switch b := c.node.binding; {
@@ -113,13 +113,13 @@ func (c call) builtin() ref.Val {
 
 func (c call) wrongTypes() ref.Val { return types.NewErr("no such overload: %s", c.node.name) }
 
-// text returns argument i as a Go string. The function's signature must declare that argument as a
+// stringArg returns argument i as a Go string. The function's signature must declare that argument as a
 // string, or text may panic.
-func (c call) text(i int) string { return string(c.args[i].(types.String)) }
+func (c call) stringArg(i int) string { return string(c.args[i].(types.String)) }
 
-// bindingOf returns cel-go's implementation of the function f, or nil if there is none. That
+// builtinImplementation returns cel-go's implementation of the function f, or nil if there is none. That
 // implementation covers all overloads, and chooses one at run time from the types of the arguments.
-func bindingOf(f *decls.FunctionDecl) (*functions.Overload, error) {
+func builtinImplementation(f *decls.FunctionDecl) (*functions.Overload, error) {
 	all, err := f.Bindings()
 	for _, b := range slices.Backward(all) {
 		if b.Operator == f.Name() {
@@ -129,8 +129,8 @@ func bindingOf(f *decls.FunctionDecl) (*functions.Overload, error) {
 	return nil, err
 }
 
-// declare returns the declaration of a function for the type checker.
-func declare(name string, signatures []signature) (*decls.FunctionDecl, error) {
+// declareFunction returns the declaration of a function for the type checker.
+func declareFunction(name string, signatures []signature) (*decls.FunctionDecl, error) {
 	var all []decls.FunctionOpt
 	for i, s := range signatures {
 		all = append(all, declareOverload(fmt.Sprint(name, "/", i), s))
@@ -145,9 +145,9 @@ func declareOverload(id string, s signature) decls.FunctionOpt {
 	return decls.Overload(id, s.params, s.result)
 }
 
-// redeclare returns a copy of a cel-go function declaration in which the parameter and result types
+// withStaticTypes returns a copy of a cel-go function declaration in which the parameter and result types
 // have been converted with staticType.
-func redeclare(f *decls.FunctionDecl) (*decls.FunctionDecl, error) {
+func withStaticTypes(f *decls.FunctionDecl) (*decls.FunctionDecl, error) {
 	var all []decls.FunctionOpt
 	for _, o := range f.OverloadDecls() {
 		if slices.Contains(o.ArgTypes(), types.DoubleType) || slices.Contains(o.ArgTypes(), types.UintType) {

@@ -32,12 +32,12 @@ func copyIfList(v ref.Val) ref.Val {
 	return v
 }
 
-func builtinWithCopy(c call) ref.Val { return copyIfList(c.builtin()) }
+func builtinWithCopy(c call) ref.Val { return copyIfList(c.callBuiltin()) }
 
 func celRange(c call) ref.Val {
 	n, ok := c.args[0].(types.Int)
 	if !ok || n < 0 || n > maxListLength {
-		return types.NewErr("range(%s): the argument must be an integer from 0 to %d", shortText(c.args[0]), maxListLength)
+		return types.NewErr("range(%s): the argument must be an integer from 0 to %d", valueExcerpt(c.args[0]), maxListLength)
 	}
 	all := make([]int64, n)
 	for i := range all {
@@ -104,7 +104,7 @@ func celSort(c call) ref.Val {
 func celChunks(c call) ref.Val {
 	n, _ := c.args[1].(types.Int)
 	if n < 1 {
-		return types.NewErr("chunks(%s): the chunk size must be an integer of at least 1", shortText(c.args[1]))
+		return types.NewErr("chunks(%s): the chunk size must be an integer of at least 1", valueExcerpt(c.args[1]))
 	}
 	var all []ref.Val
 	for chunk := range slices.Chunk(elementsOrKeys(c.args[0]), int(n)) {
@@ -151,7 +151,7 @@ func celMapInsert(c call) ref.Val {
 	result := c.args[0]
 	for _, key := range sortedKeys(entries) { // sort the keys, so that the error for duplicate keys is deterministic
 		if _, found := result.(traits.Mapper).Find(key); found {
-			return types.NewErr("transformMapEntry() produced the key %q twice; make the keys unique", shortText(key))
+			return types.NewErr("transformMapEntry() produced the key %q twice; make the keys unique", valueExcerpt(key))
 		}
 		result = types.InsertMapKeyValue(result.(traits.Mapper), key, entries.Get(key))
 	}

@@ -96,8 +96,8 @@ func NewEnv(l Language) (*Env, error) {
 	}
 	for name, f := range l.StringPredicates {
 		e.functions[name] = function{
-			cost: bytesCost(1), signatures: method(types.BoolType, types.StringType, types.StringType),
-			run: func(c call) ref.Val { return types.Bool(f(c.text(0), c.text(1))) },
+			cost: bytesCost(1), signatures: methodSignature(types.BoolType, types.StringType, types.StringType),
+			run: func(c call) ref.Val { return types.Bool(f(c.stringArg(0), c.stringArg(1))) },
 		}
 	}
 	var err error
@@ -126,15 +126,15 @@ func (e *Env) declareFunctions() error {
 	builtins := e.celEnv.Functions()
 	for name, f := range e.functions {
 		declaration, err := builtins[name], error(nil)
-		if e.bindings[name], err = bindingOf(declaration); err != nil {
+		if e.bindings[name], err = builtinImplementation(declaration); err != nil {
 			return err
 		}
 		_, isOperator := operators.FindReverse(name)
 		switch {
 		case f.signatures != nil:
-			declaration, err = declare(name, f.signatures)
+			declaration, err = declareFunction(name, f.signatures)
 		case !isOperator && !strings.Contains(name, "_") && name != overloads.TypeConvertType:
-			declaration, err = redeclare(declaration)
+			declaration, err = withStaticTypes(declaration)
 		}
 		if err == nil {
 			err = e.checker.AddFunctions(declaration)
@@ -274,7 +274,7 @@ func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 		return nil, &Error{Message: exhausted}
 	}
 	var err *Error
-	patterns := b.Sub(maxPatternCompileSteps)
+	patterns := b.Child(maxPatternCompileSteps)
 	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		switch {
 		case err != nil:

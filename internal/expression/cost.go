@@ -44,9 +44,9 @@ func bytesCost(passes int) costRule {
 	}
 }
 
-// sizeCost returns the cost rule for a function that traverses its arguments completely, including
+// deepSizeCost returns the cost rule for a function that traverses its arguments completely, including
 // nested lists and maps. The argument is the number of traversals.
-func sizeCost(passes int) costRule {
+func deepSizeCost(passes int) costRule {
 	return func(args []ref.Val, limit int) int {
 		size := 0
 		for _, arg := range args {
@@ -64,9 +64,9 @@ func elementsCost(perElement int) costRule {
 	}
 }
 
-// timeCost returns the cost rule for a time function that takes n arguments and an optional time
+// timeFunctionCost returns the cost rule for a time function that takes n arguments and an optional time
 // zone. A call that passes the time zone costs timeZoneCost more.
-func timeCost(n int) costRule {
+func timeFunctionCost(n int) costRule {
 	return func(args []ref.Val, _ int) int {
 		cost := 0
 		for _, arg := range args {
@@ -112,8 +112,8 @@ func membershipCost(args []ref.Val, limit int) int {
 	return expandedSize(collection, limit) + expandedSize(value, limit)
 }
 
-// setCost is the cost of comparing every element of one list with every element of the other.
-func setCost(args []ref.Val, limit int) int {
+// pairwiseComparisonCost is the cost of comparing every element of one list with every element of the other.
+func pairwiseComparisonCost(args []ref.Val, limit int) int {
 	return expandedSize(args[0], limit)*(1+elementCount(args[1])) + expandedSize(args[1], limit)*(1+elementCount(args[0]))
 }
 
@@ -156,7 +156,7 @@ func flattenCost(args []ref.Val, limit int) int {
 	return cost
 }
 
-func parseCost(args []ref.Val, limit int) int {
+func parseJSONCost(args []ref.Val, limit int) int {
 	text := args[0].(types.String)
 	return len(text)/bytesPerStep + DecodeCost([]byte(text[:min(len(text), (min(limit, len(text))+1)*bytesPerStep)]))
 }
@@ -295,14 +295,14 @@ func elementCount(v ref.Val) int {
 // anything other than a string, an integer or a boolean. Keys must be sortable, because loops visit
 // a map's keys in sorted order.
 func checkMapKey(s *evalState, key ref.Val) ref.Val {
-	switch key = normalize(key); key.(type) {
+	switch key = normalizeNumber(key); key.(type) {
 	case types.String, types.Int, types.Bool:
 		s.spendOrAbort(byteLength(key) / hashedBytesPerStep)
 		return key
 	}
 	s.spendOrAbort(errorCost + byteLength(key)/bytesPerStep)
 	if isNumber(key) {
-		return types.NewErr("%s cannot be a key or index, because it is not a 64-bit integer; use div(a, b) for integer division, or string(x) to convert the number to a string key", shortText(key))
+		return types.NewErr("%s cannot be a key or index, because it is not a 64-bit integer; use div(a, b) for integer division, or string(x) to convert the number to a string key", valueExcerpt(key))
 	}
 	return types.NewErr("a key or index must be a string, an integer or a boolean, not %s", key.Type().TypeName())
 }

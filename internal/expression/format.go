@@ -103,13 +103,13 @@ func celFormat(c call) ref.Val {
 	var b strings.Builder
 	var failure ref.Val
 	values, used := elementsOrKeys(c.args[1]), 0
-	err := scanFormat(c.text(0), func(text string) { b.WriteString(text) }, func(clause formatClause) bool {
+	err := scanFormat(c.stringArg(0), func(text string) { b.WriteString(text) }, func(clause formatClause) bool {
 		if used == len(values) {
 			failure = types.NewErr(tooFewFormatValues, used)
 			return false
 		}
 		c.spendOrAbort(2 * clause.width / bytesPerStep)
-		result := clause.convert(c, values[used])
+		result := clause.formatValue(c, values[used])
 		text, ok := result.(types.String)
 		if !ok {
 			failure = result
@@ -128,27 +128,27 @@ func celFormat(c call) ref.Val {
 	return types.String(b.String())
 }
 
-// convert formats v as a string, without padding. If that fails, it returns a CEL error value. It
+// formatValue formats v as a string, without padding. If that fails, it returns a CEL error value. It
 // overwrites the arguments stored in c.
-func (f formatClause) convert(c call, v ref.Val) ref.Val {
+func (f formatClause) formatValue(c call, v ref.Val) ref.Val {
 	_, isDecimal := v.(decimal)
 	switch {
 	case isContainer(v):
 		return types.NewErr("format() cannot insert a value of type %s; convert it with json(x)", v.Type().TypeName())
 	case isNumber(v) && f.verb == 'd' && toDecimal(v).exponent < 0:
-		return types.NewErr("format() cannot write the fraction %s with %%d; use %%s or %%f, or round it with math.round(x)", shortText(v))
+		return types.NewErr("format() cannot write the fraction %s with %%d; use %%s or %%f, or round it with math.round(x)", valueExcerpt(v))
 	case isNumber(v) && (f.verb == 's' || f.verb == 'd'):
 		return toText(v)
-	case isDecimal && v.Type() == types.DoubleType && toDecimal(v).magnitude() <= 15:
+	case isDecimal && v.Type() == types.DoubleType && toDecimal(v).integerDigits() <= 15:
 		v = types.Double(parseFloat(formatNumber(v)))
-	case isDecimal || isNumber(v) && math.IsNaN(smallFloat(v)) && (f.verb == 'f' || f.verb == 'e'):
-		return types.NewErr("format() cannot write %s exactly with %%%c; use %%s", shortText(v), f.verb)
+	case isDecimal || isNumber(v) && math.IsNaN(toSmallFloat(v)) && (f.verb == 'f' || f.verb == 'e'):
+		return types.NewErr("format() cannot write %s exactly with %%%c; use %%s", valueExcerpt(v), f.verb)
 	}
 	if f.precision != "" {
 		c.spendOrAbort(formatPrecisionCost)
 	}
 	c.args[0], c.args[1] = types.String("%"+f.precision+string(rune(f.verb))), toList([]ref.Val{v})
-	return c.builtin()
+	return c.callBuiltin()
 }
 
 // pad extends text to the clause's width, in characters. Zeros follow the sign of a number.

@@ -88,7 +88,7 @@ func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
 			for i+1 < len(raw) && (isDigit(raw[i+1]) || strings.IndexByte(".eE+-", raw[i+1]) >= 0) {
 				i++
 			}
-			if isNormalized(raw[start : i+1]) {
+			if isNormalizedNumber(raw[start : i+1]) {
 				continue
 			}
 			if d, ok := parseDecimal(string(raw[start : i+1])); ok {
@@ -105,9 +105,9 @@ func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
 	return append(out, raw[copied:]...)
 }
 
-// isNormalized is a quick check that a JSON number is already in the form that EncodeJSON produces.
+// isNormalizedNumber is a quick check that a JSON number is already in the form that EncodeJSON produces.
 // It can return false for a number that is in that form.
-func isNormalized(number []byte) bool {
+func isNormalizedNumber(number []byte) bool {
 	return len(number) <= maxPaddingZeros && !bytes.ContainsAny(number, "eE") && string(number) != "-0" &&
 		(number[len(number)-1] != '0' || bytes.IndexByte(number, '.') < 0)
 }

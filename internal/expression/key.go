@@ -85,7 +85,7 @@ func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *Fie
 	if p.compileErr != nil {
 		return "", p.compileErr
 	}
-	out, err := p.compiled.Eval(b.Sub(maxKeySteps), v.lookup)
+	out, err := p.compiled.Eval(b.Child(maxKeySteps), v.lookup)
 	if err != nil {
 		return "", evaluationError(text, err)
 	}

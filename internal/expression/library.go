@@ -40,17 +40,17 @@ type signature struct {
 	params   []*types.Type
 }
 
-func global(result *types.Type, params ...*types.Type) []signature {
+func globalSignature(result *types.Type, params ...*types.Type) []signature {
 	return []signature{{false, result, params}}
 }
 
-func method(result *types.Type, params ...*types.Type) []signature {
+func methodSignature(result *types.Type, params ...*types.Type) []signature {
 	return []signature{{true, result, params}}
 }
 
-// withOptional adds an optional final parameter to a function. It appends a copy of the last
+// withOptionalParam adds an optional final parameter to a function. It appends a copy of the last
 // signature in s, extended by that parameter.
-func withOptional(s []signature, param *types.Type) []signature {
+func withOptionalParam(s []signature, param *types.Type) []signature {
 	longer := s[len(s)-1]
 	longer.params = append(slices.Clip(longer.params), param)
 	return append(s, longer)
@@ -94,22 +94,22 @@ func extensions() []cel.EnvOption {
 func standardFunctions() map[string]function {
 	all := map[string]function{
 		operators.Add:           {cost: concatenationCost, run: celAdd},
-		operators.Subtract:      {cost: noCost, run: subtraction.run},
-		operators.Multiply:      {cost: noCost, run: multiplication.run},
-		operators.Divide:        {cost: noCost, run: division.run},
-		operators.Modulo:        {cost: noCost, run: remainder.run},
+		operators.Subtract:      {cost: noCost, run: subtraction.applyIfNumeric},
+		operators.Multiply:      {cost: noCost, run: multiplication.applyIfNumeric},
+		operators.Divide:        {cost: noCost, run: division.applyIfNumeric},
+		operators.Modulo:        {cost: noCost, run: remainder.applyIfNumeric},
 		operators.Negate:        {cost: noCost, run: celNegate},
-		operators.Less:          {cost: bytesCost(1), run: comparison(-1, -1)},
-		operators.LessEquals:    {cost: bytesCost(1), run: comparison(-1, 0)},
-		operators.Greater:       {cost: bytesCost(1), run: comparison(1, 1)},
-		operators.GreaterEquals: {cost: bytesCost(1), run: comparison(0, 1)},
+		operators.Less:          {cost: bytesCost(1), run: comparisonFunc(-1, -1)},
+		operators.LessEquals:    {cost: bytesCost(1), run: comparisonFunc(-1, 0)},
+		operators.Greater:       {cost: bytesCost(1), run: comparisonFunc(1, 1)},
+		operators.GreaterEquals: {cost: bytesCost(1), run: comparisonFunc(0, 1)},
 		operators.Equals:        {cost: equalityCost, run: func(c call) ref.Val { return types.Equal(c.args[0], c.args[1]) }},
 		operators.NotEquals: {cost: equalityCost, run: func(c call) ref.Val {
 			return types.Bool(types.Equal(c.args[0], c.args[1]) != types.True)
 		}},
 		operators.In: {cost: membershipCost, acceptsAnyNumber: true},
 
-		"div":        {cost: noCost, run: integerDivision.run, signatures: global(numberType, numberType, numberType)},
+		"div":        {cost: noCost, run: integerDivision.applyIfNumeric, signatures: globalSignature(numberType, numberType, numberType)},
 		"int":        {cost: numberParsingCost, run: celInt},
 		"double":     {cost: numberParsingCost, run: celDouble},
 		"string":     {cost: bytesCost(1), run: celString},
@@ -131,7 +131,7 @@ func standardFunctions() map[string]function {
 		all[name] = function{inline: true}
 	}
 	for part := range strings.FieldsSeq("FullYear Month DayOfYear DayOfMonth Date DayOfWeek Hours Minutes Seconds Milliseconds") {
-		all["get"+part] = function{cost: timeCost(1), run: celTimePart}
+		all["get"+part] = function{cost: timeFunctionCost(1), run: celTimePart}
 	}
 	return all
 }
@@ -140,69 +140,69 @@ func standardFunctions() map[string]function {
 func libraryFunctions() map[string]function {
 	text, number, dyn, timestamp := types.StringType, numberType, types.DynType, types.TimestampType
 	texts, list, object := types.NewListType(text), types.NewListType(dyn), types.NewMapType(dyn, dyn)
-	unary := global(number, number)
-	numbers := append(global(number, list), withOptional(withOptional(global(number, number, number), number), number)...)
-	textOrBytes := append(global(text, text), global(text, types.BytesType)...)
+	unary := globalSignature(number, number)
+	numbers := append(globalSignature(number, list), withOptionalParam(withOptionalParam(globalSignature(number, number, number), number), number)...)
+	textOrBytes := append(globalSignature(text, text), globalSignature(text, types.BytesType)...)
 	return map[string]function{
-		"split":       {cost: splitCost, run: celSplit, signatures: method(texts, text, text)},
-		"join":        {cost: joinCost, run: celJoin, signatures: withOptional(method(text, list), text)},
-		"replace":     {cost: replaceCost, run: celReplace, signatures: method(text, text, text, text)},
-		"lower":       {cost: bytesCost(1), run: mapString(strings.ToLower), signatures: method(text, text)},
-		"upper":       {cost: bytesCost(1), run: mapString(strings.ToUpper), signatures: method(text, text)},
+		"split":       {cost: splitCost, run: celSplit, signatures: methodSignature(texts, text, text)},
+		"join":        {cost: joinCost, run: celJoin, signatures: withOptionalParam(methodSignature(text, list), text)},
+		"replace":     {cost: replaceCost, run: celReplace, signatures: methodSignature(text, text, text, text)},
+		"lower":       {cost: bytesCost(1), run: mapString(strings.ToLower), signatures: methodSignature(text, text)},
+		"upper":       {cost: bytesCost(1), run: mapString(strings.ToUpper), signatures: methodSignature(text, text)},
 		"trim":        {cost: bytesCost(1)},
 		"charAt":      {cost: bytesCost(2)},
 		"substring":   {cost: bytesCost(2)},
 		"indexOf":     {cost: indexOfCost},
 		"lastIndexOf": {cost: indexOfCost},
-		"format":      {cost: formatCost, run: celFormat, signatures: method(text, text, list)},
-		"quote":       {cost: sizeCost(4), run: celQuote, signatures: global(text, dyn)},
+		"format":      {cost: formatCost, run: celFormat, signatures: methodSignature(text, text, list)},
+		"quote":       {cost: deepSizeCost(4), run: celQuote, signatures: globalSignature(text, dyn)},
 
 		// These functions charge for each character as they read it.
-		"regex.extract":    {cost: noCost, run: celExtract, signatures: global(types.NewOptionalType(text), text, text)},
-		"regex.extractAll": {cost: noCost, run: celExtractAll, signatures: global(texts, text, text)},
-		"regex.replace":    {cost: bytesCost(1), run: celReplacePattern, signatures: withOptional(global(text, text, text, text), number)},
+		"regex.extract":    {cost: noCost, run: celExtract, signatures: globalSignature(types.NewOptionalType(text), text, text)},
+		"regex.extractAll": {cost: noCost, run: celExtractAll, signatures: globalSignature(texts, text, text)},
+		"regex.replace":    {cost: bytesCost(1), run: celReplacePattern, signatures: withOptionalParam(globalSignature(text, text, text, text), number)},
 
-		"json":          {cost: sizeCost(2), run: toJSON, signatures: global(text, dyn)},
-		"parse":         {cost: parseCost, run: parseJSON, signatures: global(dyn, text)},
+		"json":          {cost: deepSizeCost(2), run: celToJSON, signatures: globalSignature(text, dyn)},
+		"parse":         {cost: parseJSONCost, run: celParseJSON, signatures: globalSignature(dyn, text)},
 		"base64.encode": {cost: bytesCost(2), run: celBase64, signatures: textOrBytes},
 		"base64.decode": {cost: bytesCost(2)},
-		"urlEncode":     {cost: bytesCost(4), run: mapString(percentEncode), signatures: global(text, text)},
-		"urlDecode":     {cost: bytesCost(2), run: celURLDecode, signatures: global(text, text)},
+		"urlEncode":     {cost: bytesCost(4), run: mapString(percentEncode), signatures: globalSignature(text, text)},
+		"urlDecode":     {cost: bytesCost(2), run: celURLDecode, signatures: globalSignature(text, text)},
 		"sha256":        {cost: hashCost, run: celSHA256, signatures: textOrBytes},
 
-		"math.ceil":     {cost: noCost, run: rounding(math.Ceil), signatures: unary},
-		"math.floor":    {cost: noCost, run: rounding(math.Floor), signatures: unary},
-		"math.round":    {cost: noCost, run: rounding(math.Round), signatures: unary},
-		"math.trunc":    {cost: noCost, run: rounding(math.Trunc), signatures: unary},
+		"math.ceil":     {cost: noCost, run: roundingFunc(math.Ceil), signatures: unary},
+		"math.floor":    {cost: noCost, run: roundingFunc(math.Floor), signatures: unary},
+		"math.round":    {cost: noCost, run: roundingFunc(math.Round), signatures: unary},
+		"math.trunc":    {cost: noCost, run: roundingFunc(math.Trunc), signatures: unary},
 		"math.abs":      {cost: noCost, run: celAbs, signatures: unary},
 		"math.sign":     {cost: noCost, run: celSign, signatures: unary},
 		"math.sqrt":     {cost: bytesCost(1), run: celSqrt, signatures: unary},
-		"math.least":    {cost: sizeCost(1), run: extreme(-1), signatures: numbers},
-		"math.greatest": {cost: sizeCost(1), run: extreme(1), signatures: numbers},
+		"math.least":    {cost: deepSizeCost(1), run: minMaxFunc(-1), signatures: numbers},
+		"math.greatest": {cost: deepSizeCost(1), run: minMaxFunc(1), signatures: numbers},
 
-		"range":                 {cost: rangeCost, run: celRange, signatures: global(types.NewListType(number), number)},
-		"flatten":               {cost: flattenCost, run: celFlatten, signatures: method(list, list)},
-		"unique":                {cost: sizeCost(2), run: celUnique, signatures: method(list, list)},
-		"sort":                  {cost: listSortCost, run: celSort, signatures: method(list, list)},
-		"@sortByAssociatedKeys": {cost: listSortCost, run: celSort, signatures: method(list, list, list)},
-		"sum":                   {cost: elementsCost(1), run: celSum, signatures: method(number, list)},
-		"chunks":                {cost: elementsCost(2 + listAllocationCost), run: celChunks, signatures: method(types.NewListType(list), list, number)},
+		"range":                 {cost: rangeCost, run: celRange, signatures: globalSignature(types.NewListType(number), number)},
+		"flatten":               {cost: flattenCost, run: celFlatten, signatures: methodSignature(list, list)},
+		"unique":                {cost: deepSizeCost(2), run: celUnique, signatures: methodSignature(list, list)},
+		"sort":                  {cost: listSortCost, run: celSort, signatures: methodSignature(list, list)},
+		"@sortByAssociatedKeys": {cost: listSortCost, run: celSort, signatures: methodSignature(list, list, list)},
+		"sum":                   {cost: elementsCost(1), run: celSum, signatures: methodSignature(number, list)},
+		"chunks":                {cost: elementsCost(2 + listAllocationCost), run: celChunks, signatures: methodSignature(types.NewListType(list), list, number)},
 		"slice":                 {cost: sliceCost, run: builtinWithCopy},
 		"reverse":               {cost: elementsCost(2), run: builtinWithCopy},
 		"first":                 {cost: noCost},
 		"last":                  {cost: noCost},
-		"sets.contains":         {cost: setCost},
-		"sets.equivalent":       {cost: setCost},
-		"sets.intersects":       {cost: setCost},
+		"sets.contains":         {cost: pairwiseComparisonCost},
+		"sets.equivalent":       {cost: pairwiseComparisonCost},
+		"sets.intersects":       {cost: pairwiseComparisonCost},
 
-		"keys":            {cost: mapKeysCost, run: celKeys, signatures: method(texts, object)},
-		"merge":           {cost: mapKeysCost, run: celMerge, signatures: method(types.NewMapType(text, dyn), object, object)},
+		"keys":            {cost: mapKeysCost, run: celKeys, signatures: methodSignature(texts, object)},
+		"merge":           {cost: mapKeysCost, run: celMerge, signatures: methodSignature(types.NewMapType(text, dyn), object, object)},
 		mapInsertFunction: {cost: mapInsertCost, run: celMapInsert},
 
-		"parseTime":  {cost: timeCost(2), run: celParseTime, signatures: withOptional(global(timestamp, text, text), text)},
-		"formatTime": {cost: timeCost(2), run: celFormatTime, signatures: withOptional(method(text, timestamp, text), text)},
-		"startOf":    {cost: timeCost(2), run: celStartOf, signatures: withOptional(method(timestamp, timestamp, text), text)},
-		"addDate":    {cost: timeCost(4), run: celAddDate, signatures: withOptional(method(timestamp, timestamp, number, number, number), text)},
+		"parseTime":  {cost: timeFunctionCost(2), run: celParseTime, signatures: withOptionalParam(globalSignature(timestamp, text, text), text)},
+		"formatTime": {cost: timeFunctionCost(2), run: celFormatTime, signatures: withOptionalParam(methodSignature(text, timestamp, text), text)},
+		"startOf":    {cost: timeFunctionCost(2), run: celStartOf, signatures: withOptionalParam(methodSignature(timestamp, timestamp, text), text)},
+		"addDate":    {cost: timeFunctionCost(4), run: celAddDate, signatures: withOptionalParam(methodSignature(timestamp, timestamp, number, number, number), text)},
 
 		operators.OptSelect:       {inline: true},
 		operators.OptIndex:        {inline: true},
@@ -230,10 +230,10 @@ const (
 func recordedFunctions() map[string]function {
 	const uuidCost = 20
 	return map[string]function{
-		"now": {cost: noCost, signatures: global(types.TimestampType), run: func(c call) ref.Val {
+		"now": {cost: noCost, signatures: globalSignature(types.TimestampType), run: func(c call) ref.Val {
 			return recordedValue(c.ResolveName(NowVariable))
 		}},
-		"uuid": {cost: func([]ref.Val, int) int { return uuidCost }, signatures: global(types.StringType), run: func(c call) ref.Val {
+		"uuid": {cost: func([]ref.Val, int) int { return uuidCost }, signatures: globalSignature(types.StringType), run: func(c call) ref.Val {
 			return recordedValue(c.resolveVariable(UUIDVariable))
 		}},
 	}

@@ -90,7 +90,7 @@ func stringEnd(text string, i int) int {
 func normalizeLiteral(e ast.Expr, masked map[string]ref.Val) {
 	switch {
 	case e.Kind() == ast.LiteralKind:
-		e.SetKindCase(exprFactory.NewLiteral(e.ID(), normalize(e.AsLiteral())))
+		e.SetKindCase(exprFactory.NewLiteral(e.ID(), normalizeNumber(e.AsLiteral())))
 	case e.Kind() == ast.IdentKind && masked[e.AsIdent()] != nil:
 		e.SetKindCase(exprFactory.NewLiteral(e.ID(), masked[e.AsIdent()]))
 	}

@@ -74,24 +74,24 @@ func parseNumber(text string) (ref.Val, bool) {
 	switch {
 	case !ok:
 		return nil, false
-	case d.exponent >= 0 && d.magnitude() <= 19:
+	case d.exponent >= 0 && d.integerDigits() <= 19:
 		if n, err := strconv.ParseInt(d.String(), 10, 64); err == nil {
 			return types.Int(n), true
 		}
-	case d.exponent < 0 && len(d.digits) <= 17 && d.magnitude() > -330:
+	case d.exponent < 0 && len(d.digits) <= 17 && d.integerDigits() > -330:
 		// Use the float64 only if it preserves every digit. A float64 preserves up to 15 digits,
 		// unless the number is extremely small. For other numbers, convert the float64 back to a
 		// decimal and compare.
-		if f := types.Double(parseFloat(text)); len(d.digits) <= 15 && d.magnitude() > -300 || toDecimal(f) == d {
+		if f := types.Double(parseFloat(text)); len(d.digits) <= 15 && d.integerDigits() > -300 || toDecimal(f) == d {
 			return f, true
 		}
 	}
 	return d, true
 }
 
-// normalize converts a number to its canonical representation (see numberType). It returns other
+// normalizeNumber converts a number to its canonical representation (see numberType). It returns other
 // values unchanged. That includes NaN and the infinities, which can come from an agent's gauges.
-func normalize(v ref.Val) ref.Val {
+func normalizeNumber(v ref.Val) ref.Val {
 	switch x := v.(type) {
 	case types.Uint:
 		v, _ = parseNumber(strconv.FormatUint(uint64(x), 10))
@@ -151,9 +151,9 @@ func compareValues(a, b ref.Val) ref.Val {
 	return types.NoSuchOverloadErr()
 }
 
-// magnitude returns the number of digits before the decimal point, such as 3 for 123.45. For a
+// integerDigits returns the number of digits before the decimal point, such as 3 for 123.45. For a
 // number below 1, it is zero or negative: 0 for 0.5, and -2 for 0.005.
-func (d decimal) magnitude() int { return len(d.digits) + d.exponent }
+func (d decimal) integerDigits() int { return len(d.digits) + d.exponent }
 
 func (d decimal) sign() int {
 	switch {
@@ -169,7 +169,7 @@ func (d decimal) compare(other decimal) int {
 	if d.sign() != other.sign() {
 		return cmp.Compare(d.sign(), other.sign())
 	}
-	return d.sign() * cmp.Or(cmp.Compare(d.magnitude(), other.magnitude()), strings.Compare(d.digits, other.digits))
+	return d.sign() * cmp.Or(cmp.Compare(d.integerDigits(), other.integerDigits()), strings.Compare(d.digits, other.digits))
 }
 
 // String returns the number as JSON.
@@ -178,7 +178,7 @@ func (d decimal) String() string {
 	if d.negative {
 		sign = "-"
 	}
-	switch point := d.magnitude(); {
+	switch point := d.integerDigits(); {
 	case d.digits == "":
 		return "0"
 	case d.exponent > maxPaddingZeros || point < -maxPaddingZeros:

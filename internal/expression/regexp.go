@@ -92,8 +92,8 @@ func (re *compiledRegexp) findAll(s *evalState, text string) iter.Seq[[]int] {
 	}
 }
 
-// group returns the text of group n of a match, or "" if the group did not participate.
-func group(text string, match []int, n int) string {
+// submatchText returns the text of group n of a match, or "" if the group did not participate.
+func submatchText(text string, match []int, n int) string {
 	return text[max(match[2*n], 0):max(match[2*n+1], 0)]
 }
 
@@ -108,17 +108,17 @@ func celMatches(c call) ref.Val {
 
 func celExtract(c call) ref.Val {
 	re := c.node.regexp
-	match := re.find(c.evalState, c.text(0), 0)
+	match := re.find(c.evalState, c.stringArg(0), 0)
 	if match == nil {
 		return types.OptionalNone
 	}
-	return types.OptionalOf(types.String(group(c.text(0), match, re.GroupCount())))
+	return types.OptionalOf(types.String(submatchText(c.stringArg(0), match, re.GroupCount())))
 }
 
 func celExtractAll(c call) ref.Val {
 	all := []string{}
-	for match := range c.node.regexp.findAll(c.evalState, c.text(0)) {
-		if all = append(all, group(c.text(0), match, c.node.regexp.GroupCount())); len(all) > maxListLength {
+	for match := range c.node.regexp.findAll(c.evalState, c.stringArg(0)) {
+		if all = append(all, submatchText(c.stringArg(0), match, c.node.regexp.GroupCount())); len(all) > maxListLength {
 			return types.NewErr("regex.extractAll() would return more than %d matches", maxListLength)
 		}
 	}
@@ -126,11 +126,11 @@ func celExtractAll(c call) ref.Val {
 }
 
 func celReplacePattern(c call) ref.Val {
-	text, replacement, remaining := c.text(0), c.text(2), types.IntNegOne
+	text, replacement, remaining := c.stringArg(0), c.stringArg(2), types.IntNegOne
 	if len(c.args) == 4 {
 		var ok bool
 		if remaining, ok = c.args[3].(types.Int); !ok {
-			return types.NewErr("the count of regex.replace() must be an integer, not %s", shortText(c.args[3]))
+			return types.NewErr("the count of regex.replace() must be an integer, not %s", valueExcerpt(c.args[3]))
 		}
 	}
 	var b strings.Builder
@@ -160,9 +160,9 @@ func (c call) expandReplacement(b *strings.Builder, replacement string, match []
 		case strings.HasPrefix(rest, `\`):
 			piece, rest = `\`, rest[1:]
 		case rest != "" && isDigit(rest[0]) && int(rest[0]-'0') <= c.node.regexp.GroupCount():
-			piece, rest = group(c.text(0), match, int(rest[0]-'0')), rest[1:]
+			piece, rest = submatchText(c.stringArg(0), match, int(rest[0]-'0')), rest[1:]
 		default:
-			return types.NewErr(`the replacement %q is invalid: \ must be followed by \ or by the number of a group`, shortText(c.args[2]))
+			return types.NewErr(`the replacement %q is invalid: \ must be followed by \ or by the number of a group`, valueExcerpt(c.args[2]))
 		}
 		if c.spendOrAbort(1 + len(piece)/bytesPerStep); b.Len()+len(piece) > MaxJSONBytes {
 			return c.resultTooLarge()

@@ -13,7 +13,7 @@ import (
 )
 
 func mapString(f func(string) string) func(call) ref.Val {
-	return func(c call) ref.Val { return types.String(f(c.text(0))) }
+	return func(c call) ref.Val { return types.String(f(c.stringArg(0))) }
 }
 
 func (c call) resultTooLarge() ref.Val {
@@ -21,17 +21,17 @@ func (c call) resultTooLarge() ref.Val {
 }
 
 func celSplit(c call) ref.Val {
-	if strings.Count(c.text(0), c.text(1)) >= maxListLength {
+	if strings.Count(c.stringArg(0), c.stringArg(1)) >= maxListLength {
 		return types.NewErr("split() would return more than %d parts", maxListLength)
 	}
-	return toList(strings.Split(c.text(0), c.text(1)))
+	return toList(strings.Split(c.stringArg(0), c.stringArg(1)))
 }
 
 func celJoin(c call) ref.Val {
 	var b strings.Builder
 	for i, x := range elementsOrKeys(c.args[0]) {
 		if i > 0 && len(c.args) > 1 {
-			b.WriteString(c.text(1))
+			b.WriteString(c.stringArg(1))
 		}
 		text, ok := toText(x).(types.String)
 		if !ok {
@@ -46,7 +46,7 @@ func celJoin(c call) ref.Val {
 }
 
 func celReplace(c call) ref.Val {
-	text, from, to := c.text(0), c.text(1), c.text(2)
+	text, from, to := c.stringArg(0), c.stringArg(1), c.stringArg(2)
 	if len(text)+strings.Count(text, from)*len(to) > MaxJSONBytes {
 		return c.resultTooLarge()
 	}
@@ -66,7 +66,7 @@ func celQuote(c call) ref.Val {
 		}
 		text := string(toText(v).(types.String))
 		if strings.Contains(text, "\x00") {
-			return types.NewErr("quote(%q): a shell word cannot contain a NUL character; encode it with base64.encode(x)", shortText(v))
+			return types.NewErr("quote(%q): a shell word cannot contain a NUL character; encode it with base64.encode(x)", valueExcerpt(v))
 		}
 		if i > 0 {
 			b.WriteByte(' ')
@@ -79,7 +79,7 @@ func celQuote(c call) ref.Val {
 	return types.String(b.String())
 }
 
-func toJSON(c call) ref.Val {
+func celToJSON(c call) ref.Val {
 	b, err := appendValue(nil, c.args[0], 0)
 	if err != nil {
 		return types.NewErr("json() failed: %v", err)
@@ -87,8 +87,8 @@ func toJSON(c call) ref.Val {
 	return types.String(b)
 }
 
-func parseJSON(c call) ref.Val {
-	raw := []byte(c.text(0))
+func celParseJSON(c call) ref.Val {
+	raw := []byte(c.stringArg(0))
 	if !json.Valid(raw) {
 		return types.NewErr("the argument of parse() is not valid JSON")
 	}
@@ -97,7 +97,7 @@ func parseJSON(c call) ref.Val {
 
 func celBase64(c call) ref.Val {
 	c.args[0] = c.args[0].ConvertToType(types.BytesType)
-	return c.builtin()
+	return c.callBuiltin()
 }
 
 func celSHA256(c call) ref.Val {
@@ -110,9 +110,9 @@ func celSHA256(c call) ref.Val {
 func percentEncode(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
 func celURLDecode(c call) ref.Val {
-	text, err := url.QueryUnescape(c.text(0))
+	text, err := url.QueryUnescape(c.stringArg(0))
 	if err != nil {
-		return types.NewErr("urlDecode(%q): %v", shortText(c.args[0]), err)
+		return types.NewErr("urlDecode(%q): %v", valueExcerpt(c.args[0]), err)
 	}
 	return types.Bytes(text).ConvertToType(types.StringType) // rejects invalid UTF-8
 }

@@ -11,8 +11,8 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// goLayouts maps the directives of a time format to layouts of package time.
-var goLayouts = map[byte]string{
+// layoutsByDirective maps the directives of a time format to layouts of package time.
+var layoutsByDirective = map[byte]string{
 	'Y': "2006", 'y': "06", 'm': "01", 'd': "02", 'j': "002", 'H': "15", 'I': "03", 'M': "04", 'S': "05", 'p': "PM",
 	'b': "Jan", 'B': "January", 'a': "Mon", 'A': "Monday", 'z': "-0700", 'F': "2006-01-02", 'T': "15:04:05",
 }
@@ -21,23 +21,23 @@ var goLayouts = map[byte]string{
 // differ between nodes.
 func isMachineZone(name string) bool { return name == "Local" || name == "localtime" }
 
-func unknownZone(name ref.Val) ref.Val {
-	return types.NewErr(`%q is not a known time zone; use an IANA name such as "Europe/Berlin", or an offset such as "+01:00"`, shortText(name))
+func unknownZoneError(name ref.Val) ref.Val {
+	return types.NewErr(`%q is not a known time zone; use an IANA name such as "Europe/Berlin", or an offset such as "+01:00"`, valueExcerpt(name))
 }
 
-// zone returns the time zone in argument i, or UTC if the call has no such argument. The second
+// timeZoneArg returns the time zone in argument i, or UTC if the call has no such argument. The second
 // result is an error value, or nil.
-func (c call) zone(i int) (*time.Location, ref.Val) {
+func (c call) timeZoneArg(i int) (*time.Location, ref.Val) {
 	if i >= len(c.args) {
 		return time.UTC, nil
 	}
-	name := c.text(i)
+	name := c.stringArg(i)
 	if t, err := time.ParseInLocation("-07:00", name, time.UTC); err == nil {
 		return t.Location(), nil
 	}
 	zone, err := time.LoadLocation(name)
 	if err != nil || isMachineZone(name) {
-		return nil, unknownZone(c.args[i])
+		return nil, unknownZoneError(c.args[i])
 	}
 	return zone, nil
 }
@@ -52,9 +52,9 @@ func toTimestamp(t time.Time) ref.Val {
 // celTimePart implements getHours() and similar functions.
 func celTimePart(c call) ref.Val {
 	if name, ok := c.args[len(c.args)-1].(types.String); ok && isMachineZone(string(name)) {
-		return unknownZone(name)
+		return unknownZoneError(name)
 	}
-	return c.builtin()
+	return c.callBuiltin()
 }
 
 // expandTimeFormat replaces each directive in a time format, such as %Y, with the string that f
@@ -82,12 +82,12 @@ func (c call) expandTimeFormat(format string, f func(directive byte) string) (st
 }
 
 func celFormatTime(c call) ref.Val {
-	zone, err := c.zone(2)
+	zone, err := c.timeZoneArg(2)
 	if err != nil {
 		return err
 	}
 	t := c.args[0].(types.Timestamp).In(zone)
-	text, err := c.expandTimeFormat(c.text(1), func(directive byte) string {
+	text, err := c.expandTimeFormat(c.stringArg(1), func(directive byte) string {
 		switch year, week := t.ISOWeek(); directive {
 		case 'G':
 			return strconv.Itoa(year)
@@ -98,7 +98,7 @@ func celFormatTime(c call) ref.Val {
 		case 'Z':
 			return t.Format("MST")
 		}
-		return t.Format(goLayouts[directive])
+		return t.Format(layoutsByDirective[directive])
 	})
 	if err != nil {
 		return err
@@ -107,11 +107,11 @@ func celFormatTime(c call) ref.Val {
 }
 
 func celParseTime(c call) ref.Val {
-	zone, err := c.zone(2)
+	zone, err := c.timeZoneArg(2)
 	if err != nil {
 		return err
 	}
-	layout, err := c.expandTimeFormat(c.text(1), func(directive byte) string { return goLayouts[directive] })
+	layout, err := c.expandTimeFormat(c.stringArg(1), func(directive byte) string { return layoutsByDirective[directive] })
 	if err != nil {
 		return err
 	}
@@ -122,19 +122,19 @@ func celParseTime(c call) ref.Val {
 	// directive. The results differ if Go interpreted any literal text. The test time differs from
 	// Go's reference time in every field.
 	probe := time.Date(1987, 11, 28, 9, 48, 37, 123456789, time.UTC)
-	if want, _ := c.expandTimeFormat(c.text(1), func(d byte) string { return probe.Format(goLayouts[d]) }); probe.Format(layout) != want {
-		return types.NewErr("parseTime() cannot use the literal text in the format %q; remove the literal text, such as digits or month names, from both the format and the time string", shortText(c.args[1]))
+	if want, _ := c.expandTimeFormat(c.stringArg(1), func(d byte) string { return probe.Format(layoutsByDirective[d]) }); probe.Format(layout) != want {
+		return types.NewErr("parseTime() cannot use the literal text in the format %q; remove the literal text, such as digits or month names, from both the format and the time string", valueExcerpt(c.args[1]))
 	}
-	t, parseErr := time.ParseInLocation(layout, c.text(0), zone)
+	t, parseErr := time.ParseInLocation(layout, c.stringArg(0), zone)
 	if parseErr != nil {
-		return types.NewErr("parseTime(): %q is not a valid time in the format %q", shortText(c.args[0]), shortText(c.args[1]))
+		return types.NewErr("parseTime(): %q is not a valid time in the format %q", valueExcerpt(c.args[0]), valueExcerpt(c.args[1]))
 	}
 	return toTimestamp(t)
 }
 
 func celAddDate(c call) ref.Val {
 	const maxAmount = 4_000_000 // more than the number of days in the range of a timestamp
-	zone, err := c.zone(4)
+	zone, err := c.timeZoneArg(4)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func celAddDate(c call) ref.Val {
 	for i, arg := range c.args[1:4] {
 		n, ok := arg.(types.Int)
 		if !ok || n < -maxAmount || n > maxAmount {
-			return types.NewErr("addDate() requires integers from -%d to %[1]d, not %s", maxAmount, shortText(arg))
+			return types.NewErr("addDate() requires integers from -%d to %[1]d, not %s", maxAmount, valueExcerpt(arg))
 		}
 		amounts[i] = int(n)
 	}
@@ -154,13 +154,13 @@ func celAddDate(c call) ref.Val {
 }
 
 func celStartOf(c call) ref.Val {
-	zone, err := c.zone(2)
+	zone, err := c.timeZoneArg(2)
 	if err != nil {
 		return err
 	}
 	t := c.args[0].(types.Timestamp).In(zone)
 	year, month, day := t.Date()
-	switch c.text(1) {
+	switch c.stringArg(1) {
 	case "hour":
 		return toTimestamp(t.Add(-time.Duration(t.Minute()*60+t.Second())*time.Second - time.Duration(t.Nanosecond())))
 	case "day":
@@ -171,7 +171,7 @@ func celStartOf(c call) ref.Val {
 	case "year":
 		month, day = time.January, 1
 	default:
-		return types.NewErr("startOf(%q): the unit must be hour, day, week, month or year", shortText(c.args[1]))
+		return types.NewErr("startOf(%q): the unit must be hour, day, week, month or year", valueExcerpt(c.args[1]))
 	}
 	start := time.Date(year, month, day, 0, 0, 0, 0, zone)
 	if start.Hour() == 23 { // a clock change skipped midnight and time.Date fell back to the previous day; the day really starts at the clock change

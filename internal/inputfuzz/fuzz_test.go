@@ -64,7 +64,7 @@ func (c *limitChecker) checkWorkflow(source, input string) {
 	var d *workflow.Definition
 	if !c.runWithinLimits("parse workflow", func() string {
 		var problems []api.WorkflowProblem
-		if d, problems = workflow.Parse([]byte(source), workflow.Options{}); d == nil {
+		if d, problems = workflow.Parse([]byte(source), workflow.ParseOptions{}); d == nil {
 			return problems[0].Message
 		}
 		return ""
@@ -130,7 +130,7 @@ func (c *limitChecker) checkSelector(text string) {
 	c.runWithinLimits("select", func() string {
 		s, err := selector.Parse(text)
 		if err == nil {
-			_, err = s.Select(c.t.Context(), slices.Repeat([]selector.Agent{{Agent: a}}, 10_000))
+			_, err = s.Select(c.t.Context(), slices.Repeat([]selector.AgentAttributes{{Agent: a}}, 10_000))
 		}
 		if err != nil {
 			return err.Error()

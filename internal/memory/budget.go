@@ -70,9 +70,9 @@ func (b *Budget) NewPool(name string, bytes int64) *Pool {
 	return p
 }
 
-// Full reports whether the live heap is near its limit, in which case callers should reject new
+// NearLimit reports whether the live heap is near its limit, in which case callers should reject new
 // work.
-func (b *Budget) Full() bool { return b.heapNearLimit.Load() }
+func (b *Budget) NearLimit() bool { return b.heapNearLimit.Load() }
 
 // LiveHeap returns the bytes in use after the latest garbage collection that WatchHeap observed.
 // Before the first collection, it returns the size of the whole heap.
@@ -130,7 +130,7 @@ func (b *Budget) RegisterMetrics(r prometheus.Registerer) {
 	}
 	gauge("orrery_memory_limit_bytes", "Memory limit of this process.", nil, func() float64 { return float64(b.limitBytes) })
 	gauge("orrery_memory_full", "1 while new jobs are rejected because the live heap is near the memory limit, otherwise 0.", nil, func() float64 {
-		if b.Full() {
+		if b.NearLimit() {
 			return 1
 		}
 		return 0

@@ -9,7 +9,7 @@
 //
 // The shares add up to about half of the budget. The rest is for short-lived copies, the garbage
 // collector and SQLite. Because the shares are estimates, [Budget.WatchHeap] also monitors the live
-// heap. Near the limit, [Budget.Full] returns true, and the node rejects new work while existing
+// heap. Near the limit, [Budget.NearLimit] returns true, and the node rejects new work while existing
 // work drains.
 //
 // available.go reads the limit of the machine or cgroup. cache.go has a cache with a limit in

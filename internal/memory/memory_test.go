@@ -88,8 +88,8 @@ func TestBudget(t *testing.T) {
 		live int64
 		want bool
 	}{{1, false}, {full, false}, {full + 1, true}, {full, true}, {b.HeapLimit()/4*3 + 1, true}, {b.HeapLimit()/4*3 - 1, false}, {full, false}} {
-		if b.observeHeap(step.live); b.Full() != step.want {
-			t.Errorf("with a live heap of %d bytes: Full() = %v, want %v", step.live, b.Full(), step.want)
+		if b.observeHeap(step.live); b.NearLimit() != step.want {
+			t.Errorf("with a live heap of %d bytes: Full() = %v, want %v", step.live, b.NearLimit(), step.want)
 		}
 	}
 	b.NewPool("one", 1)

@@ -8,13 +8,13 @@ import (
 	"unicode/utf8"
 )
 
-// maxErrorPatternBytes is the maximum length of a result of ErrorPattern.
+// maxErrorPatternBytes is the maximum length of a result of NormalizeErrorMessage.
 const maxErrorPatternBytes = 200
 
-// ErrorPattern normalizes an error message so that similar errors can be grouped. It returns the
+// NormalizeErrorMessage normalizes an error message so that similar errors can be grouped. It returns the
 // first line, with numbers, IDs and quoted strings replaced by #. The leader computes the pattern,
 // and the state machine uses it unchanged.
-func ErrorPattern(message string) string {
+func NormalizeErrorMessage(message string) string {
 	message, _, _ = strings.Cut(strings.TrimSpace(message), "\n")
 	var b strings.Builder
 	for message != "" && b.Len() < maxErrorPatternBytes {
@@ -23,7 +23,7 @@ func ErrorPattern(message string) string {
 			n = len(message)
 		}
 		if n > 0 {
-			maskWord(&b, message[:n])
+			maskDigits(&b, message[:n])
 			message = message[n:]
 			if strings.HasPrefix(message, "'") { // an apostrophe, as in "can't", does not start a quoted string
 				b.WriteByte('\'')
@@ -41,12 +41,12 @@ func isWordRune(r rune) bool {
 	return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '_'
 }
 
-// maskWord writes word to b with each run of digits replaced by #, so "port8080" becomes "port#". A
+// maskDigits writes word to b with each run of digits replaced by #, so "port8080" becomes "port#". A
 // word that looks like an ID is replaced by a single #. Two kinds of word look like an ID:
 //   - A hexadecimal word of six or more characters that has both letters and digits, such as
 //     "3fa85f".
 //   - A word that switches between letters and digits at least three times, such as "x7k2".
-func maskWord(b *strings.Builder, word string) {
+func maskDigits(b *strings.Builder, word string) {
 	alternations, digits, letters, hexadecimal := 0, false, false, len(word) >= 6
 	last := ' '
 	for _, r := range word {

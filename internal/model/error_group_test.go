@@ -24,13 +24,13 @@ func TestErrorPattern(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := ErrorPattern(tt.message); got != tt.want {
+			if got := NormalizeErrorMessage(tt.message); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
 	}
 	t.Run("a long message is truncated", func(t *testing.T) {
-		if got := ErrorPattern(strings.Repeat("ä", 1000)); len(got) > maxErrorPatternBytes || len(got) < maxErrorPatternBytes-4 || !utf8.ValidString(got) {
+		if got := NormalizeErrorMessage(strings.Repeat("ä", 1000)); len(got) > maxErrorPatternBytes || len(got) < maxErrorPatternBytes-4 || !utf8.ValidString(got) {
 			t.Errorf("got %d bytes, want valid UTF-8 truncated to about maxErrorPatternBytes", len(got))
 		}
 	})
@@ -40,9 +40,9 @@ func FuzzErrorPattern(f *testing.F) {
 	f.Add("can't open 'a' 17 times")
 	f.Add("\"\xff'`")
 	f.Fuzz(func(t *testing.T, message string) {
-		got := ErrorPattern(message)
+		got := NormalizeErrorMessage(message)
 		if len(got) > maxErrorPatternBytes || !utf8.ValidString(got) {
-			t.Errorf("ErrorPattern(%q) = %q, which is too long or not valid UTF-8", message, got)
+			t.Errorf("NormalizeErrorMessage(%q) = %q, which is too long or not valid UTF-8", message, got)
 		}
 	})
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// Filter selects jobs for lists and bulk operations. A job must match every field that is set. For
+// JobFilter selects jobs for lists and bulk operations. A job must match every field that is set. For
 // Tags and Metadata, the job must match all of the listed values. For the other list fields, one
 // matching value is enough. The zero Filter matches every job in the default namespace.
-type Filter struct {
+type JobFilter struct {
 	// Namespace is the namespace of the jobs and of all names in the filter. It is "" for the
 	// default namespace.
 	Namespace     string
@@ -53,7 +53,7 @@ type filterField struct {
 // queryFields returns the filter's query parameters, with two exceptions. Namespace is omitted
 // because it is passed separately. Metadata is omitted because its parameter names are
 // user-defined.
-func (f *Filter) queryFields() []filterField {
+func (f *JobFilter) queryFields() []filterField {
 	return []filterField{
 		{"state", &f.States},
 		{"queue", &f.Queues},
@@ -77,7 +77,7 @@ func (f *Filter) queryFields() []filterField {
 // metadata.
 func FilterParameterNames() []string {
 	var names []string
-	for _, f := range new(Filter).queryFields() {
+	for _, f := range new(JobFilter).queryFields() {
 		names = append(names, f.name)
 	}
 	return names
@@ -87,9 +87,9 @@ func FilterParameterNames() []string {
 // read.
 var readableQueryReplacer = strings.NewReplacer("%2C", ",", "%3A", ":", "%2F", "/", "%40", "@")
 
-// String encodes the filter as a query string, such as "state=failed&type=a,b", that ParseFilter
+// String encodes the filter as a query string, such as "state=failed&type=a,b", that ParseJobFilter
 // can parse. It returns "" for a filter that matches every job.
-func (f *Filter) String() string {
+func (f *JobFilter) String() string {
 	var b strings.Builder
 	put := func(name, value string) {
 		if b.Len() > 0 {
@@ -129,10 +129,10 @@ func (f *Filter) String() string {
 	return b.String()
 }
 
-// ParseFilter is the inverse of String. It rejects unknown parameters. Ignoring a parameter would
+// ParseJobFilter is the inverse of String. It rejects unknown parameters. Ignoring a parameter would
 // make the filter select more jobs than intended.
-func ParseFilter(text string) (Filter, error) {
-	var f Filter
+func ParseJobFilter(text string) (JobFilter, error) {
+	var f JobFilter
 	values, err := url.ParseQuery(text)
 	if err != nil {
 		return f, fmt.Errorf("filter: %w", err)
@@ -188,7 +188,7 @@ func (f *filterField) set(value string) error {
 }
 
 // Matches reports whether the filter selects j.
-func (f *Filter) Matches(j *Job) bool {
+func (f *JobFilter) Matches(j *Job) bool {
 	kind := ""
 	if j.Error != nil {
 		kind = j.Error.Kind
@@ -200,7 +200,7 @@ func (f *Filter) Matches(j *Job) bool {
 		(f.CorrelationID == "" || f.CorrelationID == j.CorrelationID) &&
 		inTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore) && inTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore) &&
 		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(j.Tags, t) }) &&
-		f.matchesMetadata(j) && (f.Text == "" || containsText(j, strings.ToLower(f.Text)))
+		f.matchesMetadata(j) && (f.Text == "" || jobContainsText(j, strings.ToLower(f.Text)))
 }
 
 func emptyOrContains[T comparable](list []T, x T) bool {
@@ -213,7 +213,7 @@ func inTimeRange(t, after, before job.Time) bool {
 	return after == 0 && before == 0 || t != 0 && t >= after && (before == 0 || t < before)
 }
 
-func (f *Filter) matchesMetadata(j *Job) bool {
+func (f *JobFilter) matchesMetadata(j *Job) bool {
 	for _, want := range f.Metadata {
 		if v, ok := j.Metadata.Get(want.Key); !ok || v != want.Value {
 			return false
@@ -222,9 +222,9 @@ func (f *Filter) matchesMetadata(j *Job) bool {
 	return true
 }
 
-// containsText reports whether a searchable field of j contains the given text, which must be
+// jobContainsText reports whether a searchable field of j contains the given text, which must be
 // lowercase.
-func containsText(j *Job, text string) bool {
+func jobContainsText(j *Job, text string) bool {
 	in := func(s string) bool { return strings.Contains(strings.ToLower(s), text) }
 	if in(j.Type) || in(j.Queue) || in(j.CorrelationID) || slices.ContainsFunc(j.Tags, in) {
 		return true

@@ -9,8 +9,8 @@ import (
 )
 
 // fullFilter returns a filter with every field except Namespace set.
-func fullFilter() Filter {
-	return Filter{
+func fullFilter() JobFilter {
+	return JobFilter{
 		States: []job.State{job.Failed, job.TimedOut}, Queues: []string{"a", "b/c"}, Types: []string{"mail.send"}, Tags: []string{"red", "blue & green"},
 		Agents: []string{"x@y"}, Metadata: job.Labels{{Key: "a.b", Value: "1 + 1 = 2"}, {Key: "env", Value: ""}}, CorrelationID: "a,b",
 		CreatedAfter: 1_700_000_000_000, CreatedBefore: 1_700_000_000_001, FinishedAfter: 1_700_000_000_002, FinishedBefore: 1_700_000_000_003,
@@ -26,20 +26,20 @@ func TestFilterStringRoundTrip(t *testing.T) {
 			t.Errorf("fullFilter does not set %s", name)
 		}
 	}
-	for _, f := range []Filter{{}, every, {States: []job.State{job.Pending}}} {
+	for _, f := range []JobFilter{{}, every, {States: []job.State{job.Pending}}} {
 		text := f.String()
-		got, err := ParseFilter(text)
+		got, err := ParseJobFilter(text)
 		if err != nil || !reflect.DeepEqual(got, f) {
-			t.Errorf("ParseFilter(%q) = %+v, %v; want %+v", text, got, err, f)
+			t.Errorf("ParseJobFilter(%q) = %+v, %v; want %+v", text, got, err, f)
 		}
 	}
-	f := Filter{States: []job.State{job.Failed, job.TimedOut}, Types: []string{"mail.send"}}
+	f := JobFilter{States: []job.State{job.Failed, job.TimedOut}, Types: []string{"mail.send"}}
 	if got := f.String(); got != "state=failed,timed_out&type=mail.send" {
 		t.Errorf("got %q, want a query string with unescaped commas", got)
 	}
 	for _, text := range []string{"state=x", "state=failed&color=red", "type=a&type=b", "created_after=yesterday", "%"} {
-		if _, err := ParseFilter(text); err == nil || !strings.HasPrefix(err.Error(), "filter") {
-			t.Errorf("ParseFilter(%q) returned %v, want a filter error", text, err)
+		if _, err := ParseJobFilter(text); err == nil || !strings.HasPrefix(err.Error(), "filter") {
+			t.Errorf("ParseJobFilter(%q) returned %v, want a filter error", text, err)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func TestFilter_Matches(t *testing.T) {
 		Spec:  &Spec{Type: "t", Queue: "q", Tags: []string{"red", "blue"}, Metadata: job.Labels{{Key: "env", Value: "Prod"}}, CorrelationID: "c", Payload: job.JSON(`{"to":"Ann"}`)},
 		Error: &job.Failure{Kind: "exit", Message: "Printer on fire"},
 	}
-	fits := []Filter{
+	fits := []JobFilter{
 		{},
 		{States: []job.State{job.Pending, job.Failed}},
 		{Queues: []string{"x", "q"}, Types: []string{"t"}, Agents: []string{"a1"}, Schedules: []string{"s"}, ErrorKinds: []string{"exit"}, ErrorGroup: "g", CorrelationID: "c"},
@@ -61,7 +61,7 @@ func TestFilter_Matches(t *testing.T) {
 		{Text: "ann"},
 		{Text: "prod"},
 	}
-	others := []Filter{
+	others := []JobFilter{
 		{States: []job.State{job.Pending}},
 		{Queues: []string{"x"}},
 		{Types: []string{"x"}},
@@ -78,7 +78,7 @@ func TestFilter_Matches(t *testing.T) {
 		{FinishedBefore: 20},
 		{Text: "water"},
 	}
-	for i, list := range [][]Filter{fits, others} {
+	for i, list := range [][]JobFilter{fits, others} {
 		for _, f := range list {
 			f.Namespace = "n"
 			if got := f.Matches(j); got != (i == 0) {
@@ -86,23 +86,23 @@ func TestFilter_Matches(t *testing.T) {
 			}
 		}
 	}
-	if f := new(Filter); f.Matches(j) {
+	if f := new(JobFilter); f.Matches(j) {
 		t.Error("the filter matched a job in another namespace")
 	}
 	open := &Job{Spec: new(Spec), State: job.Pending}
-	if f := (Filter{FinishedBefore: 100}); f.Matches(open) {
+	if f := (JobFilter{FinishedBefore: 100}); f.Matches(open) {
 		t.Error("FinishedBefore matched an unfinished job")
 	}
 }
 
 func TestRestrictFilter(t *testing.T) {
 	for a := job.BulkCancel; a <= job.BulkSet; a++ {
-		var f Filter
+		var f JobFilter
 		if err := RestrictFilterStates(a, &f); err != nil || len(f.States) == 0 {
 			t.Errorf("%s: got states %v, %v; want default states", a, f.States, err)
 		}
 	}
-	f := Filter{States: []job.State{job.Failed, job.Running}}
+	f := JobFilter{States: []job.State{job.Failed, job.Running}}
 	if err := RestrictFilterStates(job.BulkRetry, &f); err == nil || err.Error() != "a job that is running cannot be retried" {
 		t.Errorf("got %v, want an error that running jobs cannot be retried", err)
 	}

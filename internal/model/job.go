@@ -253,5 +253,5 @@ func (j *Job) WakesAt() job.Time {
 	return j.ReadyAt
 }
 
-// RaftGroup returns the number of the Raft group that assigned an ID.
-func RaftGroup(id job.ID) int { return int(id >> 48) }
+// RaftGroupOf returns the number of the Raft group that assigned an ID.
+func RaftGroupOf(id job.ID) int { return int(id >> 48) }

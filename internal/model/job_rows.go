@@ -11,8 +11,8 @@ import (
 // msg tags. It carries the same data as the JSON form and is much faster to encode and decode.
 const RowsMediaType = "application/vnd.orrery.jobs+msgpack"
 
-// AppendRows appends jobs to b in the RowsMediaType encoding.
-func AppendRows(b []byte, jobs []*Job) (_ []byte, err error) {
+// AppendJobRows appends jobs to b in the RowsMediaType encoding.
+func AppendJobRows(b []byte, jobs []*Job) (_ []byte, err error) {
 	b = msgp.AppendArrayHeader(b, uint32(len(jobs))) //nolint:gosec // at most MaxBatchJobs
 	for _, j := range jobs {
 		public := j.withoutInternalFields()
@@ -45,8 +45,8 @@ func (j *Job) withoutInternalFields() Job {
 	return c
 }
 
-// DecodeRows decodes the output of AppendRows. The jobs share no memory with b.
-func DecodeRows(b []byte) ([]*Job, error) {
+// DecodeJobRows decodes the output of AppendJobRows. The jobs share no memory with b.
+func DecodeJobRows(b []byte) ([]*Job, error) {
 	// First check that b really contains as many elements as its length headers declare. The
 	// generated decoders allocate memory based on those headers, so a false length could cause a
 	// huge allocation.

@@ -7,7 +7,7 @@ import (
 )
 
 func FuzzDecodeRows(f *testing.F) {
-	good, err := AppendRows(nil, []*Job{{ID: 1, Spec: &Spec{Type: "a", Tags: []string{"b"}}, State: job.Pending}})
+	good, err := AppendJobRows(nil, []*Job{{ID: 1, Spec: &Spec{Type: "a", Tags: []string{"b"}}, State: job.Pending}})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -16,11 +16,11 @@ func FuzzDecodeRows(f *testing.F) {
 	f.Add([]byte("\x91\x81\xa2at\xdd\xff\xff\xff\xff")) // a job that claims to have four billion attempts
 	f.Add([]byte("\x91\x80"))                           // a job without a spec
 	f.Fuzz(func(t *testing.T, data []byte) {
-		jobs, err := DecodeRows(data)
+		jobs, err := DecodeJobRows(data)
 		if err != nil {
 			return
 		}
-		if _, err := AppendRows(nil, jobs); err != nil {
+		if _, err := AppendJobRows(nil, jobs); err != nil {
 			t.Errorf("cannot re-encode the decoded jobs: %v", err)
 		}
 	})

@@ -75,10 +75,10 @@ func (l *Limit) Summary() string {
 	return strings.Join(parts, ", ")
 }
 
-// IntervalMicros returns the number of microseconds in which the rate limit l allows one unit,
+// RateIntervalMicros returns the number of microseconds in which the rate limit l allows one unit,
 // rounded up. For example, it returns 100,000 for a limit of 10 per second. Zero means that the
 // rate is unlimited.
-func IntervalMicros(l job.RateLimit) int64 {
+func RateIntervalMicros(l job.RateLimit) int64 {
 	if l.N <= 0 || l.Per <= 0 {
 		return 0
 	}
@@ -98,5 +98,5 @@ func EffectiveBurst(l job.RateLimit) int64 {
 	if l.Burst > 0 {
 		return int64(l.Burst)
 	}
-	return max(1, defaultBurstMicros/max(1, IntervalMicros(l)))
+	return max(1, defaultBurstMicros/max(1, RateIntervalMicros(l)))
 }

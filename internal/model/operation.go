@@ -64,10 +64,10 @@ type Operation struct {
 }
 
 // Key returns the operation's storage key, which uses its ID as the name.
-func (o *Operation) Key() Key { return OperationKey(o.Namespace, o.ID) }
+func (o *Operation) Key() Key { return BulkOperationKey(o.Namespace, o.ID) }
 
-// OperationKey returns the storage key of the operation with the given ID in a namespace.
-func OperationKey(namespace string, id job.ID) Key { return KeyOf(namespace, id.String()) }
+// BulkOperationKey returns the storage key of the operation with the given ID in a namespace.
+func BulkOperationKey(namespace string, id job.ID) Key { return KeyOf(namespace, id.String()) }
 
 // MayChangeKeys reports whether a change could affect a job's uniqueness digest or limit keys.
 // Those values can be computed from the payload, queue and priority.

@@ -4,13 +4,13 @@ import "github.com/orrery-io/orrery/api/job"
 
 //go:generate go run ../../internal/apigen
 
-// PublicPointers converts rows to their public type. A nil slice stays nil.
-func PublicPointers[Row interface{ Public() *Public }, Public any](rows []Row) []*Public {
+// ToPublicSlice converts rows to their public type. A nil slice stays nil.
+func ToPublicSlice[Row interface{ Public() *Public }, Public any](rows []Row) []*Public {
 	return convertSlice(rows, func(row *Row) *Public { return (*row).Public() })
 }
 
-// PublicEvents converts events to their public type. A nil slice stays nil.
-func PublicEvents(events []Event) []job.Event { return convertSlice(events, (*Event).publicValue) }
+// ToPublicEvents converts events to their public type. A nil slice stays nil.
+func ToPublicEvents(events []Event) []job.Event { return convertSlice(events, (*Event).publicValue) }
 
 // convertSlice converts each element. A nil slice stays nil, and an empty slice stays empty. The
 // difference matters because JSON encodes them as null and [].

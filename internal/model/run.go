@@ -429,8 +429,8 @@ type LoopProgress struct {
 	Targets job.JSON `json:"targets,omitempty" msg:"g,omitempty"`
 }
 
-// Unstarted returns the number of items that have yet to be started or retried.
-func (l *LoopProgress) Unstarted() int64 {
+// UnstartedCount returns the number of items that have yet to be started or retried.
+func (l *LoopProgress) UnstartedCount() int64 {
 	return l.Total - l.Running - l.Completed - l.Failed - l.Cancelled
 }
 

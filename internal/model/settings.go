@@ -55,8 +55,8 @@ type Settings struct {
 // SettingOff is the value of a setting that is turned off.
 const SettingOff = -1
 
-// Setting defines a cluster setting: its name, description, default and allowed range.
-type Setting struct {
+// SettingDefinition defines a cluster setting: its name, description, default and allowed range.
+type SettingDefinition struct {
 	Name string
 	Unit job.SettingUnit
 	// Default, Min and Max are in the setting's Unit.
@@ -71,7 +71,7 @@ type Setting struct {
 
 // settingDefinitions lists all settings, sorted by name. To add a setting, add an entry here and a
 // field to Settings.
-var settingDefinitions = [...]Setting{
+var settingDefinitions = [...]SettingDefinition{
 	{
 		Name: "ack_timeout", Default: int64(5 * job.Second), Min: int64(job.Second), Max: int64(5 * job.Minute),
 		Description: "How long an agent has to acknowledge a dispatch. After that, the leader checks with the agent " +
@@ -136,8 +136,8 @@ var settingDefinitions = [...]Setting{
 	retentionSetting(job.TimedOut, 30*job.Day),
 }
 
-func retentionSetting(s job.State, def job.Duration) Setting {
-	return Setting{
+func retentionSetting(s job.State, def job.Duration) SettingDefinition {
+	return SettingDefinition{
 		Name: "retention_" + s.String(), Default: int64(def), Min: int64(job.Second), Max: int64(job.MaxDuration),
 		Description:  "How long jobs are kept after they finish in the " + s.String() + " state, unless the job or its type, queue or namespace sets a `retention`.",
 		fieldPointer: func(settings *Settings) *int64 { return (*int64)(&settings.RetentionByState[s]) },
@@ -145,7 +145,7 @@ func retentionSetting(s job.State, def job.Duration) Setting {
 }
 
 // AllSettings returns the definitions of all settings, sorted by name.
-func AllSettings() []Setting { return settingDefinitions[:] }
+func AllSettings() []SettingDefinition { return settingDefinitions[:] }
 
 // SettingNames returns the names of all settings, sorted.
 func SettingNames() []string {
@@ -157,13 +157,13 @@ func SettingNames() []string {
 }
 
 // FindSetting returns the setting with the given name and reports whether it exists.
-func FindSetting(name string) (Setting, bool) {
+func FindSetting(name string) (SettingDefinition, bool) {
 	for i := range settingDefinitions {
 		if settingDefinitions[i].Name == name {
 			return settingDefinitions[i], true
 		}
 	}
-	return Setting{}, false
+	return SettingDefinition{}, false
 }
 
 // EffectiveSettings returns the defaults with r's overrides applied. r may be nil.
@@ -238,7 +238,7 @@ var sizeUnits = [...]struct {
 }{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}, {"", 1}}
 
 // Format formats a value in the syntax that Parse accepts, such as "1d", "64MiB", "5" or "off".
-func (s *Setting) Format(v int64) string {
+func (s *SettingDefinition) Format(v int64) string {
 	switch {
 	case s.CanBeOff && v == SettingOff:
 		return "off"
@@ -259,7 +259,7 @@ func (s *Setting) Format(v int64) string {
 
 // Parse parses a value and checks its range. Its error messages do not name the setting, so the
 // caller should prefix them with the setting's name.
-func (s *Setting) Parse(text string) (int64, error) {
+func (s *SettingDefinition) Parse(text string) (int64, error) {
 	if s.CanBeOff && text == "off" {
 		return SettingOff, nil
 	}
@@ -274,7 +274,7 @@ func (s *Setting) Parse(text string) (int64, error) {
 }
 
 // allows reports whether v is a valid value for the setting.
-func (s *Setting) allows(v int64) bool {
+func (s *SettingDefinition) allows(v int64) bool {
 	return v >= s.Min && v <= s.Max || s.CanBeOff && v == SettingOff
 }
 
@@ -296,7 +296,7 @@ func (r *SettingsRow) Validate() string {
 	return ""
 }
 
-func (s *Setting) parseNumber(text string) (int64, error) {
+func (s *SettingDefinition) parseNumber(text string) (int64, error) {
 	switch s.Unit {
 	case job.UnitDuration:
 		d, err := job.ParseDuration(text)
@@ -325,7 +325,7 @@ func (s *Setting) parseNumber(text string) (int64, error) {
 }
 
 // DescribeRange returns the allowed values as text, such as "1s to 5m".
-func (s *Setting) DescribeRange() string {
+func (s *SettingDefinition) DescribeRange() string {
 	text := s.Format(s.Min) + " to " + s.Format(s.Max)
 	if s.CanBeOff {
 		text += ", or off"

@@ -55,7 +55,7 @@ func TestSetting_Format(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := (&Setting{Unit: tt.unit}).Format(tt.v); got != tt.want {
+			if got := (&SettingDefinition{Unit: tt.unit}).Format(tt.v); got != tt.want {
 				t.Errorf("got %s, want %s", got, tt.want)
 			}
 		})

@@ -8,14 +8,14 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// Action is something that a command does to a job. The action and the job's state select an entry
+// JobAction is something that a command does to a job. The action and the job's state select an entry
 // in the state transition table.
-type Action uint8
+type JobAction uint8
 
 // Job actions.
 const (
 	// ActMakeReady makes a scheduled job pending once it is due.
-	ActMakeReady Action = iota + 1
+	ActMakeReady JobAction = iota + 1
 	// ActDispatch assigns the job to an agent.
 	ActDispatch
 	// ActStart marks a dispatched job as running. A short attempt can finish without this action.
@@ -61,8 +61,8 @@ const (
 	ActChange
 )
 
-// Actions lists every action in order.
-var Actions = []Action{
+// JobActions lists every action in order.
+var JobActions = []JobAction{
 	ActMakeReady, ActDispatch, ActStart, ActReport, ActComplete, ActFail, ActTimeOut, ActMarkLost,
 	ActRevoke, ActCancel, ActConfirmCancel, ActExpire, ActRetry, ActPromote, ActRedrive, ActDelete,
 	ActReplace, ActAbandon, ActPause, ActResume, ActSnooze, ActChange,
@@ -76,7 +76,7 @@ var actionNames = [...]string{
 
 // String returns the action as a past participle, for use in error messages such as "job 7 cannot
 // be cancelled".
-func (a Action) String() string {
+func (a JobAction) String() string {
 	if int(a) < len(actionNames) {
 		return actionNames[a]
 	}
@@ -92,7 +92,7 @@ const stateDeleted job.State = 0
 
 // stateTransitions maps a job's state and an action to the states that may follow. Transitions that
 // are not listed are rejected.
-var stateTransitions = map[job.State]map[Action]job.StateSet{
+var stateTransitions = map[job.State]map[JobAction]job.StateSet{
 	job.Scheduled: {
 		ActMakeReady: job.StatesOf(job.Pending),
 		ActCancel:    job.StatesOf(job.Cancelled),
@@ -161,15 +161,15 @@ var stateTransitions = map[job.State]map[Action]job.StateSet{
 
 // TransitionAllowed reports whether the action a may move a job from the state s to the state next.
 // The state machine calls TransitionAllowed before every transition.
-func TransitionAllowed(s job.State, a Action, next job.State) bool {
+func TransitionAllowed(s job.State, a JobAction, next job.State) bool {
 	return stateTransitions[s][a].Has(next)
 }
 
 // ActionAllowed reports whether action a is allowed for a job in state s.
-func ActionAllowed(s job.State, a Action) bool { return stateTransitions[s][a] != 0 }
+func ActionAllowed(s job.State, a JobAction) bool { return stateTransitions[s][a] != 0 }
 
 // WrongStateError returns the error for an action that is not allowed in the job's state.
-func WrongStateError(id job.ID, s job.State, a Action) *job.Error {
+func WrongStateError(id job.ID, s job.State, a JobAction) *job.Error {
 	return job.Errorf(job.Conflict, "wrong_state", "job %d %s and cannot be %s", id, textutil.StatePhrase(s.String()), a).
 		WithHint("check the job's current state with GET /v1/jobs/%d", id)
 }
@@ -177,7 +177,7 @@ func WrongStateError(id job.ID, s job.State, a Action) *job.Error {
 // bulkActionRules has two values for each bulk action. The first is the action to apply to each
 // job. The second lists the job states to select if the filter specifies none.
 var bulkActionRules = [...]struct {
-	action Action
+	action JobAction
 	states []job.State
 }{
 	job.BulkCancel:  {ActCancel, []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}},
@@ -190,7 +190,7 @@ var bulkActionRules = [...]struct {
 // RestrictFilterStates makes sure that f selects only job states that allow the bulk action. If f
 // lists no states, RestrictFilterStates sets f.States to the action's default states. It returns an
 // error if f lists a state that does not allow the action.
-func RestrictFilterStates(a job.BulkAction, f *Filter) error {
+func RestrictFilterStates(a job.BulkAction, f *JobFilter) error {
 	b := bulkActionRules[a]
 	if len(f.States) == 0 {
 		f.States = slices.Clone(b.states)

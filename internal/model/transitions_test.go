@@ -15,7 +15,7 @@ func TestStateTable(t *testing.T) {
 			if len(stateTransitions[s]) == 0 {
 				t.Errorf("state %s has no transitions", s)
 			}
-			for _, a := range Actions {
+			for _, a := range JobActions {
 				if !s.Terminal() || !ActionAllowed(s, a) {
 					continue
 				}
@@ -73,7 +73,7 @@ func TestStates(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.state.String(), func(t *testing.T) {
 			var got []string
-			for _, a := range Actions {
+			for _, a := range JobActions {
 				var next []string
 				for _, s := range job.States {
 					if TransitionAllowed(tt.state, a, s) {

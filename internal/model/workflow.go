@@ -114,7 +114,9 @@ type WorkflowVersion struct {
 }
 
 // Key returns the version's storage key.
-func (v *WorkflowVersion) Key() Key { return VersionKey(KeyOf(v.Namespace, v.Name), v.Version) }
+func (v *WorkflowVersion) Key() Key { return WorkflowVersionKey(KeyOf(v.Namespace, v.Name), v.Version) }
 
-// VersionKey returns the storage key of one version of a workflow.
-func VersionKey(workflow Key, version int) Key { return Key(fmt.Sprintf("%s@%08d", workflow, version)) }
+// WorkflowVersionKey returns the storage key of one version of a workflow.
+func WorkflowVersionKey(workflow Key, version int) Key {
+	return Key(fmt.Sprintf("%s@%08d", workflow, version))
+}

@@ -16,8 +16,8 @@ import (
 	"testing"
 )
 
-// Node describes how to start one node of a cluster.
-type Node struct {
+// NodeConfig describes how to start one node of a cluster.
+type NodeConfig struct {
 	// URL is the base URL of the node's HTTP API.
 	URL string
 	// Args holds the arguments for the orrery program. The same arguments restart the node with its
@@ -29,7 +29,7 @@ type Node struct {
 // them. The nodes log at warning level and otherwise use the default settings. Node i stores its
 // data in the subdirectory "n<i>" of dir. If size is above 1, PrepareCluster runs the given program
 // to create dir/cluster.key. That file must not already exist.
-func PrepareCluster(ctx context.Context, program, dir string, size int) ([]Node, error) {
+func PrepareCluster(ctx context.Context, program, dir string, size int) ([]NodeConfig, error) {
 	ports, err := FreePorts(2 * size)
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func PrepareCluster(ctx context.Context, program, dir string, size int) ([]Node,
 			return nil, fmt.Errorf("create the cluster key: %w: %s", err, out)
 		}
 	}
-	nodes := make([]Node, size)
+	nodes := make([]NodeConfig, size)
 	for i := range nodes {
 		addr := "127.0.0.1:" + ports[i]
 		args := []string{"server", "--data", filepath.Join(dir, "n"+strconv.Itoa(i)), "--http", addr, "--log-level", "warn"}
@@ -52,7 +52,7 @@ func PrepareCluster(ctx context.Context, program, dir string, size int) ([]Node,
 			args = append(args, "--cluster", members[i], "--cluster-key-file", key,
 				"--bootstrap-expect", strconv.Itoa(size), "--join", strings.Join(members, ","))
 		}
-		nodes[i] = Node{URL: "http://" + addr, Args: args}
+		nodes[i] = NodeConfig{URL: "http://" + addr, Args: args}
 	}
 	return nodes, nil
 }

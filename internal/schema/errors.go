@@ -72,7 +72,7 @@ func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldErro
 	case *kind.Pattern:
 		addError("must match the pattern %s", textutil.Truncate(k.Want, maxQuotedBytes))
 	default:
-		if text := describeBound(e.ErrorKind); text != "" {
+		if text := describeViolation(e.ErrorKind); text != "" {
 			addError("%s", text)
 		} else if e.ErrorKind != nil {
 			addError("does not satisfy the schema keyword %s", strings.Join(e.ErrorKind.KeywordPath(), "/"))
@@ -83,9 +83,9 @@ func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldErro
 	return list
 }
 
-// describeBound describes a violated numeric bound, size limit, enum or uniqueness constraint. It
+// describeViolation describes a violated numeric bound, size limit, enum or uniqueness constraint. It
 // returns "" for other errors.
-func describeBound(e jsonschema.ErrorKind) string {
+func describeViolation(e jsonschema.ErrorKind) string {
 	number := func(r *big.Rat) string { return strings.TrimSuffix(strings.TrimRight(r.FloatString(6), "0"), ".") }
 	switch k := e.(type) {
 	case *kind.Minimum:
@@ -146,7 +146,7 @@ func describeTypes(types ...string) string {
 			words[i] = "a " + t
 		}
 	}
-	return textutil.OneOf(words)
+	return textutil.FormatChoices(words)
 }
 
 // maxListedEnumValues is the size of the largest enum that an error message lists in full.
@@ -171,5 +171,5 @@ func describeEnum(list []any) string {
 	if n := len(values); n > maxListedEnumValues {
 		return fmt.Sprintf("must be one of %d values, such as %s", n, strings.Join(values[:3], ", "))
 	}
-	return "must be " + textutil.OneOf(values)
+	return "must be " + textutil.FormatChoices(values)
 }

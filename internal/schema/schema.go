@@ -71,11 +71,11 @@ func (rejectingLoader) Load(string) (any, error) {
 // invalid.
 func New(text []byte) (*Schema, []FieldError) {
 	defer budget.ClientParsing.Acquire()()
-	return NewWithin(text, nil)
+	return NewWithBudget(text, nil)
 }
 
-// NewWithin is like New, but charges its work to the budget b, which may be nil.
-func NewWithin(text []byte, b *budget.Budget) (*Schema, []FieldError) {
+// NewWithBudget is like New, but charges its work to the budget b, which may be nil.
+func NewWithBudget(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 	doc, fieldErrs := decodeJSONWithNumberLimits(text)
 	if len(fieldErrs) > 0 {
 		return nil, fieldErrs
@@ -90,7 +90,7 @@ func NewWithin(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 	c := jsonschema.NewCompiler()
 	c.UseLoader(rejectingLoader{})
 	c.AssertFormat()
-	patterns := patternCompiler{compiled: make(map[string]*pattern.Pattern), budget: b.Sub(maxPatternCompileCost)}
+	patterns := patternCompiler{compiled: make(map[string]*pattern.Pattern), budget: b.Child(maxPatternCompileCost)}
 	c.UseRegexpEngine(patterns.compile)
 	if err := c.AddResource(defaultSchemaURL, doc); err != nil {
 		return nil, []FieldError{{"", "is not a valid JSON Schema: " + err.Error()}}
@@ -165,7 +165,7 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []F
 	}
 	defer s.mu.Unlock()
 	s.caseVariantDetail = ""
-	s.currentCheckBudget, s.activeSubschemas, s.heldErrorWeight = b.Sub(baseValidationCost+validationCostPerByte*len(value)), 0, 0
+	s.currentCheckBudget, s.activeSubschemas, s.heldErrorWeight = b.Child(baseValidationCost+validationCostPerByte*len(value)), 0, 0
 	defer func() {
 		switch x := recover().(type) {
 		case nil:

@@ -199,13 +199,13 @@ func stringLiteral(e ast.Expr) (string, bool) {
 
 // evaluateCEL reports whether the expression is true for an agent. An error, such as a missing label,
 // counts as false.
-func (s *Selector) evaluateCEL(a Agent, b *budget.Budget) bool {
+func (s *Selector) evaluateCEL(a AgentAttributes, b *budget.Budget) bool {
 	out, err := s.celProgram.Eval(b, func(name string) (any, bool) { return a.celVariable(name, b) })
 	return err == nil && out == types.True
 }
 
 // celVariable returns the value of a CEL variable.
-func (a Agent) celVariable(name string, b *budget.Budget) (any, bool) {
+func (a AgentAttributes) celVariable(name string, b *budget.Budget) (any, bool) {
 	switch name {
 	case "id":
 		return a.ID, true

@@ -15,7 +15,7 @@ import (
 //
 // For a CEL selector, it can explain only failed equality tests such as labels.env == "prod" (see
 // IndexKeys). If every agent passes those tests, it returns "".
-func (s *Selector) DescribeMismatches(agents []Agent) string {
+func (s *Selector) DescribeMismatches(agents []AgentAttributes) string {
 	by := make(map[string][]string)
 	for _, a := range agents {
 		if s == nil {
@@ -56,7 +56,7 @@ func (s *Selector) DescribeMismatches(agents []Agent) string {
 }
 
 // describeAgentValue describes the agent's actual value of the attribute that the term tests.
-func (t *term) describeAgentValue(a Agent) string {
+func (t *term) describeAgentValue(a AgentAttributes) string {
 	switch t.source {
 	case sourceQueue:
 		return "the agent's queues are " + strings.Join(a.Queues, ", ")
@@ -86,7 +86,7 @@ func (t *term) describeAgentValue(a Agent) string {
 // describeIndexKeyMismatch finds the first attribute in which the agent differs from the selector's
 // index keys. It describes the agent's value, as in `env is "dev"` or `env is not set`. It returns
 // "" if the agent matches all of the keys.
-func (s *Selector) describeIndexKeyMismatch(a Agent) string {
+func (s *Selector) describeIndexKeyMismatch(a AgentAttributes) string {
 	has := make(map[string]string)
 	EachIndexKey(a.Agent, func(k IndexKey) { has[k.Field] = k.Value })
 	for _, k := range s.indexKeys {

@@ -33,8 +33,8 @@ const (
 // IsSimple reports whether text is a small selector in the short form. Parsing one takes microseconds.
 func IsSimple(text string) bool { return len(text) <= maxSimpleSelectorBytes && !isCEL(text) }
 
-// Agent holds the attributes of an agent that a selector can test.
-type Agent struct {
+// AgentAttributes holds the attributes of an agent that a selector can test.
+type AgentAttributes struct {
 	*model.Agent
 	// Gauges are the values from the agent's latest heartbeat, or nil if they are not known.
 	Gauges map[string]float64
@@ -94,18 +94,18 @@ func (s *Selector) String() string {
 func (s *Selector) NeedsGauges() bool { return s != nil && (len(s.gaugeNames) > 0 || s.readsAllGauges) }
 
 // Matches reports whether an agent matches the selector.
-func (s *Selector) Matches(a Agent) bool { return s.MatchesWithin(a, nil) }
+func (s *Selector) Matches(a AgentAttributes) bool { return s.MatchesWithin(a, nil) }
 
 // MatchesWithin is like Matches, but charges its work to the budget b, which may be nil. If b.Err()
 // returns an error afterward, ignore the result.
-func (s *Selector) MatchesWithin(a Agent, b *budget.Budget) bool {
+func (s *Selector) MatchesWithin(a AgentAttributes, b *budget.Budget) bool {
 	if s == nil {
 		return true
 	}
 	if s.celProgram != nil {
-		return s.evaluateCEL(a, b.Sub(maxCostPerAgent))
+		return s.evaluateCEL(a, b.Child(maxCostPerAgent))
 	}
-	subBudget := b.Sub(maxCostPerAgent)
+	subBudget := b.Child(maxCostPerAgent)
 	for i := range s.shortFormTerms {
 		if t := &s.shortFormTerms[i]; !subBudget.Spend(t.cost(a)) || !t.matches(a) {
 			return false
@@ -116,8 +116,8 @@ func (s *Selector) MatchesWithin(a Agent, b *budget.Budget) bool {
 
 // Select returns the agents that match, in their original order. It returns ctx.Err() if ctx is
 // done, or a *job.Error if the selector is too expensive to evaluate for this many agents.
-func (s *Selector) Select(ctx context.Context, agents []Agent) ([]Agent, error) {
-	var matches []Agent
+func (s *Selector) Select(ctx context.Context, agents []AgentAttributes) ([]AgentAttributes, error) {
+	var matches []AgentAttributes
 	b := budget.New(ctx, maxCostPerSelect)
 	for _, a := range agents {
 		if s.MatchesWithin(a, b) {
@@ -136,7 +136,7 @@ func (s *Selector) Select(ctx context.Context, agents []Agent) ([]Agent, error) 
 // DescribeUnknownNames helps to explain why no agent matches. It looks for a label or gauge that
 // the selector uses but that no agent has. It describes the first such name and suggests a similar
 // name. If there is no such name, it returns "".
-func (s *Selector) DescribeUnknownNames(agents []Agent) string {
+func (s *Selector) DescribeUnknownNames(agents []AgentAttributes) string {
 	if s == nil {
 		return ""
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 // webAgent returns an agent that has every kind of attribute.
-func webAgent() Agent {
-	return Agent{
+func webAgent() AgentAttributes {
+	return AgentAttributes{
 		Agent: &model.Agent{
 			ID: "web-1", Name: "Web One", Group: "web", Node: "n1", Version: "v1.10.2",
 			Labels:       job.LabelsOf(map[string]string{"env": "prod", "disk": "ssd,fast", "kernel": "6.18.44", "k8s.io/zone": "eu-1", "empty": "", "group": "own"}),
@@ -61,7 +61,7 @@ func TestMatches(t *testing.T) {
 		{"k8s.io/zone=eu-*", true},
 		{"id=web-1", true},
 		{"name=Web One", true},
-		{"group=web", true}, // the agent also has a label named "group", but Agent.Group takes precedence
+		{"group=web", true}, // the agent also has a label named "group", but AgentAttributes.Group takes precedence
 		{"labels.group=own", true},
 		{"node=n1,version=v1.10.2", true},
 		{"version>=1.9", true},
@@ -171,10 +171,10 @@ func TestSelectIsBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := s.Select(t.Context(), []Agent{a, a}); len(got) != 2 || err != nil {
+	if got, err := s.Select(t.Context(), []AgentAttributes{a, a}); len(got) != 2 || err != nil {
 		t.Errorf("two agents: got %d matches and error %v, want 2 matches", len(got), err)
 	}
-	many := slices.Repeat([]Agent{a}, 10_000)
+	many := slices.Repeat([]AgentAttributes{a}, 10_000)
 	if _, err := s.Select(t.Context(), many); job.KindOf(err) != job.Invalid {
 		t.Errorf("10,000 agents: got error %v, want an Invalid error", err)
 	}
@@ -200,7 +200,7 @@ func TestDescribeUnknownNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(text, err)
 		}
-		if got := s.DescribeUnknownNames([]Agent{webAgent()}); got != want {
+		if got := s.DescribeUnknownNames([]AgentAttributes{webAgent()}); got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}
@@ -252,7 +252,7 @@ func FuzzParse(f *testing.F) {
 	} {
 		f.Add(text)
 	}
-	agents := []Agent{webAgent(), {Agent: new(model.Agent)}}
+	agents := []AgentAttributes{webAgent(), {Agent: new(model.Agent)}}
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := Parse(text)
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 
 // term is one condition of a short-form selector, such as env=prod.
 type term struct {
-	source     termSource
+	source     attributeKind
 	lookupName string // the name of the label, gauge or job type
 	op         operator
 	// operands are the values to compare with. For = and != there may be several alternatives, as
@@ -28,11 +28,11 @@ type term struct {
 	hasNumericOperand bool
 }
 
-// termSource identifies which attribute of an agent is tested by a term.
-type termSource uint8
+// attributeKind identifies which attribute of an agent is tested by a term.
+type attributeKind uint8
 
 const (
-	sourceLabel termSource = iota
+	sourceLabel attributeKind = iota
 	sourceGauge
 	// sourceLabelOrGauge tests the label named by term.lookupName. If the agent has no such label,
 	// the gauge with that name is tested instead.
@@ -103,7 +103,7 @@ func (v globValue) matches(s string) bool {
 }
 
 // cost returns an upper bound on the work units needed to match the term against an agent.
-func (t *term) cost(a Agent) int {
+func (t *term) cost(a AgentAttributes) int {
 	const bytesPerStep = 32
 	strs, size := 1, 0
 	switch t.source {
@@ -134,7 +134,7 @@ func (t *term) cost(a Agent) int {
 	return max(steps, strs)
 }
 
-func (t *term) matches(a Agent) bool {
+func (t *term) matches(a AgentAttributes) bool {
 	switch t.source {
 	case sourceQueue:
 		return t.matchesAny(slices.Values(a.Queues))
@@ -351,7 +351,7 @@ func (p *termParser) resolveName(name string, at int) (t term, err error) {
 		return t, p.errorAt(at, "%q is not a valid name, because it contains spaces or quotes; write a selector such as env=prod,group!=web", textutil.Truncate(name, maxQuotedBytes))
 	}
 	if i := slices.Index(builtinFieldNames, name); i >= 0 {
-		t.source = sourceID + termSource(i)
+		t.source = sourceID + attributeKind(i)
 		return t, nil
 	}
 	if typ, ok := strings.CutSuffix(name, "@"); ok && typ != "" {

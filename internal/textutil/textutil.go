@@ -40,8 +40,8 @@ func Excerpt(s string) string {
 	return strings.ToValidUTF8(s, "?")
 }
 
-// Plural formats a count with a noun that has a regular plural: "1 job", "2 jobs".
-func Plural[N ~int | ~int64](n N, noun string) string {
+// FormatCount formats a count with a noun that has a regular plural: "1 job", "2 jobs".
+func FormatCount[N ~int | ~int64](n N, noun string) string {
 	if n == 1 {
 		return fmt.Sprintf("%d %s", n, noun)
 	}
@@ -78,8 +78,8 @@ func StatePhrase(state string) string {
 	return "is " + state
 }
 
-// OneOf formats a list of allowed values: "a", "a or b", or "one of a, b, c".
-func OneOf(values []string) string {
+// FormatChoices formats a list of allowed values: "a", "a or b", or "one of a, b, c".
+func FormatChoices(values []string) string {
 	if len(values) <= 2 {
 		return strings.Join(values, " or ")
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// FormPayload returns the JSON text in a body that GitHub sends with the content type
+// JSONFromFormBody returns the JSON text in a body that GitHub sends with the content type
 // application/x-www-form-urlencoded. See
 // https://docs.github.com/webhooks/using-webhooks/creating-webhooks.
 //
@@ -18,7 +18,7 @@ import (
 // content type not being signed. Suppose that a signed JSON body has a string that contains
 // "&payload=...". An attacker could resend that body as a form, and a lenient parser would accept
 // the embedded text as the payload.
-func FormPayload(body []byte) ([]byte, error) {
+func JSONFromFormBody(body []byte) ([]byte, error) {
 	encoded, ok := bytes.CutPrefix(body, []byte("payload="))
 	text, err := url.QueryUnescape(string(encoded))
 	if !ok || err != nil || bytes.Contains(encoded, []byte("&")) {

@@ -14,30 +14,30 @@ import (
 	"time"
 )
 
-// Scheme is a way of signing webhook requests.
+// SignatureScheme is a way of signing webhook requests.
 //
 // The scheme must come from the receiver's configuration, never from the request. Otherwise an
 // attacker could bypass the timestamp check by replaying a Stripe request as a GitHub request. Both
 // schemes use HMAC-SHA256, so a Stripe signature is also a valid GitHub signature for the body
 // "TIMESTAMP.BODY".
-type Scheme string
+type SignatureScheme string
 
 // Signature schemes.
 const (
 	// GitHub signs only the body. See
 	// https://docs.github.com/webhooks/using-webhooks/validating-webhook-deliveries.
-	GitHub Scheme = "github"
+	GitHub SignatureScheme = "github"
 	// Stripe signs a timestamp and the body. See https://docs.stripe.com/webhooks#verify-manually.
-	Stripe Scheme = "stripe"
+	Stripe SignatureScheme = "stripe"
 	// Standard signs a delivery ID, a timestamp and the body. See https://www.standardwebhooks.com.
-	Standard Scheme = "standard"
+	Standard SignatureScheme = "standard"
 	// Svix is another name for Standard. Svix uses the header prefix "svix-" or "webhook-", depending
 	// on the sender's account. See https://docs.svix.com/receiving/verifying-payloads/how-manual.
-	Svix Scheme = "svix"
+	Svix SignatureScheme = "svix"
 )
 
-// Schemes returns the names of all signature schemes.
-func Schemes() []string {
+// SignatureSchemes returns the names of all signature schemes.
+func SignatureSchemes() []string {
 	return []string{string(GitHub), string(Stripe), string(Standard), string(Svix)}
 }
 
@@ -74,14 +74,14 @@ func newDelivery(id string, identity []byte) Delivery {
 
 // Verify checks that the raw body of a request is signed with the secret. It ignores the headers of
 // other schemes. The error's text is safe to return to the sender.
-func (s Scheme) Verify(secret []byte, h http.Header, body []byte, now time.Time) (Delivery, error) {
+func (s SignatureScheme) Verify(secret []byte, h http.Header, body []byte, now time.Time) (Delivery, error) {
 	switch s {
 	case GitHub:
 		return verifyGitHub(secret, h, body)
 	case Stripe:
 		return verifyStripe(secret, h, body, now)
 	case Standard, Svix:
-		return verifyStandard(secret, h, body, now)
+		return verifyStandardWebhooks(secret, h, body, now)
 	}
 	return Delivery{}, fmt.Errorf("unknown signature scheme %q", s)
 }
@@ -89,10 +89,10 @@ func (s Scheme) Verify(secret []byte, h http.Header, body []byte, now time.Time)
 func verifyGitHub(secret []byte, h http.Header, body []byte) (Delivery, error) {
 	text, ok := strings.CutPrefix(h.Get("X-Hub-Signature-256"), "sha256=")
 	if !ok {
-		return Delivery{}, errMissing("X-Hub-Signature-256")
+		return Delivery{}, missingHeadersError("X-Hub-Signature-256")
 	}
 	if signature, err := hex.DecodeString(text); err != nil || !hmac.Equal(signature, sign(secret, "", body)) {
-		return Delivery{}, errMismatch("X-Hub-Signature-256")
+		return Delivery{}, signatureMismatchError("X-Hub-Signature-256")
 	}
 	return newDelivery(h.Get("X-GitHub-Delivery"), body), nil // derive the dedup key from the body, because GitHub's signature does not cover the delivery ID
 }
@@ -111,14 +111,14 @@ func verifyStripe(secret []byte, h http.Header, body []byte, now time.Time) (Del
 		}
 	}
 	if len(signatures) == 0 {
-		return Delivery{}, errMissing("Stripe-Signature")
+		return Delivery{}, missingHeadersError("Stripe-Signature")
 	}
 	if err := checkTimestamp("the timestamp in Stripe-Signature", timestamp, now); err != nil {
 		return Delivery{}, err
 	}
 	// Unlike Svix, Stripe uses the whole secret as the key, including its "whsec_" prefix.
-	if !anyEqual(signatures, hex.DecodeString, sign(secret, timestamp+".", body)) {
-		return Delivery{}, errMismatch("Stripe-Signature")
+	if !anySignatureMatches(signatures, hex.DecodeString, sign(secret, timestamp+".", body)) {
+		return Delivery{}, signatureMismatchError("Stripe-Signature")
 	}
 	// Derive the dedup key from the event ID in the body. When Stripe retries a request, the
 	// timestamp and signature change, but the event ID does not.
@@ -131,7 +131,7 @@ func verifyStripe(secret []byte, h http.Header, body []byte, now time.Time) (Del
 	return newDelivery("", body), nil
 }
 
-func verifyStandard(secret []byte, h http.Header, body []byte, now time.Time) (Delivery, error) {
+func verifyStandardWebhooks(secret []byte, h http.Header, body []byte, now time.Time) (Delivery, error) {
 	prefix := "webhook-"
 	if h.Get("svix-signature") != "" {
 		prefix = "svix-"
@@ -144,7 +144,7 @@ func verifyStandard(secret []byte, h http.Header, body []byte, now time.Time) (D
 	}
 	id, timestamp := h.Get(prefix+"id"), h.Get(prefix+"timestamp")
 	if len(signatures) == 0 || id == "" {
-		return Delivery{}, errMissing(prefix + "id, " + prefix + "timestamp and " + prefix + "signature")
+		return Delivery{}, missingHeadersError(prefix + "id, " + prefix + "timestamp and " + prefix + "signature")
 	}
 	if err := checkTimestamp(prefix+"timestamp", timestamp, now); err != nil {
 		return Delivery{}, err
@@ -154,8 +154,8 @@ func verifyStandard(secret []byte, h http.Header, body []byte, now time.Time) (D
 			secret = key
 		}
 	}
-	if !anyEqual(signatures, base64.StdEncoding.DecodeString, sign(secret, id+"."+timestamp+".", body)) {
-		return Delivery{}, errMismatch(prefix + "signature")
+	if !anySignatureMatches(signatures, base64.StdEncoding.DecodeString, sign(secret, id+"."+timestamp+".", body)) {
+		return Delivery{}, signatureMismatchError(prefix + "signature")
 	}
 	return newDelivery(id, []byte(id)), nil
 }
@@ -172,9 +172,9 @@ func checkTimestamp(description, text string, now time.Time) error {
 	return nil
 }
 
-// anyEqual decodes each signature and reports whether any of them equals the expected signature.
+// anySignatureMatches decodes each signature and reports whether any of them equals the expected signature.
 // Each comparison takes constant time.
-func anyEqual(signatures []string, decode func(string) ([]byte, error), want []byte) bool {
+func anySignatureMatches(signatures []string, decode func(string) ([]byte, error), want []byte) bool {
 	for _, text := range signatures {
 		if signature, err := decode(text); err == nil && hmac.Equal(signature, want) {
 			return true
@@ -191,10 +191,10 @@ func sign(secret []byte, prefix string, body []byte) []byte {
 	return mac.Sum(nil)
 }
 
-func errMissing(headers string) error {
+func missingHeadersError(headers string) error {
 	return fmt.Errorf("the request needs a signature in %s; if the sender uses another scheme, change the trigger's webhook.signature field", headers)
 }
 
-func errMismatch(header string) error {
+func signatureMismatchError(header string) error {
 	return errors.New(header + " does not match the body and secret")
 }

@@ -45,7 +45,7 @@ func TestVerify(t *testing.T) {
 	valid := "t=" + timestamp + ",v1=" + stripeSignature
 	for _, c := range []struct {
 		name         string
-		scheme       Scheme
+		scheme       SignatureScheme
 		secret, body string
 		header       http.Header
 		age          time.Duration
@@ -79,7 +79,7 @@ func TestVerify(t *testing.T) {
 
 func TestUnsignedHeadersDoNotAffectDeduplication(t *testing.T) {
 	t.Parallel()
-	key := func(s Scheme, secret, body string, h http.Header) string {
+	key := func(s SignatureScheme, secret, body string, h http.Header) string {
 		t.Helper()
 		d, err := s.Verify([]byte(secret), h, []byte(body), signedAt)
 		if err != nil {
@@ -113,11 +113,11 @@ func TestUnsignedHeadersDoNotAffectDeduplication(t *testing.T) {
 func TestFormPayload(t *testing.T) {
 	t.Parallel()
 	const payload = `{"a":"b & c+d"}`
-	if got, err := FormPayload([]byte("payload=" + url.QueryEscape(payload))); err != nil || string(got) != payload {
+	if got, err := JSONFromFormBody([]byte("payload=" + url.QueryEscape(payload))); err != nil || string(got) != payload {
 		t.Errorf("got %s, %v", got, err)
 	}
 	for _, body := range []string{"", `{"title":"&payload={}&"}`, "payload=1&payload=2", "payload=%zz"} {
-		if got, err := FormPayload([]byte(body)); err == nil {
+		if got, err := JSONFromFormBody([]byte(body)); err == nil {
 			t.Errorf("%s: got %s, want an error", body, got)
 		}
 	}
@@ -139,11 +139,11 @@ func FuzzVerify(f *testing.F) {
 	f.Add("v1,AAAA v1,", "-9223372036854775808", "payload=%7B%7D")
 	f.Fuzz(func(t *testing.T, signature, at, body string) {
 		h := headers("X-Hub-Signature-256", signature, "Stripe-Signature", signature, "Svix-Signature", signature, "Svix-Id", "1", "Svix-Timestamp", at)
-		for _, s := range Schemes() {
-			if _, err := Scheme(s).Verify([]byte("unguessable"), h, []byte(body), signedAt); err == nil {
+		for _, s := range SignatureSchemes() {
+			if _, err := SignatureScheme(s).Verify([]byte("unguessable"), h, []byte(body), signedAt); err == nil {
 				t.Errorf("%s accepted a request that was not signed with the secret", s)
 			}
 		}
-		_, _ = FormPayload([]byte(body))
+		_, _ = JSONFromFormBody([]byte(body))
 	})
 }

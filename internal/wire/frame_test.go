@@ -31,7 +31,7 @@ func messagesOfEveryKind() []Message {
 		}},
 		{Ack: &Ack{Job: 1, Fence: 2}},
 		{Reject: &Reject{Job: 1, Fence: 2, Reason: "no room"}},
-		{Start: &Start{Job: 1, Fence: 2, ElapsedMillis: 1000}},
+		{Start: &AttemptStarted{Job: 1, Fence: 2, ElapsedMillis: 1000}},
 		{Progress: &Progress{Job: 1, Fence: 2, Percent: 12.5, CurrentStep: 1, TotalSteps: 8, Message: "läuft"}},
 		{Log: &Log{Job: 1, Fence: 2, Lines: []LogLine{{Seq: 1, UnixMillis: 1700000000000, Level: "info", Text: "a \"b\"\n<c>", Continued: true, DroppedLinesBefore: 3, DroppedBytesBefore: 4}}}},
 		{Checkpoint: &Checkpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{0, 1, 0xff}}},
@@ -68,7 +68,7 @@ func messagesOfEveryKind() []Message {
 		{CancelCall: &CancelCall{CallID: 7, Reason: "r"}},
 		{Cancel: &Cancel{Job: 1, Fence: 2, Reason: "r", GraceMillis: 10000, Revoked: true}},
 		{HeartbeatAck: &HeartbeatAck{HeartbeatSeq: 9, RevokedAttempts: held}},
-		{Nodes: &Nodes{URLs: []string{"a", "b"}}},
+		{Nodes: &NodeURLs{URLs: []string{"a", "b"}}},
 		{Error: &Error{Code: "c", Message: "m", Fatal: true, IgnoredMessageKind: "k"}},
 		{Drain: &Drain{Reason: "r"}},
 		{Bye: &Bye{Reason: "r", Reconnect: true}},
@@ -78,15 +78,15 @@ func messagesOfEveryKind() []Message {
 		{Twin: &Twin{DesiredVersion: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
 		{Twin: &Twin{DesiredVersion: 7, ReportSeq: 1, Reported: job.JSON(`{"a":[1]}`), ReplaceReported: true, Error: "e"}},
 		{TwinAck: &TwinAck{DesiredVersion: 7, ReportSeq: 1, RejectionReason: "r"}},
-		{Schedules: &Schedules{ListVersion: "v", LeaderUnixMillis: 2, LocalSchedules: []LocalSchedule{{ScheduleJSON: job.JSON(`{"name":"s"}`), RecordedThroughMillis: 1}}}},
-		{Ticks: &Ticks{ReportSeq: 1, ScheduleName: "s", ScheduleID: 2, ScheduleRevision: 3, NextPlannedMillis: 9, Ticks: []Tick{{
+		{Schedules: &ScheduleSync{ListVersion: "v", LeaderUnixMillis: 2, LocalSchedules: []LocalSchedule{{ScheduleJSON: job.JSON(`{"name":"s"}`), RecordedThroughMillis: 1}}}},
+		{Ticks: &TickReport{ReportSeq: 1, ScheduleName: "s", ScheduleID: 2, ScheduleRevision: 3, NextPlannedMillis: 9, Ticks: []Tick{{
 			PreviousPlannedMillis: 4, PlannedMillis: 5, LastPlannedMillis: 6, Count: 2, CountIsLowerBound: true, Action: "fired", Reason: "r",
 			Job: &TickJob{
 				Type: "t", Payload: job.JSON(`1`), PayloadBytes: []byte{1}, MaxAttempts: 1, Result: job.JSON(`2`), ResultBytes: []byte{2},
 				Attempts: []TickAttempt{{Number: 1, StartedUnixMillis: 5, FinishedUnixMillis: 6, Outcome: "failed", Error: &Failure{Kind: "k", Message: "m"}}}, LogLines: []LogLine{{Seq: 1}},
 			},
 		}}}},
-		{TicksAck: &TicksAck{ReportSeq: 1, RejectionReason: "r"}},
+		{TicksAck: &TickReportAck{ReportSeq: 1, RejectionReason: "r"}},
 	}
 }
 

@@ -18,12 +18,12 @@ const (
 	MaxTickLogLines = 2000
 )
 
-// Schedules is the message that synchronizes an agent's list of local schedules. It is sent in both
+// ScheduleSync is the message that synchronizes an agent's list of local schedules. It is sent in both
 // directions:
 //   - The agent sends it to announce that it supports local schedules, and to report the
 //     ListVersion that it has.
 //   - A node sends it to replace the agent's whole list.
-type Schedules struct {
+type ScheduleSync struct {
 	ListVersion string `json:"version,omitempty" msg:"version,omitempty"`
 	// LeaderUnixMillis is the current time on the leader's clock.
 	LeaderUnixMillis int64           `json:"now_ms,omitempty" msg:"now_ms,omitempty"`
@@ -39,9 +39,9 @@ type LocalSchedule struct {
 	RecordedThroughMillis int64 `json:"cursor_ms" msg:"cursor_ms"`
 }
 
-// Ticks reports the outcomes of a local schedule's ticks, oldest first. The agent keeps the
-// outcomes until it receives a TicksAck. The agent has only one report in flight at a time.
-type Ticks struct {
+// TickReport reports the outcomes of a local schedule's ticks, oldest first. The agent keeps the
+// outcomes until it receives a TickReportAck. The agent has only one report in flight at a time.
+type TickReport struct {
 	// ReportSeq is the sequence number of the report. It starts at 1 in each agent process.
 	ReportSeq    uint64 `json:"seq" msg:"seq"`
 	ScheduleName string `json:"schedule" msg:"schedule"`
@@ -99,9 +99,9 @@ type TickAttempt struct {
 	Error   *Failure `json:"error,omitempty" msg:"error,omitempty"`
 }
 
-// TicksAck is the response to a Ticks report. If RejectionReason is set, the report was permanently
+// TickReportAck is the response to a Ticks report. If RejectionReason is set, the report was permanently
 // rejected. Otherwise the report was stored.
-type TicksAck struct {
+type TickReportAck struct {
 	ReportSeq       uint64 `json:"seq" msg:"seq"`
 	RejectionReason string `json:"reason,omitempty" msg:"reason,omitempty"`
 }

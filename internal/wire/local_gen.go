@@ -73,7 +73,7 @@ func (z *LocalSchedule) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Schedules) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *ScheduleSync) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(3)
@@ -125,7 +125,7 @@ func (z *Schedules) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *ScheduleSync) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -219,7 +219,7 @@ func (z *Schedules) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Schedules) Msgsize() (s int) {
+func (z *ScheduleSync) Msgsize() (s int) {
 	s = 1 + 8 + msgp.StringPrefixSize + len(z.ListVersion) + 7 + msgp.Int64Size + 5 + msgp.ArrayHeaderSize
 	for za0001 := range z.LocalSchedules {
 		s += 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.LocalSchedules[za0001].ScheduleJSON)) + 10 + msgp.Int64Size
@@ -742,7 +742,7 @@ func (z *TickJob) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Ticks) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *TickReport) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(7)
@@ -804,7 +804,7 @@ func (z *Ticks) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Ticks) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *TickReport) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -893,7 +893,7 @@ func (z *Ticks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Ticks) Msgsize() (s int) {
+func (z *TickReport) Msgsize() (s int) {
 	s = 1 + 4 + msgp.Uint64Size + 9 + msgp.StringPrefixSize + len(z.ScheduleName) + 3 + msgp.Int64Size + 14 + msgp.Int64Size + 9 + msgp.Uint64Size + 8 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
 	for za0001 := range z.Ticks {
 		s += z.Ticks[za0001].Msgsize()
@@ -902,7 +902,7 @@ func (z *Ticks) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z TicksAck) MarshalMsg(b []byte) (o []byte, err error) {
+func (z TickReportAck) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(2)
@@ -930,7 +930,7 @@ func (z TicksAck) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *TicksAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *TickReportAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -972,7 +972,7 @@ func (z *TicksAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z TicksAck) Msgsize() (s int) {
+func (z TickReportAck) Msgsize() (s int) {
 	s = 1 + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.RejectionReason)
 	return
 }

@@ -28,17 +28,17 @@ const ConnectPath = "/v1/agents/connect"
 type Message struct {
 	// These messages are sent by the agent. Chunk is also sent by a node, to forward a caller's
 	// input.
-	Hello      *Hello      `json:"hello,omitempty" msg:"hello,omitempty"`
-	Ack        *Ack        `json:"ack,omitempty" msg:"ack,omitempty"`
-	Reject     *Reject     `json:"reject,omitempty" msg:"reject,omitempty"`
-	Start      *Start      `json:"start,omitempty" msg:"start,omitempty"`
-	Progress   *Progress   `json:"progress,omitempty" msg:"progress,omitempty"`
-	Log        *Log        `json:"log,omitempty" msg:"log,omitempty"`
-	Checkpoint *Checkpoint `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
-	Chunk      *Chunk      `json:"chunk,omitempty" msg:"chunk,omitempty"`
-	Reply      *Reply      `json:"reply,omitempty" msg:"reply,omitempty"`
-	Result     *Result     `json:"result,omitempty" msg:"result,omitempty"`
-	Heartbeat  *Heartbeat  `json:"heartbeat,omitempty" msg:"heartbeat,omitempty"`
+	Hello      *Hello          `json:"hello,omitempty" msg:"hello,omitempty"`
+	Ack        *Ack            `json:"ack,omitempty" msg:"ack,omitempty"`
+	Reject     *Reject         `json:"reject,omitempty" msg:"reject,omitempty"`
+	Start      *AttemptStarted `json:"start,omitempty" msg:"start,omitempty"`
+	Progress   *Progress       `json:"progress,omitempty" msg:"progress,omitempty"`
+	Log        *Log            `json:"log,omitempty" msg:"log,omitempty"`
+	Checkpoint *Checkpoint     `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
+	Chunk      *Chunk          `json:"chunk,omitempty" msg:"chunk,omitempty"`
+	Reply      *Reply          `json:"reply,omitempty" msg:"reply,omitempty"`
+	Result     *Result         `json:"result,omitempty" msg:"result,omitempty"`
+	Heartbeat  *Heartbeat      `json:"heartbeat,omitempty" msg:"heartbeat,omitempty"`
 
 	// These messages are sent to the agent. Credit can also be sent by the agent, to request more
 	// input from the caller of a call.
@@ -52,7 +52,7 @@ type Message struct {
 	CancelCall    *CancelCall    `json:"cancel_call,omitempty" msg:"cancel_call,omitempty"`
 	Cancel        *Cancel        `json:"cancel,omitempty" msg:"cancel,omitempty"`
 	HeartbeatAck  *HeartbeatAck  `json:"heartbeat_ack,omitempty" msg:"heartbeat_ack,omitempty"`
-	Nodes         *Nodes         `json:"nodes,omitempty" msg:"nodes,omitempty"`
+	Nodes         *NodeURLs      `json:"nodes,omitempty" msg:"nodes,omitempty"`
 	Error         *Error         `json:"error,omitempty" msg:"error,omitempty"`
 
 	// Used for durable steps. The agent sends Step and receives StepAck.
@@ -67,9 +67,9 @@ type Message struct {
 	TwinAck      *TwinAck      `json:"twin_ack,omitempty" msg:"twin_ack,omitempty"`
 
 	// Used for local schedules.
-	Schedules *Schedules `json:"schedules,omitempty" msg:"schedules,omitempty"`
-	Ticks     *Ticks     `json:"ticks,omitempty" msg:"ticks,omitempty"`
-	TicksAck  *TicksAck  `json:"ticks_ack,omitempty" msg:"ticks_ack,omitempty"`
+	Schedules *ScheduleSync  `json:"schedules,omitempty" msg:"schedules,omitempty"`
+	Ticks     *TickReport    `json:"ticks,omitempty" msg:"ticks,omitempty"`
+	TicksAck  *TickReportAck `json:"ticks_ack,omitempty" msg:"ticks_ack,omitempty"`
 }
 
 // HeldAttempt identifies an attempt that an agent holds.
@@ -209,9 +209,9 @@ type Reject struct {
 	Reason string    `json:"reason,omitempty" msg:"reason,omitempty"`
 }
 
-// Start reports that a handler has been running for about a second. Agents do not send it for
+// AttemptStarted reports that a handler has been running for about a second. Agents do not send it for
 // shorter attempts.
-type Start struct {
+type AttemptStarted struct {
 	Job   job.ID    `json:"job" msg:"job"`
 	Fence job.Fence `json:"fence" msg:"fence"`
 	// ElapsedMillis is how long the handler has been running.
@@ -513,8 +513,8 @@ type HeartbeatAck struct {
 	DispatchSeq uint64 `json:"dispatch_seq,omitempty" msg:"dispatch_seq,omitempty"`
 }
 
-// Nodes lists the URLs of the nodes that the agent can connect to.
-type Nodes struct {
+// NodeURLs lists the URLs of the nodes that the agent can connect to.
+type NodeURLs struct {
 	URLs []string `json:"nodes" msg:"nodes"`
 }
 

@@ -178,6 +178,84 @@ func (z *AgentMessage) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z AttemptStarted) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 3
+	// string "job"
+	o = append(o, 0x83, 0xa3, 0x6a, 0x6f, 0x62)
+	o = msgp.AppendInt64(o, int64(z.Job))
+	// string "fence"
+	o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
+	o = msgp.AppendUint64(o, uint64(z.Fence))
+	// string "running_ms"
+	o = append(o, 0xaa, 0x72, 0x75, 0x6e, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x6d, 0x73)
+	o = msgp.AppendInt64(o, z.ElapsedMillis)
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *AttemptStarted) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "job":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		case "fence":
+			{
+				var zb0003 uint64
+				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Fence")
+					return
+				}
+				z.Fence = job.Fence(zb0003)
+			}
+		case "running_ms":
+			z.ElapsedMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ElapsedMillis")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z AttemptStarted) Msgsize() (s int) {
+	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 11 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z Bye) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -4575,7 +4653,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Start = nil
 			} else {
 				if z.Start == nil {
-					z.Start = new(Start)
+					z.Start = new(AttemptStarted)
 				}
 				var zb0008 uint32
 				zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
@@ -4953,7 +5031,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Nodes = nil
 			} else {
 				if z.Nodes == nil {
-					z.Nodes = new(Nodes)
+					z.Nodes = new(NodeURLs)
 				}
 				var zb0012 uint32
 				zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
@@ -5274,7 +5352,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Schedules = nil
 			} else {
 				if z.Schedules == nil {
-					z.Schedules = new(Schedules)
+					z.Schedules = new(ScheduleSync)
 				}
 				bts, err = z.Schedules.UnmarshalMsg(bts)
 				if err != nil {
@@ -5291,7 +5369,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Ticks = nil
 			} else {
 				if z.Ticks == nil {
-					z.Ticks = new(Ticks)
+					z.Ticks = new(TickReport)
 				}
 				bts, err = z.Ticks.UnmarshalMsg(bts)
 				if err != nil {
@@ -5308,7 +5386,7 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.TicksAck = nil
 			} else {
 				if z.TicksAck == nil {
-					z.TicksAck = new(TicksAck)
+					z.TicksAck = new(TickReportAck)
 				}
 				bts, err = z.TicksAck.UnmarshalMsg(bts)
 				if err != nil {
@@ -5535,7 +5613,7 @@ func (z *Message) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Nodes) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *NodeURLs) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 1
 	// string "nodes"
@@ -5548,7 +5626,7 @@ func (z *Nodes) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Nodes) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *NodeURLs) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -5597,7 +5675,7 @@ func (z *Nodes) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Nodes) Msgsize() (s int) {
+func (z *NodeURLs) Msgsize() (s int) {
 	s = 1 + 6 + msgp.ArrayHeaderSize
 	for za0001 := range z.URLs {
 		s += msgp.StringPrefixSize + len(z.URLs[za0001])
@@ -6370,84 +6448,6 @@ func (z *ResultAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *ResultAck) Msgsize() (s int) {
 	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 9 + msgp.BoolSize + 7 + msgp.StringPrefixSize + len(z.Reason)
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z Start) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// map header, size 3
-	// string "job"
-	o = append(o, 0x83, 0xa3, 0x6a, 0x6f, 0x62)
-	o = msgp.AppendInt64(o, int64(z.Job))
-	// string "fence"
-	o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-	o = msgp.AppendUint64(o, uint64(z.Fence))
-	// string "running_ms"
-	o = append(o, 0xaa, 0x72, 0x75, 0x6e, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x6d, 0x73)
-	o = msgp.AppendInt64(o, z.ElapsedMillis)
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *Start) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "job":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Job")
-					return
-				}
-				z.Job = job.ID(zb0002)
-			}
-		case "fence":
-			{
-				var zb0003 uint64
-				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Fence")
-					return
-				}
-				z.Fence = job.Fence(zb0003)
-			}
-		case "running_ms":
-			z.ElapsedMillis, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ElapsedMillis")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Start) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 11 + msgp.Int64Size
 	return
 }
 

@@ -9,7 +9,7 @@ import (
 
 // The JSON form of a Nodes message must match the one shown in docs/reference/agent-protocol.md.
 func TestNodesMessageMatchesDocs(t *testing.T) {
-	got, err := json.Marshal(wire.Message{Nodes: &wire.Nodes{URLs: []string{"http://a"}}})
+	got, err := json.Marshal(wire.Message{Nodes: &wire.NodeURLs{URLs: []string{"http://a"}}})
 	if err != nil || string(got) != `{"nodes":{"nodes":["http://a"]}}` {
 		t.Errorf("got %s, %v; want the documented form", got, err)
 	}

@@ -14,7 +14,7 @@ import (
 // slice has at most four times the capacity that it needs.
 const listSizeClassCount = 7
 
-var listPools [listSizeClassCount]sync.Pool // each pool holds *[]Message values whose elements are all zero
+var messageSlicePools [listSizeClassCount]sync.Pool // each pool holds *[]Message values whose elements are all zero
 
 // listSizeClass returns the index and capacity of the smallest size class that has room for n
 // messages. n must be positive.
@@ -41,7 +41,7 @@ func growPooled(list []Message) []Message {
 		return list
 	}
 	defer ReleasePooled(list)
-	if free, ok := listPools[size].Get().(*[]Message); ok {
+	if free, ok := messageSlicePools[size].Get().(*[]Message); ok {
 		return append(*free, list...)
 	}
 	return append(make([]Message, 0, capacity), list...)
@@ -53,6 +53,6 @@ func growPooled(list []Message) []Message {
 func ReleasePooled(list []Message) {
 	if size, capacity := listSizeClass(max(1, cap(list))); size < listSizeClassCount && capacity == cap(list) {
 		clear(list)
-		listPools[size].Put(new(list[:0]))
+		messageSlicePools[size].Put(new(list[:0]))
 	}
 }

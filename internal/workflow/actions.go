@@ -19,11 +19,11 @@ import (
 //   - It watches the target agents of a step that creates one job per agent.
 //
 // EngineActions evaluates no templates; see RenderAction.
-func (d *Definition) EngineActions(r *model.Run, w Env) []Action {
+func (d *Definition) EngineActions(r *model.Run, w Env) []LeaderAction {
 	return newRunView(d, r, w).engineActions()
 }
 
-func (v *runView) engineActions() (actions []Action) {
+func (v *runView) engineActions() (actions []LeaderAction) {
 	if !v.def.hasEngineActions || v.status.State.Ended() {
 		return nil
 	}
@@ -33,11 +33,11 @@ func (v *runView) engineActions() (actions []Action) {
 		*v = runView{def: v.def, run: v.run, env: v.env, status: v.status, stepStates: v.stepStates, pending: v.pending}
 	}()
 	for _, s := range v.def.steps {
-		st := v.state(s)
+		st := v.stepState(s)
 		if st == nil || st.State.Ended() || st.InHandler() {
 			continue
 		}
-		action := Action{Step: s.id, Attempt: st.AttemptID, Unsent: st.Unsent}
+		action := LeaderAction{Step: s.id, Attempt: st.AttemptID, Unsent: st.Unsent}
 		switch a := s.handler.(type) {
 		case *jobStep:
 			if st.Loop != nil && s.loop.perAgent && !v.isPaused() {
@@ -55,7 +55,7 @@ func (v *runView) engineActions() (actions []Action) {
 			// An iteration starts no steps while it synchronizes its signals. An event must not decide
 			// a race in the meantime, because it could not do so outside a loop.
 			if a.event != nil && st.PostponedEventAt == 0 && (v.status.SignalSync == 0 || !s.isInRace()) {
-				action.Kind, action.Event = EventAction, &Event{Types: a.event.Types, condition: a.event.condition, waitingStep: s, waitingRun: v}
+				action.Kind, action.Event = EventAction, &EventFilter{Types: a.event.Types, condition: a.event.condition, waitingStep: s, waitingRun: v}
 			}
 		}
 		if action.Kind != 0 {
@@ -76,7 +76,7 @@ func (d *Definition) RenderAction(r *model.Run, w Env, stepID string, attempt in
 	if s == nil || r.State.Ended() {
 		return nil
 	}
-	st := v.state(s)
+	st := v.stepState(s)
 	if st == nil || st.AttemptID != attempt || st.State.Ended() || st.InHandler() {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (d *Definition) RenderAction(r *model.Run, w Env, stepID string, attempt in
 		if st.Loop == nil {
 			return nil
 		}
-		rendered.AgentTargets = &AgentTargets{AgentIDsJSON: v.state(cmp.Or(s.compensatedStep, s)).Loop.Targets, UnreachableAfter: s.loop.unreachableAfter}
+		rendered.AgentTargets = &AgentTargets{AgentIDsJSON: v.stepState(cmp.Or(s.compensatedStep, s)).Loop.Targets, UnreachableAfter: s.loop.unreachableAfter}
 	case *callStep:
 		if st.State != job.StepRunning { // the attempt has ended, and the step waits for the next one
 			return nil
@@ -110,9 +110,9 @@ func (d *Definition) RenderAction(r *model.Run, w Env, stepID string, attempt in
 	return &rendered
 }
 
-// UnsentError returns the error for a call or notify step that was cancelled before its request was
-// sent. See Action.Stopping.
-func UnsentError(stepID string) *job.RunError {
+// CancelledBeforeSendError returns the error for a call or notify step that was cancelled before its request was
+// sent. See LeaderAction.Stopping.
+func CancelledBeforeSendError(stepID string) *job.RunError {
 	return &job.RunError{Step: stepID, Kind: stoppedErrorKind, Message: "the step was stopped before its request was sent"}
 }
 
@@ -142,7 +142,7 @@ func (d *Definition) Graph() []api.WorkflowStep {
 			for i := range s.branches {
 				list(&s.branches[i], s)
 			}
-			if body := s.body(); body != nil {
+			if body := s.loopBody(); body != nil {
 				list(&body.mainSteps[0], s)
 			}
 			for i := range s.catches {

@@ -82,7 +82,7 @@ func (ev *evaluator) consumeInbox() {
 				ev.order.cancelledStep = s
 			}
 			ev.fireTimers()
-			ev.settle()
+			ev.advanceWithoutStarting()
 			settled = true
 		}
 		ev.handleMessage(m)
@@ -102,7 +102,7 @@ func (ev *evaluator) advancePhase() {
 	ev.recordStartCursor()
 	// Propagate the results of finished steps before starting any step. Otherwise, a step could
 	// start in one part of the run although a failure in another part should prevent it.
-	ev.settle()
+	ev.advanceWithoutStarting()
 	ev.startsEnabled = !ev.isPaused()
 	switch ev.status.State {
 	case job.RunRunning, job.RunStopping:
@@ -126,8 +126,8 @@ func (ev *evaluator) isHeld() bool {
 	return ev.isPaused()
 }
 
-// settle advances the steps of the current phase as far as possible without starting anything.
-func (ev *evaluator) settle() {
+// advanceWithoutStarting advances the steps of the current phase as far as possible without starting anything.
+func (ev *evaluator) advanceWithoutStarting() {
 	switch ev.status.State {
 	case job.RunRunning, job.RunStopping:
 		ev.advanceLists(ev.def.mainSteps, ev.runStopRequest())
@@ -188,7 +188,7 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 	default:
 		output, evalErr = ev.listOutput(&ev.def.mainSteps[0])
 	}
-	status.Outcome, status.OutputOmitted = job.RunCompleted, evalErr != nil || !isStorable(output)
+	status.Outcome, status.OutputOmitted = job.RunCompleted, evalErr != nil || !outputWithinLimits(output)
 	// A null output is normally not stored. A loop iteration must store it, because the enclosing
 	// step list distinguishes a null output from a missing output.
 	if !status.OutputOmitted && (ev.def.isLoopBody() || string(output) != "null") {

@@ -19,11 +19,11 @@ const maxFormBytes = maxInlineOutputBytes
 // has enough approvals.
 func (ev *evaluator) handleVote(m *model.RunMessage) {
 	s := ev.def.ownStep(m.Step)
-	if s == nil || !ev.isWaiting(s) || m.AttemptID != 0 && m.AttemptID != ev.state(s).AttemptID {
+	if s == nil || !ev.isWaiting(s) || m.AttemptID != 0 && m.AttemptID != ev.stepState(s).AttemptID {
 		return
 	}
 	a, ok := s.handler.(*approvalStep)
-	if !ok || a.checkVote(ev.state(s), m, ev.validate) != nil {
+	if !ok || a.checkVote(ev.stepState(s), m, ev.validate) != nil {
 		return
 	}
 	form := m.Payload
@@ -83,7 +83,7 @@ func (a *approvalStep) checkVote(st *model.RunStep, m *model.RunMessage, validat
 	}
 	if a.formSchema != nil && m.Approve {
 		if fieldErrs := validate(a.formSchema.schema, a.formSchema.applyDefaults(a.formOrEmptyObject(m))); len(fieldErrs) > 0 {
-			return job.Errorf(job.Invalid, "invalid_form", "%s%s", describePointer(fieldErrs[0].Pointer, "the form "), fieldErrs[0].Detail)
+			return job.Errorf(job.Invalid, "invalid_form", "%s%s", formatJSONPointer(fieldErrs[0].Pointer, "the form "), fieldErrs[0].Detail)
 		}
 	}
 	return nil
@@ -109,7 +109,7 @@ const maxListedIterations = 10
 func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID, *job.Error) {
 	s := d.stepsByID[m.Step]
 	var waiting []*runView
-	if d.Approval(m.Step) != nil {
+	if d.ApprovalSettings(m.Step) != nil {
 		newRunView(d, r, w).eachRunOf(s.definition, func(v *runView) bool {
 			if v.isWaiting(s) {
 				waiting = append(waiting, v)
@@ -127,7 +127,7 @@ func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID
 		return 0, job.Errorf(job.TooLarge, "run_too_large", formTooLargeMessage).
 			WithHint("send a smaller form; store large data elsewhere and pass a reference")
 	}
-	st := waiting[0].state(s)
+	st := waiting[0].stepState(s)
 	m.AttemptID = st.AttemptID
 	return waiting[0].run.ID, s.handler.(*approvalStep).checkVote(st, m, (*schema.Schema).Check) //nolint:forcetypeassert // checked by Approval
 }
@@ -135,7 +135,7 @@ func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID
 func ambiguousVoteError(s *step, waiting []*runView) *job.Error {
 	var choices []string
 	for _, v := range waiting[:min(len(waiting), maxListedIterations)] {
-		choices = append(choices, fmt.Sprintf("run %d (%s)", v.run.ID, sanitizeAndTruncate(v.state(s).Reason, 80)))
+		choices = append(choices, fmt.Sprintf("run %d (%s)", v.run.ID, sanitizeAndTruncate(v.stepState(s).Reason, 80)))
 	}
 	if len(waiting) > maxListedIterations {
 		choices = append(choices, "and more")
@@ -155,9 +155,9 @@ func (v *runView) eachRunOf(d *Definition, f func(*runView) bool) bool {
 	return loop == nil || v.eachRunOf(loop.definition, func(parent *runView) bool { return parent.eachIteration(loop, f) })
 }
 
-// Approval returns the settings of an approval step, or nil if step is not the ID of an approval
+// ApprovalSettings returns the settings of an approval step, or nil if step is not the ID of an approval
 // step.
-func (d *Definition) Approval(step string) *api.Approval {
+func (d *Definition) ApprovalSettings(step string) *api.Approval {
 	if s := d.stepsByID[step]; s != nil {
 		if a, ok := s.handler.(*approvalStep); ok {
 			return &a.Approval

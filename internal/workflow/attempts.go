@@ -56,7 +56,7 @@ func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 
 // startAttempt starts a new attempt or repetition of a step, or resumes the step's child run.
 func (ev *evaluator) startAttempt(s *step) {
-	if old := ev.state(s); old.Flags.Has(model.Resumable) && old.ConsecutiveFailures == 0 {
+	if old := ev.stepState(s); old.Flags.Has(model.Resumable) && old.ConsecutiveFailures == 0 {
 		ev.reopenChild(s, 0, old.Run, model.RunRetry)
 		ev.beginAttempt(s)
 		return
@@ -96,8 +96,8 @@ func (ev *evaluator) setInitialOutput(s *step, st *model.RunStep) *evalError {
 
 // attemptScope returns the scope for evaluating the expressions that describe an attempt of step s,
 // such as those in its "with" field.
-func (v *runView) attemptScope(s *step, now job.Time) *scope {
-	return &scope{runView: v, step: s, now: now, inOwnLoop: s.repeat != nil, loopIndex: int64(v.state(s).Repetitions)}
+func (v *runView) attemptScope(s *step, now job.Time) *evalScope {
+	return &evalScope{runView: v, step: s, now: now, inOwnLoop: s.repeat != nil, loopIndex: int64(v.stepState(s).Repetitions)}
 }
 
 // handleStepEnded handles the result of a step's job, child run, call or request. It ignores
@@ -107,7 +107,7 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	if s == nil {
 		return
 	}
-	st := ev.state(s)
+	st := ev.stepState(s)
 	if st == nil || st.State != job.StepRunning || st.InHandler() {
 		return
 	}
@@ -132,7 +132,7 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 		return
 	}
 	ev.recordExecution(s, &result)
-	if s.body() != nil && m.EventCursor != nil {
+	if s.loopBody() != nil && m.EventCursor != nil {
 		st.EventCursor = m.EventCursor
 	}
 	switch {
@@ -157,17 +157,17 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 		return ev.compensationResult(s, m)
 	}
 	result := model.RunItem{State: m.State, Job: m.Job, Child: m.Run, Flags: s.executionFlags(m)}
-	switch st := ev.state(s); {
+	switch st := ev.stepState(s); {
 	case m.State == job.StepCancelled && st.StopSent > 0:
 		result.Error = stoppedError(s, st.Reason)
 	case m.State == job.StepCancelled && m.Run != 0 && m.Error == nil:
-		result.Error = errorOf(s, m)
+		result.Error = errorFromMessage(s, m)
 		if child, _ := ev.env.Run(m.Run); child != nil {
 			result.Error.Message += describeActor("", child.Reason)
 		}
 	case m.State != job.StepCompleted:
-		result.Error = errorOf(s, m)
-	case m.OutputOmitted || !isStorable(m.Payload):
+		result.Error = errorFromMessage(s, m)
+	case m.OutputOmitted || !outputWithinLimits(m.Payload):
 		result.OutputOmitted = true
 	default:
 		result.Output = m.Payload
@@ -178,9 +178,9 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 	return result
 }
 
-// errorOf returns the error for a message that reports an unsuccessful attempt or loop item. If the
-// message carries no error, errorOf builds one from the reported state.
-func errorOf(s *step, m *model.RunMessage) *job.RunError {
+// errorFromMessage returns the error for a message that reports an unsuccessful attempt or loop item. If the
+// message carries no error, errorFromMessage builds one from the reported state.
+func errorFromMessage(s *step, m *model.RunMessage) *job.RunError {
 	e := job.RunError{Kind: m.State.String(), Message: "the step " + describeState(m.State)}
 	if m.Run != 0 {
 		e.Message = fmt.Sprintf("run %d %s", m.Run, describeState(m.State))

@@ -15,7 +15,7 @@ import (
 // mustParseText parses a definition and fails the test if it is invalid.
 func mustParseText(t testing.TB, text string) *workflow.Definition {
 	t.Helper()
-	d, problems := workflow.Parse([]byte(text), workflow.Options{})
+	d, problems := workflow.Parse([]byte(text), workflow.ParseOptions{})
 	for _, p := range problems {
 		t.Errorf("%d:%d %s: %s", p.Line, p.Column, p.Path, p.Message)
 	}
@@ -92,7 +92,7 @@ func BenchmarkParse(b *testing.B) {
 	b.ReportAllocs()
 	source := []byte(text.String())
 	for b.Loop() {
-		if d, problems := workflow.Parse(source, workflow.Options{}); d == nil {
+		if d, problems := workflow.Parse(source, workflow.ParseOptions{}); d == nil {
 			b.Fatal(problems)
 		}
 	}

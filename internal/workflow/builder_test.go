@@ -42,7 +42,7 @@ func TestGoBuilderHasEveryField(t *testing.T) {
 			t.Errorf("the parser did not list the valid fields of %s", object)
 		}
 	}
-	for _, kind := range workflow.Kinds() {
+	for _, kind := range workflow.StepKeywords() {
 		accepted[kind] = append(accepted[kind], validFields("steps: [{"+kind+": ?}]")...)
 	}
 	for object, names := range accepted {
@@ -58,7 +58,7 @@ func TestGoBuilderHasEveryField(t *testing.T) {
 // definition. A "?" in the text marks the place. The function replaces the "?" with an object that
 // has an unknown field. The parser's error then lists the valid fields.
 func validFields(text string) []string {
-	_, problems := workflow.Parse([]byte(strings.Replace(text, "?", "{qqqqqqqq: 1}", 1)), workflow.Options{})
+	_, problems := workflow.Parse([]byte(strings.Replace(text, "?", "{qqqqqqqq: 1}", 1)), workflow.ParseOptions{})
 	for _, p := range problems {
 		if _, list, ok := strings.Cut(p.Message, "; valid fields: "); ok {
 			return strings.Split(list, ", ")

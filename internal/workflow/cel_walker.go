@@ -184,7 +184,7 @@ func (p *parser) guardOptionalStepOutputs(t *expr.Tree) {
 		if e.Kind() != ast.CallKind || call.FunctionName() != operators.OptSelect && call.FunctionName() != operators.OptIndex {
 			return
 		}
-		names := leadingNames(call.Args()[0])
+		names := selectorChainNames(call.Args()[0])
 		if len(names) < 2 || names[0] != "steps" {
 			return
 		}
@@ -206,9 +206,9 @@ func (p *parser) guardOptionalStepOutputs(t *expr.Tree) {
 // selection.
 const optionalGuardCost = 500
 
-// leadingNames returns the names with which a chain of selections and subscripts starts. For
+// selectorChainNames returns the names with which a chain of selections and subscripts starts. For
 // a.b[0].c, it returns a and b.
-func leadingNames(e ast.Expr) []string {
+func selectorChainNames(e ast.Expr) []string {
 	var names []string
 	for {
 		switch {

@@ -85,7 +85,7 @@ func (ev *evaluator) recordedExecution(s *step, n int64) *model.RunItem {
 	if n > 0 {
 		return cmp.Or(ev.scanItem(s.id, n), new(model.RunItem))
 	}
-	st := ev.state(s)
+	st := ev.stepState(s)
 	output, evalErr := ev.storedOutput(s)
 	return &model.RunItem{Child: st.Run, Flags: st.Flags, Output: output, OutputOmitted: evalErr != nil}
 }
@@ -96,10 +96,10 @@ func (ev *evaluator) recordedExecution(s *step, n int64) *model.RunItem {
 //   - Zero, if there is nothing to compensate.
 func (v *runView) rollbackFlags() (flags model.ResultFlags) {
 	for _, s := range v.def.steps {
-		if st := v.state(s); st == nil || st.CompensationCount == 0 {
+		if st := v.stepState(s); st == nil || st.CompensationCount == 0 {
 			continue
 		}
-		if u := v.state(s.compensation); u == nil || u.State != job.StepCompleted {
+		if u := v.stepState(s.compensation); u == nil || u.State != job.StepCompleted {
 			return model.HasUncompensatedWork
 		}
 		flags = model.RolledBack
@@ -129,13 +129,13 @@ func (ev *evaluator) handleCompensate() {
 func (ev *evaluator) advanceRollback() {
 	for s := ev.nextStepToCompensate(); s != nil; s = ev.nextStepToCompensate() {
 		u := s.compensation
-		if ev.state(u) == nil && ev.mayStart() {
+		if ev.stepState(u) == nil && ev.mayStart() {
 			ev.startCompensation(s)
 		}
-		if st := ev.state(u); st != nil && st.Loop != nil {
+		if st := ev.stepState(u); st != nil && st.Loop != nil {
 			ev.advanceCompensationLoop(s)
 		}
-		if st := ev.state(u); st == nil || !st.State.Ended() {
+		if st := ev.stepState(u); st == nil || !st.State.Ended() {
 			return
 		}
 	}
@@ -146,20 +146,20 @@ func (ev *evaluator) advanceRollback() {
 func (ev *evaluator) nextStepToCompensate() (next *step) {
 	ev.transitionBudget.Spend(len(ev.def.steps) / 10)
 	for _, s := range ev.def.steps {
-		st := ev.state(s)
-		if st == nil || st.CompensationCount == 0 || next != nil && st.CompensationOrder < ev.state(next).CompensationOrder {
+		st := ev.stepState(s)
+		if st == nil || st.CompensationCount == 0 || next != nil && st.CompensationOrder < ev.stepState(next).CompensationOrder {
 			continue
 		}
-		if u := ev.state(s.compensation); u == nil || !u.State.Ended() {
+		if u := ev.stepState(s.compensation); u == nil || !u.State.Ended() {
 			next = s
 		}
 	}
 	return next
 }
 
-// lastExecution returns the number of a step's latest execution. For a loop step, this is the
+// lastExecutionNumber returns the number of a step's latest execution. For a loop step, this is the
 // number of the last item that was started.
-func lastExecution(st *model.RunStep) int64 {
+func lastExecutionNumber(st *model.RunStep) int64 {
 	if st.Loop != nil {
 		return st.Loop.NextItem - 1
 	}
@@ -168,10 +168,10 @@ func lastExecution(st *model.RunStep) int64 {
 
 // startCompensation starts the step that compensates s.
 func (ev *evaluator) startCompensation(s *step) {
-	u, original := s.compensation, ev.state(s)
+	u, original := s.compensation, ev.stepState(s)
 	st := ev.beginAttempt(u)
 	if u.loop != nil {
-		st.Loop = &model.LoopProgress{Total: original.CompensationCount, NextItem: lastExecution(original)}
+		st.Loop = &model.LoopProgress{Total: original.CompensationCount, NextItem: lastExecutionNumber(original)}
 		return
 	}
 	sc := ev.scopeFor(s)
@@ -186,15 +186,15 @@ func (ev *evaluator) startCompensation(s *step) {
 func (ev *evaluator) advanceCompensationLoop(s *step) {
 	u, limit, items := s.compensation, int64(1), new(jsonArray)
 	if s.loop != nil {
-		limit, items = s.maxRunningItems(ev.state(s).Loop), ev.loopItems(s)
+		limit, items = s.maxRunningItems(ev.stepState(s).Loop), ev.loopItems(s)
 	}
-	l := ev.state(u).Loop
-	for l.Running < limit && l.Unstarted() > 0 && l.NextItem > 0 && ev.mayStart() {
+	l := ev.stepState(u).Loop
+	for l.Running < limit && l.UnstartedCount() > 0 && l.NextItem > 0 && ev.mayStart() {
 		l = ev.mutableStep(u).Loop
 		l.NextItem--
 		ev.compensateItem(s, ev.itemScope(s, items, l.NextItem+1))
 	}
-	if l.Running > 0 || l.Unstarted() > 0 && l.NextItem > 0 {
+	if l.Running > 0 || l.UnstartedCount() > 0 && l.NextItem > 0 {
 		return
 	}
 	st := ev.mutableStep(u)
@@ -210,7 +210,7 @@ func (ev *evaluator) advanceCompensationLoop(s *step) {
 
 // compensateItem starts compensating one item of step s, if that item needs compensation. The item
 // is sc.itemNumber.
-func (ev *evaluator) compensateItem(s *step, sc *scope) {
+func (ev *evaluator) compensateItem(s *step, sc *evalScope) {
 	u, n := s.compensation, sc.itemNumber
 	l, execution := ev.mutableStep(u).Loop, ev.recordedExecution(s, n)
 	if !execution.Flags.Has(compensationFlags) {
@@ -242,7 +242,7 @@ func (ev *evaluator) compensationResult(u *step, m *model.RunMessage) model.RunI
 	if succeeded {
 		return model.RunItem{State: job.StepCompleted, Job: m.Job, Child: m.Run}
 	}
-	return model.RunItem{State: job.StepFailed, Job: m.Job, Child: m.Run, Error: errorOf(u, m)}
+	return model.RunItem{State: job.StepFailed, Job: m.Job, Child: m.Run, Error: errorFromMessage(u, m)}
 }
 
 // finishRollback ends the compensation phase. If any compensation failed, the run fails with an
@@ -253,7 +253,7 @@ func (ev *evaluator) finishRollback() {
 	var uncompensated []string
 	var cause *job.RunError
 	for _, u := range ev.def.steps {
-		if st := ev.state(u); u.compensatedStep != nil && st != nil && st.State.Unsuccessful() {
+		if st := ev.stepState(u); u.compensatedStep != nil && st != nil && st.State.Unsuccessful() {
 			uncompensated, cause = append(uncompensated, u.compensatedStep.id), st.Error
 		}
 	}
@@ -318,7 +318,7 @@ func (ev *evaluator) reportFailedRollbacks() {
 // hasStartedRollback reports whether the run has started to compensate any step.
 func (v *runView) hasStartedRollback() bool {
 	for _, u := range v.def.steps {
-		if u.compensatedStep != nil && v.state(u) != nil {
+		if u.compensatedStep != nil && v.stepState(u) != nil {
 			return true
 		}
 	}
@@ -334,12 +334,12 @@ func (ev *evaluator) reopenForRollback() {
 		status.OutcomeBeforeRollback, status.ErrorBeforeRollback = 0, nil
 	}
 	for _, u := range ev.def.steps {
-		switch st := ev.state(u); {
+		switch st := ev.stepState(u); {
 		case u.compensatedStep == nil || st == nil || !st.State.Unsuccessful():
 		case st.Loop == nil:
 			ev.clearStep(u)
 		default:
-			ev.reopenLoop(u).NextItem = lastExecution(ev.state(u.compensatedStep))
+			ev.reopenLoop(u).NextItem = lastExecutionNumber(ev.stepState(u.compensatedStep))
 		}
 	}
 }

@@ -42,12 +42,12 @@ func (d *Definition) HeapBytesIfEventTriggered() int {
 // The zero value is ready for use. The cache is not safe for concurrent use.
 type EventConditionCache struct {
 	countedDefinitions map[*Definition]struct{}
-	views              map[viewKey]*runView
+	views              map[runViewKey]*runView
 	retainedBytes      int
 	decodeCost         int
 }
 
-type viewKey struct {
+type runViewKey struct {
 	def             *Definition
 	run             job.ID
 	transitionCount uint64
@@ -55,7 +55,7 @@ type viewKey struct {
 
 // EventCondition is the event filter of one waiting step.
 type EventCondition struct {
-	event Event
+	event EventFilter
 }
 
 // RetainedBytes estimates the heap bytes that c and its conditions retain.
@@ -74,7 +74,7 @@ func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, loa
 		return nil, nil //nolint:nilnil // documented above
 	}
 	if c.views == nil {
-		c.countedDefinitions, c.views = make(map[*Definition]struct{}), make(map[viewKey]*runView)
+		c.countedDefinitions, c.views = make(map[*Definition]struct{}), make(map[runViewKey]*runView)
 	}
 	if _, ok := c.countedDefinitions[d]; !ok {
 		c.countedDefinitions[d], c.retainedBytes = struct{}{}, c.retainedBytes+d.estimatedHeapBytes
@@ -97,7 +97,7 @@ func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, loa
 // sharedView returns the cached runView for the current state of r. It creates the view on first
 // use.
 func (c *EventConditionCache) sharedView(d *Definition, r *model.Run, w Env) *runView {
-	key := viewKey{d, r.ID, r.TransitionCount}
+	key := runViewKey{d, r.ID, r.TransitionCount}
 	v := c.views[key]
 	if v == nil {
 		v = newRunView(d, r, w)
@@ -107,7 +107,7 @@ func (c *EventConditionCache) sharedView(d *Definition, r *model.Run, w Env) *ru
 	return v
 }
 
-// Matches reports whether an event satisfies the condition. See Event.Matches.
+// Matches reports whether an event satisfies the condition. See EventFilter.Matches.
 func (c *EventCondition) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
 	return c.event.Matches(event, b)
 }

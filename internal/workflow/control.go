@@ -40,7 +40,7 @@ func (ev *evaluator) handleMessage(m *model.RunMessage) {
 	case model.RunCompensate:
 		ev.handleCompensate()
 	case model.RunAdmit:
-		ev.admit()
+		ev.startPendingRun()
 	}
 }
 
@@ -93,7 +93,7 @@ func (ev *evaluator) resume() {
 		status.Reason = ""
 	}
 	for _, s := range ev.def.steps {
-		if st := ev.state(s); st != nil && st.Until > 0 && s.kind != "until" { // a fixed timestamp does not move
+		if st := ev.stepState(s); st != nil && st.Until > 0 && s.kind != "until" { // a fixed timestamp does not move
 			ev.mutableStep(s).Until = st.Until.Add(length)
 		}
 	}
@@ -106,7 +106,7 @@ func (ev *evaluator) forwardPause() {
 		return
 	}
 	hasChildren := slices.ContainsFunc(ev.def.steps, func(s *step) bool {
-		st := ev.state(s)
+		st := ev.stepState(s)
 		return st != nil && st.State == job.StepRunning && (s.startsRuns() || s.compensatedStep != nil)
 	})
 	switch {
@@ -176,16 +176,16 @@ func (ev *evaluator) fireTimers() {
 	}
 	var due []*step
 	for _, s := range ev.def.steps {
-		if ev.hasTimer(s) && ev.state(s).Until <= ev.now {
+		if ev.hasTimer(s) && ev.stepState(s).Until <= ev.now {
 			due = append(due, s)
 		}
 	}
-	slices.SortStableFunc(due, func(a, b *step) int { return cmp.Compare(ev.state(a).Until, ev.state(b).Until) })
+	slices.SortStableFunc(due, func(a, b *step) int { return cmp.Compare(ev.stepState(a).Until, ev.stepState(b).Until) })
 	for _, s := range due {
-		if ev.isTimerHeld(s, ev.state(s).Until) {
+		if ev.isTimerHeld(s, ev.stepState(s).Until) {
 			continue
 		}
-		if ev.state(s).State == job.StepRunning {
+		if ev.stepState(s).State == job.StepRunning {
 			st := ev.mutableStep(s)
 			st.Stopping, st.Until = job.StepTimedOut, 0
 		} else if w, ok := s.handler.(waitingHandler); ok {
@@ -196,7 +196,7 @@ func (ev *evaluator) fireTimers() {
 
 // hasTimer reports whether s has a timeout or a delay for fireTimers to handle.
 func (v *runView) hasTimer(s *step) bool {
-	st := v.state(s)
+	st := v.stepState(s)
 	return st != nil && st.Until > 0 && (st.State == job.StepRunning || s.isWaitStep())
 }
 

@@ -19,7 +19,7 @@ type Definition struct {
 	// AllowOldVersions, if set in a workflow's latest version, lets new runs use earlier versions.
 	AllowOldVersions bool
 
-	inputSchema            *inputSchema
+	inputSchema            *compiledSchema
 	outputTemplate         *template
 	concurrencyKeyTemplate *template
 	onFailure              failurePolicy
@@ -65,8 +65,8 @@ type Concurrency struct {
 	WhenFull job.WhenFull
 }
 
-// Options configures Parse.
-type Options struct {
+// ParseOptions configures Parse.
+type ParseOptions struct {
 	// ParseSubmission parses and validates the job fields of a step, given as one JSON object that
 	// includes "type" and "payload". It must not read the clock or retain raw. The default is the
 	// package's ParseSubmission function.

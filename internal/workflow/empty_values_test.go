@@ -45,7 +45,7 @@ func TestEmptyRestrictionsAreInvalid(t *testing.T) {
 		`{workflow: w, concurrency: {key: ""}, steps: [{job: t}]}`: "key is empty",
 		`{workflow: w, steps: [{approval: {by: []}}]}`:             "no approvers",
 	} {
-		_, problems := workflow.Parse([]byte(source), workflow.Options{})
+		_, problems := workflow.Parse([]byte(source), workflow.ParseOptions{})
 		if len(problems) != 1 || !strings.Contains(problems[0].Message, want) {
 			t.Errorf("%s: got problems %v, want one that contains %q", source, problems, want)
 		}

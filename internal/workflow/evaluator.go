@@ -32,7 +32,7 @@ type evaluator struct {
 	// can be done immediately.
 	startBytesLeft, startsLeft int
 	needsNextTransition        bool
-	signals                    signalProgress
+	signals                    signalState
 	order                      orderProgress
 }
 
@@ -65,7 +65,7 @@ func (ev *evaluator) finishTransition() *Transition {
 	ev.truncateStepMessages()
 	t.ChangedSteps = make([]model.RunStep, 0, len(ev.changedSteps))
 	for _, s := range ev.changedSteps {
-		if st := ev.state(s); st != nil {
+		if st := ev.stepState(s); st != nil {
 			t.ChangedSteps = append(t.ChangedSteps, *st)
 		} else {
 			t.ChangedSteps = append(t.ChangedSteps, model.RunStep{ID: s.id}) // a row with only an ID clears the step
@@ -79,7 +79,7 @@ func (ev *evaluator) finishTransition() *Transition {
 // mutableStep returns the state of a step for modification, and marks the step as changed. The
 // first call copies the stored state.
 func (ev *evaluator) mutableStep(s *step) *model.RunStep {
-	old, change := ev.state(s), &ev.stepChanges[s.indexInDefinition]
+	old, change := ev.stepState(s), &ev.stepChanges[s.indexInDefinition]
 	if change.copied && old != nil {
 		return old
 	}
@@ -99,7 +99,7 @@ func (ev *evaluator) mutableStep(s *step) *model.RunStep {
 
 // clearStep removes the state of a step, as if the step had never started.
 func (ev *evaluator) clearStep(s *step) {
-	if ev.state(s) != nil {
+	if ev.stepState(s) != nil {
 		ev.mutableStep(s)
 		ev.stepStates[s.indexInDefinition] = nil
 	}
@@ -113,8 +113,8 @@ func (ev *evaluator) nextSequence() int {
 
 // scopeFor returns the scope for the fields of s that are not evaluated per item or repetition,
 // such as "if". s is nil for the workflow's "output".
-func (ev *evaluator) scopeFor(s *step) *scope {
-	return &scope{runView: ev.runView, step: s, now: ev.now}
+func (ev *evaluator) scopeFor(s *step) *evalScope {
+	return &evalScope{runView: ev.runView, step: s, now: ev.now}
 }
 
 // mayStart reports whether a step, attempt or item may start now.
@@ -162,13 +162,13 @@ func (ev *evaluator) emit(e model.CustomEvent) {
 }
 
 // submitJob adds a job for a step, or for the scope's loop item, to the transition.
-func (ev *evaluator) submitJob(s *step, sc *scope, tmpl *model.Template) {
+func (ev *evaluator) submitJob(s *step, sc *evalScope, tmpl *model.Template) {
 	ev.chargeStart(s, len(tmpl.Payload))
 	ev.transition.JobsToSubmit = append(ev.transition.JobsToSubmit, StepJob{Step: s.id, Item: sc.itemNumber, Template: tmpl})
 }
 
 // startChild adds a child run for a step, or for the scope's loop item, to the transition.
-func (ev *evaluator) startChild(s *step, sc *scope, c ChildRun) {
+func (ev *evaluator) startChild(s *step, sc *evalScope, c ChildRun) {
 	ev.chargeStart(s, len(c.Input))
 	c.Step, c.Item = s.id, sc.itemNumber
 	ev.transition.RunsToStart = append(ev.transition.RunsToStart, c)

@@ -19,9 +19,9 @@ import (
 // Where branches or loop items join, the run continues with the latest of their cursors. Later
 // steps therefore do not receive the same events again.
 
-// EventEnv is an Env in which events reach waiting steps asynchronously, and runs can lag behind
+// AsyncEventEnv is an Env in which events reach waiting steps asynchronously, and runs can lag behind
 // each other.
-type EventEnv interface {
+type AsyncEventEnv interface {
 	Env
 	// MayTimeOut reports whether a timer that can stop the waiting step st is allowed to fire. It is
 	// called after the timer's deadline has passed. It returns true only if it is certain that no
@@ -68,9 +68,9 @@ func (ev *evaluator) eventCursorBefore(s *step) (cursor *model.EventCursor) {
 	case cursor != nil:
 		return cursor
 	case group != nil && s.stage() == workStage:
-		return ev.state(group).EventCursor
+		return ev.stepState(group).EventCursor
 	case group != nil && s.stage() == catchStage:
-		return laterCursor(ev.state(group).EventCursor, ev.latestEventCursor(group.selectedBranches(ev.state(group))))
+		return laterCursor(ev.stepState(group).EventCursor, ev.latestEventCursor(group.selectedBranches(ev.stepState(group))))
 	case group != nil:
 		return ev.eventCursorAfter(group)
 	case ev.def.isLoopBody():
@@ -87,7 +87,7 @@ func (ev *evaluator) eventCursorBefore(s *step) (cursor *model.EventCursor) {
 // For a group, the position is computed from the nested steps and is not stored. The group's stored
 // cursor must keep its initial value, which is needed to retry the group.
 func (ev *evaluator) eventCursorAfter(s *step) *model.EventCursor {
-	st := ev.state(s)
+	st := ev.stepState(s)
 	if st == nil {
 		return nil
 	}
@@ -143,10 +143,10 @@ func (s *step) isInRace() bool {
 // or an error from evaluating the step's event filter.
 func (ev *evaluator) handleEvent(m *model.RunMessage) {
 	s := ev.def.ownStep(m.Step)
-	if s == nil || !s.waitsForEvent() || !ev.isWaiting(s) || ev.state(s).PostponedEventAt != 0 || ev.isStoppedByRun(s) {
+	if s == nil || !s.waitsForEvent() || !ev.isWaiting(s) || ev.stepState(s).PostponedEventAt != 0 || ev.isStoppedByRun(s) {
 		return
 	}
-	switch st := ev.state(s); {
+	switch st := ev.stepState(s); {
 	case m.AttemptID != 0 && m.AttemptID != st.AttemptID:
 	case m.Error != nil:
 		ev.skipEventsBeforeWait(s)
@@ -188,8 +188,8 @@ func (ev *evaluator) deliverPostponedEvent() bool {
 	var oldestEvent job.JSON
 	var oldestID job.EventID
 	for _, s := range ev.def.steps {
-		st := ev.state(s)
-		if st == nil || st.PostponedEventAt == 0 || oldest != nil && st.PostponedEventAt > ev.state(oldest).PostponedEventAt || ev.isEventHeld(s, st.PostponedEventAt) {
+		st := ev.stepState(s)
+		if st == nil || st.PostponedEventAt == 0 || oldest != nil && st.PostponedEventAt > ev.stepState(oldest).PostponedEventAt || ev.isEventHeld(s, st.PostponedEventAt) {
 			continue
 		}
 		row := ev.scanItem(postponedEventStep(s), 0)
@@ -197,7 +197,7 @@ func (ev *evaluator) deliverPostponedEvent() bool {
 			return false
 		}
 		id, _ := job.ParseEventID(stringField(row.Output, "id"))
-		if oldest == nil || st.PostponedEventAt < ev.state(oldest).PostponedEventAt || id.Less(oldestID) {
+		if oldest == nil || st.PostponedEventAt < ev.stepState(oldest).PostponedEventAt || id.Less(oldestID) {
 			oldest, oldestEvent, oldestID = s, row.Output, id
 		}
 	}
@@ -244,7 +244,7 @@ func eventTime(event job.JSON, st *model.RunStep) (at job.Time) {
 
 // stringField returns a field of a JSON object, or "" if the field is missing or not a string.
 func stringField(object job.JSON, name string) string {
-	raw, _ := fieldOf(object, name)
+	raw, _ := jsonField(object, name)
 	text, _ := decodeJSONString(raw)
 	return text
 }

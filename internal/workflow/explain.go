@@ -103,7 +103,7 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]string, open *int) bo
 	for i := range v.run.Steps {
 		st := &v.run.Steps[i]
 		s := v.def.ownStep(st.ID)
-		if s != nil && s.hasFailed(st) && s.parentGroup != nil && v.state(s.parentGroup).State == job.StepRunning && !v.state(s.parentGroup).InHandler() && *open < maxExplainedSteps {
+		if s != nil && s.hasFailed(st) && s.parentGroup != nil && v.stepState(s.parentGroup).State == job.StepRunning && !v.stepState(s.parentGroup).InHandler() && *open < maxExplainedSteps {
 			*open++
 			*lines = append(*lines, fmt.Sprintf("%sStep %q failed, so the enclosing step %q is waiting for its other steps to finish.", prefix, s.id, s.parentGroup.id))
 		}
@@ -114,7 +114,7 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]string, open *int) bo
 			return false
 		}
 		*lines = append(*lines, prefix+v.explainOpenStep(s, st))
-		if s.body() != nil && !v.eachIteration(s, func(it *runView) bool {
+		if s.loopBody() != nil && !v.eachIteration(s, func(it *runView) bool {
 			return it.explainOpenSteps(fmt.Sprintf("In iteration %d of %q (run %d): ", it.run.LoopIndex+1, s.id, it.run.ID), lines, open)
 		}) {
 			return false
@@ -202,7 +202,7 @@ func (v *runView) describeFirstRunningItem(s *step) (text string) {
 	v.env.EachItem(s.id, job.StepRunning, func(it *model.RunItem) bool {
 		if it.Job != 0 {
 			text = fmt.Sprintf(" Item %d is job %d. For details, use `orrery job explain %[2]d`.", it.Item, it.Job)
-		} else if it.Child != 0 && s.body() == nil {
+		} else if it.Child != 0 && s.loopBody() == nil {
 			text = fmt.Sprintf(" Item %d is run %d. For details, use `orrery run explain %[2]d`.", it.Item, it.Child)
 		}
 		return false

@@ -316,7 +316,7 @@ func (p *parser) rewriteCELError(message string) string {
 }
 
 // evalJSON evaluates the expression and returns its result as JSON.
-func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
+func (e *expression) evalJSON(sc *evalScope) (job.JSON, *evalError) {
 	if sc.expressionBudget == nil {
 		sc = sc.withBudget(maxExpressionCost)
 	}
@@ -356,7 +356,7 @@ func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 // pathRootJSON returns the value of the variable at the start of the expression's path. For
 // steps.a.output.x.y, that is the output of step a. If the output is large, the returned object may
 // contain only the field x.
-func (e *expression) pathRootJSON(sc *scope) (job.JSON, *evalError) {
+func (e *expression) pathRootJSON(sc *evalScope) (job.JSON, *evalError) {
 	if len(e.pathSegments) > 0 && e.pathSegments[0].index < 0 && e.pathRoot.fieldName == "" {
 		if raw := sc.selectSmallFields(e.pathRoot, e.pathSegments[0].name); raw != nil {
 			return raw, nil
@@ -366,13 +366,13 @@ func (e *expression) pathRootJSON(sc *scope) (job.JSON, *evalError) {
 }
 
 // followPath returns the value at the expression's path inside raw.
-func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) {
+func (e *expression) followPath(sc *evalScope, raw job.JSON) (job.JSON, *evalError) {
 	for i, s := range e.pathSegments {
 		if !sc.expressionBudget.Spend(1 + len(raw)/scannedBytesPerCostUnit) {
 			return nil, e.overBudgetError(sc)
 		}
 		if s.index >= 0 {
-			a, ok := parseArray(raw)
+			a, ok := indexJSONArray(raw)
 			if !ok {
 				return nil, evalErrorf("%s: %s must be a list, but is %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
@@ -382,14 +382,14 @@ func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) 
 			raw = a.elementAt(s.index)
 			continue
 		}
-		next, ok := fieldOf(raw, s.name)
+		next, ok := jsonField(raw, s.name)
 		if !ok {
 			if jsonKind(raw) != '{' {
 				return nil, evalErrorf("%s: %s must be an object, but is %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
 			var names []string
 			if sc.expressionBudget.Spend(len(raw) / 2) {
-				names = fieldNames(raw)
+				names = jsonObjectKeys(raw)
 			}
 			hint := textutil.DidYouMean(s.name, names[:min(len(names), 1000)])
 			if hint == "" && len(names) > 0 && len(names) <= 10 {
@@ -418,7 +418,7 @@ func (e *expression) shortText() string {
 }
 
 // eval evaluates a CEL expression.
-func (e *expression) eval(sc *scope) (ref.Val, *evalError) {
+func (e *expression) eval(sc *evalScope) (ref.Val, *evalError) {
 	var missing *evalError
 	uuidCalls := 0
 	v, err := e.program.program.Eval(sc.expressionBudget, func(name string) (any, bool) {
@@ -480,7 +480,7 @@ func missingFieldHint(field, hint string) string {
 }
 
 // evalBool evaluates a condition. A result that is not a boolean is an error.
-func (e *expression) evalBool(sc *scope) (bool, *evalError) {
+func (e *expression) evalBool(sc *evalScope) (bool, *evalError) {
 	if sc.runView == nil { // there is no workflow run when a trigger's condition is evaluated
 		sc = sc.withBudget(maxTriggerCost)
 	} else {

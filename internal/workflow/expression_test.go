@@ -14,7 +14,7 @@ import (
 // or the error message.
 func evalExpression(t *testing.T, text, input string) string {
 	t.Helper()
-	d, problems := workflow.Parse(fmt.Appendf(nil, `{"workflow":"w","steps":[{"id":"a","set":%q}]}`, "${{ "+text+" }}"), workflow.Options{})
+	d, problems := workflow.Parse(fmt.Appendf(nil, `{"workflow":"w","steps":[{"id":"a","set":%q}]}`, "${{ "+text+" }}"), workflow.ParseOptions{})
 	if d == nil {
 		return problems[0].Message
 	}
@@ -73,7 +73,7 @@ func TestExpressions(t *testing.T) {
 
 // runOutput runs a workflow that has no jobs. It returns the output, or the error message.
 func runOutput(source, input string) string {
-	d, problems := workflow.Parse([]byte("workflow: w\n"+source), workflow.Options{})
+	d, problems := workflow.Parse([]byte("workflow: w\n"+source), workflow.ParseOptions{})
 	if d == nil {
 		return problems[0].Message
 	}
@@ -196,7 +196,7 @@ func TestRecordedValues(t *testing.T) {
 		}
 	}
 	for _, call := range []string{"now()", "uuid()"} {
-		d, problems := workflow.Parse([]byte("workflow: w\ntriggers: [{event: {type: job.failed, if: \"string("+call+") != ''\"}}]\nsteps: [{log: a}]"), workflow.Options{AlreadyStored: true})
+		d, problems := workflow.Parse([]byte("workflow: w\ntriggers: [{event: {type: job.failed, if: \"string("+call+") != ''\"}}]\nsteps: [{log: a}]"), workflow.ParseOptions{AlreadyStored: true})
 		if d == nil {
 			t.Fatal(problems)
 		}
@@ -204,7 +204,7 @@ func TestRecordedValues(t *testing.T) {
 			t.Errorf("%s in a trigger: got %v, want an error that it is not available", call, err)
 		}
 	}
-	d, problems := workflow.Parse([]byte("workflow: w\nsteps: [{if: 'now() > timestamp(0)', log: a}, {if: 'size(uuid()) > 0', log: b}]"), workflow.Options{})
+	d, problems := workflow.Parse([]byte("workflow: w\nsteps: [{if: 'now() > timestamp(0)', log: a}, {if: 'size(uuid()) > 0', log: b}]"), workflow.ParseOptions{})
 	if d == nil {
 		t.Fatal(problems)
 	}

@@ -52,7 +52,7 @@ func (ev *evaluator) advanceStepFinally(s *step) {
 // case, s does not have to run again.
 func (ev *evaluator) reopenStepFinally(s *step) (onlyFinally bool) {
 	ev.clearLists(s.finallySteps)
-	if ev.state(s).Outcome == job.StepCompleted {
+	if ev.stepState(s).Outcome == job.StepCompleted {
 		ev.markReopened(s).Until = 0
 		return true
 	}

@@ -28,7 +28,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("workflow: w\nsteps: &a [{job: x}]\nfinally: *a\n")
 	f.Add("workflow: w\nsteps: [{repeat: {until: 'false', max: 3}, steps: [{delay: 1s}]}]\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		d, problems := workflow.Parse([]byte(text), workflow.Options{})
+		d, problems := workflow.Parse([]byte(text), workflow.ParseOptions{})
 		for _, p := range problems {
 			if p.Line < 1 || p.Column < 1 || p.Message == "" {
 				t.Errorf("%+v", p)
@@ -81,7 +81,7 @@ func FuzzExpression(f *testing.F) {
 		if err != nil {
 			return
 		}
-		d, _ := workflow.Parse([]byte(`{"workflow":"w","steps":[{"set":`+string(quoted)+`}]}`), workflow.Options{})
+		d, _ := workflow.Parse([]byte(`{"workflow":"w","steps":[{"set":`+string(quoted)+`}]}`), workflow.ParseOptions{})
 		if d == nil {
 			return
 		}
@@ -110,7 +110,7 @@ input: {ref: {type: string}, ids: {type: array, items: {type: string}}}
 triggers:
   - webhook: {name: push}
     input: {ref: "on ${{ body.ref }}", ids: "${{ body.commits.map(c, c.id) }}"}
-steps: [{log: "${{ input.ref }}"}]`), workflow.Options{})
+steps: [{log: "${{ input.ref }}"}]`), workflow.ParseOptions{})
 	if d == nil {
 		f.Fatal(problems)
 	}

@@ -14,24 +14,24 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// inputSchema is the compiled schema of a workflow's input, a step's output or an approval form.
-type inputSchema struct {
+// compiledSchema is the compiled schema of a workflow's input, a step's output or an approval form.
+type compiledSchema struct {
 	schemaJSON job.JSON
 	schema     *schema.Schema
 	typ        *cel.Type
-	// fieldNames, fieldTypes and fieldDefaults are parallel slices. The entry in fieldDefaults is
+	// jsonObjectKeys, fieldTypes and fieldDefaults are parallel slices. The entry in fieldDefaults is
 	// nil for a field without a default.
 	fieldNames    []string
 	fieldTypes    []*cel.Type
 	fieldDefaults []job.JSON
-	// fieldIndexByName maps each field name to its index in fieldNames, fieldTypes and
+	// fieldIndexByName maps each field name to its index in jsonObjectKeys, fieldTypes and
 	// fieldDefaults.
 	fieldIndexByName map[string]int
 	// rejectsUnknownFields is set if expressions may refer only to the declared fields.
 	rejectsUnknownFields bool
 }
 
-func (in *inputSchema) hasField(name string) bool {
+func (in *compiledSchema) hasField(name string) bool {
 	if in == nil {
 		return false
 	}
@@ -40,7 +40,7 @@ func (in *inputSchema) hasField(name string) bool {
 }
 
 // fieldType returns the declared type of a field, or cel.DynType if the field is not declared.
-func (in *inputSchema) fieldType(name string) *cel.Type {
+func (in *compiledSchema) fieldType(name string) *cel.Type {
 	if in != nil {
 		if i, ok := in.fieldIndexByName[name]; ok {
 			return in.fieldTypes[i]
@@ -54,12 +54,12 @@ func (in *inputSchema) fieldType(name string) *cel.Type {
 //
 // The "open" argument affects only the short form. If it is true, a value may contain fields that
 // the schema does not declare. Expressions still cannot refer to those fields.
-func (p *parser) readInputSchema(n *yaml.Node, path string, open bool) *inputSchema {
+func (p *parser) readInputSchema(n *yaml.Node, path string, open bool) *compiledSchema {
 	if n.Kind != yaml.MappingNode {
 		p.errorf(n, path, "%s must be an object that maps each field name to its schema, such as version: {type: string}", path)
 		return nil
 	}
-	in := &inputSchema{fieldIndexByName: make(map[string]int)}
+	in := &compiledSchema{fieldIndexByName: make(map[string]int)}
 	whole := false
 	for _, word := range []string{"type", "properties", "$schema", "$ref", "additionalProperties"} {
 		if v := mappingValue(n, word); v != nil && (v.Kind == yaml.ScalarNode || word == "properties" && v.Kind == yaml.MappingNode && mappingValue(v, "type") == nil) {
@@ -79,21 +79,21 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, open bool) *inputSch
 		if !whole {
 			pointer = strings.TrimPrefix(pointer, "/properties")
 		}
-		p.errorf(nodeAtPointer(n, pointer), path, "%s%s", describePointer(pointer, "the schema "), f.Detail)
+		p.errorf(nodeAtPointer(n, pointer), path, "%s%s", formatJSONPointer(pointer, "the schema "), f.Detail)
 	}
 	if len(fieldErrs) > 0 {
 		return nil
 	}
 	in.schemaJSON, in.schema, in.typ = text, s, celTypeOfSchema(text)
-	properties, _ := fieldOf(text, "properties")
+	properties, _ := jsonField(text, "properties")
 	var schemas []job.JSON
-	eachField(properties, func(name []byte, value job.JSON) {
+	eachJSONField(properties, func(name []byte, value job.JSON) {
 		in.fieldIndexByName[unescapeJSONString(name)], schemas = len(in.fieldNames), append(schemas, value)
 		p.stepAndFieldNameCount++
-		def, _ := fieldOf(value, "default")
+		def, _ := jsonField(value, "default")
 		in.fieldNames, in.fieldTypes, in.fieldDefaults = append(in.fieldNames, unescapeJSONString(name)), append(in.fieldTypes, celTypeOfSchema(value)), append(in.fieldDefaults, def)
 	})
-	other, present := fieldOf(text, "additionalProperties")
+	other, present := jsonField(text, "additionalProperties")
 	in.rejectsUnknownFields = present && string(other) == "false" || open && !whole
 	for i, def := range in.fieldDefaults {
 		if def != nil {
@@ -109,7 +109,7 @@ func (p *parser) compileSchema(text job.JSON) (*schema.Schema, []schema.FieldErr
 		return s, nil
 	}
 	p.spendOrAbort(len(text))
-	s, fieldErrs := schema.NewWithin(text, p.budget)
+	s, fieldErrs := schema.NewWithBudget(text, p.budget)
 	p.spendOrAbort(0) // if the budget ran out, abort instead of reporting the schema as invalid
 	p.schemasByText[string(text)] = s
 	return s, fieldErrs
@@ -171,7 +171,7 @@ func (p *parser) expandShortInput(n *yaml.Node, path string, open bool) job.JSON
 
 // celTypeOfSchema returns the CEL type that corresponds to a schema's type keyword.
 func celTypeOfSchema(s job.JSON) *cel.Type {
-	raw, _ := fieldOf(s, "type")
+	raw, _ := jsonField(s, "type")
 	word, _ := decodeJSONString(raw)
 	switch word {
 	case "string":
@@ -183,10 +183,10 @@ func celTypeOfSchema(s job.JSON) *cel.Type {
 	case "boolean":
 		return cel.BoolType
 	case "array":
-		if _, ok := fieldOf(s, "prefixItems"); ok { // with "prefixItems", the "items" keyword does not describe every element, so the element type is unknown
+		if _, ok := jsonField(s, "prefixItems"); ok { // with "prefixItems", the "items" keyword does not describe every element, so the element type is unknown
 			return cel.ListType(cel.DynType)
 		}
-		items, _ := fieldOf(s, "items")
+		items, _ := jsonField(s, "items")
 		return cel.ListType(celTypeOfSchema(items))
 	case "object":
 		return cel.MapType(cel.StringType, cel.DynType)
@@ -236,12 +236,12 @@ func (d *Definition) ValidateInputWithin(input job.JSON, b *budget.Budget) (job.
 }
 
 // applyDefaults returns input with default values added for its missing fields.
-func (in *inputSchema) applyDefaults(input job.JSON) job.JSON {
+func (in *compiledSchema) applyDefaults(input job.JSON) job.JSON {
 	if jsonKind(input) != '{' {
 		return input
 	}
 	present := make([]bool, len(in.fieldNames))
-	eachField(input, func(name []byte, _ job.JSON) {
+	eachJSONField(input, func(name []byte, _ job.JSON) {
 		if i, ok := in.fieldIndexByName[unescapeJSONString(name)]; ok {
 			present[i] = true
 		}

@@ -129,7 +129,7 @@ func (v *runView) eachItem(step string, last int64, f func(*model.RunItem) bool)
 func (v *runView) eachIteration(s *step, f func(*runView) bool) bool {
 	return v.eachChildID(s, func(id job.ID) bool {
 		r, w := v.env.Run(id)
-		return r == nil || f(newRunView(s.body(), r, w))
+		return r == nil || f(newRunView(s.loopBody(), r, w))
 	})
 }
 
@@ -137,7 +137,7 @@ func (v *runView) eachIteration(s *step, f func(*runView) bool) bool {
 // false, eachChildID stops and returns false.
 func (v *runView) eachChildID(s *step, visit func(job.ID) bool) bool {
 	more := true
-	switch st := v.state(s); {
+	switch st := v.stepState(s); {
 	case st == nil || st.State != job.StepRunning || st.InHandler():
 	case st.Run != 0:
 		more = visit(st.Run)

@@ -99,13 +99,13 @@ func inlineBudget(w Env) *budget.Budget {
 }
 
 // withBudget returns a copy of the scope with a new budget for one condition or template.
-func (sc *scope) withBudget(steps int) *scope {
+func (sc *evalScope) withBudget(steps int) *evalScope {
 	total := sc.triggerBudget
 	if total == nil && sc.runView != nil {
 		total = sc.transitionBudget
 	}
 	s := *sc
-	s.expressionBudget, s.chargedValues = total.Sub(steps), nil
+	s.expressionBudget, s.chargedValues = total.Child(steps), nil
 	s.mayRaiseLimit = sc.runView != nil && sc.largeWork != nil
 	return &s
 }
@@ -124,7 +124,7 @@ func (p *largeWorkPermit) close() {
 // raiseLimitIfLarge raises the scope's work limit to maxLargeExpressionCost if size exceeds
 // largeValueBytes. Only a limited number of transitions may use the higher limit at once, so the
 // call may block until another transition releases its largeWorkPermit.
-func (sc *scope) raiseLimitIfLarge(size int) {
+func (sc *evalScope) raiseLimitIfLarge(size int) {
 	if size <= largeValueBytes || !sc.mayRaiseLimit || !budget.HeapFitsLargeExpressions() {
 		return
 	}
@@ -136,7 +136,7 @@ func (sc *scope) raiseLimitIfLarge(size int) {
 }
 
 // overBudgetError returns the error of an expression that has exhausted its budget.
-func (e *expression) overBudgetError(sc *scope) *evalError {
+func (e *expression) overBudgetError(sc *evalScope) *evalError {
 	problem := "the expression exceeds"
 	if sc.runView != nil && sc.transitionBudget.Err() != nil {
 		problem = "the expressions evaluated in this update of the run together exceed"
@@ -185,7 +185,7 @@ func estimateSelectorCost(text string) int {
 // job's selector and key expressions.
 func estimateSubmissionCost(raw job.JSON) int {
 	cost := 50 + len(raw)/copiedBytesPerCostUnit
-	eachField(raw, func(name []byte, value job.JSON) {
+	eachJSONField(raw, func(name []byte, value job.JSON) {
 		switch {
 		case string(name) == "payload":
 		case string(name) == "requires":

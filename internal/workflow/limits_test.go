@@ -37,7 +37,7 @@ func costlyInput() job.JSON { return job.JSON(`{"s":"` + strings.Repeat("a", 100
 
 func mustParse(t *testing.T, source string) *workflow.Definition {
 	t.Helper()
-	d, problems := workflow.Parse([]byte(source), workflow.Options{})
+	d, problems := workflow.Parse([]byte(source), workflow.ParseOptions{})
 	if d == nil {
 		t.Fatal(problems)
 	}
@@ -71,7 +71,7 @@ func TestParseAndPlanStopWhenCanceled(t *testing.T) {
 	source := "workflow: w\nsteps: [{if: " + costlyCondition + ", set: 1}]"
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if d, problems := workflow.ParseContext(ctx, []byte(source), workflow.Options{}); d != nil || !strings.Contains(problems[0].Message, "cancelled") {
+	if d, problems := workflow.ParseContext(ctx, []byte(source), workflow.ParseOptions{}); d != nil || !strings.Contains(problems[0].Message, "cancelled") {
 		t.Errorf("got problems %v, want a cancellation error", problems)
 	}
 	if plan := mustParse(t, source).Plan(ctx, costlyInput()); plan[0].Action != "maybe" {
@@ -132,10 +132,10 @@ func TestDeletionsCannotTriggerWorkflows(t *testing.T) {
 	t.Parallel()
 	for _, typ := range []string{"run.deleted", "job.deleted"} {
 		source := []byte("workflow: w\ntriggers: [{event: {type: [run.ended, " + typ + "]}}]\nsteps: [{log: x}]")
-		if d, problems := workflow.Parse(source, workflow.Options{}); d != nil || !strings.Contains(problems[0].Message, typ+" cannot trigger") {
+		if d, problems := workflow.Parse(source, workflow.ParseOptions{}); d != nil || !strings.Contains(problems[0].Message, typ+" cannot trigger") {
 			t.Errorf("new definition with %s: got problems %v, want the trigger to be rejected", typ, problems)
 		}
-		d, problems := workflow.Parse(source, workflow.Options{AlreadyStored: true})
+		d, problems := workflow.Parse(source, workflow.ParseOptions{AlreadyStored: true})
 		if d == nil || !slices.Equal(d.Triggers[0].Event.Types, []string{"run.ended"}) {
 			t.Errorf("stored definition: want it to parse with %s removed from the trigger, got problems %v", typ, problems)
 		}

@@ -28,11 +28,11 @@ func (r stopRequest) atLeast(level model.StopLevel, reason string) stopRequest {
 	return r
 }
 
-// after returns the stop request for the list that contains step s, taking into account the step's
+// escalateAfter returns the stop request for the list that contains step s, taking into account the step's
 // state st. The result is normally r. It is raised to a stronger request in two cases:
 //   - If a succeed step in s ended the run, the list is cancelled.
 //   - If s failed and s.failureDrains is true, the list is drained.
-func (r stopRequest) after(s *step, st *model.RunStep) stopRequest {
+func (r stopRequest) escalateAfter(s *step, st *model.RunStep) stopRequest {
 	switch {
 	case st == nil:
 	case succeededEarly(st):
@@ -60,8 +60,8 @@ func succeededEarly(st *model.RunStep) bool {
 	return st.State == job.StepCompleted && st.Flags.Has(model.SucceededEarly)
 }
 
-// listStatus summarizes the steps of one or more lists.
-type listStatus struct {
+// stepListSummary summarizes the steps of one or more lists.
+type stepListSummary struct {
 	// open is set if a step is in progress or can still start.
 	open bool
 	// stopped is set if a step was stopped or has not started.
@@ -76,10 +76,10 @@ type listStatus struct {
 
 // advanceLists advances one list of steps, or all the branches of a parallel step. If a step stops
 // one of the lists, the other lists stop too.
-func (ev *evaluator) advanceLists(lists []branch, stop stopRequest) listStatus {
+func (ev *evaluator) advanceLists(lists []branch, stop stopRequest) stepListSummary {
 	for i := range lists {
 		for _, s := range lists[i].steps {
-			stop = stop.after(s, ev.state(s))
+			stop = stop.escalateAfter(s, ev.stepState(s))
 		}
 	}
 	// A step's result, such as a failure, can require the other steps to stop. Some of those steps
@@ -89,7 +89,7 @@ func (ev *evaluator) advanceLists(lists []branch, stop stopRequest) listStatus {
 		for i := range lists {
 			for _, s := range lists[i].stepsInNeedsOrder {
 				ev.advanceStep(s, stop)
-				stop = stop.after(s, ev.state(s))
+				stop = stop.escalateAfter(s, ev.stepState(s))
 			}
 		}
 		again = stop.level > level
@@ -97,10 +97,10 @@ func (ev *evaluator) advanceLists(lists []branch, stop stopRequest) listStatus {
 	return ev.statusOf(lists, stop)
 }
 
-func (v *runView) statusOf(lists []branch, stop stopRequest) (status listStatus) {
+func (v *runView) statusOf(lists []branch, stop stopRequest) (status stepListSummary) {
 	for i := range lists {
 		for _, s := range lists[i].steps {
-			st := v.state(s)
+			st := v.stepState(s)
 			switch {
 			case st == nil:
 				status.open, status.stopped = status.open || stop.level == 0, true
@@ -111,7 +111,7 @@ func (v *runView) statusOf(lists []branch, stop stopRequest) (status listStatus)
 				status.stopped = true
 			case s.hasFailed(st) && (status.failure == nil || st.EndOrder < status.failure.EndOrder):
 				status.failure = st
-			case succeededEarly(st) && (status.exit == nil || st.EndOrder < v.state(status.exit).EndOrder):
+			case succeededEarly(st) && (status.exit == nil || st.EndOrder < v.stepState(status.exit).EndOrder):
 				status.exit = s
 			}
 			status.lastEndOrder = max(status.lastEndOrder, st.EndOrder)
@@ -122,16 +122,16 @@ func (v *runView) statusOf(lists []branch, stop stopRequest) (status listStatus)
 
 // advanceStep starts, advances or stops one step.
 func (ev *evaluator) advanceStep(s *step, stop stopRequest) {
-	if ev.state(s) == nil && stop.level == 0 {
+	if ev.stepState(s) == nil && stop.level == 0 {
 		ev.startIfReady(s)
 	}
-	if st := ev.state(s); st != nil && !st.State.Ended() && !st.InHandler() {
+	if st := ev.stepState(s); st != nil && !st.State.Ended() && !st.InHandler() {
 		ev.advanceAttempt(s, ev.noteStop(s, stop))
 	}
-	if st := ev.state(s); st != nil && !st.State.Ended() && st.Catch > 0 && st.Outcome == 0 {
+	if st := ev.stepState(s); st != nil && !st.State.Ended() && st.Catch > 0 && st.Outcome == 0 {
 		ev.advanceGroup(s, s.catches[st.Catch-1:st.Catch], ev.noteStop(s, stop))
 	}
-	if st := ev.state(s); st != nil && !st.State.Ended() && st.Outcome != 0 {
+	if st := ev.stepState(s); st != nil && !st.State.Ended() && st.Outcome != 0 {
 		ev.advanceStepFinally(s)
 	}
 }
@@ -142,7 +142,7 @@ func (ev *evaluator) advanceStep(s *step, stop stopRequest) {
 // If the request that was passed in cancels a running step, noteStop also marks the step as being
 // cancelled and clears its timeout.
 func (ev *evaluator) noteStop(s *step, stop stopRequest) stopRequest {
-	switch st := ev.state(s); {
+	switch st := ev.stepState(s); {
 	case st.Stopping == job.StepTimedOut:
 		return stopRequest{model.StopCancel, s.timeoutMessage()}
 	case stop.level == model.StopCancel && st.State == job.StepRunning && st.Stopping == 0:
@@ -156,12 +156,12 @@ func (ev *evaluator) noteStop(s *step, stop stopRequest) stopRequest {
 // finished.
 func (ev *evaluator) startIfReady(s *step) {
 	for _, need := range s.needs {
-		if st := ev.state(need); st == nil || !st.State.Ended() {
+		if st := ev.stepState(need); st == nil || !st.State.Ended() {
 			return
 		}
 	}
 	for _, need := range s.needs {
-		st := ev.state(need)
+		st := ev.stepState(need)
 		if blocked := need.hasFailed(st) || st.State == job.StepSkipped && st.Error != nil; blocked && (!s.inFinally || s.hasNeedsField) {
 			outcome := describeState(st.State)
 			ev.mutableStep(s).EventCursor = ev.eventCursorBefore(s)
@@ -203,7 +203,7 @@ func describeState(state job.RunStepState) string {
 // advanceAttempt advances the main work of a step that has started. It is not used while the step
 // runs a catch handler or its finally steps.
 func (ev *evaluator) advanceAttempt(s *step, stop stopRequest) {
-	switch st := ev.state(s); {
+	switch st := ev.stepState(s); {
 	case st.State == job.StepWaiting && stop.level > 0:
 		ev.abandonSignal(s)
 		ev.endStep(s, job.StepCancelled, stoppedError(s, stop.reason))
@@ -241,17 +241,17 @@ func (ev *evaluator) advanceGroup(s *step, lists []branch, stop stopRequest) {
 
 // advanceRace advances the branches of a race until one finishes, and then cancels the others.
 func (ev *evaluator) advanceRace(s *step, stop stopRequest) {
-	if ev.state(s).Branch == 0 {
+	if ev.stepState(s).Branch == 0 {
 		winner, open := ev.findWinner(s, stop)
 		if winner == 0 {
 			if !open {
-				ev.endGroup(s, listStatus{stopped: true}, stop)
+				ev.endGroup(s, stepListSummary{stopped: true}, stop)
 			}
 			return
 		}
 		ev.mutableStep(s).Branch = winner
 	}
-	winner := s.selectedBranches(ev.state(s))
+	winner := s.selectedBranches(ev.stepState(s))
 	lost, open := stop.atLeast(model.StopCancel, "branch "+winner[0].name+" of "+s.id+" finished first"), false
 	result := ev.statusOf(winner, lost)
 	for i := range s.branches {
@@ -285,7 +285,7 @@ func (ev *evaluator) findWinner(s *step, stop stopRequest) (winner int, open boo
 
 // endGroup ends s, a step that contains lists of nested steps. The outcome of those lists
 // determines the outcome of s.
-func (ev *evaluator) endGroup(s *step, status listStatus, stop stopRequest) {
+func (ev *evaluator) endGroup(s *step, status stepListSummary, stop stopRequest) {
 	st := ev.mutableStep(s)
 	switch {
 	case status.failure != nil:
@@ -311,14 +311,14 @@ func (ev *evaluator) endGroup(s *step, status listStatus, stop stopRequest) {
 
 // stopWork passes a stop request on to the jobs and child runs of a running step.
 func (ev *evaluator) stopWork(s *step, stop stopRequest) {
-	st := ev.state(s)
+	st := ev.stepState(s)
 	switch {
-	case stop.level <= st.StopSent, stop.level == model.StopDrain && s.body() == nil:
+	case stop.level <= st.StopSent, stop.level == model.StopDrain && s.loopBody() == nil:
 	case s.runsOnLeader():
 		// A call or HTTP request cannot be cancelled. If the step has no compensation, end the step
 		// now. Otherwise, wait for the result, because the result determines whether the
 		// compensation must run. The leader reports a result immediately if it has not sent the
-		// request yet; see Action.Stopping.
+		// request yet; see LeaderAction.Stopping.
 		if s.compensation == nil {
 			ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 		}

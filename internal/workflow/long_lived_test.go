@@ -20,10 +20,10 @@ type longRun struct {
 
 func startLongRun(t *testing.T, fields string) *longRun {
 	t.Helper()
-	return startLongRunWith(t, fields, workflow.Options{})
+	return startLongRunWith(t, fields, workflow.ParseOptions{})
 }
 
-func startLongRunWith(t *testing.T, fields string, o workflow.Options) *longRun {
+func startLongRunWith(t *testing.T, fields string, o workflow.ParseOptions) *longRun {
 	t.Helper()
 	d, problems := workflow.Parse([]byte("{workflow: w, "+fields+"}"), o)
 	if d == nil {

@@ -35,7 +35,7 @@ func (lc *LoopCache) Size() (n int) {
 func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 	l := &model.LoopProgress{NextItem: 1}
 	if source, view := ev.sourceLoop(s); source != nil {
-		l.Total, st.Loop = view.state(source).Loop.Total, l
+		l.Total, st.Loop = view.stepState(source).Loop.Total, l
 		return nil
 	}
 	if s.loop.agentSelector != nil {
@@ -76,9 +76,9 @@ func (ev *evaluator) sourceLoop(s *step) (*step, *runView) {
 	if e == nil || e.pathRoot == nil || e.pathRoot.stepField != "outputs" || len(e.pathSegments) > 0 {
 		return nil, nil
 	}
-	sc := scope{runView: ev.runView, expressionBudget: ev.transitionBudget}
+	sc := evalScope{runView: ev.runView, expressionBudget: ev.transitionBudget}
 	source, view := e.pathRoot.step, sc.viewFor(e.pathRoot)
-	if view == nil || view.state(source) == nil || view.state(source).Loop == nil {
+	if view == nil || view.stepState(source) == nil || view.stepState(source).Loop == nil {
 		return nil, nil
 	}
 	return source, view
@@ -119,7 +119,7 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 	if source, _ := ev.sourceLoop(s); source != nil {
 		return new(jsonArray)
 	}
-	st, c := ev.state(s), cmp.Or(ev.env.LoopCache(), new(LoopCache))
+	st, c := ev.stepState(s), cmp.Or(ev.env.LoopCache(), new(LoopCache))
 	if cached := c.itemListsByStep[s.id]; cached.jsonArray != nil && cached.attemptID == st.AttemptID {
 		return cached.jsonArray
 	}
@@ -133,7 +133,7 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 			ev.transitionBudget.Spend(len(raw) / scannedBytesPerCostUnit)
 		}
 	}
-	a, ok := parseArray(raw)
+	a, ok := indexJSONArray(raw)
 	// Cache the list only if the stored run already has this attempt of the step. Otherwise, the
 	// attempt belongs to an uncommitted transition, which may be discarded. The next transition
 	// could then use the same attempt ID for a different list.
@@ -147,10 +147,10 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 }
 
 // itemScope returns the scope for item n of a loop step.
-func (ev *evaluator) itemScope(s *step, items *jsonArray, n int64) *scope {
-	sc := &scope{runView: ev.runView, step: s, now: ev.now, inOwnLoop: true, itemNumber: n, loopIndex: n - 1}
+func (ev *evaluator) itemScope(s *step, items *jsonArray, n int64) *evalScope {
+	sc := &evalScope{runView: ev.runView, step: s, now: ev.now, inOwnLoop: true, itemNumber: n, loopIndex: n - 1}
 	if source, view := ev.sourceLoop(s); source != nil {
-		if n < view.state(source).Loop.NextItem {
+		if n < view.stepState(source).Loop.NextItem {
 			sc.loopItem, sc.loopItemErr = itemOutput(source, view.scanItem(source.id, n))
 		}
 		sc.loopItem = orNull(sc.loopItem)
@@ -178,16 +178,16 @@ func (s *step) tooManyFailures(l *model.LoopProgress) bool {
 //   - An item ran a "succeed" step.
 //   - Too many items have failed, and the loop is not in a "finally" list.
 func (s *step) wantsMoreItems(st *model.RunStep) bool {
-	return st.Loop.Unstarted() > 0 && !st.Flags.Has(model.SucceededEarly) && (s.inFinally || !s.tooManyFailures(st.Loop))
+	return st.Loop.UnstartedCount() > 0 && !st.Flags.Has(model.SucceededEarly) && (s.inFinally || !s.tooManyFailures(st.Loop))
 }
 
 // advanceLoop starts items up to the step's concurrency limit. It ends the step once no items are
 // running and no more can start.
 func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
-	if st := ev.state(s); stop.level == 0 && s.wantsMoreItems(st) && st.Loop.Running < s.maxRunningItems(st.Loop) && ev.mayStart() {
+	if st := ev.stepState(s); stop.level == 0 && s.wantsMoreItems(st) && st.Loop.Running < s.maxRunningItems(st.Loop) && ev.mayStart() {
 		ev.startItems(s)
 	}
-	st := ev.state(s)
+	st := ev.stepState(s)
 	l, lastItemOrder := st.Loop, st.EndOrder
 	failed, exited := s.tooManyFailures(l), st.Flags.Has(model.SucceededEarly)
 	interrupted := stop.level == model.StopCancel && s.wantsMoreItems(st) // affects EndOrder, as in endGroup
@@ -204,12 +204,12 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 		return
 	case failed:
 		ev.failStep(s, job.StepFailed, st.Error)
-	case !exited && l.Unstarted()+l.Cancelled > 0:
+	case !exited && l.UnstartedCount()+l.Cancelled > 0:
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
-	if st = ev.state(s); st.State.Ended() && lastItemOrder > 0 && !interrupted {
+	if st = ev.stepState(s); st.State.Ended() && lastItemOrder > 0 && !interrupted {
 		st.EndOrder = lastItemOrder
 	}
 }
@@ -220,7 +220,7 @@ func (ev *evaluator) startItems(s *step) {
 	l := st.Loop
 	limit := s.maxRunningItems(l)
 	for l.Running < limit && s.wantsMoreItems(st) && ev.mayStart() {
-		if hasItemsToRetry := l.Unstarted() > l.Total-l.NextItem+1; hasItemsToRetry && l.RetryFromItem < l.NextItem {
+		if hasItemsToRetry := l.UnstartedCount() > l.Total-l.NextItem+1; hasItemsToRetry && l.RetryFromItem < l.NextItem {
 			ev.retryNextItem(s, items)
 			continue
 		}
@@ -249,7 +249,7 @@ func (ev *evaluator) retryNextItem(s *step, items *jsonArray) {
 }
 
 // startItem starts one item. If the item cannot start, it is recorded as failed.
-func (ev *evaluator) startItem(s *step, sc *scope) {
+func (ev *evaluator) startItem(s *step, sc *evalScope) {
 	st := ev.mutableStep(s)
 	if evalErr := s.handler.start(ev, s, sc, st); evalErr != nil {
 		e := evalErr.runError(s, "")
@@ -263,7 +263,7 @@ func (ev *evaluator) startItem(s *step, sc *scope) {
 
 // handleItemEnded handles the result of an item's job or child run.
 func (ev *evaluator) handleItemEnded(s *step, m *model.RunMessage) {
-	if it := ev.item(s.id, m.Item); ev.state(s).Loop == nil || it == nil || it.State != job.StepRunning || it.Job != m.Job || it.Child != m.Run {
+	if it := ev.item(s.id, m.Item); ev.stepState(s).Loop == nil || it == nil || it.State != job.StepRunning || it.Job != m.Job || it.Child != m.Run {
 		return // duplicate or stale message
 	}
 	st, result := ev.mutableStep(s), ev.resultOf(s, m)
@@ -276,7 +276,7 @@ func (ev *evaluator) handleItemEnded(s *step, m *model.RunMessage) {
 		st.Flags |= model.SucceededEarly
 		ev.setOutput(s, result.Output, result.OutputOmitted)
 	}
-	if s.body() != nil {
+	if s.loopBody() != nil {
 		st.EventCursor = laterCursor(st.EventCursor, m.EventCursor)
 	}
 	ev.endItem(s, m.Item, result)

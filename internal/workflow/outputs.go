@@ -38,8 +38,8 @@ func orNull(raw job.JSON) job.JSON {
 	return raw
 }
 
-// isStorable reports whether an output is within the limits on size and depth.
-func isStorable(output job.JSON) bool {
+// outputWithinLimits reports whether an output is within the limits on size and depth.
+func outputWithinLimits(output job.JSON) bool {
 	return len(output) <= job.MaxStepOutputBytes && output.Depth() <= maxOutputDepth
 }
 
@@ -54,7 +54,7 @@ func (s *step) outputRowStep() string { return s.id + ".output" }
 // setOutput stores the output of a step. omitted is true if the output was already discarded.
 func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	st := ev.mutableStep(s)
-	if omitted = omitted || !isStorable(output); omitted {
+	if omitted = omitted || !outputWithinLimits(output); omitted {
 		output = nil
 	}
 	st.Output = nil
@@ -85,7 +85,7 @@ func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
 		return nil
 	}
 	fields, size := make(map[string]job.JSON), 0
-	eachField(output, func(escaped []byte, value job.JSON) {
+	eachJSONField(output, func(escaped []byte, value job.JSON) {
 		name, n := unescapeJSONString(escaped), len(escaped)+len(value)+len(`"":,`)
 		delete(fields, name) // if a name appears twice, drop the earlier value, even if the later value is too large to copy
 		if n <= maxSmallFieldBytes && size+n <= maxSmallFieldsBytes {
@@ -114,7 +114,7 @@ func appendField(object []byte, name string, value job.JSON) []byte {
 // whole output. This is possible for a large output, whose small fields are also stored separately.
 // It returns nil if v is not a large step output, or if any of the fields was not stored
 // separately.
-func (sc *scope) selectSmallFields(v *variable, names ...string) (object job.JSON) {
+func (sc *evalScope) selectSmallFields(v *variable, names ...string) (object job.JSON) {
 	if v.root != stepRoot || v.stepField != "output" || len(names) == 0 {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (sc *scope) selectSmallFields(v *variable, names ...string) (object job.JSO
 	if at == nil {
 		return nil
 	}
-	st := at.state(v.step)
+	st := at.stepState(v.step)
 	if st == nil || visibleState(st) != job.StepCompleted || st.Catch > 0 || !hasSmallFieldsRow(st) {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (sc *scope) selectSmallFields(v *variable, names ...string) (object job.JSO
 	}
 	for _, name := range names {
 		sc.expressionBudget.Spend(combineItemCost + len(row.Output)/scannedBytesPerCostUnit)
-		value, ok := fieldOf(row.Output, name)
+		value, ok := jsonField(row.Output, name)
 		if !ok {
 			return nil
 		}
@@ -143,7 +143,7 @@ func (sc *scope) selectSmallFields(v *variable, names ...string) (object job.JSO
 
 // storedOutput returns the value that setOutput stored, or nil if there is none.
 func (v *runView) storedOutput(s *step) (job.JSON, *evalError) {
-	st := v.state(s)
+	st := v.stepState(s)
 	if !st.OutputOmitted {
 		return st.Output, nil
 	}
@@ -158,7 +158,7 @@ func (v *runView) storedOutput(s *step) (job.JSON, *evalError) {
 // outputOf returns the output of a finished step, or nil if the step has no output. The rules are
 // in docs/reference/workflow-execution.md.
 func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
-	switch st := v.state(s); {
+	switch st := v.stepState(s); {
 	case st == nil || st.State == job.StepSkipped:
 		return nil, nil
 	case visibleState(st) != job.StepCompleted:
@@ -187,7 +187,7 @@ func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
 // it returns s. In particular, a loop stores the output itself when one of its iterations runs a
 // "succeed" step.
 func (v *runView) succeedingStep(s *step) *step {
-	st := v.state(s)
+	st := v.stepState(s)
 	lists := s.selectedBranches(st)
 	if st.Catch > 0 {
 		lists = s.catches[st.Catch-1 : st.Catch]
@@ -227,7 +227,7 @@ func (v *runView) branchOutputs(s *step, branches []branch) (job.JSON, *evalErro
 
 // itemOutputs returns the outputs of a loop's items as a list.
 func (v *runView) itemOutputs(s *step) (job.JSON, *evalError) {
-	l := v.state(s).Loop
+	l := v.stepState(s).Loop
 	switch {
 	case v.cachedOutputsStep == s:
 		return v.cachedOutputs, nil
@@ -241,7 +241,7 @@ func (v *runView) itemOutputs(s *step) (job.JSON, *evalError) {
 	v.eachItem(s.id, l.NextItem-1, func(it *model.RunItem) bool {
 		output, evalErr := itemOutput(s, it)
 		list = append(append(list, output...), ',')
-		fits = evalErr == nil && len(list) <= maxCombinedOutputBytes && v.transitionBudget.Spend(rowBytes(it)/scannedBytesPerCostUnit)
+		fits = evalErr == nil && len(list) <= maxCombinedOutputBytes && v.transitionBudget.Spend(itemResultBytes(it)/scannedBytesPerCostUnit)
 		return fits
 	})
 	if !fits {
@@ -268,8 +268,8 @@ func itemOutput(s *step, it *model.RunItem) (job.JSON, *evalError) {
 	return orNull(it.Output), nil
 }
 
-// rowBytes returns the size of a row's output and error. A failed item can have both.
-func rowBytes(it *model.RunItem) int {
+// itemResultBytes returns the size of a row's output and error. A failed item can have both.
+func itemResultBytes(it *model.RunItem) int {
 	if it == nil {
 		return 0
 	}
@@ -289,7 +289,7 @@ func (ev *evaluator) checkOutputSchema(s *step, output job.JSON) string {
 	if len(fieldErrs) == 0 {
 		return ""
 	}
-	return `the output does not match the step's "returns" schema: ` + describePointer(fieldErrs[0].Pointer, "the value ") + fieldErrs[0].Detail
+	return `the output does not match the step's "returns" schema: ` + formatJSONPointer(fieldErrs[0].Pointer, "the value ") + fieldErrs[0].Detail
 }
 
 // runSizeBytes returns the size of the run in bytes, as measured for the job.MaxRunSize limit.

@@ -20,11 +20,11 @@ import (
 // parser holds the state for parsing one definition.
 type parser struct {
 	*source
-	options Options
+	options ParseOptions
 	baseEnv *expr.Env
 	// rootDef is the whole workflow. currentDef is the workflow or loop body being parsed.
 	rootDef, currentDef *Definition
-	input               *inputSchema
+	input               *compiledSchema
 	stepsByID           map[string]*step
 	allSteps            []*step
 	variables           map[string]*variable
@@ -53,12 +53,12 @@ var topLevelFields = []string{
 
 // Parse parses and validates a definition in YAML or JSON. If the definition is invalid, Parse
 // returns nil and the problems, in source order.
-func Parse(text []byte, o Options) (*Definition, []api.WorkflowProblem) {
+func Parse(text []byte, o ParseOptions) (*Definition, []api.WorkflowProblem) {
 	return ParseContext(context.Background(), text, o)
 }
 
 // ParseContext is like Parse, but stops and reports a problem when ctx is cancelled.
-func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, problems []api.WorkflowProblem) {
+func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definition, problems []api.WorkflowProblem) {
 	if o.ParseSubmission == nil {
 		o.ParseSubmission = ParseSubmission
 	}
@@ -99,17 +99,17 @@ func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, p
 		return nil, p.sortedProblems()
 	}
 	for _, body := range slices.Backward(p.loopBodies) {
-		body.finish()
+		body.computeDerivedFields()
 	}
-	d.finish()
+	d.computeDerivedFields()
 	d.estimatedHeapBytes = definitionOverheadBytes + 2*len(text) + parsedBytesPerCostUnit*src.budget.Used()
 	return d, nil
 }
 
-// finish computes the derived fields of d and its steps, and appends the compensation steps to
+// computeDerivedFields computes the derived fields of d and its steps, and appends the compensation steps to
 // d.steps. Call it on a loop body before calling it on the enclosing definition, because the
 // enclosing definition's fields depend on the body's.
-func (d *Definition) finish() {
+func (d *Definition) computeDerivedFields() {
 	for _, s := range d.steps {
 		switch a := s.handler.(type) {
 		case *callStep, *notifyStep:
@@ -122,7 +122,7 @@ func (d *Definition) finish() {
 		case *loopBodyStep:
 			d.waitsForEvents = d.waitsForEvents || a.body.waitsForEvents
 		}
-		if s.compensation == nil && !s.inFinally && s.startsRuns() && (s.body() == nil || s.body().hasCompensation) {
+		if s.compensation == nil && !s.inFinally && s.startsRuns() && (s.loopBody() == nil || s.loopBody().hasCompensation) {
 			s.compensation = newCompensationStep(s, s.kind)
 		}
 		if u := s.compensation; u != nil {
@@ -266,7 +266,7 @@ func (s *source) readInt(n *yaml.Node, path string, maxValue int) int {
 func (s *source) readEnum(n *yaml.Node, path, subject string, words ...string) int {
 	i := slices.Index(words, n.Value)
 	if i < 0 {
-		s.errorf(n, path, "%s must be %s, not %q%s", subject, textutil.OneOf(words), n.Value, textutil.DidYouMean(n.Value, words))
+		s.errorf(n, path, "%s must be %s, not %q%s", subject, textutil.FormatChoices(words), n.Value, textutil.DidYouMean(n.Value, words))
 	}
 	return max(i, 0)
 }
@@ -327,7 +327,7 @@ func (d *Definition) ConcurrencyKey(input job.JSON, b *budget.Budget) (string, *
 	r := &model.Run{RunSpec: model.RunSpec{Workflow: d.Name, Input: input}}
 	v := newRunView(d, r, nil)
 	v.transitionBudget = b
-	text, evalErr := d.concurrencyKeyTemplate.renderText(&scope{runView: v})
+	text, evalErr := d.concurrencyKeyTemplate.renderText(&evalScope{runView: v})
 	switch {
 	case evalErr != nil:
 	case text == "": // a run with an empty key would have no limit

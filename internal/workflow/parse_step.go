@@ -50,8 +50,8 @@ func stepKinds() []stepKind {
 	}
 }
 
-// Kinds returns the keywords of all step types.
-func Kinds() (names []string) {
+// StepKeywords returns the keywords of all step types.
+func StepKeywords() (names []string) {
 	for _, k := range stepKinds() {
 		names = append(names, k.keyword)
 	}
@@ -74,7 +74,7 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 	}
 	switch len(found) {
 	case 0:
-		names := Kinds()
+		names := StepKeywords()
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			key := n.Content[i]
 			if slices.Contains(commonStepFields, key.Value) {
@@ -336,7 +336,7 @@ func (p *parser) checkUnlimitedRepeat(s *step, n *yaml.Node, path string) {
 	if s.inFinally {
 		p.errorf(n, path, "a step in finally cannot have max: unlimited, because it cannot be cancelled; set max to a number")
 	}
-	if body := s.body(); s.repeat.delay < job.Second && (body == nil || !body.containsWait()) {
+	if body := s.loopBody(); s.repeat.delay < job.Second && (body == nil || !body.containsWait()) {
 		p.errorf(mappingValue(n, "delay"), joinPath(path, "delay"), "with max: unlimited, the delay must be at least 1s, "+
 			"unless the repeated steps include a wait, approval, delay or until step")
 	}
@@ -344,7 +344,7 @@ func (p *parser) checkUnlimitedRepeat(s *step, n *yaml.Node, path string) {
 
 // containsWait reports whether d has a waiting step, at any depth.
 func (d *Definition) containsWait() bool {
-	return slices.ContainsFunc(d.steps, func(s *step) bool { return s.isWaitStep() || s.body() != nil && s.body().containsWait() })
+	return slices.ContainsFunc(d.steps, func(s *step) bool { return s.isWaitStep() || s.loopBody() != nil && s.loopBody().containsWait() })
 }
 
 // readLoop parses the foreach or agents field of a step, and the related options.

@@ -18,7 +18,7 @@ func TestStepOptionValidation(t *testing.T) {
 		`{job: x, unique: {on_conflict: replace}}`:    "unique is not allowed in a step",
 		`{job: x, priority: 010}`:                     "priority",
 	} {
-		d, problems := workflow.Parse([]byte("workflow: w\nsteps:\n  - "+step), workflow.Options{})
+		d, problems := workflow.Parse([]byte("workflow: w\nsteps:\n  - "+step), workflow.ParseOptions{})
 		if (d != nil) != (want == "") || !strings.Contains(fmt.Sprint(problems), want) {
 			t.Errorf("%s: got the problems %v, want %q", step, problems, want)
 		}
@@ -27,7 +27,7 @@ func TestStepOptionValidation(t *testing.T) {
 
 func TestStoredDefinitionMayHaveIgnoredLoopOptions(t *testing.T) {
 	source := "workflow: w\nsteps:\n  - {job: x, agents: a=b, limit: 2, tolerate: 1}"
-	if d, problems := workflow.Parse([]byte(source), workflow.Options{AlreadyStored: true}); d == nil {
+	if d, problems := workflow.Parse([]byte(source), workflow.ParseOptions{AlreadyStored: true}); d == nil {
 		t.Error(problems)
 	}
 }

@@ -22,7 +22,7 @@ const (
 func (d *Definition) Plan(ctx context.Context, input job.JSON) []api.PlannedStep {
 	defer budget.ClientParsing.Acquire()()
 	r := &model.Run{RunSpec: model.RunSpec{Workflow: d.Name, Input: input}}
-	p := planner{scope: &scope{runView: newRunView(d, r, nil)}}
+	p := planner{scope: &evalScope{runView: newRunView(d, r, nil)}}
 	p.scope.transitionBudget = budget.New(ctx, maxPlanCost)
 	p.planBranch(&d.mainSteps[0], verdictRun, "")
 	p.planBranch(&d.finallySteps[0], verdictRun, "")
@@ -30,7 +30,7 @@ func (d *Definition) Plan(ctx context.Context, input job.JSON) []api.PlannedStep
 }
 
 type planner struct {
-	scope        *scope
+	scope        *evalScope
 	plannedSteps []api.PlannedStep
 }
 
@@ -52,7 +52,7 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 		if s.loop != nil && s.loop.items != nil && step.Action == verdictRun && s.loop.items.readsOnlyInput() {
 			if raw, evalErr := s.loop.items.renderLarge(p.scope); evalErr != nil {
 				step.Action, step.Reason = p.verdictForError(evalErr)
-			} else if a, ok := parseArray(raw); ok {
+			} else if a, ok := indexJSONArray(raw); ok {
 				step.Items = int64(len(a.elementOffsets))
 			}
 		}

@@ -116,7 +116,7 @@ func (s *step) waitKind() string {
 
 // workLists returns the branches of s, or the steps of its loop body.
 func (s *step) workLists() []branch {
-	if body := s.body(); body != nil {
+	if body := s.loopBody(); body != nil {
 		return body.mainSteps
 	}
 	return s.branches

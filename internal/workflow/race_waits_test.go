@@ -52,7 +52,7 @@ func TestRaceRejectsWaitsThatDependOnDepth(t *testing.T) {
 		"x: [{RETRY, steps: [SIGNAL_A]}]":                                                             "",
 	} {
 		for nesting, format := range nestings {
-			parse := func(mode string, o workflow.Options) (messages []string) {
+			parse := func(mode string, o workflow.ParseOptions) (messages []string) {
 				step := fmt.Sprintf(format, "{mode: "+mode+", parallel: {"+expand.Replace(branches)+"}}")
 				_, problems := workflow.Parse([]byte("{workflow: w, steps: ["+step+"]}"), o)
 				for _, p := range problems {
@@ -60,14 +60,14 @@ func TestRaceRejectsWaitsThatDependOnDepth(t *testing.T) {
 				}
 				return messages
 			}
-			got := parse("race", workflow.Options{})
+			got := parse("race", workflow.ParseOptions{})
 			if len(got) > 1 || (len(got) == 0) != (want == "") || !strings.HasPrefix(strings.Join(got, ""), want) {
 				t.Errorf("%s, %s: got the problems %q, want %q", nesting, branches, got, want)
 			}
-			if got := parse("all", workflow.Options{}); got != nil {
+			if got := parse("all", workflow.ParseOptions{}); got != nil {
 				t.Errorf("%s, %s: got the problems %q without a race", nesting, branches, got)
 			}
-			if got := parse("race", workflow.Options{AlreadyStored: true}); got != nil {
+			if got := parse("race", workflow.ParseOptions{AlreadyStored: true}); got != nil {
 				t.Errorf("%s, %s: got the problems %q for a stored definition", nesting, branches, got)
 			}
 		}

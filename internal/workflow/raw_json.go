@@ -55,9 +55,9 @@ func skipSeparators(b []byte, i int) int {
 	return i
 }
 
-// eachField calls f for each field of an object. Names are passed without their quotes, but are
+// eachJSONField calls f for each field of an object. Names are passed without their quotes, but are
 // still escaped.
-func eachField(raw job.JSON, f func(name []byte, value job.JSON)) {
+func eachJSONField(raw job.JSON, f func(name []byte, value job.JSON)) {
 	i := skipSeparators(raw, 0)
 	if i >= len(raw) || raw[i] != '{' {
 		return
@@ -75,10 +75,10 @@ func eachField(raw job.JSON, f func(name []byte, value job.JSON)) {
 	}
 }
 
-// fieldOf returns the value of an object's field. If the name occurs more than once, the last value
+// jsonField returns the value of an object's field. If the name occurs more than once, the last value
 // wins, as in encoding/json.
-func fieldOf(raw job.JSON, name string) (found job.JSON, ok bool) {
-	eachField(raw, func(n []byte, value job.JSON) {
+func jsonField(raw job.JSON, name string) (found job.JSON, ok bool) {
+	eachJSONField(raw, func(n []byte, value job.JSON) {
 		if string(n) == name || bytes.IndexByte(n, '\\') >= 0 && unescapeJSONString(n) == name {
 			found, ok = value, true
 		}
@@ -86,8 +86,8 @@ func fieldOf(raw job.JSON, name string) (found job.JSON, ok bool) {
 	return found, ok
 }
 
-func fieldNames(raw job.JSON) (names []string) {
-	eachField(raw, func(n []byte, _ job.JSON) { names = append(names, unescapeJSONString(n)) })
+func jsonObjectKeys(raw job.JSON) (names []string) {
+	eachJSONField(raw, func(n []byte, _ job.JSON) { names = append(names, unescapeJSONString(n)) })
 	return names
 }
 
@@ -108,8 +108,8 @@ type jsonArray struct {
 	elementOffsets []uint32
 }
 
-// parseArray indexes the elements of a JSON array. It returns false if raw is not an array.
-func parseArray(raw job.JSON) (a jsonArray, ok bool) {
+// indexJSONArray indexes the elements of a JSON array. It returns false if raw is not an array.
+func indexJSONArray(raw job.JSON) (a jsonArray, ok bool) {
 	i := skipSeparators(raw, 0)
 	if i >= len(raw) || raw[i] != '[' {
 		return a, false

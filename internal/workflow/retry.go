@@ -72,8 +72,8 @@ func (ev *evaluator) cancelQueuedRetry(m *model.RunMessage) {
 	status.Error = &job.RunError{Kind: job.StepCancelled.String(), Message: text}
 }
 
-// admit starts a pending run, or its queued retry or rollback.
-func (ev *evaluator) admit() {
+// startPendingRun starts a pending run, or its queued retry or rollback.
+func (ev *evaluator) startPendingRun() {
 	switch {
 	case ev.status.State != job.RunPending:
 	case ev.status.QueuedRetry != nil:
@@ -154,7 +154,7 @@ func (ev *evaluator) reopenLists(lists []branch) {
 
 // reopenStep prepares a step to continue when its run is retried.
 func (ev *evaluator) reopenStep(s *step) {
-	switch st := ev.state(s); {
+	switch st := ev.stepState(s); {
 	case st == nil:
 	case st.State == job.StepSkipped:
 		if st.Error != nil { // the step was skipped because of a failure
@@ -237,7 +237,7 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 		return nil
 	}
 	for i := range ev.run.Steps {
-		if old := &ev.run.Steps[i]; old.CompensationCount > 0 && ev.state(ev.def.stepsByID[old.ID]) == nil {
+		if old := &ev.run.Steps[i]; old.CompensationCount > 0 && ev.stepState(ev.def.stepsByID[old.ID]) == nil {
 			return job.Errorf(job.Conflict, "needs_compensation", "step %s cannot run again, because that would discard its earlier result, which a rollback would need", old.ID).
 				WithHint("retry from a later step, or start a new run")
 		}
@@ -264,7 +264,7 @@ func (ev *evaluator) stepToRewindTo(id string) (*step, *job.Error) {
 			s = s.definition.enclosingLoopStep
 		}
 		return nil, invalid("it can run many times, as part of step "+s.id).WithHint("retry from step %s instead", s.id)
-	case ev.state(s) == nil:
+	case ev.stepState(s) == nil:
 		return nil, invalid("it has not started").WithHint("retry the run without naming a step")
 	}
 	return s, nil

@@ -44,7 +44,7 @@ func TestSchema(t *testing.T) {
 		if len(s.Check(yamlToJSON(t, text))) == 0 {
 			t.Errorf("the schema accepted the invalid definition %q", text)
 		}
-		if d, _ := workflow.Parse([]byte(text), workflow.Options{}); d != nil {
+		if d, _ := workflow.Parse([]byte(text), workflow.ParseOptions{}); d != nil {
 			t.Errorf("Parse accepted the invalid definition %q", text)
 		}
 	}

@@ -79,8 +79,8 @@ func newRunView(d *Definition, r *model.Run, w Env) *runView {
 	return v
 }
 
-// state returns the state of a step of the run, or nil if the step has not started.
-func (v *runView) state(s *step) *model.RunStep { return v.stepStates[s.indexInDefinition] }
+// stepState returns the state of a step of the run, or nil if the step has not started.
+func (v *runView) stepState(s *step) *model.RunStep { return v.stepStates[s.indexInDefinition] }
 
 // parentView returns the view of the parent run, if v belongs to a child run that executes a loop
 // body. For any other run, it returns nil. It also returns nil if the parent run no longer exists.
@@ -112,7 +112,7 @@ func (v *runView) relatedView(d *Definition, r *model.Run, w Env) *runView {
 // if the iteration no longer exists.
 func (v *runView) latestIteration(s *step, b *budget.Budget) *runView {
 	var id job.ID
-	if st := v.state(s); st != nil {
+	if st := v.stepState(s); st != nil {
 		id = st.Run
 	}
 	if cached := v.latestIterations[s]; cached != nil && cached.run.ID == id {
@@ -127,11 +127,11 @@ func (v *runView) latestIteration(s *step, b *budget.Budget) *runView {
 			return nil
 		}
 	}
-	b.Spend(scanItemCost + len(s.body().steps) + r.Msgsize()/scannedBytesPerCostUnit)
+	b.Spend(scanItemCost + len(s.loopBody().steps) + r.Msgsize()/scannedBytesPerCostUnit)
 	if v.latestIterations == nil {
 		v.latestIterations = make(map[*step]*runView)
 	}
-	v.latestIterations[s] = v.relatedView(s.body(), r, w)
+	v.latestIterations[s] = v.relatedView(s.loopBody(), r, w)
 	v.conditionCache.addCachedBytes(viewOverheadBytes, 0)
 	return v.latestIterations[s]
 }
@@ -152,9 +152,9 @@ func (v *runView) rootView() *runView {
 	return v
 }
 
-// scope is the environment in which an expression is evaluated: a run view, plus the values that
+// evalScope is the environment in which an expression is evaluated: a run view, plus the values that
 // are specific to one step, loop item or trigger.
-type scope struct {
+type evalScope struct {
 	*runView
 	// step is the step that contains the expression, or nil.
 	step *step
@@ -193,7 +193,7 @@ type scope struct {
 
 // viewFor finds the run that holds a variable's value, and returns a view of that run. It returns
 // nil if the run no longer exists. The variable must refer to the input or to a step.
-func (sc *scope) viewFor(of *variable) *runView {
+func (sc *evalScope) viewFor(of *variable) *runView {
 	if of.root == inputRoot {
 		return sc.rootView()
 	}
@@ -205,7 +205,7 @@ func (sc *scope) viewFor(of *variable) *runView {
 //
 // The exception is an expression that refers into a repeated or retried group from outside. In that
 // case, d is the group's body, and viewOf returns the group's latest iteration.
-func (sc *scope) viewOf(d *Definition) *runView {
+func (sc *evalScope) viewOf(d *Definition) *runView {
 	if !sc.def.isWithin(d) {
 		if outer := sc.viewOf(d.enclosingLoopStep.definition); outer != nil {
 			return outer.latestIteration(d.enclosingLoopStep, sc.expressionBudget)
@@ -220,7 +220,7 @@ func (sc *scope) viewOf(d *Definition) *runView {
 }
 
 // variableJSON returns a variable as JSON.
-func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
+func (sc *evalScope) variableJSON(v *variable) (job.JSON, *evalError) {
 	switch v.root {
 	case inputRoot:
 		in := sc.rootView().effectiveInput()
@@ -244,7 +244,7 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 		if evalErr != nil || v.fieldName == "" {
 			return raw, evalErr
 		}
-		part, ok := fieldOf(raw, v.fieldName)
+		part, ok := jsonField(raw, v.fieldName)
 		if !ok {
 			hint := missingFieldHint(v.fieldName, "; check for it with has(steps."+v.step.id+".output."+v.fieldName+") first")
 			return nil, evalErrorf("the output of step %q has no field %s%s", v.step.id, v.fieldName, hint)
@@ -272,7 +272,7 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 // readStepField returns the value of a reference such as steps.ID.output, and charges the read to
 // the work budget. If the expression uses only one field of the output, the returned object may
 // omit the other fields.
-func (sc *scope) readStepField(at *runView, v *variable) (job.JSON, *evalError) {
+func (sc *evalScope) readStepField(at *runView, v *variable) (job.JSON, *evalError) {
 	if v.fieldName != "" {
 		if raw := sc.selectSmallFields(v, v.fieldName); raw != nil {
 			return raw, nil
@@ -291,7 +291,7 @@ func (sc *scope) readStepField(at *runView, v *variable) (job.JSON, *evalError) 
 var errNoEnclosingRun = evalErrorf("the run that contains the enclosing step no longer exists")
 
 // loopVariable returns the value of "item", "index" or "previous".
-func (sc *scope) loopVariable(root variableRoot) (value job.JSON, evalErr *evalError) {
+func (sc *evalScope) loopVariable(root variableRoot) (value job.JSON, evalErr *evalError) {
 	index := sc.loopIndex
 	if own := sc.inOwnLoop && sc.step.definesVariable(root); own && root == previousRoot {
 		value, evalErr = sc.storedOutput(sc.step)
@@ -310,20 +310,20 @@ func (sc *scope) loopVariable(root variableRoot) (value job.JSON, evalErr *evalE
 }
 
 // caughtErrorJSON returns the value of the "error" variable.
-func (sc *scope) caughtErrorJSON() (job.JSON, *evalError) {
+func (sc *evalScope) caughtErrorJSON() (job.JSON, *evalError) {
 	if sc.caughtError != nil {
 		return errorJSON(sc.caughtError), nil
 	}
-	s := caughtStep(sc.step)
-	if v := sc.viewOf(s.definition); v != nil && v.state(s) != nil {
-		return errorJSON(v.state(s).CaughtError), nil
+	s := enclosingCatchOwner(sc.step)
+	if v := sc.viewOf(s.definition); v != nil && v.stepState(s) != nil {
+		return errorJSON(v.stepState(s).CaughtError), nil
 	}
 	return nil, errNoEnclosingRun
 }
 
 // currentTime returns the result of the now function. It is the time at which the step or item
 // started, so that evaluating the expression again gives the same result.
-func (sc *scope) currentTime() (job.Time, *evalError) {
+func (sc *evalScope) currentTime() (job.Time, *evalError) {
 	if sc.now == 0 {
 		return 0, evalErrorf("now() is not available before the run starts")
 	}
@@ -335,7 +335,7 @@ func (sc *scope) currentTime() (job.Time, *evalError) {
 //
 // The result is deterministic, because it is derived from the run's random seed. Evaluating the
 // expression again for the same step, item or repetition gives the same UUID.
-func (sc *scope) uuid(e *expression, call int) (string, *evalError) {
+func (sc *evalScope) uuid(e *expression, call int) (string, *evalError) {
 	if sc.runView != nil && sc.status.Seed == nil && sc.pending != nil {
 		sc.status.Seed = sc.env.NewSeed()
 	}
@@ -353,14 +353,14 @@ func (v *runView) inputField(name string) (job.JSON, bool) {
 	const large = 2048
 	in := v.effectiveInput()
 	if len(in) < large {
-		return fieldOf(in, name)
+		return jsonField(in, name)
 	}
 	if v.inputFields == nil || &v.inputFieldsSource[0] != &in[0] { // rebuild the index if a retry has replaced the input
 		if !v.transitionBudget.Spend(len(in) / copiedBytesPerCostUnit) {
-			return fieldOf(in, name)
+			return jsonField(in, name)
 		}
 		v.inputFieldsSource, v.inputFields = in, make(map[string]job.JSON)
-		eachField(in, func(name []byte, value job.JSON) { v.inputFields[unescapeJSONString(name)] = value })
+		eachJSONField(in, func(name []byte, value job.JSON) { v.inputFields[unescapeJSONString(name)] = value })
 		v.conditionCache.addCachedBytes(len(in)+inputFieldOverheadBytes*len(v.inputFields), 0)
 	}
 	raw, ok := v.inputFields[name]
@@ -368,7 +368,7 @@ func (v *runView) inputField(name string) (job.JSON, bool) {
 }
 
 // variableValue returns a variable as a Go value for CEL.
-func (sc *scope) variableValue(n *namedVariable) (any, *evalError) {
+func (sc *evalScope) variableValue(n *namedVariable) (any, *evalError) {
 	v := n.variable
 	if x, ok := sc.chargedValues[v]; ok {
 		return x, nil
@@ -390,7 +390,7 @@ func (sc *scope) variableValue(n *namedVariable) (any, *evalError) {
 	return value, nil
 }
 
-func (sc *scope) timestampValue(v *variable) (any, *evalError) {
+func (sc *evalScope) timestampValue(v *variable) (any, *evalError) {
 	raw, evalErr := sc.variableJSON(v)
 	if evalErr != nil {
 		return nil, evalErr
@@ -406,7 +406,7 @@ func (sc *scope) timestampValue(v *variable) (any, *evalError) {
 // decodeVariable reads and decodes a variable. It caches the values of step outputs and of the
 // run's input, because those cannot change during a transition. A value that would take too much
 // memory is not cached.
-func (sc *scope) decodeVariable(v *variable) (any, *evalError) {
+func (sc *evalScope) decodeVariable(v *variable) (any, *evalError) {
 	var at *runView
 	if v.root == inputRoot || v.root == stepRoot && (v.stepField == "output" || v.stepField == "outputs") {
 		at = sc.viewFor(v)
@@ -436,7 +436,7 @@ func (sc *scope) decodeVariable(v *variable) (any, *evalError) {
 
 // runField returns a field of the "run" variable, such as run.id. A loop body executes as a child
 // run, but its "run" variable still refers to the top-level run.
-func (sc *scope) runField(field string) job.JSON {
+func (sc *evalScope) runField(field string) job.JSON {
 	top := sc.rootView()
 	switch field {
 	case "id":
@@ -477,7 +477,7 @@ func errorJSON(e *job.RunError) job.JSON {
 func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 	// Treat a step that has not started as skipped. An expression can refer only to steps that come
 	// before it, so such a step will never start.
-	st := cmp.Or(v.state(s), &model.RunStep{State: job.StepSkipped})
+	st := cmp.Or(v.stepState(s), &model.RunStep{State: job.StepSkipped})
 	switch state := visibleState(st); {
 	case field == "state":
 		return appendQuoted(nil, state.String()), nil

@@ -202,7 +202,7 @@ func (s *scriptRunner) runCommand(text string) {
 }
 
 func (s *scriptRunner) define(text string) {
-	d, problems := workflow.Parse([]byte(text), workflow.Options{})
+	d, problems := workflow.Parse([]byte(text), workflow.ParseOptions{})
 	for _, p := range problems {
 		s.printf("%d:%d: %s", p.Line, p.Column, p.Message)
 	}

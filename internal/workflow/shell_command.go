@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// maxCommandDepth limits how deeply commandChecker follows scripts inside scripts.
+// maxCommandDepth limits how deeply injectionChecker follows scripts inside scripts.
 const maxCommandDepth = 16
 
-// commandChecker finds the expressions whose values a command would execute as code. In the strings
-// that it analyzes, each expression has been replaced by a placeholder; see exprMark.
-type commandChecker struct {
+// injectionChecker finds the expressions whose values a command would execute as code. In the strings
+// that it analyzes, each expression has been replaced by a placeholder; see placeholderDelimiter.
+type injectionChecker struct {
 	stdin string
 	// files holds the contents of the input files by base name, because the command may run in any
 	// directory. Files that share a base name are joined.
@@ -33,9 +33,9 @@ type commandChecker struct {
 	depth         int
 }
 
-// placeholders returns the indexes of the expressions in text.
-func placeholders(text string) (indexes []int) {
-	for i, part := range strings.Split(text, exprMark) {
+// placeholderIndexes returns the indexes of the expressions in text.
+func placeholderIndexes(text string) (indexes []int) {
+	for i, part := range strings.Split(text, placeholderDelimiter) {
 		if index, err := strconv.Atoi(part); i%2 == 1 && err == nil {
 			indexes = append(indexes, index)
 		}
@@ -44,43 +44,43 @@ func placeholders(text string) (indexes []int) {
 }
 
 // The reject method reports every expression in the given texts as unsafe.
-func (c *commandChecker) reject(texts ...string) {
+func (c *injectionChecker) reject(texts ...string) {
 	for _, text := range texts {
 		c.spend(1 + len(text)/16)
-		for _, index := range placeholders(text) {
+		for _, index := range placeholderIndexes(text) {
 			c.report(index)
 		}
 	}
 }
 
-func (c *commandChecker) rejectUnlessQuoted(text string) {
-	for _, index := range placeholders(text) {
+func (c *injectionChecker) rejectUnlessQuoted(text string) {
+	for _, index := range placeholderIndexes(text) {
 		if c.quotesRemoved || !c.quoted(index) {
 			c.report(index)
 		}
 	}
 }
 
-// rejectCodeAssignments looks for words of the form NAME=VALUE, where NAME is in codeVariables. It
+// rejectCodeAssignments looks for words of the form NAME=VALUE, where NAME is in evaluatedEnvVars. It
 // rejects any expression in the VALUE part.
-func (c *commandChecker) rejectCodeAssignments(words []string) {
+func (c *injectionChecker) rejectCodeAssignments(words []string) {
 	for _, word := range words {
-		if name, value, _ := strings.Cut(word, "="); slices.Contains(codeVariables, name) {
+		if name, value, _ := strings.Cut(word, "="); slices.Contains(evaluatedEnvVars, name) {
 			c.reject(value)
 		}
 	}
 }
 
 // checkScript checks a script for a POSIX shell.
-func (c *commandChecker) checkScript(script string) {
+func (c *injectionChecker) checkScript(script string) {
 	c.spend(1 + len(script)/4)
-	s := scriptScanner{commandChecker: c, rest: script}
+	s := scriptScanner{injectionChecker: c, rest: script}
 	s.scanCommands(false)
 	// A shell removes line continuations before it reads tokens, so one can split a name such as
 	// eval or an operator such as $((. The first scan is still needed, because a comment ends at
 	// the newline even after a backslash.
 	if joined := strings.ReplaceAll(script, "\\\n", ""); joined != script {
-		s = scriptScanner{commandChecker: c, rest: joined}
+		s = scriptScanner{injectionChecker: c, rest: joined}
 		s.scanCommands(false)
 	}
 }
@@ -104,9 +104,9 @@ var (
 		sshpass docker podman nerdctl kubectl oc lxc uv poetry pipenv conda bundle npx wsl`)
 )
 
-// interpreter describes the command-line options of a program, such as python, that executes code
+// interpreterOptions describes the command-line options of a program, such as python, that executes code
 // but is not a POSIX shell.
-type interpreter struct {
+type interpreterOptions struct {
 	// These fields classify the interpreter's command-line options:
 	//   - code: short options whose value is source code, such as "c" for python -c.
 	//   - valued: all other short options that take a value.
@@ -118,7 +118,7 @@ type interpreter struct {
 	lastOption bool
 }
 
-var interpreters = map[string]interpreter{
+var interpreters = map[string]interpreterOptions{
 	"python":    {code: "c", valued: "WX", lastOption: true},
 	"pypy":      {code: "c", valued: "WX", lastOption: true},
 	"perl":      {code: "eEMm", valued: "I"},
@@ -140,8 +140,8 @@ var interpreters = map[string]interpreter{
 }
 
 // checkCommand checks a program and its arguments.
-func (c *commandChecker) checkCommand(argv []string) {
-	if len(argv) == 0 || strings.HasPrefix(argv[0], exprMark) && !strings.Contains(argv[0], "/") {
+func (c *injectionChecker) checkCommand(argv []string) {
+	if len(argv) == 0 || strings.HasPrefix(argv[0], placeholderDelimiter) && !strings.Contains(argv[0], "/") {
 		return // nothing to check: the command is empty, or an expression deliberately chooses the program
 	}
 	if file, ok := c.files[path.Base(argv[0])]; ok {
@@ -182,7 +182,7 @@ func (c *commandChecker) checkCommand(argv []string) {
 // checkEntrypoint checks a program that is named by the --entrypoint option of a container runtime.
 // More options and the image's name come before the program's arguments. The image is not known, so
 // checkEntrypoint tries each word that is not an option.
-func (c *commandChecker) checkEntrypoint(name string, rest []string) {
+func (c *injectionChecker) checkEntrypoint(name string, rest []string) {
 	for i, word := range rest {
 		if !strings.HasPrefix(word, "-") {
 			c.checkProgram(name, rest[i+1:])
@@ -191,7 +191,7 @@ func (c *commandChecker) checkEntrypoint(name string, rest []string) {
 }
 
 // checkExecutable checks an input file that is run as a program.
-func (c *commandChecker) checkExecutable(file string) {
+func (c *injectionChecker) checkExecutable(file string) {
 	first, _, _ := strings.Cut(file, "\n")
 	isShell := func(word string) bool { return slices.Contains(posixShells, programName(word)) }
 	if c.depth <= maxCommandDepth && slices.ContainsFunc(strings.Fields(first), isShell) {
@@ -202,7 +202,7 @@ func (c *commandChecker) checkExecutable(file string) {
 }
 
 // checkSource checks the code that an interpreter reads from stdin or from an input file.
-func (c *commandChecker) checkSource(code string, posix bool) {
+func (c *injectionChecker) checkSource(code string, posix bool) {
 	if !posix {
 		c.reject(code)
 		return
@@ -214,7 +214,7 @@ func (c *commandChecker) checkSource(code string, posix bool) {
 
 // checkScriptOperand checks the script that an interpreter reads from a file or from stdin. The
 // first operand is the script's path. If there are no operands, the script comes from stdin.
-func (c *commandChecker) checkScriptOperand(operands []string, posix bool) {
+func (c *injectionChecker) checkScriptOperand(operands []string, posix bool) {
 	if len(operands) == 0 || operands[0] == "-" || operands[0] == "/dev/stdin" {
 		c.checkSource(c.stdin, posix)
 	} else {
@@ -226,7 +226,7 @@ func (c *commandChecker) checkScriptOperand(operands []string, posix bool) {
 
 // checkProgram checks the arguments of the named program. It returns true if the program is a shell
 // or an interpreter. The caller then does not need to look for other programs among the arguments.
-func (c *commandChecker) checkProgram(name string, args []string) bool {
+func (c *injectionChecker) checkProgram(name string, args []string) bool {
 	c.spend(1 + len(args)/4)
 	if spec, ok := interpreters[name]; ok {
 		c.checkInterpreter(spec, args)
@@ -279,7 +279,7 @@ func (c *commandChecker) checkProgram(name string, args []string) bool {
 
 // checkSplitString checks an "env -S STRING" command. The -S option splits STRING into words, which
 // become the start of the command that env runs.
-func (c *commandChecker) checkSplitString(args []string) {
+func (c *injectionChecker) checkSplitString(args []string) {
 	values := optionValues(args, 'S', "--split-string")
 	if len(values) == 0 || !strings.HasPrefix(args[0], "-") {
 		return
@@ -309,11 +309,11 @@ func optionValues(args []string, short byte, long ...string) (values []string) {
 }
 
 // checkShell checks the arguments of a POSIX shell. With -c, the first operand is the script.
-func (c *commandChecker) checkShell(args []string) {
+func (c *injectionChecker) checkShell(args []string) {
 	inline, fromStdin := false, false
 	for len(args) > 0 {
 		arg := args[0]
-		if strings.HasPrefix(arg, exprMark) && !inline && len(args) > 1 {
+		if strings.HasPrefix(arg, placeholderDelimiter) && !inline && len(args) > 1 {
 			inline, args = true, args[1:] // the expression could evaluate to "-c"
 			continue
 		}
@@ -343,7 +343,7 @@ func (c *commandChecker) checkShell(args []string) {
 	}
 }
 
-func (c *commandChecker) checkInterpreter(spec interpreter, args []string) {
+func (c *injectionChecker) checkInterpreter(spec interpreterOptions, args []string) {
 	inline, afterLongOption := false, false
 	for ; len(args) > 0 && args[0] != "-"; args = args[1:] {
 		arg := args[0]
@@ -359,7 +359,7 @@ func (c *commandChecker) checkInterpreter(spec interpreter, args []string) {
 			}
 			break
 		}
-		isCode, takesNext := spec.classify(arg)
+		isCode, takesNext := spec.classifyOption(arg)
 		afterLongOption = strings.HasPrefix(arg, "--") && !takesNext && !strings.Contains(arg, "=")
 		if spec.lastOption && strings.HasPrefix(arg, "-m") {
 			return // the remaining arguments belong to a Python module
@@ -380,14 +380,14 @@ func (c *commandChecker) checkInterpreter(spec interpreter, args []string) {
 	}
 }
 
-// classify reports whether an option supplies code, and whether its value is the next argument.
-func (spec interpreter) classify(option string) (isCode, takesNext bool) {
+// classifyOption reports whether an option supplies code, and whether its value is the next argument.
+func (spec interpreterOptions) classifyOption(option string) (isCode, takesNext bool) {
 	if strings.HasPrefix(option, "--") {
 		name, _, hasValue := strings.Cut(option, "=")
 		isCode = slices.Contains(spec.longCode, name)
 		return isCode, isCode && !hasValue
 	}
-	at := strings.IndexAny(option, spec.code+spec.valued+exprMark)
+	at := strings.IndexAny(option, spec.code+spec.valued+placeholderDelimiter)
 	if at < 0 {
 		return false, false
 	}
@@ -397,7 +397,7 @@ func (spec interpreter) classify(option string) (isCode, takesNext bool) {
 
 // checkSSH checks the arguments of ssh, which joins the words after the host into a script for the
 // remote shell. Options may come before and after the host.
-func (c *commandChecker) checkSSH(args []string) {
+func (c *injectionChecker) checkSSH(args []string) {
 	for sawHost := false; len(args) > 0; args = args[1:] {
 		arg := args[0]
 		if !strings.HasPrefix(arg, "-") {
@@ -409,7 +409,7 @@ func (c *commandChecker) checkSSH(args []string) {
 			if at == len(arg)-1 && len(args) > 1 {
 				args = args[1:]
 			}
-			if arg[at] == 'o' && (strings.HasPrefix(args[0], exprMark) || strings.Contains(strings.ToLower(args[0]), "command")) {
+			if arg[at] == 'o' && (strings.HasPrefix(args[0], placeholderDelimiter) || strings.Contains(strings.ToLower(args[0]), "command")) {
 				c.reject(args[0]) // ssh executes the value of an option such as ProxyCommand as a command
 			}
 		}
@@ -423,7 +423,7 @@ func (c *commandChecker) checkSSH(args []string) {
 
 // checkAwk checks the arguments of an awk command. With the -f option, awk reads its program from a
 // file. Otherwise, the first operand is the program.
-func (c *commandChecker) checkAwk(args []string) {
+func (c *injectionChecker) checkAwk(args []string) {
 	for ; len(args) > 0; args = args[1:] {
 		switch arg := args[0]; {
 		case arg == "-f" && len(args) > 1:
@@ -440,7 +440,7 @@ func (c *commandChecker) checkAwk(args []string) {
 
 // checkPowerShell checks the arguments of PowerShell. PowerShell joins its arguments into a script,
 // except for those after -File.
-func (c *commandChecker) checkPowerShell(args []string) {
+func (c *injectionChecker) checkPowerShell(args []string) {
 	for i, arg := range args {
 		switch option := strings.ToLower(arg); {
 		case len(option) > 1 && strings.HasPrefix("-file", option):

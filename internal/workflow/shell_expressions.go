@@ -15,8 +15,8 @@ import (
 // allowShellField is the step field that turns off the check for expressions in scripts.
 const allowShellField = "allow_shell_expressions"
 
-// codeVariables are environment variables whose value a shell or an interpreter evaluates.
-var codeVariables = []string{"BASH_ENV", "PROMPT_COMMAND", "PS4", "NODE_OPTIONS", "PERL5OPT", "GIT_SSH_COMMAND"}
+// evaluatedEnvVars are environment variables whose value a shell or an interpreter evaluates.
+var evaluatedEnvVars = []string{"BASH_ENV", "PROMPT_COMMAND", "PS4", "NODE_OPTIONS", "PERL5OPT", "GIT_SSH_COMMAND"}
 
 // commandPayload is a step's payload that may specify a command to run. The path field locates the
 // payload in the workflow definition.
@@ -92,7 +92,7 @@ func (p *parser) checkShellExpressions() {
 	}
 }
 
-// payloadMarker prepares a job's payload for commandChecker. It replaces the expressions in the
+// payloadMarker prepares a job's payload for injectionChecker. It replaces the expressions in the
 // payload's strings with placeholders.
 type payloadMarker struct {
 	parser      *parser
@@ -102,7 +102,7 @@ type payloadMarker struct {
 }
 
 func (m *payloadMarker) check(payload commandPayload) {
-	c := commandChecker{
+	c := injectionChecker{
 		files: make(map[string]string), quoted: m.isQuoteCall, report: m.report, spend: m.parser.spendOrAbort,
 	}
 	var argv, code []string
@@ -112,15 +112,15 @@ func (m *payloadMarker) check(payload commandPayload) {
 		case is("argv") && v.Kind == yaml.SequenceNode:
 			argv = nil
 			for i, word := range v.Content {
-				argv = append(argv, m.mark(word, at+"["+strconv.Itoa(i)+"]"))
+				argv = append(argv, m.withPlaceholders(word, at+"["+strconv.Itoa(i)+"]"))
 			}
 		case is("stdin"):
-			c.stdin = m.mark(v, at)
+			c.stdin = m.withPlaceholders(v, at)
 		case is("files") && v.Kind == yaml.MappingNode:
 			for file := range slices.Chunk(v.Content, 2) {
-				content := m.mark(file[1], joinPath(at, file[0].Value))
+				content := m.withPlaceholders(file[1], joinPath(at, file[0].Value))
 				if encoded := mappingValue(file[1], "base64"); encoded != nil {
-					content = "'" + m.mark(encoded, joinPath(at, file[0].Value)) + "'" // wrap the content in quotes, so that the checker rejects an expression even if it uses quote()
+					content = "'" + m.withPlaceholders(encoded, joinPath(at, file[0].Value)) + "'" // wrap the content in quotes, so that the checker rejects an expression even if it uses quote()
 				}
 				if name := path.Base(file[0].Value); c.files[name] == "" {
 					c.files[name] = content
@@ -129,9 +129,9 @@ func (m *payloadMarker) check(payload commandPayload) {
 				}
 			}
 		case is("env"):
-			for _, name := range codeVariables {
+			for _, name := range evaluatedEnvVars {
 				if value := mappingValue(v, name); value != nil {
-					code = append(code, m.mark(value, joinPath(at, name)))
+					code = append(code, m.withPlaceholders(value, joinPath(at, name)))
 				}
 			}
 		}
@@ -142,23 +142,23 @@ func (m *payloadMarker) check(payload commandPayload) {
 	}
 }
 
-// mark returns the text of a scalar with each expression replaced by a placeholder. Two kinds of
+// withPlaceholders returns the text of a scalar with each expression replaced by a placeholder. Two kinds of
 // expression are replaced by "0" instead, so that they are not checked:
 //   - An expression that returns a number or a boolean, which cannot contain code.
 //     checkCommandValue enforces the type.
 //   - An invalid expression, which has already been reported.
-func (m *payloadMarker) mark(n *yaml.Node, path string) string {
+func (m *payloadMarker) withPlaceholders(n *yaml.Node, path string) string {
 	m.parser.spendOrAbort(2 + len(n.Value)/4)
 	var text strings.Builder
 	for _, piece := range m.parser.splitAtExpressions(n, path) {
 		t := m.resultTypes[piece.text]
 		switch {
 		case !piece.isExpression:
-			text.WriteString(strings.ReplaceAll(piece.text, exprMark, ""))
+			text.WriteString(strings.ReplaceAll(piece.text, placeholderDelimiter, ""))
 		case t == nil || isNumberOrBool(t):
 			text.WriteString("0")
 		default:
-			text.WriteString(exprMark + strconv.Itoa(len(m.expressions)) + exprMark)
+			text.WriteString(placeholderDelimiter + strconv.Itoa(len(m.expressions)) + placeholderDelimiter)
 			e := &expression{text: piece.text}
 			m.expressions = append(m.expressions, &pendingExpression{expression: e, node: n, offsetInScalar: piece.offset, sourcePath: path})
 		}

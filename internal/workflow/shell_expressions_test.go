@@ -19,11 +19,11 @@ func checkShellSteps(t *testing.T, steps string, wantRejected bool) {
 	t.Helper()
 	source := "workflow: w\ninput: {ref: {type: string}, n: {type: integer}}\nsteps: [" + steps + "]"
 	text := []byte(strings.NewReplacer("@X", "${{ input.ref }}", "@Q", "${{ quote(input.ref) }}").Replace(source))
-	d, problems := workflow.Parse(text, workflow.Options{})
+	d, problems := workflow.Parse(text, workflow.ParseOptions{})
 	if (d == nil) != wantRejected || wantRejected && !strings.Contains(fmt.Sprint(problems), "command injection") {
 		t.Errorf("%s: got the problems %v, want rejected = %t", steps, problems, wantRejected)
 	}
-	if d, problems := workflow.Parse(text, workflow.Options{AlreadyStored: true}); d == nil {
+	if d, problems := workflow.Parse(text, workflow.ParseOptions{AlreadyStored: true}); d == nil {
 		t.Errorf("%s: the stored definition was rejected: %v", steps, problems)
 	}
 }
@@ -147,7 +147,7 @@ func TestShellExpressionsAreCheckedAtRunTime(t *testing.T) {
 		{"job: exec", "a=(${{ quote(input.x) }}); ls ${{ quote(input.x) }}", `{"x":["a","b"]}`, ""},
 	} {
 		source := fmt.Sprintf("workflow: w\n%s\nsteps: [{%s, with: {argv: [bash, -c, %q]}}]", input, tt.step, tt.script)
-		d, problems := workflow.Parse([]byte(source), workflow.Options{AlreadyStored: true})
+		d, problems := workflow.Parse([]byte(source), workflow.ParseOptions{AlreadyStored: true})
 		if d == nil {
 			t.Fatalf("%s: %v", source, problems)
 		}

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// exprMark delimits the placeholder of an expression in the text that commandChecker analyzes. A
-// placeholder is exprMark, the decimal index of the expression, and exprMark again.
-const exprMark = "\x00"
+// placeholderDelimiter delimits the placeholder of an expression in the text that injectionChecker analyzes. A
+// placeholder is placeholderDelimiter, the decimal index of the expression, and placeholderDelimiter again.
+const placeholderDelimiter = "\x00"
 
 // scriptScanner finds the places in a POSIX shell script where an expression is unsafe. In some of
 // these places, even the single quotes that quote() adds do not protect the value.
@@ -17,7 +17,7 @@ const exprMark = "\x00"
 // The scanner is not a complete parser. After a construct that it cannot parse, it rejects every
 // remaining expression in the script.
 type scriptScanner struct {
-	*commandChecker
+	*injectionChecker
 	rest string
 	// heredocs are the here-documents whose bodies start after the next newline.
 	heredocs []heredoc
@@ -123,14 +123,14 @@ func (s *scriptScanner) scanWord() string {
 	inDoubleQuotes := false
 	for s.rest != "" && (inDoubleQuotes || strings.IndexByte(" \t\n;&|()<>", s.rest[0]) < 0) {
 		switch {
-		case s.at(exprMark):
-			placeholder := s.take(strings.Index(s.rest[1:], exprMark) + 2)
+		case s.at(placeholderDelimiter):
+			placeholder := s.take(strings.Index(s.rest[1:], placeholderDelimiter) + 2)
 			if inDoubleQuotes {
 				s.reject(placeholder)
 			}
 			s.rejectUnlessQuoted(placeholder)
 			word.WriteString(placeholder)
-		case s.at(`\` + exprMark), s.at("$" + exprMark), s.at("$["):
+		case s.at(`\` + placeholderDelimiter), s.at("$" + placeholderDelimiter), s.at("$["):
 			s.giveUp()
 		case s.at(`\`):
 			word.WriteString(s.take(2)[1:])
@@ -147,8 +147,8 @@ func (s *scriptScanner) scanWord() string {
 			s.take(2)
 			start := s.rest
 			s.scanCommands(true)
-			for _, index := range placeholders(start[:len(start)-len(s.rest)]) {
-				word.WriteString(exprMark + strconv.Itoa(index) + exprMark)
+			for _, index := range placeholderIndexes(start[:len(start)-len(s.rest)]) {
+				word.WriteString(placeholderDelimiter + strconv.Itoa(index) + placeholderDelimiter)
 			}
 		case s.at("$'") && !inDoubleQuotes:
 			if strings.Contains(s.skipEscapedUntil(2, '\''), `\'`) { // shells disagree on whether \' ends a $'...' string
@@ -294,7 +294,7 @@ func (s *scriptScanner) checkScriptCommand(words, piped []string) {
 		s.reject(words...)
 		return
 	}
-	inner := *s.commandChecker
+	inner := *s.injectionChecker
 	inner.quotesRemoved = true
 	if len(piped) > 0 {
 		inner.stdin = strings.Join(piped, " ")

@@ -12,40 +12,40 @@ const maxStaleWaiters = 200
 
 func signalQueueStep(name string) string { return "?" + name }
 
-// signalQueue is a FIFO queue of the steps that are waiting for a signal with a given name. It
+// signalWaiterQueue is a FIFO queue of the steps that are waiting for a signal with a given name. It
 // covers the steps inside loop iterations. The queue is stored as a linked list of rows, and row 0
 // is the head. An empty queue has no rows at all, so that old queues do not accumulate in a
 // long-lived run.
-type signalQueue struct {
+type signalWaiterQueue struct {
 	ev   *evaluator
 	name string
 }
 
 // row returns a copy of row n, or the zero value if the row does not exist.
-func (q signalQueue) row(n int64) model.RunItem {
+func (q signalWaiterQueue) row(n int64) model.RunItem {
 	return *cmp.Or(q.ev.scanItem(signalQueueStep(q.name), n), new(model.RunItem))
 }
 
-func (q signalQueue) put(n int64, row model.RunItem) {
+func (q signalWaiterQueue) put(n int64, row model.RunItem) {
 	row.State = job.StepCompleted
 	q.ev.putItem(signalQueueStep(q.name), n, row)
 }
 
-func (q signalQueue) update(n int64, change func(*model.RunItem)) {
+func (q signalWaiterQueue) update(n int64, change func(*model.RunItem)) {
 	row := q.row(n)
 	change(&row)
 	q.put(n, row)
 }
 
 // after returns the entry that follows row n, or nil.
-func (q signalQueue) after(n int64) *model.RunItem {
+func (q signalWaiterQueue) after(n int64) *model.RunItem {
 	if next := q.row(n).QueueNext; next != 0 {
 		return new(q.row(next))
 	}
 	return nil
 }
 
-func (q signalQueue) push(entry model.RunItem) {
+func (q signalWaiterQueue) push(entry model.RunItem) {
 	n := int64(q.ev.nextSequence())
 	q.put(n, entry)
 	q.update(q.row(0).QueueTail, func(tail *model.RunItem) { tail.QueueNext = n })
@@ -53,7 +53,7 @@ func (q signalQueue) push(entry model.RunItem) {
 }
 
 // removeAfter removes the entry that follows row n.
-func (q signalQueue) removeAfter(n int64) {
+func (q signalWaiterQueue) removeAfter(n int64) {
 	entry := q.after(n)
 	q.put(entry.Item, model.RunItem{Removed: true})
 	q.update(n, func(previous *model.RunItem) { previous.QueueNext = entry.QueueNext })
@@ -76,7 +76,7 @@ func (q signalQueue) removeAfter(n int64) {
 // around at the end. It stops after it has passed two live entries or removed maxStaleWaiters stale
 // entries.
 func (ev *evaluator) pruneSignalQueue(name string) {
-	q := signalQueue{ev, name}
+	q := signalWaiterQueue{ev, name}
 	cursor := q.row(0).QueueCursor
 	for passed, removed := 0, 0; passed < 2 && removed < maxStaleWaiters; {
 		switch entry := q.after(cursor); {
@@ -128,7 +128,7 @@ func (v *runView) isStopping(iteration *model.Run) bool {
 		}
 		iteration = parent
 	}
-	loop := v.state(v.def.stepsByID[iteration.LoopStep])
+	loop := v.stepState(v.def.stepsByID[iteration.LoopStep])
 	return loop != nil && loop.StopSent > 0
 }
 

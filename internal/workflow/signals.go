@@ -27,8 +27,8 @@ import (
 // waits. The owner marks the iteration as busy until its next model.RunSignalSync. If the next
 // signal is for a busy iteration, the owner passes no signals on until then.
 
-// signalProgress is the part of an evaluator's state that concerns signals.
-type signalProgress struct {
+// signalState is the part of an evaluator's state that concerns signals.
+type signalState struct {
 	// waitStarted is set if a wait has started and has not been offered the stored signals.
 	// waitAbandoned is set if a wait in a loop iteration has ended without a signal.
 	waitStarted, waitAbandoned bool
@@ -50,7 +50,7 @@ type signalProgress struct {
 func (ev *evaluator) awaitSignal(s *step, name string) {
 	if ev.def.isLoopBody() {
 		ev.returnUnusedSignals()
-		ev.sendToOwner(model.RunMessage{Kind: model.RunAwaitSignal, Name: name, AttemptID: ev.state(s).AttemptID})
+		ev.sendToOwner(model.RunMessage{Kind: model.RunAwaitSignal, Name: name, AttemptID: ev.stepState(s).AttemptID})
 	}
 	ev.mutableStep(s).Signal, ev.signals.waitStarted = name, true
 }
@@ -61,7 +61,7 @@ func (ev *evaluator) awaitSignal(s *step, name string) {
 // It has an effect only inside a loop iteration. There, it sends a message to the run that holds
 // the signals (the owner), which then prunes its queue of waiting iterations.
 func (ev *evaluator) abandonSignal(s *step) {
-	if name := ev.state(s).Signal; name != "" && ev.def.isLoopBody() {
+	if name := ev.stepState(s).Signal; name != "" && ev.def.isLoopBody() {
 		ev.sendToOwner(model.RunMessage{Kind: model.RunAbandonSignal, Name: name})
 		ev.signals.waitAbandoned = true
 	}
@@ -150,7 +150,7 @@ func (ev *evaluator) deliverSignal() bool {
 // the steps in the run's loop iterations.
 func (v *runView) longestWaiter(name string) (first *step) {
 	for _, s := range v.def.steps {
-		if v.isWaiting(s) && v.state(s).Signal == name && (first == nil || v.state(s).AttemptID < v.state(first).AttemptID) {
+		if v.isWaiting(s) && v.stepState(s).Signal == name && (first == nil || v.stepState(s).AttemptID < v.stepState(first).AttemptID) {
 			first = s
 		}
 	}
@@ -165,7 +165,7 @@ func (ev *evaluator) passToIteration(signal job.Signal, own *step) (passed, held
 	if ev.def.isLoopBody() || !ev.def.hasSignalWaitsInLoops || ev.signals.unqueued[signal.Name] {
 		return false, false
 	}
-	q := signalQueue{ev, signal.Name}
+	q := signalWaiterQueue{ev, signal.Name}
 	for stale := 0; q.after(0) != nil; stale++ {
 		if stale == maxStaleWaiters || ev.mustYield() {
 			ev.signals.backlog, ev.needsNextTransition = true, true
@@ -177,7 +177,7 @@ func (ev *evaluator) passToIteration(signal job.Signal, own *step) (passed, held
 		switch since := ev.waitingSince(entry); {
 		case since == 0:
 			q.removeAfter(0)
-		case own != nil && ev.state(own).StartedAt <= since:
+		case own != nil && ev.stepState(own).StartedAt <= since:
 			return false, false
 		case ev.isBusy(entry.Child):
 			ev.signals.backlog = true
@@ -198,7 +198,7 @@ func (ev *evaluator) passToIteration(signal job.Signal, own *step) (passed, held
 
 // handleAwaitSignal adds a waiting iteration to the signal's queue.
 func (ev *evaluator) handleAwaitSignal(m *model.RunMessage) {
-	signalQueue{ev, m.Name}.push(model.RunItem{Child: m.Run, AttemptID: m.AttemptID})
+	signalWaiterQueue{ev, m.Name}.push(model.RunItem{Child: m.Run, AttemptID: m.AttemptID})
 	delete(ev.signals.unqueued, m.Name)
 }
 

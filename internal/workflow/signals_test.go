@@ -52,7 +52,7 @@ func TestSignalRaceIsTheSameAtEveryDepth(t *testing.T) {
 	} {
 		for nesting, format := range nestings {
 			// Only a definition that is already stored can have that race.
-			options := workflow.Options{AlreadyStored: name == "the losing wait in a loop"}
+			options := workflow.ParseOptions{AlreadyStored: name == "the losing wait in a loop"}
 			if options.AlreadyStored && nesting != "top" {
 				continue // the race must be in the run that holds the signals
 			}

@@ -55,7 +55,7 @@ type step struct {
 	handler stepHandler
 	// outputSchema validates the output of the step, or of each item. If it is nil, any output is
 	// accepted.
-	outputSchema *inputSchema
+	outputSchema *compiledSchema
 	// The compensation field is the step that compensates this step. If this step is itself a
 	// compensation, compensatedStep is the step that it compensates. Either field may be nil.
 	compensation, compensatedStep *step
@@ -66,8 +66,8 @@ type step struct {
 	inFinally, inRunFinally bool
 }
 
-// body returns the definition of the step's loop body, or nil if it has none.
-func (s *step) body() *Definition {
+// loopBody returns the definition of the step's loop body, or nil if it has none.
+func (s *step) loopBody() *Definition {
 	if a, ok := s.handler.(*loopBodyStep); ok {
 		return a.body
 	}
@@ -77,7 +77,7 @@ func (s *step) body() *Definition {
 // startsRuns reports whether the step waits for child runs.
 func (s *step) startsRuns() bool {
 	a, ok := s.handler.(*workflowStep)
-	return ok && !a.detached || s.body() != nil
+	return ok && !a.detached || s.loopBody() != nil
 }
 
 // runsOnLeader reports whether the leader performs the step's work as an Action.
@@ -126,7 +126,7 @@ type stepHandler interface {
 	// The start method starts the step, or only one of its loop items if the scope has an item. The
 	// caller has already marked the step as running. To make the step wait instead, the method must
 	// change the state in st. The method may also end the step immediately.
-	start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *evalError
+	start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError
 }
 
 // waitingHandler is implemented by the types of steps that wait instead of doing work.

@@ -28,12 +28,12 @@ type callStep struct {
 
 // The start method only checks that the step's templates can be evaluated; it does not call the
 // agent. Later, the leader gets the call from RenderAction and sends it to the agent.
-func (s *callStep) start(_ *evaluator, _ *step, sc *scope, _ *model.RunStep) *evalError {
+func (s *callStep) start(_ *evaluator, _ *step, sc *evalScope, _ *model.RunStep) *evalError {
 	_, evalErr := s.buildCall(sc)
 	return evalErr
 }
 
-func (s *callStep) buildCall(sc *scope) (*Call, *evalError) {
+func (s *callStep) buildCall(sc *evalScope) (*Call, *evalError) {
 	c := &Call{Timeout: s.timeout}
 	var evalErr *evalError
 	if c.Type, evalErr = s.handlerType.renderText(sc); evalErr != nil {
@@ -62,7 +62,7 @@ func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
 	inPayload := at
 	inPayload.inCommand = p.queueShellCheck(n, path)
 	if with := mappingValue(n, "with"); with != nil {
-		a.payload = p.readTemplate(yamldoc.PayloadText(v.Value, with), inPayload, joinPath(path, "with"))
+		a.payload = p.readTemplate(yamldoc.StringifyPayloadFields(v.Value, with), inPayload, joinPath(path, "with"))
 	}
 	if agents := mappingValue(n, "agents"); agents != nil {
 		a.agentSelector = p.readSelector(agents, at, joinPath(path, "agents"))
@@ -83,12 +83,12 @@ type headerTemplate struct {
 	value *template
 }
 
-func (s *notifyStep) start(_ *evaluator, _ *step, sc *scope, _ *model.RunStep) *evalError {
+func (s *notifyStep) start(_ *evaluator, _ *step, sc *evalScope, _ *model.RunStep) *evalError {
 	_, evalErr := s.buildRequest(sc)
 	return evalErr
 }
 
-func (s *notifyStep) buildRequest(sc *scope) (*NotifyRequest, *evalError) {
+func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
 	r := &NotifyRequest{Method: s.method, Timeout: s.timeout}
 	var evalErr *evalError
 	if r.URL, evalErr = s.url.renderText(sc); evalErr != nil {
@@ -138,7 +138,7 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 			a.method = words[p.readEnum(v, path, "method", words...)]
 		case "headers":
 			for i := 0; i+1 < len(v.Content); i += 2 {
-				a.headers = append(a.headers, headerTemplate{v.Content[i].Value, p.readTemplate(yamldoc.AsText(v.Content[i+1]), at, path)})
+				a.headers = append(a.headers, headerTemplate{v.Content[i].Value, p.readTemplate(yamldoc.StringifyScalars(v.Content[i+1]), at, path)})
 			}
 		case "body":
 			a.body = p.readTemplate(v, at, path)

@@ -10,7 +10,7 @@ import (
 // completes the step, so it is emitted exactly once. subject and data may be nil.
 type emitStep struct{ eventType, subject, data *template }
 
-func (a *emitStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) (evalErr *evalError) {
+func (a *emitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) (evalErr *evalError) {
 	var e model.CustomEvent
 	if e.Type, evalErr = a.eventType.renderText(sc); evalErr != nil {
 		return evalErr

@@ -82,7 +82,7 @@ func TestEventAndWebhookValidation(t *testing.T) {
 		trigger("webhook: {name: h, signature: stripe}"):                   "no secret",
 		trigger("webhook: {name: h, secret: s, signature: hmac}"):          "unknown signature scheme",
 	} {
-		_, problems := workflow.Parse([]byte("{workflow: w, "+fields+"}"), workflow.Options{})
+		_, problems := workflow.Parse([]byte("{workflow: w, "+fields+"}"), workflow.ParseOptions{})
 		if len(problems) != 1 || !strings.Contains(problems[0].Message, want) {
 			t.Errorf("%s: got %+v, want %q", fields, problems, want)
 		}

@@ -16,7 +16,7 @@ type groupStep struct {
 	isSwitch bool
 }
 
-func (g *groupStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *evalError {
+func (g *groupStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
 	if !g.isSwitch {
 		return nil
 	}

@@ -30,7 +30,7 @@ type jobStep struct {
 	computesRequires bool
 }
 
-func (j *jobStep) start(e *evaluator, s *step, sc *scope, st *model.RunStep) *evalError {
+func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
 	tmpl := j.staticTemplate
 	switch {
 	case j.dynamicSubmission != nil:
@@ -138,14 +138,14 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 		}
 	}
 	s := &jobStep{parseSubmission: p.options.ParseSubmission}
-	node := yamldoc.JobText(&yaml.Node{Kind: yaml.MappingNode, Content: fields, Line: n.Line, Column: n.Column})
+	node := yamldoc.StringifyJobFields(&yaml.Node{Kind: yaml.MappingNode, Content: fields, Line: n.Line, Column: n.Column})
 	p.parseStaticSubmission(node, path, s)
 	before := len(p.pendingExpressions)
 	whole := p.readTemplate(node, at, path)
 	fixed := len(p.pendingExpressions) == before
 	with := mappingValue(n, "with")
 	if with != nil {
-		with = yamldoc.PayloadText(v.Value, with)
+		with = yamldoc.StringifyPayloadFields(v.Value, with)
 	}
 	if raw, _ := whole.constantValue(); fixed && !slices.ContainsFunc(payloadDependentFields, func(name string) bool { return bytes.Contains(raw, []byte(`"`+name+`"`)) }) {
 		if with == nil || s.staticTemplate == nil {
@@ -246,10 +246,10 @@ func nodeAtPointer(n *yaml.Node, pointer string) *yaml.Node {
 	return n
 }
 
-// describePointer formats a JSON pointer for the start of an error message. For example,
+// formatJSONPointer formats a JSON pointer for the start of an error message. For example,
 // "/retry/max" becomes "retry.max ", with a trailing space. An empty pointer refers to the entire
 // value, so the "whole" argument is returned instead.
-func describePointer(pointer, whole string) string {
+func formatJSONPointer(pointer, whole string) string {
 	if pointer == "" {
 		return whole
 	}
@@ -273,7 +273,7 @@ func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *templa
 
 // renderSelector evaluates an agent selector. An empty selector matches every agent, so an
 // expression must not produce one: a missing input would otherwise target the whole fleet.
-func renderSelector(t *template, sc *scope) (string, *evalError) {
+func renderSelector(t *template, sc *evalScope) (string, *evalError) {
 	text, evalErr := t.renderText(sc)
 	if _, constant := t.constantValue(); evalErr == nil && !constant && isEmptySelector(text) {
 		return "", emptySelectorError("agents")

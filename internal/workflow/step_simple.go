@@ -9,7 +9,7 @@ import (
 // setStep is a step whose output is a computed value.
 type setStep struct{ value *template }
 
-func (a *setStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *evalError {
+func (a *setStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
 	raw, evalErr := a.value.renderLarge(sc)
 	if evalErr != nil {
 		return evalErr
@@ -36,7 +36,7 @@ func (p *parser) readSet(s *step, _, v *yaml.Node, path string) stepHandler {
 // logStep is a step that only records a message, in the Reason field of the step's state.
 type logStep struct{ text *template }
 
-func (a *logStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *evalError {
+func (a *logStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
 	text, evalErr := a.text.renderText(sc)
 	if evalErr != nil {
 		return evalErr
@@ -53,7 +53,7 @@ func (p *parser) readLog(s *step, _, v *yaml.Node, path string) stepHandler {
 // failingStep is a step that fails with an error. If kind is nil, the error's kind is "fail".
 type failingStep struct{ kind, message *template }
 
-func (f *failingStep) start(ev *evaluator, s *step, sc *scope, _ *model.RunStep) (evalErr *evalError) {
+func (f *failingStep) start(ev *evaluator, s *step, sc *evalScope, _ *model.RunStep) (evalErr *evalError) {
 	e := &job.RunError{Step: s.id, Kind: "fail"}
 	if f.kind != nil {
 		if e.Kind, evalErr = f.kind.renderText(sc); evalErr != nil {

@@ -16,7 +16,7 @@ type delayStep struct {
 	until    *expression
 }
 
-func (a *delayStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *evalError {
+func (a *delayStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
 	st.State = job.StepWaiting
 	if a.until != nil {
 		raw, evalErr := a.until.evalJSON(sc)
@@ -49,7 +49,7 @@ func (*delayStep) expire(ev *evaluator, s *step) {
 }
 
 func (v *runView) isWaiting(s *step) bool {
-	st := v.state(s)
+	st := v.stepState(s)
 	return st != nil && st.State == job.StepWaiting
 }
 
@@ -89,12 +89,12 @@ type waitStep struct {
 	// Exactly one of signal and event is set. signalText is the source text of signal.
 	signal            *template
 	signalText        string
-	event             *Event
+	event             *EventFilter
 	timeout           job.Duration
 	continueOnTimeout bool // complete with a null output instead of timing out
 }
 
-func (w *waitStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *evalError {
+func (w *waitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
 	st.State = job.StepWaiting
 	if w.timeout > 0 {
 		st.Until = ev.now.Add(w.timeout)
@@ -174,14 +174,14 @@ func (p *parser) requireTimeoutInFinally(s *step, v *yaml.Node, path string, tim
 // approvalStep is a step that waits for users to approve or reject it.
 type approvalStep struct {
 	api.Approval
-	formSchema *inputSchema
+	formSchema *compiledSchema
 	message    *template
 	timeout    job.Duration
 	// onTimeout is the result of the step if the timeout expires: "fail", "approve" or "reject".
 	onTimeout string
 }
 
-func (a *approvalStep) start(e *evaluator, _ *step, sc *scope, st *model.RunStep) *evalError {
+func (a *approvalStep) start(e *evaluator, _ *step, sc *evalScope, st *model.RunStep) *evalError {
 	st.State, st.Reason = job.StepWaiting, "waiting for approval"
 	if a.message != nil {
 		text, evalErr := a.message.renderText(sc)
@@ -199,7 +199,7 @@ func (a *approvalStep) start(e *evaluator, _ *step, sc *scope, st *model.RunStep
 func (a *approvalStep) expire(ev *evaluator, s *step) {
 	switch a.onTimeout {
 	case "approve":
-		ev.completeWait(s, approvalOutputJSON(ev.state(s).Votes))
+		ev.completeWait(s, approvalOutputJSON(ev.stepState(s).Votes))
 	case "reject":
 		ev.failWait(s, job.StepFailed, "rejected", fmt.Sprintf("the step was not approved within %s, which counts as a rejection", a.timeout))
 	default:

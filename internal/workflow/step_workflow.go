@@ -15,7 +15,7 @@ type workflowStep struct {
 	detached bool
 }
 
-func (w *workflowStep) start(e *evaluator, s *step, sc *scope, _ *model.RunStep) *evalError {
+func (w *workflowStep) start(e *evaluator, s *step, sc *evalScope, _ *model.RunStep) *evalError {
 	if e.run.Depth >= job.MaxRunDepth && !w.detached {
 		return evalErrorf("child runs are nested more than %d levels deep; check whether a workflow starts itself", job.MaxRunDepth)
 	}
@@ -55,7 +55,7 @@ func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler
 // does not affect the size of the parent run.
 type loopBodyStep struct{ body *Definition }
 
-func (b *loopBodyStep) start(ev *evaluator, s *step, sc *scope, st *model.RunStep) *evalError {
+func (b *loopBodyStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
 	in, evalErr := sc.loopItem, sc.loopItemErr
 	if b.body.readsPrevious {
 		in, evalErr = ev.storedOutput(s)
@@ -96,7 +96,7 @@ func (p *parser) readGroupOrLoopBody(s *step, n, v *yaml.Node, path string) step
 // LoopBody returns the definition of a step's loop body, or nil if the step has no loop body.
 func (d *Definition) LoopBody(step string) *Definition {
 	if s := d.stepsByID[step]; s != nil {
-		return s.body()
+		return s.loopBody()
 	}
 	return nil
 }

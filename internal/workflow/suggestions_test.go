@@ -17,7 +17,7 @@ func TestProblemsSuggestAFix(t *testing.T) {
 		`{job: a, with: {b: ${{ run.id }}}}`: "put quotes around",
 		"job: a\n\twith: 1":                  "indent with spaces",
 	} {
-		_, problems := Parse([]byte("workflow: w\nsteps:\n  - "+step+"\n"), Options{ParseSubmission: ParseSubmission})
+		_, problems := Parse([]byte("workflow: w\nsteps:\n  - "+step+"\n"), ParseOptions{ParseSubmission: ParseSubmission})
 		if len(problems) != 1 || !strings.Contains(problems[0].Message, want) {
 			t.Errorf("%s: got %v, want one problem with %q", step, problems, want)
 		}

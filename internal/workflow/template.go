@@ -46,17 +46,17 @@ func (t *template) constantValue() (job.JSON, bool) {
 
 // render evaluates the template's expressions and returns the resulting JSON, which is limited to
 // the size of a job's payload.
-func (t *template) render(sc *scope) (job.JSON, *evalError) {
+func (t *template) render(sc *evalScope) (job.JSON, *evalError) {
 	return t.renderUpTo(sc, job.MaxPayloadBytes)
 }
 
 // renderLarge is like render, but allows a result of up to job.MaxStepOutputBytes. Use it for an
 // output or a loop's item list.
-func (t *template) renderLarge(sc *scope) (job.JSON, *evalError) {
+func (t *template) renderLarge(sc *evalScope) (job.JSON, *evalError) {
 	return t.renderUpTo(sc, job.MaxStepOutputBytes)
 }
 
-func (t *template) renderUpTo(sc *scope, maxBytes int) (job.JSON, *evalError) {
+func (t *template) renderUpTo(sc *evalScope, maxBytes int) (job.JSON, *evalError) {
 	if raw, ok := t.constantValue(); ok {
 		return raw, nil
 	}
@@ -113,7 +113,7 @@ func (p *templatePart) stringContents(v job.JSON) (job.JSON, *evalError) {
 
 // renderText renders the template and returns the result as text. If the result is a JSON string,
 // renderText decodes it. Any other result is returned as JSON.
-func (t *template) renderText(sc *scope) (string, *evalError) {
+func (t *template) renderText(sc *evalScope) (string, *evalError) {
 	raw, evalErr := t.render(sc)
 	if evalErr != nil {
 		return "", evalErr

@@ -115,7 +115,7 @@ func (c *orderCheck) isHeldByAncestor(v *runView, s *step) bool {
 		}
 		var held bool
 		held, v = c.searchChildren(v, s, s) // the other items of a loop are not rivals
-		isCancelling := v.state(s) != nil && v.state(s).StopSent == model.StopCancel
+		isCancelling := v.stepState(s) != nil && v.stepState(s).StopSent == model.StopCancel
 		if c.hasPendingInput(v, s) || held || isCancelling || v.status.SignalSync != 0 || c.hasEarlierTimer(v, s) {
 			return true
 		}
@@ -129,12 +129,12 @@ func (c *orderCheck) isHeldByAncestor(v *runView, s *step) bool {
 // Runs advance concurrently, so a result can move from a child to v during the search. The second
 // result is a view of v from after the search.
 func (c *orderCheck) searchChildren(v *runView, s, except *step) (found bool, current *runView) {
-	if _, isAsync := v.env.(EventEnv); !isAsync {
+	if _, isAsync := v.env.(AsyncEventEnv); !isAsync {
 		return false, v
 	}
 	searched, order := false, &c.ev.order
 	for _, other := range v.def.steps {
-		st := v.state(other)
+		st := v.stepState(other)
 		mayHaveChildren := st != nil && st.State == job.StepRunning && (other.startsRuns() || other.compensatedStep != nil)
 		if !mayHaveChildren || other == except || !competes(s, other) || order.runsRead >= maxOrderedRuns {
 			continue
@@ -176,7 +176,7 @@ func (c *orderCheck) hasEarlierTimer(v *runView, s *step) bool {
 		return false
 	}
 	return isEarlier(v.status.Deadline) && (s == nil || timerCanStop(nil, s)) || slices.ContainsFunc(v.def.steps, func(other *step) bool {
-		return v.hasTimer(other) && isEarlier(v.state(other).Until) && competes(s, other)
+		return v.hasTimer(other) && isEarlier(v.stepState(other).Until) && competes(s, other)
 	})
 }
 
@@ -187,9 +187,9 @@ func (c *orderCheck) hasPendingInput(v *runView, s *step) (found bool) {
 	if !c.forTimer {
 		return false
 	}
-	env, isAsync := v.env.(EventEnv)
+	env, isAsync := v.env.(AsyncEventEnv)
 	for _, wait := range v.def.steps {
-		switch st := v.state(wait); {
+		switch st := v.stepState(wait); {
 		case !v.isWaiting(wait):
 		case wait.waitsForUser():
 			found = found || c.hasPendingMessage(v, st)
@@ -227,9 +227,9 @@ func (c *orderCheck) hasPendingMessage(v *runView, st *model.RunStep) bool {
 }
 
 // otherRun returns a view of any run. It returns nil if the run is unavailable, or if v's Env is
-// not an EventEnv. Without lag, different runs need no ordering.
+// not an AsyncEventEnv. Without lag, different runs need no ordering.
 func (v *runView) otherRun(id job.ID) *runView {
-	if env, isAsync := v.env.(EventEnv); isAsync {
+	if env, isAsync := v.env.(AsyncEventEnv); isAsync {
 		if d, r, w := env.RunWithDefinition(id); r != nil {
 			return newRunView(d, r, w)
 		}
@@ -239,6 +239,6 @@ func (v *runView) otherRun(id job.ID) *runView {
 
 // isRunningWithoutStopRequest reports whether s is running, and its work has not been asked to stop.
 func (v *runView) isRunningWithoutStopRequest(s *step) bool {
-	st := v.state(s)
+	st := v.stepState(s)
 	return st != nil && st.State == job.StepRunning && st.Stopping == 0 && st.StopSent == 0
 }

@@ -56,7 +56,7 @@ type Transition struct {
 	Events []model.CustomEvent
 	// Actions lists the work that the leader itself must do for the run after this transition. See
 	// EngineActions.
-	Actions []Action
+	Actions []LeaderAction
 }
 
 // AddressedMessage is a message for the inbox of another run.
@@ -124,36 +124,36 @@ type Cancellation struct {
 	Terminate bool
 }
 
-// Action is a task that the leader performs for an unfinished step, such as calling an agent or
+// LeaderAction is a task that the leader performs for an unfinished step, such as calling an agent or
 // watching for an event. The leader reports the result of a call or request with a
 // model.RunStepEnded message. It reports a matching event with a model.RunEvent message.
-type Action struct {
+type LeaderAction struct {
 	Step string
 	// Attempt identifies the attempt of the step. Each attempt is executed at most once.
 	Attempt int
-	Kind    ActionKind
+	Kind    LeaderActionKind
 	// Unsent is a copy of model.RunStep.Unsent. If it is not set for a call or notify step that
 	// started before the current leader was elected, the previous leader may have sent the request.
 	// The current leader then fails the attempt with the error kind "unknown".
 	Unsent bool
 	// Stopping is set if the step is being cancelled, but waits for the action's result because it
 	// has a compensation. A request that is in flight continues. If the request has not been sent,
-	// the leader must not send it, and reports the result job.StepCancelled with UnsentError instead.
+	// the leader must not send it, and reports the result job.StepCancelled with CancelledBeforeSendError instead.
 	Stopping bool
 	// Event is the filter of an EventAction. For the other kinds, Definition.RenderAction returns
 	// the data that the action needs.
-	Event *Event
+	Event *EventFilter
 }
 
-// ActionKind is the type of an Action.
-type ActionKind uint8
+// LeaderActionKind is the type of an Action.
+type LeaderActionKind uint8
 
 // The kinds of actions.
 const (
-	CallAction   ActionKind = iota + 1 // calls an agent
-	NotifyAction                       // sends an HTTP request
-	EventAction                        // waits for an event
-	WatchAction                        // watches the target agents of a step; see AgentTargets
+	CallAction   LeaderActionKind = iota + 1 // calls an agent
+	NotifyAction                             // sends an HTTP request
+	EventAction                              // waits for an event
+	WatchAction                              // watches the target agents of a step; see AgentTargets
 )
 
 // RenderedAction is the data of an Action, which can be large. Exactly one field is set.

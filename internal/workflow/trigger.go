@@ -19,21 +19,21 @@ import (
 type Trigger struct {
 	// Name is unique in the workflow.
 	Name    string
-	Event   *Event
-	Webhook *Webhook
+	Event   *EventFilter
+	Webhook *WebhookTrigger
 
 	inputTemplate *template
 }
 
-// Webhook is a trigger that starts a run when an HTTP request arrives.
-type Webhook struct {
+// WebhookTrigger is a trigger that starts a run when an HTTP request arrives.
+type WebhookTrigger struct {
 	// Name is the last part of the webhook's path, /v1/hooks/NAME.
 	Name string
 	// SecretName is the name of the secret that requests must be signed with. If it is "", requests
 	// need an API token instead.
 	SecretName string
 	// Scheme is the only signature scheme that the webhook accepts. It is "" if there is no secret.
-	Scheme webhook.Scheme
+	Scheme webhook.SignatureScheme
 
 	condition *expression
 }
@@ -47,19 +47,19 @@ type TriggerData struct {
 }
 
 // Accepts reports whether a request satisfies the webhook's condition.
-func (w *Webhook) Accepts(request TriggerData) (bool, *job.RunError) {
+func (w *WebhookTrigger) Accepts(request TriggerData) (bool, *job.RunError) {
 	if w.condition == nil {
 		return true, nil
 	}
-	result, evalErr := w.condition.evalBool(&scope{triggerPayload: request.Payload, webhookHeaders: request.Headers})
+	result, evalErr := w.condition.evalBool(&evalScope{triggerPayload: request.Payload, webhookHeaders: request.Headers})
 	if evalErr != nil {
 		return false, &job.RunError{Kind: expressionErrorKind, Message: evalErr.message}
 	}
 	return result, nil
 }
 
-// Event is a filter that selects events for a trigger or a wait step.
-type Event struct {
+// EventFilter is a filter that selects events for a trigger or a wait step.
+type EventFilter struct {
 	// Types are the event types to match, such as "job.completed".
 	Types []string
 
@@ -76,17 +76,17 @@ type Event struct {
 // For a trigger, Matches returns every evaluation error. For a waiting step, Matches returns an
 // error only if a work limit is exceeded. Any other error, such as a missing field, means that the
 // event does not match the step.
-func (e *Event) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
-	raw, _ := fieldOf(event, "type")
+func (e *EventFilter) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
+	raw, _ := jsonField(event, "type")
 	if typ, _ := decodeJSONString(raw); len(e.Types) > 0 && !slices.Contains(e.Types, typ) {
 		return false, nil
 	}
 	if e.condition == nil {
 		return true, nil
 	}
-	sc := &scope{runView: e.waitingRun, step: e.waitingStep, triggerPayload: event, triggerBudget: b}
-	if e.waitingRun != nil && e.waitingRun.state(e.waitingStep) != nil {
-		sc.now = e.waitingRun.state(e.waitingStep).StartedAt
+	sc := &evalScope{runView: e.waitingRun, step: e.waitingStep, triggerPayload: event, triggerBudget: b}
+	if e.waitingRun != nil && e.waitingRun.stepState(e.waitingStep) != nil {
+		sc.now = e.waitingRun.stepState(e.waitingStep).StartedAt
 	}
 	result, evalErr := e.condition.evalBool(sc)
 	if evalErr != nil && (e.waitingRun == nil || evalErr.overBudget) {
@@ -102,7 +102,7 @@ func (t *Trigger) BuildRunInput(cause TriggerData, b *budget.Budget) (job.JSON, 
 	if t.inputTemplate == nil {
 		return nil, nil
 	}
-	raw, evalErr := t.inputTemplate.render(&scope{triggerPayload: cause.Payload, webhookHeaders: cause.Headers, triggerBudget: b})
+	raw, evalErr := t.inputTemplate.render(&evalScope{triggerPayload: cause.Payload, webhookHeaders: cause.Headers, triggerBudget: b})
 	if evalErr != nil {
 		return nil, &job.RunError{Kind: expressionErrorKind, Message: "cannot compute the input for trigger " + t.Name + ": " + evalErr.message}
 	}
@@ -159,7 +159,7 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 // that deletion would trigger another run. Orrery normally stops such loops by limiting the length
 // of a chain of triggered runs. That limit does not help here, because a deletion event does not
 // identify its chain.
-func (p *parser) dropDeletionEventTypes(e *Event, n *yaml.Node, path string) {
+func (p *parser) dropDeletionEventTypes(e *EventFilter, n *yaml.Node, path string) {
 	e.Types = slices.DeleteFunc(e.Types, func(typ string) bool {
 		deletion := typ == job.JobDeleted.String() || typ == job.RunDeleted.String()
 		if deletion && !p.options.AlreadyStored {
@@ -174,9 +174,9 @@ func (p *parser) dropDeletionEventTypes(e *Event, n *yaml.Node, path string) {
 const maxEventTypes = 100
 
 // readEvent parses the event filter of a trigger or a wait step.
-func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *Event {
+func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *EventFilter {
 	at.triggerVariable = "event"
-	e := new(Event)
+	e := new(EventFilter)
 	p.forEachField(n, path, "event", []string{"type", "if"}, func(name string, v *yaml.Node, path string) bool {
 		if name == "if" {
 			e.condition = p.readRequiredExpression(v, at, path, "if", cel.BoolType)
@@ -205,8 +205,8 @@ func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *Event {
 	return e
 }
 
-func (p *parser) readWebhook(n *yaml.Node, path string) *Webhook {
-	w := new(Webhook)
+func (p *parser) readWebhook(n *yaml.Node, path string) *WebhookTrigger {
+	w := new(WebhookTrigger)
 	p.forEachField(n, path, "webhook", []string{"name", "secret", "signature", "if"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "name":
@@ -215,8 +215,8 @@ func (p *parser) readWebhook(n *yaml.Node, path string) *Webhook {
 			w.SecretName = p.readString(v, path)
 		case "signature":
 			scheme := p.readString(v, path)
-			if w.Scheme = webhook.Scheme(scheme); !slices.Contains(webhook.Schemes(), scheme) {
-				p.errorf(v, path, "unknown signature scheme %q; use one of %s", scheme, strings.Join(webhook.Schemes(), ", "))
+			if w.Scheme = webhook.SignatureScheme(scheme); !slices.Contains(webhook.SignatureSchemes(), scheme) {
+				p.errorf(v, path, "unknown signature scheme %q; use one of %s", scheme, strings.Join(webhook.SignatureSchemes(), ", "))
 			}
 		case "if":
 			w.condition = p.readRequiredExpression(v, exprContext{triggerVariable: "body"}, path, "if", cel.BoolType)

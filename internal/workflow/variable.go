@@ -118,7 +118,7 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 	case "item", "index", "previous":
 		return p.resolveLoopVariable(at, names[0])
 	case "error":
-		if !at.inCatch && caughtStep(at.step) == nil {
+		if !at.inCatch && enclosingCatchOwner(at.step) == nil {
 			return nil, 0, `error is only available in a "catch" handler; for another step's error, use steps.ID.error`
 		}
 		return p.internVariable("error", variable{root: errorRoot, typ: cel.DynType}), 1, ""
@@ -154,9 +154,9 @@ func (d *Definition) enclosingBodyFor(root variableRoot) *Definition {
 	return nil
 }
 
-// caughtStep finds the innermost catch handler that contains s, and returns the step that the
+// enclosingCatchOwner finds the innermost catch handler that contains s, and returns the step that the
 // handler belongs to. It returns nil if s is not in a catch handler.
-func caughtStep(s *step) *step {
+func enclosingCatchOwner(s *step) *step {
 	for ; s != nil; s = s.enclosingStep() {
 		if s.stage() == catchStage {
 			return s.parentGroup

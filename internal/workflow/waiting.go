@@ -39,7 +39,7 @@ type waitingStepSearch struct {
 // visit collects the waiting steps of a run, including those in its loop iterations.
 func (ws *waitingStepSearch) visit(v *runView) {
 	for _, s := range v.def.steps {
-		switch body := s.body(); {
+		switch body := s.loopBody(); {
 		case s.waitsForUser() && v.isWaiting(s):
 			ws.add(v, s)
 		case body != nil && body.waitsForUser() && ws.iterationCount < maxSearchedIterations:
@@ -53,7 +53,7 @@ func (ws *waitingStepSearch) visit(v *runView) {
 }
 
 func (ws *waitingStepSearch) add(v *runView, s *step) {
-	st := v.state(s)
+	st := v.stepState(s)
 	found := api.WaitingStep{Step: s.id, Loop: v.run.LoopStep, Until: st.Until}
 	if found.Loop != "" {
 		found.Iteration = v.run.LoopIndex + 1
@@ -76,5 +76,5 @@ func (s *step) waitsForUser() bool {
 
 // waitsForUser reports whether d has an approval or a wait for a signal, at any depth.
 func (d *Definition) waitsForUser() bool {
-	return slices.ContainsFunc(d.steps, func(s *step) bool { return s.waitsForUser() || s.body() != nil && s.body().waitsForUser() })
+	return slices.ContainsFunc(d.steps, func(s *step) bool { return s.waitsForUser() || s.loopBody() != nil && s.loopBody().waitsForUser() })
 }

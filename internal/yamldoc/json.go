@@ -45,15 +45,15 @@ func appendString(b []byte, s string) []byte {
 	return append(b, quoted...)
 }
 
-// AsText returns a copy of n in which every number and boolean is a string, exactly as written.
-func AsText(n *yaml.Node) *yaml.Node {
+// StringifyScalars returns a copy of n in which every number and boolean is a string, exactly as written.
+func StringifyScalars(n *yaml.Node) *yaml.Node {
 	c := *n
 	if n.Kind == yaml.ScalarNode && n.Tag != "!!null" {
 		c.Tag = "!!str"
 	}
 	c.Content = make([]*yaml.Node, len(n.Content))
 	for i, child := range n.Content {
-		c.Content[i] = AsText(child)
+		c.Content[i] = StringifyScalars(child)
 	}
 	return &c
 }
@@ -64,9 +64,9 @@ var jobTextFields = []string{"type", "description", "queue", "tags", "metadata",
 // payloadTextFields lists, by built-in handler, the payload fields that hold only strings.
 var payloadTextFields = map[string][]string{"exec": {"argv", "env", "dir", "stdin", "user", "group"}, "http": {"headers"}}
 
-// JobText returns a copy of a job, schedule or job type in which [AsText] has been applied to the
+// StringifyJobFields returns a copy of a job, schedule or job type in which [StringifyScalars] has been applied to the
 // fields that hold only strings, such as tags.
-func JobText(n *yaml.Node) *yaml.Node {
+func StringifyJobFields(n *yaml.Node) *yaml.Node {
 	c := fieldsAsText(n, jobTextFields)
 	if c.Kind != yaml.MappingNode {
 		return c
@@ -80,17 +80,17 @@ func JobText(n *yaml.Node) *yaml.Node {
 	for pair := range slices.Chunk(c.Content, 2) {
 		switch pair[0].Value {
 		case "template", "defaults":
-			pair[1] = JobText(pair[1])
+			pair[1] = StringifyJobFields(pair[1])
 		case "payload":
-			pair[1] = PayloadText(jobType, pair[1])
+			pair[1] = StringifyPayloadFields(jobType, pair[1])
 		}
 	}
 	return c
 }
 
-// PayloadText returns a copy of a payload in which [AsText] has been applied to the fields that a
+// StringifyPayloadFields returns a copy of a payload in which [StringifyScalars] has been applied to the fields that a
 // built-in handler reads as strings, such as the argv of exec. Other payloads are not changed.
-func PayloadText(jobType string, payload *yaml.Node) *yaml.Node {
+func StringifyPayloadFields(jobType string, payload *yaml.Node) *yaml.Node {
 	return fieldsAsText(payload, payloadTextFields[jobType])
 }
 
@@ -102,7 +102,7 @@ func fieldsAsText(n *yaml.Node, names []string) *yaml.Node {
 	c.Content = slices.Clone(n.Content)
 	for pair := range slices.Chunk(c.Content, 2) {
 		if slices.Contains(names, pair[0].Value) {
-			pair[1] = AsText(pair[1])
+			pair[1] = StringifyScalars(pair[1])
 		}
 	}
 	return &c

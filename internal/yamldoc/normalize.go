@@ -40,7 +40,7 @@ func normalize(n *yaml.Node) (*yaml.Node, error) {
 	if err != nil || mergeAt < 0 {
 		return n, err
 	}
-	return n, merge(n, mergeAt, lines)
+	return n, expandMergeKey(n, mergeAt, lines)
 }
 
 // scalarTag returns the type of a scalar. Only JSON's notation makes a number, so 0644 and 0x1F are
@@ -73,11 +73,11 @@ func keyLines(n *yaml.Node) (map[string]int, error) {
 	return lines, nil
 }
 
-// merge replaces the YAML merge key (<<) at n.Content[at] with the fields of the mappings that it
+// expandMergeKey replaces the YAML merge key (<<) at n.Content[at] with the fields of the mappings that it
 // refers to. It skips fields that are already present, so n's own fields take precedence, and an
 // earlier mapping takes precedence over a later one. The lines map holds the line number of each
 // field that is already present.
-func merge(n *yaml.Node, at int, lines map[string]int) error {
+func expandMergeKey(n *yaml.Node, at int, lines map[string]int) error {
 	key, sources := n.Content[at], []*yaml.Node{n.Content[at+1]}
 	if sources[0].Kind == yaml.SequenceNode {
 		sources = sources[0].Content
@@ -97,8 +97,8 @@ func merge(n *yaml.Node, at int, lines map[string]int) error {
 	return nil
 }
 
-// escapePattern matches an escaped backslash or an escaped UTF-16 surrogate pair.
-var escapePattern = regexp.MustCompile(`\\\\|\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}`)
+// surrogateEscapePattern matches an escaped backslash or an escaped UTF-16 surrogate pair.
+var surrogateEscapePattern = regexp.MustCompile(`\\\\|\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}`)
 
 // joinSurrogatePairs replaces the escaped surrogate pairs in a JSON file with the characters that
 // they encode. Some JSON encoders write such pairs, and the YAML parser rejects them. Other files
@@ -107,7 +107,7 @@ func joinSurrogatePairs(text []byte) []byte {
 	if !json.Valid(text) {
 		return text
 	}
-	return escapePattern.ReplaceAllFunc(text, func(m []byte) []byte {
+	return surrogateEscapePattern.ReplaceAllFunc(text, func(m []byte) []byte {
 		if m[1] != 'u' {
 			return m
 		}

@@ -51,7 +51,7 @@ func TestJobText(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = `{"template":{"type":"exec","tags":["1.10"],"priority":1.10,"payload":{"argv":["True","1.10"],"raw":true}}}`
-	if got := AppendJSON(nil, JobText(docs[0].Content[0])); string(got) != want {
+	if got := AppendJSON(nil, StringifyJobFields(docs[0].Content[0])); string(got) != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

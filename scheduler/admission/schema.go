@@ -75,7 +75,7 @@ func (c *schemaCache) getOrCompile(row *model.Type, b *budget.Budget) *schema.Sc
 		// Compile without a limit and charge b afterward. The result is cached for other requests,
 		// so it must not depend on how much budget this request has left.
 		work := budget.Unlimited()
-		s.schema, _ = schema.NewWithin(s.source, work)
+		s.schema, _ = schema.NewWithBudget(s.source, work)
 		b.Spend(work.Used())
 		c.compiled.Put(row.Key(), s, size+schemaBytesPerCostUnit*work.Used())
 	})

@@ -18,7 +18,7 @@ func submitCommand(batch job.ID) *command.Submit {
 	return &command.Submit{Spec: s}
 }
 
-func createBatchWithJobs(l *fsmtest.Log, n int, parent job.ID) command.Result {
+func createBatchWithJobs(l *fsmtest.FakeRaftLog, n int, parent job.ID) command.Result {
 	c := &command.CreateBatch{KeepOpen: n == 0, Spec: model.BatchSpec{Parent: parent}}
 	for range n {
 		c.Jobs = append(c.Jobs, *submitCommand(0))
@@ -26,7 +26,7 @@ func createBatchWithJobs(l *fsmtest.Log, n int, parent job.ID) command.Result {
 	return l.MustApply(c)[0]
 }
 
-func getBatch(t *testing.T, l *fsmtest.Log, id job.ID) *model.Batch {
+func getBatch(t *testing.T, l *fsmtest.FakeRaftLog, id job.ID) *model.Batch {
 	t.Helper()
 	b, err := l.Machine.Batch(t.Context(), id)
 	if err != nil {
@@ -35,17 +35,17 @@ func getBatch(t *testing.T, l *fsmtest.Log, id job.ID) *model.Batch {
 	return b
 }
 
-func startService(l *fsmtest.Log) (stop func()) {
+func startService(l *fsmtest.FakeRaftLog) (stop func()) {
 	return l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 }
 
 func TestCancel(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		defer startService(l)()
 		const n = 2*cancelPageSize + 10
 		r := createBatchWithJobs(l, n, 0)
 		other := createBatchWithJobs(l, 1, 0)
-		fence := job.Fence(l.MustApply(&command.Dispatch{Job: r.Jobs[5], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})[0].Index)
+		fence := job.Fence(l.MustApply(&command.Dispatch{Job: r.Jobs[5], Assign: command.Assignment{Agent: "x", Session: "1", Node: "n1"}})[0].Index)
 		l.MustApply(&command.CancelBatch{Batch: r.Job, Reason: "wrong file"})
 		synctest.Wait()
 		b := getBatch(t, l, r.Job)
@@ -56,7 +56,7 @@ func TestCancel(t *testing.T) {
 		if err != nil || !j.CancelRequested || j.CancelReason != "wrong file" {
 			t.Errorf("dispatched job = %+v, %v; want a cancel request with the batch's reason", j, err)
 		}
-		l.MustApply(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled})
+		l.MustApply(&command.FinishAttempt{Job: j.ID, Fence: fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled})
 		if b := getBatch(t, l, r.Job); b.State != job.BatchCancelled {
 			t.Errorf("batch is %s, want cancelled", b.State)
 		}
@@ -68,7 +68,7 @@ func TestCancel(t *testing.T) {
 
 // Cancelling a batch also cancels its nested batches, but not their callbacks.
 func TestCancel_nested(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		defer startService(l)()
 		outer := createBatchWithJobs(l, 0, 0).Job
 		clean := &model.Template{Spec: model.Spec{Type: "clean", Priority: job.DefaultPriority}}
@@ -95,10 +95,10 @@ func TestCancel_nested(t *testing.T) {
 // If a cancelled job is retried while its batch is still being cancelled, the next scan cancels the
 // job again.
 func TestCancelFindsRetriedJobs(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		defer startService(l)()
 		r := createBatchWithJobs(l, 2, 0)
-		l.MustApply(&command.Dispatch{Job: r.Jobs[0], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
+		l.MustApply(&command.Dispatch{Job: r.Jobs[0], Assign: command.Assignment{Agent: "x", Session: "1", Node: "n1"}})
 		l.MustApply(&command.CancelBatch{Batch: r.Job})
 		synctest.Wait()
 		l.MustApply(&command.Retry{Job: r.Jobs[1]})
@@ -115,7 +115,7 @@ func TestCancelFindsRetriedJobs(t *testing.T) {
 
 // If a proposal fails partway through a cancellation, the next leader cancels the remaining jobs.
 func TestCancelResumesLater(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		r := createBatchWithJobs(l, cancelPageSize+1, 0)
 		l.MustApply(&command.CancelBatch{Batch: r.Job})
 		fails := errors.New("injected proposal failure")
@@ -143,7 +143,7 @@ func TestCancelResumesLater(t *testing.T) {
 // Trimming the event feed must not make Lead return an error, because that would restart all leader
 // services. The test harness fails the test if Lead returns an error.
 func TestCancelSurvivesFeedTrim(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		first, second := createBatchWithJobs(l, 1, 0), createBatchWithJobs(l, 1, 0)
 		defer startService(l)()
 		synctest.Wait()

@@ -131,7 +131,7 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	if err == nil {
 		err = s.cancelNestedBatches(ctx, b)
 	}
-	filter := model.Filter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
+	filter := model.JobFilter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
 	for after := job.ID(0); err == nil; {
 		var jobs []*model.Job
 		if jobs, after, err = s.machine.Query().ListJobsWithoutTimeout(ctx, filter, after, cancelPageSize); err != nil {

@@ -2,7 +2,7 @@
 //
 // An operation's row holds its action, its filter and a cursor. The row also holds the ID of the
 // newest job at the time the operation started. An operation proceeds in steps. In each step, the
-// service selects the next matching jobs. It then proposes a command.StepOperation that contains
+// service selects the next matching jobs. It then proposes a command.AdvanceOperation that contains
 // the revisions of those jobs and the new cursor.
 //
 // The state machine rejects a step if the operation's revision has changed. A duplicate step

@@ -17,16 +17,16 @@ import (
 )
 
 // runTest runs f in virtual time with the operations service started.
-func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
+func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.FakeRaftLog)) {
 	t.Helper()
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		t.Helper()
 		defer startService(l)()
 		f(t, l)
 	})
 }
 
-func startService(l *fsmtest.Log) (stop func()) {
+func startService(l *fsmtest.FakeRaftLog) (stop func()) {
 	return l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 }
 
@@ -39,7 +39,7 @@ func submitCommand(change func(*model.Spec)) *command.Submit {
 	return &command.Submit{Spec: s}
 }
 
-func submitJobs(l *fsmtest.Log, n int, change func(*model.Spec)) (ids []job.ID) {
+func submitJobs(l *fsmtest.FakeRaftLog, n int, change func(*model.Spec)) (ids []job.ID) {
 	for len(ids) < n {
 		commands := make([]command.Command, min(1000, n-len(ids)))
 		for i := range commands {
@@ -53,16 +53,16 @@ func submitJobs(l *fsmtest.Log, n int, change func(*model.Spec)) (ids []job.ID) 
 }
 
 // createDeadLetters creates n jobs in the dead-letter queue and returns their IDs.
-func createDeadLetters(l *fsmtest.Log, n int) []job.ID {
+func createDeadLetters(l *fsmtest.FakeRaftLog, n int) []job.ID {
 	ids := submitJobs(l, n, nil)
 	for part := range slices.Chunk(ids, 1000) {
 		commands := make([]command.Command, len(part))
 		for i, id := range part {
-			commands[i] = &command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}}
+			commands[i] = &command.Dispatch{Job: id, Assign: command.Assignment{Agent: "x", Session: "1", Node: "n1"}}
 		}
 		fence := job.Fence(l.MustApply(commands...)[0].Index)
 		for i, id := range part {
-			commands[i] = &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Failed, Error: &job.Failure{Kind: "exit", Message: "no"}}
+			commands[i] = &command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Failed, Error: &job.Failure{Kind: "exit", Message: "no"}}
 		}
 		l.MustApply(commands...)
 	}
@@ -71,7 +71,7 @@ func createDeadLetters(l *fsmtest.Log, n int) []job.ID {
 
 // startOperation starts operation c, which acts on all jobs that match f. It returns the
 // operation's ID.
-func startOperation(t *testing.T, l *fsmtest.Log, c command.StartOperation, f model.Filter) job.ID {
+func startOperation(t *testing.T, l *fsmtest.FakeRaftLog, c command.StartOperation, f model.JobFilter) job.ID {
 	t.Helper()
 	if err := model.RestrictFilterStates(c.Action, &f); err != nil {
 		t.Fatal(err)
@@ -80,16 +80,16 @@ func startOperation(t *testing.T, l *fsmtest.Log, c command.StartOperation, f mo
 	return l.MustApply(&c)[0].Job
 }
 
-func getOperation(t *testing.T, l *fsmtest.Log, id job.ID) *model.Operation {
+func getOperation(t *testing.T, l *fsmtest.FakeRaftLog, id job.ID) *model.Operation {
 	t.Helper()
-	o, err := l.Machine.Operation(model.OperationKey("", id))
+	o, err := l.Machine.Operation(model.BulkOperationKey("", id))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return o
 }
 
-func waitForOperation(t *testing.T, l *fsmtest.Log, id job.ID) *model.Operation {
+func waitForOperation(t *testing.T, l *fsmtest.FakeRaftLog, id job.ID) *model.Operation {
 	t.Helper()
 	for range 10_000 {
 		if o := getOperation(t, l, id); o.State != job.OperationRunning {
@@ -102,15 +102,15 @@ func waitForOperation(t *testing.T, l *fsmtest.Log, id job.ID) *model.Operation 
 	return nil
 }
 
-func jobCountsByState(l *fsmtest.Log) [10]int64 { return l.Machine.Stats().Jobs }
+func jobCountsByState(l *fsmtest.FakeRaftLog) [10]int64 { return l.Machine.Stats().Jobs }
 
 // TestRedriveCoversAllJobs redrives more failed jobs than fit in one page or step.
 func TestRedriveCoversAllJobs(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		const n = 10_050
 		ids := createDeadLetters(l, n)
 		submitJobs(l, 7, nil)
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkRedrive, MatchedJobCount: n}, model.Filter{})
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkRedrive, MatchedJobCount: n}, model.JobFilter{})
 		later := createDeadLetters(l, 3) // created after the operation started, so not redriven
 		o := waitForOperation(t, l, id)
 		if o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 || o.Failed != 0 {
@@ -133,10 +133,10 @@ func TestRedriveCoversAllJobs(t *testing.T) {
 // Each job must be changed exactly once, even if the leader keeps changing and proposals have
 // unknown outcomes. Some of those proposals are applied and some are not.
 func TestOperationSurvivesLeaderChanges(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		const n = 3000
 		ids := submitJobs(l, n, nil)
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkSet, JobChange: job.JobChange{Priority: new(9)}, MatchedJobCount: n}, model.Filter{})
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkSet, JobChange: job.JobChange{Priority: new(9)}, MatchedJobCount: n}, model.JobFilter{})
 		var proposals atomic.Int32
 		for terms := 0; getOperation(t, l, id).State == job.OperationRunning; terms++ {
 			if terms > 1000 {
@@ -174,19 +174,19 @@ func TestOperationSurvivesLeaderChanges(t *testing.T) {
 
 // TestConcurrentlyChangedJob edits jobs after they are selected and before the step is applied.
 func TestConcurrentlyChangedJob(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		const n = 500
 		ids := submitJobs(l, n, nil)
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, MatchedJobCount: n}, model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}})
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, MatchedJobCount: n}, model.JobFilter{States: []job.State{job.Pending}, Queues: []string{"default"}})
 		round := 0
 		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-			if c, ok := items[0].Command.(*command.StepOperation); ok {
+			if c, ok := items[0].Command.(*command.AdvanceOperation); ok {
 				for i, j := range c.Jobs {
 					switch round++; {
 					case round%5 == 0 && i < 50: // the job still matches the filter
-						l.MustApply(&command.SetJob{Job: j, Change: job.JobChange{Priority: new(round % 10)}})
+						l.MustApply(&command.EditJob{Job: j, Change: job.JobChange{Priority: new(round % 10)}})
 					case round%7 == 0: // change the job so that it no longer matches the filter
-						l.MustApply(&command.SetJob{Job: j, Change: job.JobChange{Queue: "other"}})
+						l.MustApply(&command.EditJob{Job: j, Change: job.JobChange{Queue: "other"}})
 					}
 				}
 			}
@@ -212,13 +212,13 @@ func TestConcurrentlyChangedJob(t *testing.T) {
 }
 
 func TestCancelOperation(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		const n = 1000
 		submitJobs(l, n, nil)
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, MaxJobsPerSecond: 100}, model.Filter{})
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, MaxJobsPerSecond: 100}, model.JobFilter{})
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
-		l.MustApply(&command.EndOperation{Operation: id})
+		l.MustApply(&command.StopOperation{Operation: id})
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		o := getOperation(t, l, id)
@@ -229,11 +229,11 @@ func TestCancelOperation(t *testing.T) {
 }
 
 func TestOperationsAlternate(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		submitJobs(l, 20_000, nil)
 		submitJobs(l, 10, func(s *model.Spec) { s.Type = "few" })
-		slow := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, MaxJobsPerSecond: 10}, model.Filter{Types: []string{"work"}})
-		quick := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{Types: []string{"few"}})
+		slow := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, MaxJobsPerSecond: 10}, model.JobFilter{Types: []string{"work"}})
+		quick := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.JobFilter{Types: []string{"few"}})
 		if o := waitForOperation(t, l, quick); o.Done != 10 {
 			t.Errorf("small operation = %+v, want 10 jobs done", o)
 		}
@@ -244,7 +244,7 @@ func TestOperationsAlternate(t *testing.T) {
 }
 
 func TestUnknownFilter(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		submitJobs(l, 3, nil)
 		id := l.MustApply(&command.StartOperation{Action: job.BulkCancel, Filter: "color=red"})[0].Job
 		if o := waitForOperation(t, l, id); o.State != job.OperationFailed || o.Done != 0 || o.Error == "" {
@@ -254,9 +254,9 @@ func TestUnknownFilter(t *testing.T) {
 }
 
 func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		submitJobs(l, 300, nil)
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.JobFilter{})
 		failures := 0
 		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 			if failures++; failures < 5 {
@@ -272,11 +272,11 @@ func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
 }
 
 func TestOldOperationsArePruned(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		old := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		old := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.JobFilter{})
 		waitForOperation(t, l, old)
 		time.Sleep(6 * 24 * time.Hour)
-		fresh := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
+		fresh := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.JobFilter{})
 		time.Sleep(2 * 24 * time.Hour)
 		synctest.Wait()
 		var left []string
@@ -290,15 +290,15 @@ func TestOldOperationsArePruned(t *testing.T) {
 }
 
 func TestPermanentErrorFailsTheOperation(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		submitJobs(l, 3, nil)
 		l.SetRejectHook(func(items []command.Item) error {
-			if _, ok := items[0].Command.(*command.StepOperation); ok {
+			if _, ok := items[0].Command.(*command.AdvanceOperation); ok {
 				return job.Errorf(job.TooLarge, "command_too_large", "too large")
 			}
 			return nil
 		})
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.JobFilter{})
 		if o := waitForOperation(t, l, id); o.State != job.OperationFailed || o.Error != "too large" {
 			t.Errorf("operation = %+v, want failed with the rejection message", o)
 		}
@@ -306,14 +306,14 @@ func TestPermanentErrorFailsTheOperation(t *testing.T) {
 }
 
 func TestPayloadEditWaitsForDiskSpace(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		var low atomic.Bool
 		low.Store(true)
 		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose, DiskLow: low.Load}).Lead)()
 		submitJobs(l, 3, nil)
 		submitJobs(l, 2, func(s *model.Spec) { s.Type = "other" })
-		edit := startOperation(t, l, command.StartOperation{Action: job.BulkSet, JobChange: job.JobChange{Payload: job.JSON(`1`)}}, model.Filter{Types: []string{"work"}})
-		cancel := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{Types: []string{"other"}})
+		edit := startOperation(t, l, command.StartOperation{Action: job.BulkSet, JobChange: job.JobChange{Payload: job.JSON(`1`)}}, model.JobFilter{Types: []string{"work"}})
+		cancel := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.JobFilter{Types: []string{"other"}})
 		if o := waitForOperation(t, l, cancel); o.Done != 2 {
 			t.Errorf("cancel operation = %+v, want 2 jobs done", o)
 		}

@@ -151,7 +151,7 @@ func (s *Service) pruneLoop(ctx context.Context, _ uint64) error {
 		if len(keys) == 0 {
 			continue
 		}
-		if _, err := s.propose(ctx, command.Item{Command: &command.ForgetOperations{Keys: keys}}); err != nil && ctx.Err() == nil {
+		if _, err := s.propose(ctx, command.Item{Command: &command.PruneOperations{Keys: keys}}); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to prune finished operations", obs.Err(err))
 		}
 	}

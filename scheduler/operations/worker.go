@@ -47,7 +47,7 @@ type operationWorker struct {
 	service      *Service
 	operationKey model.Key
 	// jobFilter is the operation's parsed filter, or nil before the first step.
-	jobFilter *model.Filter
+	jobFilter *model.JobFilter
 	// operationRev is the revision that this worker expects the operation's row to have. If the row
 	// has a different revision, the worker discards selectedJobs and restarts from the stored
 	// cursor.
@@ -108,7 +108,7 @@ func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, 
 		return maxStepDelay, nil // wait for disk space, because the change would make every job's row larger
 	}
 	if w.jobFilter == nil {
-		f, err := model.ParseFilter(o.Filter)
+		f, err := model.ParseJobFilter(o.Filter)
 		if err != nil {
 			return 0, w.failOperation(ctx, o, err)
 		}
@@ -171,7 +171,7 @@ func (w *operationWorker) changedJobsStillMatching(ctx context.Context, o *model
 // as fit.
 func (w *operationWorker) proposeStep(ctx context.Context, o *model.Operation, reselected []query.JobRevision) (minDuration time.Duration, err error) {
 	n := w.nextStepJobCount(o, len(reselected))
-	c := &command.StepOperation{Operation: o.ID, ExpectedRev: o.Rev, ScannedThroughID: w.scannedThroughJobID}
+	c := &command.AdvanceOperation{Operation: o.ID, ExpectedRev: o.Rev, ScannedThroughID: w.scannedThroughJobID}
 	if err := w.admitIntoStep(ctx, o, append(reselected, w.selectedJobs[:n]...), c); err != nil {
 		return 0, err
 	}
@@ -208,7 +208,7 @@ func (w *operationWorker) proposeStep(ctx context.Context, o *model.Operation, r
 //
 // It skips the checks if the edit affects only timing. The validity of such an edit does not depend
 // on the job, so the edit was validated once, when the operation started.
-func (w *operationWorker) admitIntoStep(ctx context.Context, o *model.Operation, selected []query.JobRevision, c *command.StepOperation) error {
+func (w *operationWorker) admitIntoStep(ctx context.Context, o *model.Operation, selected []query.JobRevision, c *command.AdvanceOperation) error {
 	edit := w.service.admitter.NewEditAdmitter(&o.Set)
 	for _, r := range selected {
 		if model.MayChangeKeys(&o.Set) {
@@ -270,6 +270,6 @@ func (w *operationWorker) updateMetrics(before *model.Operation) {
 
 // failOperation marks the operation as failed with the given cause.
 func (w *operationWorker) failOperation(ctx context.Context, o *model.Operation, cause error) error {
-	_, err := w.service.propose(ctx, command.Item{Namespace: o.Namespace, Command: &command.EndOperation{Operation: o.ID, Error: cause.Error()}})
+	_, err := w.service.propose(ctx, command.Item{Namespace: o.Namespace, Command: &command.StopOperation{Operation: o.ID, Error: cause.Error()}})
 	return err
 }

@@ -100,12 +100,12 @@ func (s *Service) dueResumeCommands(now job.Time) (items []command.Item, next jo
 	}
 	for _, q := range s.machine.Queues() {
 		if q.Paused {
-			consider(q.PausedUntil, q.Namespace, &command.SetQueue{Queue: q.Name, Until: q.PausedUntil})
+			consider(q.PausedUntil, q.Namespace, &command.PauseQueue{Queue: q.Name, Until: q.PausedUntil})
 		}
 	}
 	for _, t := range s.machine.Types() {
 		if t.Paused {
-			consider(t.PausedUntil, t.Namespace, &command.PauseType{Name: t.Name, Until: t.PausedUntil})
+			consider(t.PausedUntil, t.Namespace, &command.PauseJobType{Name: t.Name, Until: t.PausedUntil})
 		}
 	}
 	for _, l := range s.machine.Limits() {

@@ -18,7 +18,7 @@ func advanceClock(d time.Duration) {
 	synctest.Wait()
 }
 
-func queueAndTypePaused(t *testing.T, l *fsmtest.Log) (queue, typ bool) {
+func queueAndTypePaused(t *testing.T, l *fsmtest.FakeRaftLog) (queue, typ bool) {
 	t.Helper()
 	q, err := l.Machine.Queue("mail")
 	if err != nil {
@@ -28,11 +28,11 @@ func queueAndTypePaused(t *testing.T, l *fsmtest.Log) (queue, typ bool) {
 }
 
 func TestPausesExpire(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		stop := l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 		l.MustApply(
-			&command.SetQueue{Queue: "mail", Paused: true, Until: timeFromNow(time.Hour)},
-			&command.PauseType{Name: "email.send", Paused: true, Until: timeFromNow(2 * time.Hour)},
+			&command.PauseQueue{Queue: "mail", Paused: true, Until: timeFromNow(time.Hour)},
+			&command.PauseJobType{Name: "email.send", Paused: true, Until: timeFromNow(2 * time.Hour)},
 		)
 		advanceClock(59 * time.Minute)
 		if q, typ := queueAndTypePaused(t, l); !q || !typ {
@@ -57,17 +57,17 @@ func TestPausesExpire(t *testing.T) {
 }
 
 func TestExtendedPauseContinues(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		first, later := timeFromNow(time.Hour), timeFromNow(3*time.Hour)
 		l.MustApply(
-			&command.SetQueue{Queue: "mail", Paused: true, Until: first},
-			&command.PauseType{Name: "email.send", Paused: true, Until: first},
-			&command.SetQueue{Queue: "mail", Paused: true, Until: later},
-			&command.PauseType{Name: "email.send", Paused: true, Until: later},
+			&command.PauseQueue{Queue: "mail", Paused: true, Until: first},
+			&command.PauseJobType{Name: "email.send", Paused: true, Until: first},
+			&command.PauseQueue{Queue: "mail", Paused: true, Until: later},
+			&command.PauseJobType{Name: "email.send", Paused: true, Until: later},
 			// Apply two stale resume commands, which still have the original end time. The service
 			// could have proposed them just before the pauses were extended.
-			&command.SetQueue{Queue: "mail", Until: first},
-			&command.PauseType{Name: "email.send", Until: first},
+			&command.PauseQueue{Queue: "mail", Until: first},
+			&command.PauseJobType{Name: "email.send", Until: first},
 		)
 		if q, typ := queueAndTypePaused(t, l); !q || !typ {
 			t.Errorf("after stale resume commands: queue resumed = %t, type resumed = %t; want false, false", !q, !typ)
@@ -78,7 +78,7 @@ func TestExtendedPauseContinues(t *testing.T) {
 			t.Errorf("after 2h: queue resumed = %t, type resumed = %t; want false, false", !q, !typ)
 		}
 		// A pause without an end time never expires.
-		l.MustApply(&command.SetQueue{Queue: "mail", Paused: true})
+		l.MustApply(&command.PauseQueue{Queue: "mail", Paused: true})
 		advanceClock(48 * time.Hour)
 		if q, typ := queueAndTypePaused(t, l); !q || typ {
 			t.Errorf("after 2 days: queue paused = %t, type paused = %t; want true, false", q, typ)
@@ -87,7 +87,7 @@ func TestExtendedPauseContinues(t *testing.T) {
 }
 
 func TestLimitPauseExpires(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		l.MustApply(&command.PauseLimit{Key: "tenant:a", Paused: true, Until: timeFromNow(time.Hour)})
 		advanceClock(59 * time.Minute)
@@ -102,7 +102,7 @@ func TestLimitPauseExpires(t *testing.T) {
 }
 
 func TestCordonExpires(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		l.MustApply(&command.SetAgent{Agent: model.Agent{ID: "a", Slots: 1, Session: "s", Status: job.AgentReady}})
 		l.MustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Until: timeFromNow(time.Hour)})

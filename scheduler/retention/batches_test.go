@@ -11,7 +11,7 @@ import (
 )
 
 func TestFinishedBatchesExpire(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		setDurationSetting(l, "retention_completed", job.Hour)
 		setDurationSetting(l, "retention_cancelled", 3*job.Hour)
 		exists := func(id job.ID) bool {

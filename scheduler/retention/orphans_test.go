@@ -15,7 +15,7 @@ import (
 )
 
 // startChildRuns starts one child run for each parent, or a root run if the parent is 0.
-func startChildRuns(l *fsmtest.Log, parents ...job.ID) (ids []job.ID) {
+func startChildRuns(l *fsmtest.FakeRaftLog, parents ...job.ID) (ids []job.ID) {
 	var starts []command.Command
 	for _, parent := range parents {
 		spec := model.RunSpec{Workflow: "w", Version: 1, Depth: 1}
@@ -30,7 +30,7 @@ func startChildRuns(l *fsmtest.Log, parents ...job.ID) (ids []job.ID) {
 	return ids
 }
 
-func completeRuns(l *fsmtest.Log, ids ...job.ID) {
+func completeRuns(l *fsmtest.FakeRaftLog, ids ...job.ID) {
 	var ends []command.Command
 	for _, id := range ids {
 		head := model.RunStatus{State: job.RunCompleted, FinishedAt: job.TimeOf(time.Now())}
@@ -39,7 +39,7 @@ func completeRuns(l *fsmtest.Log, ids ...job.ID) {
 	l.MustApply(ends...)
 }
 
-func wantStoredRuns(t *testing.T, l *fsmtest.Log, want int) {
+func wantStoredRuns(t *testing.T, l *fsmtest.FakeRaftLog, want int) {
 	t.Helper()
 	if err := l.Machine.Flush(t.Context()); err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func wantStoredRuns(t *testing.T, l *fsmtest.Log, want int) {
 func TestDeletingRunDeletesDescendants(t *testing.T) {
 	for _, mode := range []string{"while leading", "interrupted and restored"} {
 		t.Run(mode, func(t *testing.T) {
-			fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+			fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 				lead := New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }}).Lead
 				stop := l.StartLeaderService(lead)
 				defer func() { stop() }()
@@ -84,7 +84,7 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 }
 
 func TestOpenOrphanIsDeletedAfterItEnds(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		root := startChildRuns(l, 0)
 		child := startChildRuns(l, root...)
@@ -99,7 +99,7 @@ func TestOpenOrphanIsDeletedAfterItEnds(t *testing.T) {
 }
 
 func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		root := startChildRuns(l, 0)
 		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), maxDeletedRunBytesPerEntry/16)) + `"`)
@@ -123,7 +123,7 @@ func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
 }
 
 func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		const n = 20
 		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), query.MaxSweepBytes/16)) + `"`)

@@ -131,7 +131,7 @@ func (s *Service) pruneAgents(ctx context.Context) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	_, err := s.propose(ctx, command.Item{Command: &command.ForgetAgents{IDs: ids}})
+	_, err := s.propose(ctx, command.Item{Command: &command.PruneAgents{IDs: ids}})
 	return err
 }
 
@@ -149,7 +149,7 @@ func (s *Service) pruneStickyKeys(ctx context.Context) error {
 	if !s.machine.HasPrunableStickyKeys(before) {
 		return nil
 	}
-	_, err := s.propose(ctx, command.Item{Command: &command.ForgetSticky{UnusedSince: before}})
+	_, err := s.propose(ctx, command.Item{Command: &command.PruneStickyKeys{UnusedSince: before}})
 	return err
 }
 

@@ -15,9 +15,9 @@ import (
 )
 
 // runTest runs f in virtual time with the retention service started.
-func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
+func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.FakeRaftLog)) {
 	t.Helper()
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		t.Helper()
 		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }}).Lead)()
 		f(t, l)
@@ -35,17 +35,17 @@ func submitCommand(spec model.Spec) *command.Submit {
 	return &command.Submit{Spec: spec}
 }
 
-func setDurationSetting(l *fsmtest.Log, name string, value job.Duration) {
+func setDurationSetting(l *fsmtest.FakeRaftLog, name string, value job.Duration) {
 	l.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: int64(value)}}})
 }
 
 func TestFinishedJobsExpire(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		setDurationSetting(l, "retention_completed", job.Hour)
 		end := func(spec model.Spec, outcome job.Outcome, next job.State) job.ID {
 			id := l.MustApply(submitCommand(spec))[0].Job
-			r := l.MustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})[0]
-			l.MustApply(&command.Finish{Job: id, Fence: job.Fence(r.Index), Outcome: outcome, NextState: next})
+			r := l.MustApply(&command.Dispatch{Job: id, Assign: command.Assignment{Agent: "x", Session: "1", Node: "n1"}})[0]
+			l.MustApply(&command.FinishAttempt{Job: id, Fence: job.Fence(r.Index), Outcome: outcome, NextState: next})
 			return id
 		}
 		short := end(model.Spec{Retention: job.Minute}, job.OutcomeCompleted, job.Completed)
@@ -85,7 +85,7 @@ func TestFinishedJobsExpire(t *testing.T) {
 }
 
 func TestSweepsSoonerWithBacklog(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		end := func(n int) {
 			submits, cancels := make([]command.Command, n), make([]command.Command, n)
 			for i := range submits {
@@ -123,11 +123,11 @@ func TestSweepsSoonerWithBacklog(t *testing.T) {
 }
 
 func TestAgentIsPrunedAfterADay(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		for _, id := range []string{"gone", "here"} {
 			l.MustApply(&command.SetAgent{Agent: model.Agent{ID: id, Name: id, Slots: 1, Status: job.AgentReady, Session: id, Node: "n1"}})
 		}
-		l.MustApply(&command.AgentGone{AgentKey: "gone", Session: "gone", Status: job.AgentDisconnected})
+		l.MustApply(&command.EndAgentSession{AgentKey: "gone", Session: "gone", Status: job.AgentDisconnected})
 		advanceClock(23 * time.Hour)
 		if n := len(l.Machine.Agents()); n != 2 {
 			t.Errorf("got %d agents after 23h, want 2", n)
@@ -145,7 +145,7 @@ type largeFeedMachine struct{ *fsm.Machine }
 func (largeFeedMachine) FeedTrimIndex(uint64) (uint64, bool) { return 1000, true }
 
 func TestFeedIsNotTrimmedPastTheLeader(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		last := l.MustApply(submitCommand(model.Spec{}))[0].Index
 		var feedIndex atomic.Uint64
 		defer l.StartLeaderService(New(Config{Machine: largeFeedMachine{l.Machine}, Propose: l.Propose, SchedulerFeedIndex: feedIndex.Load}).Lead)()

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func submitAndFinish(l *fsmtest.Log, namespace string, spec model.Spec) job.ID {
+func submitAndFinish(l *fsmtest.FakeRaftLog, namespace string, spec model.Spec) job.ID {
 	c := submitCommand(spec)
 	if spec.Type != "" {
 		c.Spec.Type = spec.Type
@@ -27,8 +27,8 @@ func submitAndFinish(l *fsmtest.Log, namespace string, spec model.Spec) job.ID {
 		return r[0]
 	}
 	id := do(c).Job
-	r := do(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
-	do(&command.Finish{Job: id, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	r := do(&command.Dispatch{Job: id, Assign: command.Assignment{Agent: "x", Session: "1", Node: "n1"}})
+	do(&command.FinishAttempt{Job: id, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	return id
 }
 
@@ -37,7 +37,7 @@ func completedRetention(d job.Duration) *job.Retention { return &job.Retention{C
 // TestMostSpecificRuleWins sets a different retention period at every level and checks the order in
 // which jobs are deleted.
 func TestMostSpecificRuleWins(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		setDurationSetting(l, "retention_completed", 5*job.Hour)
 		l.MustApply(&command.SetNamespace{Name: "team-a"})
 		within := func(c command.Command) {
@@ -47,7 +47,7 @@ func TestMostSpecificRuleWins(t *testing.T) {
 		}
 		within(&command.SetRetention{Retention: completedRetention(4 * job.Hour)})
 		within(&command.SetRetention{Queue: "mail", Retention: completedRetention(3 * job.Hour)})
-		within(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Retention: completedRetention(2 * job.Hour)}})
+		within(&command.SetJobType{Name: "email.send", Spec: job.TypeSpec{Retention: completedRetention(2 * job.Hour)}})
 		ids := []job.ID{
 			submitAndFinish(l, "team-a", model.Spec{Queue: "mail", Type: "email.send", Retention: job.Hour}),
 			submitAndFinish(l, "team-a", model.Spec{Queue: "mail", Type: "email.send"}),
@@ -82,7 +82,7 @@ func TestMostSpecificRuleWins(t *testing.T) {
 // If one queue has a longer retention period than the others, sweeps must not reread all of its
 // jobs every minute.
 func TestLongRetainedJobsAreNotReread(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		var read atomic.Int64
 		s := New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }})
 		s.queryFinishedJobs = func(ctx context.Context, q query.FinishedJobsQuery) ([]query.FinishedJob, job.ID, error) {
@@ -100,10 +100,10 @@ func TestLongRetainedJobsAreNotReread(t *testing.T) {
 		}
 		ids := l.MustApply(submits...)
 		for i, r := range ids {
-			dispatches[i] = &command.Dispatch{Job: r.Job, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}}
+			dispatches[i] = &command.Dispatch{Job: r.Job, Assign: command.Assignment{Agent: "x", Session: "1", Node: "n1"}}
 		}
 		for i, r := range l.MustApply(dispatches...) {
-			ends[i] = &command.Finish{Job: ids[i].Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed}
+			ends[i] = &command.FinishAttempt{Job: ids[i].Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed}
 		}
 		l.MustApply(ends...)
 		advanceClock(10 * time.Minute)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestFinishedRunsExpire(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		setDurationSetting(l, "retention_completed", job.Hour)
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		spec := model.RunSpec{Workflow: "w", Version: 1, Depth: 1}
@@ -49,7 +49,7 @@ func TestFinishedRunsExpire(t *testing.T) {
 }
 
 func TestSupersededIterationsExpireBeforeTheirParent(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		spec := model.RunSpec{Workflow: "w", Version: 1, Depth: 1, Retention: job.Minute}
 		parent := l.MustApply(&command.StartRun{Spec: spec})[0].Job
@@ -77,7 +77,7 @@ func TestSupersededIterationsExpireBeforeTheirParent(t *testing.T) {
 }
 
 func TestUnexpiredRunsAreNotReread(t *testing.T) {
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		const all = 2*maxDeletesPerCommand + 7
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		var starts []command.Command
@@ -116,7 +116,7 @@ func TestUnexpiredRunsAreNotReread(t *testing.T) {
 }
 
 func TestChainedRunsOutliveShortRetention(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.Log) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		setDurationSetting(l, "retention_completed", job.Minute)
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		ids := map[string]job.ID{}

@@ -129,7 +129,7 @@ steps:
 		synctest.Wait()
 		agents := h.service.SelectAgents
 		h.service.SelectAgents = func(string, string) []string { panic("bug") }
-		signal := &command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go"}}
+		signal := &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go"}}
 		h.MustApply(signal)
 		time.Sleep(maxConsecutivePanics * runRetryDelay)
 		h.executeJobsAndWant("[]")

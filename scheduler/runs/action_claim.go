@@ -102,7 +102,7 @@ func (t *leaderTerm) claimAndExecuteAction(ctx context.Context, a *leaderAction,
 		a.needsClaim = false
 		// A pause or cancellation may have been committed before the claim.
 		if blocker, err := t.findBlockingRun(ctx, a); blocker != nil || err != nil || ctx.Err() != nil {
-			t.actions.postpone(a, 0) // startAction checks the action again
+			t.actions.requeue(a, 0) // startAction checks the action again
 			return
 		}
 	}

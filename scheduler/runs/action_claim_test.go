@@ -113,7 +113,7 @@ func TestPauseDuringClaimHoldsRequest(t *testing.T) {
 		var claims atomic.Int64
 		server := h.restartWithSlowServer(1, aroundClaims(func(c *command.ClaimRequest, propose func() error) error {
 			claims.Add(1)
-			h.MustApply(&command.TellRun{Run: c.Run, Message: model.RunMessage{Kind: model.RunPause}})
+			h.MustApply(&command.SendRunMessage{Run: c.Run, Message: model.RunMessage{Kind: model.RunPause}})
 			return propose()
 		}))
 		close(server.reply)

@@ -32,7 +32,7 @@ func (t *leaderTerm) findBlockingRun(ctx context.Context, a *leaderAction) (*mod
 // holdAction frees the slot of a. The action is queued again after the next transition of blocker
 // that leaves blocker unpaused.
 func (t *leaderTerm) holdAction(ctx context.Context, a *leaderAction, blocker *model.Run) {
-	t.actions.postpone(a, blocker.ID)
+	t.actions.requeue(a, blocker.ID)
 	// That transition may have been committed since blocker was read.
 	if r, err := t.Machine.WorkflowRun(ctx, blocker.ID); err != nil || r.TransitionCount != blocker.TransitionCount && r.PausedAt == 0 {
 		t.actions.requeueHeld(blocker.ID)

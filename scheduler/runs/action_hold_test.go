@@ -82,7 +82,7 @@ func TestQueuedRequestsAreNotSentAfterAnAncestorStops(t *testing.T) {
 						delay.firstRun.Store(int64(id))
 					}
 					if tc.message != nil {
-						h.MustApply(&command.TellRun{Run: id, Message: *tc.message})
+						h.MustApply(&command.SendRunMessage{Run: id, Message: *tc.message})
 					}
 					time.Sleep(time.Minute)
 					close(server.reply) // frees the slot before the descendants process the cancellation

@@ -70,7 +70,7 @@ func TestUnsentStepsDoNotBlockOtherRuns(t *testing.T) {
 				commit := make(chan struct{})
 				delayResults := func(c *Config) {
 					c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-						if _, ok := items[0].Command.(*command.TellRun); ok {
+						if _, ok := items[0].Command.(*command.SendRunMessage); ok {
 							select {
 							case <-commit:
 							case <-ctx.Done():

@@ -31,17 +31,17 @@ type actionUsage [numActionResources]int
 // An actionQueue is guarded by leaderActionSet.mu.
 type actionQueue struct {
 	limits     actionUsage
-	total      actionShare
-	namespaces map[string]*actionShare
-	chains     map[job.ID]*actionShare
+	total      fairShareNode
+	namespaces map[string]*fairShareNode
+	chains     map[job.ID]*fairShareNode
 	// wakeup signals that an action may be able to start.
 	wakeup chan struct{}
 }
 
-// actionShare is the part of an actionQueue that belongs to a chain, to a namespace or to all
+// fairShareNode is the part of an actionQueue that belongs to a chain, to a namespace or to all
 // namespaces. Each of these is the parent of the previous one.
-type actionShare struct {
-	parent *actionShare
+type fairShareNode struct {
+	parent *fairShareNode
 	used   actionUsage
 	// waiting lists a chain's waiting actions, oldest first. At the other levels, it lists the
 	// child shares that have waiting actions, starting with the next one to be served.
@@ -51,7 +51,7 @@ type actionShare struct {
 }
 
 func newActionQueue(limits actionUsage) *actionQueue {
-	return &actionQueue{limits: limits, namespaces: make(map[string]*actionShare), chains: make(map[job.ID]*actionShare), wakeup: make(chan struct{}, 1)}
+	return &actionQueue{limits: limits, namespaces: make(map[string]*fairShareNode), chains: make(map[job.ID]*fairShareNode), wakeup: make(chan struct{}, 1)}
 }
 
 // hasRoom reports whether the chain of a may use more of a resource. A namespace may use three
@@ -88,14 +88,14 @@ func (q *actionQueue) roomInQuarters(namespaceUsage int, r actionResource) int {
 // share of a's chain. A share exists only while it uses something.
 //
 // A send permit is included in each slot, and in the queue entry of an action that needs no claim.
-func (q *actionQueue) charge(a *leaderAction, r actionResource, n int) *actionShare {
+func (q *actionQueue) charge(a *leaderAction, r actionResource, n int) *fairShareNode {
 	namespace, chain := q.namespaces[a.namespace], q.chains[a.chainRoot]
 	if namespace == nil {
-		namespace = &actionShare{parent: &q.total}
+		namespace = &fairShareNode{parent: &q.total}
 		q.namespaces[a.namespace] = namespace
 	}
 	if chain == nil {
-		chain = &actionShare{parent: namespace}
+		chain = &fairShareNode{parent: namespace}
 		q.chains[a.chainRoot] = chain
 	}
 	for s := chain; s != nil; s = s.parent {
@@ -143,15 +143,15 @@ func (q *actionQueue) remove(a *leaderAction) {
 
 // pop removes the next action that may start and gives it a slot. It returns nil if there is none.
 //
-//nolint:forcetypeassert // see actionShare.waiting
+//nolint:forcetypeassert // see fairShareNode.waiting
 func (q *actionQueue) pop() *leaderAction {
 	for n := q.total.waiting.Front(); n != nil; n = n.Next() {
-		namespace := n.Value.(*actionShare)
+		namespace := n.Value.(*fairShareNode)
 		if q.roomInQuarters(namespace.used[actionSlots], actionSlots) <= 0 {
 			continue
 		}
 		for c := namespace.waiting.Front(); c != nil; c = c.Next() {
-			a := c.Value.(*actionShare).waiting.Front().Value.(*leaderAction)
+			a := c.Value.(*fairShareNode).waiting.Front().Value.(*leaderAction)
 			if (!a.hasLargePayload || q.hasRoom(a, payloadBytes)) && q.hasRoom(a, actionSlots) {
 				q.charge(a, actionSlots, 1)
 				q.remove(a)

@@ -32,7 +32,7 @@ const (
 // must not point to the run's row, its definition or a rendered payload.
 type leaderAction struct {
 	stepAttempt
-	kind           workflow.ActionKind
+	kind           workflow.LeaderActionKind
 	namespace      string
 	run, chainRoot job.ID
 
@@ -45,7 +45,7 @@ type leaderAction struct {
 	// cancel stops the action. It is nil unless the action has a slot.
 	cancel    context.CancelFunc
 	cancelled bool
-	// stopping is a copy of workflow.Action.Stopping.
+	// stopping is a copy of workflow.LeaderAction.Stopping.
 	stopping bool
 	// needsClaim is set if the log records the request as unsent. It changes only while the action
 	// has a slot.
@@ -65,7 +65,7 @@ type stepAttempt struct {
 	attempt int
 }
 
-func newLeaderAction(r *model.Run, spec *workflow.Action) *leaderAction {
+func newLeaderAction(r *model.Run, spec *workflow.LeaderAction) *leaderAction {
 	// Clone the step's ID, because it may be a substring of the definition's source.
 	a := &leaderAction{
 		stepAttempt: stepAttempt{strings.Clone(spec.Step), spec.Attempt}, kind: spec.Kind, namespace: r.Namespace, run: r.ID, chainRoot: r.ID,
@@ -83,7 +83,7 @@ type leaderActionSet struct {
 	// unsent queues the actions that this leader will never send, until their results are proposed.
 	unsent *actionQueue
 	// queues has one queue for each kind of action, so that one kind cannot delay another.
-	queues map[workflow.ActionKind]*actionQueue
+	queues map[workflow.LeaderActionKind]*actionQueue
 
 	mu    sync.Mutex
 	byRun map[job.ID][]*leaderAction
@@ -106,7 +106,7 @@ func newActionSet(cfg *Config) *leaderActionSet {
 	return &leaderActionSet{
 		byRun: make(map[job.ID][]*leaderAction), held: make(map[job.ID]*list.List),
 		inherited: make(map[job.ID]int), reserved: make(map[job.ID]permitReservation), unsent: queue(cfg.MaxConcurrentActions, 0),
-		queues: map[workflow.ActionKind]*actionQueue{
+		queues: map[workflow.LeaderActionKind]*actionQueue{
 			workflow.CallAction:   queue(min(cfg.MaxConcurrentActions, cfg.MaxCalls), cfg.MaxActionPayloadBytes),
 			workflow.NotifyAction: queue(min(cfg.MaxConcurrentActions, cfg.MaxNotifyRequests), cfg.MaxActionPayloadBytes),
 			workflow.WatchAction:  queue(cfg.MaxConcurrentActions, cfg.MaxActionPayloadBytes),
@@ -128,7 +128,7 @@ func (s *leaderActionSet) queueOf(a *leaderAction) *actionQueue {
 // A step that does not fit into its queue stays out of the set. It is stored in its run, so a later
 // call adds it. To make sure that there is such a call, a run may always have one action in each
 // queue. That action's result causes a transition; see also leaderAction.hasOverflow.
-func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) {
+func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.LeaderAction) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.releasePermits(s.reserved[r.ID])
@@ -158,7 +158,7 @@ func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.Action) {
 
 // keepWanted cancels the actions of a run that are not in the "want" list. It returns the remaining
 // actions, and the elements of the list that have no action. The caller must hold s.mu.
-func (s *leaderActionSet) keepWanted(run job.ID, want []workflow.Action) (kept []*leaderAction, missing []*workflow.Action) {
+func (s *leaderActionSet) keepWanted(run job.ID, want []workflow.LeaderAction) (kept []*leaderAction, missing []*workflow.LeaderAction) {
 	old := make(map[stepAttempt]*leaderAction, len(s.byRun[run]))
 	for _, a := range s.byRun[run] {
 		old[a.stepAttempt] = a
@@ -184,9 +184,9 @@ func (s *leaderActionSet) keepWanted(run job.ID, want []workflow.Action) (kept [
 	return kept, missing
 }
 
-// inherit records that an earlier leader may have sent requests of the run r. It must be called
+// reconcileAfterFailover records that an earlier leader may have sent requests of the run r. It must be called
 // before the run is first reconciled.
-func (s *leaderActionSet) inherit(r *model.Run) {
+func (s *leaderActionSet) reconcileAfterFailover(r *model.Run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.inherited[r.ID] = r.LastSequence
@@ -195,7 +195,7 @@ func (s *leaderActionSet) inherit(r *model.Run) {
 // addInherited adds the actions of r that an earlier leader may have sent, so that they are never
 // sent again. They bypass the limit on queue entries, because that leader's send permits have
 // already limited their number. The caller must hold s.mu.
-func (s *leaderActionSet) addInherited(r *model.Run, want []workflow.Action) {
+func (s *leaderActionSet) addInherited(r *model.Run, want []workflow.LeaderAction) {
 	lastAttempt := s.inherited[r.ID]
 	delete(s.inherited, r.ID)
 	for i := range want {
@@ -308,10 +308,10 @@ func (s *leaderActionSet) releaseLocked(a *leaderAction) {
 	a.cancel, a.chargedBytes = nil, 0
 }
 
-// postpone frees the slot of an action that was not sent, and makes the action wait again unless it
+// requeue frees the slot of an action that was not sent, and makes the action wait again unless it
 // was cancelled. If heldBy is not zero, the action stays out of its queue until requeueHeld is
 // called for that run. If the action's step is stopping, the action moves to s.unsent instead.
-func (s *leaderActionSet) postpone(a *leaderAction, heldBy job.ID) {
+func (s *leaderActionSet) requeue(a *leaderAction, heldBy job.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.releaseLocked(a)

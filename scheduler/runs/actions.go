@@ -27,8 +27,8 @@ import (
 // syncActionsAndEventWaits receives the actions and event waits that a workflow run currently
 // needs. It starts those that are not active yet, and cancels active ones that are no longer
 // needed.
-func (t *leaderTerm) syncActionsAndEventWaits(ctx context.Context, r *model.Run, want []workflow.Action) {
-	if slices.ContainsFunc(want, func(a workflow.Action) bool { return a.Event != nil }) {
+func (t *leaderTerm) syncActionsAndEventWaits(ctx context.Context, r *model.Run, want []workflow.LeaderAction) {
+	if slices.ContainsFunc(want, func(a workflow.LeaderAction) bool { return a.Event != nil }) {
 		row, err := t.Machine.WorkflowRun(ctx, r.ID)
 		if err != nil || row.TransitionCount != r.TransitionCount {
 			return // a later transition was applied, and will cause another call to this method
@@ -92,12 +92,12 @@ func (t *leaderTerm) startAction(ctx, actionCtx context.Context, a *leaderAction
 		t.log.ErrorContext(ctx, "failed to read the run of a step; retrying", obs.RunID(a.run), obs.Err(err))
 		wg.Go(func() {
 			ctxutil.Sleep(actionCtx, time.Second)
-			t.actions.postpone(a, 0)
+			t.actions.requeue(a, 0)
 		})
 	case blocker != nil:
 		t.holdAction(ctx, a, blocker)
 	case !t.actions.reservePayload(a, renderedBytes(rendered)):
-		t.actions.postpone(a, 0)
+		t.actions.requeue(a, 0)
 	default:
 		if t.actions.hasOverflow(a) {
 			t.requestActionSync(a.namespace, a.run)
@@ -181,7 +181,7 @@ func (a *leaderAction) resultCommand(output job.JSON, failed *job.RunError) comm
 	} else if a.kind == workflow.CallAction && len(output) > workflow.MaxCallOutputBytes {
 		m.Payload, m.OutputOmitted = nil, true
 	}
-	return command.Item{Namespace: a.namespace, Command: &command.TellRun{Run: a.run, Message: m}}
+	return command.Item{Namespace: a.namespace, Command: &command.SendRunMessage{Run: a.run, Message: m}}
 }
 
 // unknownOutcomeCommand returns the command that fails a step whose request another leader may have
@@ -195,8 +195,8 @@ func (a *leaderAction) unsentCommand() command.Item {
 	if a.inherited {
 		return a.unknownOutcomeCommand()
 	}
-	m := model.RunMessage{Kind: model.RunStepEnded, Step: a.step, AttemptID: a.attempt, State: job.StepCancelled, Error: workflow.UnsentError(a.step)}
-	return command.Item{Namespace: a.namespace, Command: &command.TellRun{Run: a.run, Message: m}}
+	m := model.RunMessage{Kind: model.RunStepEnded, Step: a.step, AttemptID: a.attempt, State: job.StepCancelled, Error: workflow.CancelledBeforeSendError(a.step)}
+	return command.Item{Namespace: a.namespace, Command: &command.SendRunMessage{Run: a.run, Message: m}}
 }
 
 // proposeActionResults records the results of steps that the leader executed.
@@ -227,7 +227,7 @@ func (t *leaderTerm) takeOverInheritedActions(ctx context.Context) error {
 			}
 			return err
 		}
-		t.actions.inherit(r) // even if the definition cannot be read now
+		t.actions.reconcileAfterFailover(r) // even if the definition cannot be read now
 		d, err := t.Definitions.ForRun(ctx, r)
 		if isPermanentTransitionError(err) {
 			var x *transition

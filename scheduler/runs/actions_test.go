@@ -180,7 +180,7 @@ func TestCancelledActionsAreNotSent(t *testing.T) {
 		for range 5 { // together, these runs would overflow the queue
 			id := h.startRun(`{"n":10,"text":"slow"}`)
 			h.wantStateSoon(id, job.RunRunning)
-			h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
+			h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 			h.wantStateSoon(id, job.RunCancelled)
 		}
 		close(server.reply)
@@ -213,7 +213,7 @@ func TestInheritedRequestIsNotSentAgain(t *testing.T) {
 		h.wantRequests(first, 1)
 		h.stopTerm()
 		for _, step := range []string{"a", "b"} {
-			h.proposeIn("", &command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunEvent, Step: step, Payload: job.JSON(`{}`)}})
+			h.proposeIn("", &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunEvent, Step: step, Payload: job.JSON(`{}`)}})
 		}
 		second := h.restartWithSlowServer(8, func(c *Config) {
 			c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {

@@ -11,7 +11,7 @@ import (
 
 const schemaCheckedWorkflow = `{workflow: w, input: {n: {type: integer}}, steps: [{job: checked, with: {n: "${{ input.n }}"}}]}`
 
-var setCheckedTypeCommand = &command.SetType{Name: "checked", Spec: job.TypeSpec{Schema: job.JSON(`{"properties":{"n":{"maximum":1}}}`)}}
+var setCheckedTypeCommand = &command.SetJobType{Name: "checked", Spec: job.TypeSpec{Schema: job.JSON(`{"properties":{"n":{"maximum":1}}}`)}}
 
 func TestRejectedStepFailsAlone(t *testing.T) {
 	runTestInBothModes(t, schemaCheckedWorkflow, func(h *harness) {
@@ -32,7 +32,7 @@ func TestProposerEvaluatesNoSchema(t *testing.T) {
 		h.executeAllJobs()
 		prepared := func() bool {
 			c := &command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Input: job.JSON(`{}`)}}
-			h.service.Prepare([]command.Item{{Command: c}})
+			h.service.PrepareEntry([]command.Item{{Command: c}})
 			return c.FirstTransition != nil
 		}
 		if !prepared() {

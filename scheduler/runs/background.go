@@ -142,7 +142,7 @@ func (t *leaderTerm) computeInBackground(ctx context.Context, run queuedRun) *co
 
 // compute computes the next transition of r. If validation is not nil, it limits the work of
 // validation, and the result can be errNeedsBackground.
-func (t *leaderTerm) compute(ctx context.Context, r *model.Run, level disk.Level, validation *budget.Budget) *computation {
+func (t *leaderTerm) compute(ctx context.Context, r *model.Run, level disk.SpaceLevel, validation *budget.Budget) *computation {
 	e := &runEnv{term: t, ctx: ctx, loopCache: t.loopListCache.take(r.ID), run: r, now: t.wallNow(), diskLevel: level, validationBudget: validation}
 	x, err := t.computeTransitionThatFits(ctx, r, e)
 	if x != nil && !x.runAfter.State.Ended() || errors.Is(err, errNeedsBackground) {

@@ -44,7 +44,7 @@ func TestLargeValidationsDoNotBlockShards(t *testing.T) {
 		release := blockLargeValidations()
 		valid, invalid, cancelled, terminated := finish(large(`"a"`)), finish(large("1")), finish(large(`"a"`)), finish(large(`"a"`))
 		h.sendRunMessage(cancelled, model.RunCancel, "")
-		h.MustApply(&command.TellRun{Run: terminated, Message: model.RunMessage{Kind: model.RunCancel, Terminate: true}})
+		h.MustApply(&command.SendRunMessage{Run: terminated, Message: model.RunMessage{Kind: model.RunCancel, Terminate: true}})
 		h.wantStateSoon(terminated, job.RunCancelled)
 		wantOthersToAdvance()
 		release()
@@ -52,7 +52,7 @@ func TestLargeValidationsDoNotBlockShards(t *testing.T) {
 		h.wantStateSoon(cancelled, job.RunCancelled)
 
 		release = blockLargeValidations()
-		h.MustApply(&command.TellRun{Run: valid, Message: model.RunMessage{Kind: model.RunVote, Step: "b", Approve: true, Payload: job.JSON(`{"a":"` + strings.Repeat("a", 9<<10) + `"}`)}})
+		h.MustApply(&command.SendRunMessage{Run: valid, Message: model.RunMessage{Kind: model.RunVote, Step: "b", Approve: true, Payload: job.JSON(`{"a":"` + strings.Repeat("a", 9<<10) + `"}`)}})
 		wantOthersToAdvance()
 		h.wantStateSoon(valid, job.RunRunning)
 		release()

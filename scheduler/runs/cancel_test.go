@@ -16,7 +16,7 @@ import (
 
 func (h *harness) sendRunMessage(id job.ID, kind model.RunMessageKind, text string) {
 	h.t.Helper()
-	h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: kind, Text: text}})
+	h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: kind, Text: text}})
 }
 
 func (h *harness) getRunItem(id job.ID, step string, n int64) *model.RunItem {
@@ -53,7 +53,7 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 	// cancellation message arrives after them, so the child's first transition does not read it.
 	const source = `{workflow: w, steps: [{id: outer, foreach: [1], steps: [
 		{id: one, job: a}, {id: each, needs: [], foreach: "${{ range(50) }}", limit: 24, job: a}]}]}`
-	for _, level := range []disk.Level{disk.Low, disk.Critical} {
+	for _, level := range []disk.SpaceLevel{disk.Low, disk.Critical} {
 		t.Run(fmt.Sprint(level), func(t *testing.T) {
 			runTestOnce(t, source, false, func(h *harness) {
 				id := h.startRun("{}")
@@ -117,11 +117,11 @@ func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
 		for _, kind := range []model.RunMessageKind{model.RunStepEnded, model.RunSignal} { // fill the inbox with signals, and add step results, which do not count toward the inbox limit
 			messages := make([]command.Command, 1000)
 			for i := range messages {
-				messages[i] = &command.TellRun{Run: id, Message: model.RunMessage{Kind: kind}}
+				messages[i] = &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: kind}}
 			}
 			h.MustApply(messages...)
 		}
-		h.proposeAndWantRejected(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunSignal}}, "run_busy")
+		h.proposeAndWantRejected(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal}}, "run_busy")
 		for range 3 {
 			h.sendRunMessage(id, model.RunPause, "")
 			h.sendRunMessage(id, model.RunCancel, "")

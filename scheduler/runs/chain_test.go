@@ -153,7 +153,7 @@ func TestTriggerErrorsDoNotFormACycle(t *testing.T) {
 		h.setWorkflow("alert", onFault+"steps: [{job: page}]")
 		h.setWorkflow("broken1", onFault+"input: {a: {}}, steps: [{log: x}]")
 		h.setWorkflow("broken2", onFault+"input: {a: {}}, steps: [{log: x}]")
-		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 		h.executeJobsAndWant("[page ]")
 		if h.Machine.Workflow("broken1").TriggerError == "" {
 			h.t.Error("the error of the second trigger was not recorded")

@@ -47,7 +47,7 @@ func TestChildOfPausedParentCannotBeResumed(t *testing.T) {
 		h.sendRunMessage(child, model.RunResume, "") // allowed, because the parent is running
 		h.sendRunMessage(id, model.RunPause, "")
 		synctest.Wait()
-		h.proposeAndWantRejected(&command.TellRun{Run: child, Message: model.RunMessage{Kind: model.RunResume}}, "parent_paused")
+		h.proposeAndWantRejected(&command.SendRunMessage{Run: child, Message: model.RunMessage{Kind: model.RunResume}}, "parent_paused")
 
 		h.sendRunMessage(id, model.RunResume, "")
 		time.Sleep(2 * time.Hour)

@@ -228,7 +228,7 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 	}
 	var items []command.Item
 	send := func(r *model.Run, kind model.RunMessageKind, text string) {
-		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: model.RunMessage{Kind: kind, Text: text}}})
+		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.SendRunMessage{Run: r.ID, Message: model.RunMessage{Kind: kind, Text: text}}})
 	}
 	running, queued := 0, false
 	var active job.ID // a run that holds a slot; open[0] may be a queued retry or rollback

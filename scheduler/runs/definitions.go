@@ -18,10 +18,10 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// Definitions parses and caches stored workflow definitions. It is safe for concurrent use.
-type Definitions struct {
+// DefinitionCache parses and caches stored workflow definitions. It is safe for concurrent use.
+type DefinitionCache struct {
 	machine      *fsm.Machine
-	parseOptions workflow.Options
+	parseOptions workflow.ParseOptions
 	cache        memory.Cache[workflowVersionKey, cachedDefinition]
 }
 
@@ -56,14 +56,14 @@ type workflowVersionKey struct {
 	version  int
 }
 
-// NewDefinitions returns a Definitions that reads workflows from machine. maxBytes limits the
+// NewDefinitionCache returns a Definitions that reads workflows from machine. maxBytes limits the
 // estimated size of the cached definitions. Zero means 64 MiB.
-func NewDefinitions(machine *fsm.Machine, options workflow.Options, maxBytes int) *Definitions {
-	return &Definitions{machine: machine, parseOptions: options, cache: memory.NewCache[workflowVersionKey, cachedDefinition](cmp.Or(maxBytes, 64<<20))}
+func NewDefinitionCache(machine *fsm.Machine, options workflow.ParseOptions, maxBytes int) *DefinitionCache {
+	return &DefinitionCache{machine: machine, parseOptions: options, cache: memory.NewCache[workflowVersionKey, cachedDefinition](cmp.Or(maxBytes, 64<<20))}
 }
 
 // Prune releases the cached definitions of deleted workflows.
-func (d *Definitions) Prune() {
+func (d *DefinitionCache) Prune() {
 	d.cache.Prune(func(key workflowVersionKey) bool {
 		w := d.machine.Workflow(key.workflow)
 		return w == nil || !w.HasVersion(key.version)
@@ -71,7 +71,7 @@ func (d *Definitions) Prune() {
 }
 
 // Parse parses and validates a definition from source, without storing or caching it.
-func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Definition, []api.WorkflowProblem) {
+func (d *DefinitionCache) Parse(ctx context.Context, source []byte) (*workflow.Definition, []api.WorkflowProblem) {
 	defer budget.ClientParsing.Acquire()()
 	if err := ctx.Err(); err != nil {
 		return nil, []api.WorkflowProblem{{Message: err.Error()}}
@@ -80,7 +80,7 @@ func (d *Definitions) Parse(ctx context.Context, source []byte) (*workflow.Defin
 }
 
 // Get returns the parsed definition of one version of a workflow.
-func (d *Definitions) Get(ctx context.Context, name model.Key, version int) (*workflow.Definition, error) {
+func (d *DefinitionCache) Get(ctx context.Context, name model.Key, version int) (*workflow.Definition, error) {
 	x, err := d.getCacheEntry(ctx, name, version)
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (d *Definitions) Get(ctx context.Context, name model.Key, version int) (*wo
 
 // getCacheEntry is like Get, but returns the cache entry. As long as the caller holds a reference
 // to the entry, later lookups reuse it instead of parsing the source again.
-func (d *Definitions) getCacheEntry(ctx context.Context, name model.Key, version int) (*cachedDefinition, error) {
+func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, version int) (*cachedDefinition, error) {
 	row, err := d.machine.WorkflowVersion(ctx, name, version)
 	if err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (d *cachedDefinition) matchesSource(row *model.WorkflowVersion) bool {
 }
 
 // peekCached returns the parsed form of a version if it is in memory, and nil otherwise.
-func (d *Definitions) peekCached(name model.Key, version int) *cachedDefinition {
+func (d *DefinitionCache) peekCached(name model.Key, version int) *cachedDefinition {
 	if known := d.cache.GetIfRetained(workflowVersionKey{name, version}); known.matchesSource(d.machine.WorkflowVersionInMemory(name, version)) {
 		return known
 	}
@@ -147,20 +147,20 @@ func (d *Definitions) peekCached(name model.Key, version int) *cachedDefinition 
 }
 
 // isCached reports whether Get would return a version without parsing it.
-func (d *Definitions) isCached(name model.Key, version int) bool {
+func (d *DefinitionCache) isCached(name model.Key, version int) bool {
 	return d.peekCached(name, version) != nil
 }
 
 // usesRunID reports whether the given version of a workflow may refer to its run's ID. If that
 // version is not cached, usesRunID cannot inspect it and returns true to be safe.
-func (d *Definitions) usesRunID(name model.Key, version int) bool {
+func (d *DefinitionCache) usesRunID(name model.Key, version int) bool {
 	known := d.peekCached(name, version)
 	return known == nil || known.usesRunID
 }
 
 // ForRun returns the definition that r executes. If r is an iteration of a loop, ForRun returns the
 // loop's body. It returns an error if the engine cannot interpret the run's state.
-func (d *Definitions) ForRun(ctx context.Context, r *model.Run) (*workflow.Definition, error) {
+func (d *DefinitionCache) ForRun(ctx context.Context, r *model.Run) (*workflow.Definition, error) {
 	if r.TransitionCount > 0 && r.StateVersion != workflow.StateVersion {
 		// The fix is part of the message, because the error of a run has no hint.
 		return nil, job.Errorf(job.Conflict, codeIncompatibleRun, "run %d cannot be continued, retried or rolled back, because an incompatible version of Orrery started it "+
@@ -183,13 +183,13 @@ func (d *Definitions) ForRun(ctx context.Context, r *model.Run) (*workflow.Defin
 // NewRunSpec returns the spec for a new run of a workflow. Version zero means the latest version.
 // NewRunSpec validates the input and fills in default values. If the input is invalid, it returns a
 // *RunInputError. It rejects an old version unless the latest version has allow_old_versions.
-func (d *Definitions) NewRunSpec(ctx context.Context, namespace, name string, version int, input job.JSON) (*model.RunSpec, error) {
+func (d *DefinitionCache) NewRunSpec(ctx context.Context, namespace, name string, version int, input job.JSON) (*model.RunSpec, error) {
 	return d.NewRunSpecWithin(ctx, namespace, name, version, input, nil)
 }
 
 // NewRunSpecWithin is like NewRunSpec, but charges its work to b, which may be nil. Check b.Err()
 // after the call. If the budget was exhausted, the result is meaningless.
-func (d *Definitions) NewRunSpecWithin(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*model.RunSpec, error) {
+func (d *DefinitionCache) NewRunSpecWithin(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*model.RunSpec, error) {
 	key := model.KeyOf(namespace, name)
 	row := d.machine.Workflow(key)
 	if row == nil {
@@ -224,7 +224,7 @@ func (d *Definitions) NewRunSpecWithin(ctx context.Context, namespace, name stri
 // latest version is always allowed. An older version is allowed only if the latest version sets
 // allow_old_versions, because the older version may lack an approval or a check that was added
 // since.
-func (d *Definitions) checkVersionAllowed(ctx context.Context, w *model.Workflow, version int) error {
+func (d *DefinitionCache) checkVersionAllowed(ctx context.Context, w *model.Workflow, version int) error {
 	if version == w.Version {
 		return nil
 	}
@@ -248,7 +248,7 @@ func (e *RunInputError) Error() string {
 }
 
 // ExplainRun returns human-readable sentences that explain why a run has not finished.
-func (d *Definitions) ExplainRun(ctx context.Context, r *model.Run) ([]string, error) {
+func (d *DefinitionCache) ExplainRun(ctx context.Context, r *model.Run) ([]string, error) {
 	def, err := d.ForRun(ctx, r)
 	if e, ok := errors.AsType[*job.Error](err); ok {
 		return []string{e.Message}, nil
@@ -264,13 +264,13 @@ func (d *Definitions) ExplainRun(ctx context.Context, r *model.Run) ([]string, e
 
 // WaitingSteps lists the steps of a run that are waiting for an approval or a signal, including
 // steps inside loops. def must be the result of ForRun for r.
-func (d *Definitions) WaitingSteps(ctx context.Context, def *workflow.Definition, r *model.Run) ([]api.WaitingStep, error) {
+func (d *DefinitionCache) WaitingSteps(ctx context.Context, def *workflow.Definition, r *model.Run) ([]api.WaitingStep, error) {
 	env := d.readOnlyEnv(ctx, r)
 	steps := def.WaitingSteps(r, env)
 	return steps, env.firstErr
 }
 
 // readOnlyEnv returns an Env for inspecting a run on any node.
-func (d *Definitions) readOnlyEnv(ctx context.Context, r *model.Run) *runEnv {
+func (d *DefinitionCache) readOnlyEnv(ctx context.Context, r *model.Run) *runEnv {
 	return &runEnv{term: &leaderTerm{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.TimeOf(wallclock.Now())}
 }

@@ -92,7 +92,7 @@ func TestPossibleRollbackPreventsWorkflowDeletion(t *testing.T) {
 		h.MustApply(&command.DeleteWorkflow{Name: "plain"})
 		h.proposeAndWantRejected(&command.DeleteWorkflow{Name: "middle"}, "workflow_has_active_runs")
 		h.proposeAndWantRejected(&command.DeleteWorkflow{Name: "inner"}, "workflow_has_active_runs")
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 		h.executeJobsAndWant("[undo  undo ]")
 		h.MustApply(&command.DeleteWorkflow{Name: "middle"}, &command.DeleteWorkflow{Name: "inner"})
 	})

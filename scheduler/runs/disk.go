@@ -32,7 +32,7 @@ const (
 //
 // A transition that stops a run and stores no new data normally does not wait. It waits only if the
 // disk is full and the Raft log would reject its command.
-func mustWaitForDisk(t *transition, level disk.Level) bool {
+func mustWaitForDisk(t *transition, level disk.SpaceLevel) bool {
 	c := t.command
 	if level == disk.Full && !command.AllowedOnFullDisk(c, command.Origin{FromLeaderService: true}) {
 		return true
@@ -83,7 +83,7 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage
 			messages[&p[0]] = i
 		}
 	}
-	refer := func(output *job.JSON, ref command.InboxOutput) {
+	refer := func(output *job.JSON, ref command.InboxOutputRef) {
 		if len(*output) == 0 {
 			return
 		}
@@ -93,10 +93,10 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage
 		}
 	}
 	for i := range c.Transition.ChangedSteps {
-		refer(&c.Transition.ChangedSteps[i].Output, command.InboxOutput{TargetIndex: i})
+		refer(&c.Transition.ChangedSteps[i].Output, command.InboxOutputRef{TargetIndex: i})
 	}
 	for i := range c.Transition.ChangedItems {
-		refer(&c.Transition.ChangedItems[i].Output, command.InboxOutput{TargetIndex: i, TargetIsItem: true})
+		refer(&c.Transition.ChangedItems[i].Output, command.InboxOutputRef{TargetIndex: i, TargetIsItem: true})
 	}
 }
 
@@ -105,7 +105,7 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage
 //
 // Parked runs are not polled. Polling many runs would keep the shard too busy to process a
 // cancellation.
-func (s *runShard) parkForDisk(r queuedRun, level disk.Level) {
+func (s *runShard) parkForDisk(r queuedRun, level disk.SpaceLevel) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.parkedRunsByDiskLevel[level] == nil {

@@ -23,11 +23,11 @@ type runEnv struct {
 	firstErr     error
 	storeFlushed bool
 	// diskLevel is the disk space level that the transition is computed for.
-	diskLevel disk.Level
+	diskLevel disk.SpaceLevel
 	// If memoryOnly is set, the database must not be read. A method that needs the database sets
 	// firstErr to errNeedsStorage instead.
 	memoryOnly bool
-	// inlineBudget is the work budget for a transition that is computed in Service.Prepare.
+	// inlineBudget is the work budget for a transition that is computed in Service.PrepareEntry.
 	inlineBudget *budget.Budget
 	// validationBudget limits validation in a transition that a shard computes. See background.go.
 	validationBudget *budget.Budget
@@ -38,7 +38,7 @@ type runEnv struct {
 	forwardErrorsTo *runEnv
 }
 
-// MayTimeOut implements workflow.EventEnv.
+// MayTimeOut implements workflow.AsyncEventEnv.
 func (e *runEnv) MayTimeOut(st *model.RunStep, deadline job.Time) bool {
 	if e.memoryOnly {
 		e.recordFirstErr(errNeedsStorage)
@@ -51,7 +51,7 @@ func (e *runEnv) MayTimeOut(st *model.RunStep, deadline job.Time) bool {
 	return ok
 }
 
-// RunWithDefinition implements workflow.EventEnv.
+// RunWithDefinition implements workflow.AsyncEventEnv.
 func (e *runEnv) RunWithDefinition(id job.ID) (*workflow.Definition, *model.Run, workflow.Env) {
 	if e.memoryOnly {
 		e.recordFirstErr(errNeedsStorage)

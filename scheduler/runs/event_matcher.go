@@ -110,7 +110,7 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 			// Some waits have reached their deadlines, but a matching event may be committed and
 			// not yet in this node's feed. Propose a no-op command as a barrier. Once it is
 			// applied, the feed contains every event that was committed before those deadlines.
-			if _, ok := t.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{}}); !ok {
+			if _, ok := t.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{}}); !ok {
 				return
 			}
 			horizon = t.Machine.Feed().LastEvent()
@@ -293,7 +293,7 @@ func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, e *model.Event, 
 		w.noMatchThroughTime, w.matchedAtStart = e.Time-1, e.ID.Index <= w.startLogIndex
 	}
 	m.pendingPayloadBytes += len(text)
-	m.pendingMessages = append(m.pendingMessages, command.Item{Namespace: w.run.Namespace, Command: &command.TellRun{
+	m.pendingMessages = append(m.pendingMessages, command.Item{Namespace: w.run.Namespace, Command: &command.SendRunMessage{
 		Run: w.run.ID, Message: model.RunMessage{Kind: model.RunEvent, Step: w.stepID, AttemptID: w.stepAttempt, Payload: text, Error: failed},
 	}})
 }

@@ -52,7 +52,7 @@ func TestWaitDeadlineUsesEventTime(t *testing.T) {
 				synctest.Wait()
 				catchUp := lag(h)
 				time.Sleep(40 * time.Second)
-				h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+				h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 				time.Sleep(time.Minute)
 				catchUp()
 				h.wantWaitOutcome(inTime, job.RunCompleted, "")
@@ -61,7 +61,7 @@ func TestWaitDeadlineUsesEventTime(t *testing.T) {
 				none := h.startRun("{}")
 				synctest.Wait()
 				catchUp = lag(h)
-				h.MustApply(&command.SetQueue{Queue: "other", Paused: true})
+				h.MustApply(&command.PauseQueue{Queue: "other", Paused: true})
 				time.Sleep(2 * time.Minute)
 				catchUp()
 				h.wantWaitOutcome(none, job.RunFailed, "no signal or event arrived within")
@@ -81,7 +81,7 @@ func TestCostlyWaitsFailAlone(t *testing.T) {
 		}
 		cheap := h.startRunOfWorkflow("cheap")
 		synctest.Wait()
-		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 		h.wantWaitOutcome(cheap, job.RunCompleted, "")
 		failed := 0
 		for _, id := range costly {
@@ -104,7 +104,7 @@ func TestWaitConditionErrors(t *testing.T) {
 		runTestOnce(t, `{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "`+condition+`"}}}]}`, false, func(h *harness) {
 			id := h.startRun("{}")
 			synctest.Wait()
-			h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+			h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 			h.wantWaitOutcome(id, want, "")
 		})
 	}
@@ -125,20 +125,20 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 		synctest.Wait()
 		var first atomic.Int64
 		h.SetRejectHook(func(items []command.Item) error {
-			if c, ok := items[0].Command.(*command.TellRun); ok {
+			if c, ok := items[0].Command.(*command.SendRunMessage); ok {
 				first.CompareAndSwap(0, int64(c.Run))
 			}
 			return nil
 		})
 		var commands []command.Command
 		for i := range events {
-			commands = append(commands, &command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
+			commands = append(commands, &command.PauseQueue{Queue: fmt.Sprint("q", i), Paused: true})
 		}
 		slot := h.service.activeTerm.Load().eventWaits.matchSemaphore
 		slot <- struct{}{}
-		h.MustApply(append(commands, &command.SetQueue{Queue: "last", Paused: true})...)
+		h.MustApply(append(commands, &command.PauseQueue{Queue: "last", Paused: true})...)
 		synctest.Wait()
-		h.MustApply(&command.SetQueue{Queue: "last"})
+		h.MustApply(&command.PauseQueue{Queue: "last"})
 		synctest.Wait()
 		<-slot
 		for _, id := range append(ids, other) {
@@ -158,7 +158,7 @@ func TestWaitFailsIfItsEventsWereTrimmed(t *testing.T) {
 		synctest.Wait()
 		slot := h.service.activeTerm.Load().eventWaits.matchSemaphore
 		slot <- struct{}{}
-		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 		synctest.Wait()
 		h.growFeed(6 * limit) // more than the feed keeps in memory
 		h.growFeed(1)

@@ -233,7 +233,7 @@ func TestTimerDoesNotOvertakeSignalOrVote(t *testing.T) {
 					to = h.getRun(to.Parent.Run)
 				}
 				h.stopTerm()
-				h.MustApply(&command.TellRun{Run: to.ID, Message: m})
+				h.MustApply(&command.SendRunMessage{Run: to.ID, Message: m})
 				time.Sleep(time.Minute)
 				h.startTerm()
 			})
@@ -247,7 +247,7 @@ func TestWaitInLoopReceivesSignalBeforeItsTimeout(t *testing.T) {
 		synctest.Wait()
 		h.stopTerm()
 		for range 4 {
-			h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go"}})
+			h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go"}})
 		}
 		time.Sleep(2 * time.Minute)
 		h.startTerm()
@@ -293,7 +293,7 @@ func TestLateEventsInOversizedInbox(t *testing.T) {
 		var events []command.Command
 		for i := range waits { // the oldest event is for the last branch
 			event := fmt.Sprintf(`{"id":"%s","time":"%s","data":"%s"}`, job.EventID{Index: 1000, N: uint32(i)}, h.service.wallNow(), strings.Repeat("x", maxInboxBytesPerTransition/(waits-4)))
-			events = append(events, &command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunEvent, Step: fmt.Sprint("w", waits-1-i), Payload: job.JSON(event)}})
+			events = append(events, &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunEvent, Step: fmt.Sprint("w", waits-1-i), Payload: job.JSON(event)}})
 		}
 		h.MustApply(events...)
 		synctest.Wait()
@@ -384,9 +384,9 @@ func TestPostponedEventBlocksNoOtherMessage(t *testing.T) {
 		catchUp := h.stallMatchers()
 		time.Sleep(8 * time.Second)
 		event := job.JSON(`{"time":"` + h.service.wallNow().String() + `"}`)
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunEvent, Step: "paid", Payload: event}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunEvent, Step: "paid", Payload: event}})
 		synctest.Wait()
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go"}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go"}})
 		synctest.Wait()
 		r := h.getRun(id)
 		if paid, unrelated := r.Step("paid").State, r.Step("unrelated").State; paid != job.StepWaiting || unrelated != job.StepCompleted {

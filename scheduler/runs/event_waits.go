@@ -102,7 +102,7 @@ func newWaitRegistry(at job.EventID) *eventWaitRegistry {
 
 // setRunWaits replaces the event waits of the run r with the waits in the "want" list. Set
 // inherited to true when taking over the waits from an earlier leader.
-func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.Action, inherited bool) {
+func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.LeaderAction, inherited bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	old := w.waitsByRun[r.ID]

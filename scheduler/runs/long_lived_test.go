@@ -33,7 +33,7 @@ func TestSupersededIterationsCanBeDeleted(t *testing.T) {
 				if deleted, counted := h.deleteAllowedRuns(), h.getRun(id).ChainTotals.Runs; deleted != 10-kept || counted != int64(kept) {
 					h.t.Errorf("deleted %d of 10 iterations and the chain counts %d, want %d kept and counted", deleted, counted, kept)
 				}
-				h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
+				h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 				if done := h.executeAllJobs(); len(done) != kept || done[kept-1] != "last 9" {
 					h.t.Errorf("executed %q, want %d jobs that end with the latest iteration's output", done, kept)
 				}
@@ -57,7 +57,7 @@ func TestSignalSkipsDeletedIteration(t *testing.T) {
 			h.t.Fatalf("deleted %d runs, want the first repetition", n)
 		}
 		for range 7 {
-			h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go", Payload: job.JSON("1")}})
+			h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go", Payload: job.JSON("1")}})
 			synctest.Wait()
 		}
 		if r := h.getRun(id); r.State != job.RunCompleted {

@@ -21,7 +21,7 @@ func TestAcknowledgedSignalsAreKept(t *testing.T) {
 			if _, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &m); err != nil {
 				h.t.Fatal(err)
 			}
-			h.MustApply(&command.TellRun{Run: id, Message: m})
+			h.MustApply(&command.SendRunMessage{Run: id, Message: m})
 		}
 		h.stopTerm() // with no leader, the signals accumulate in the inbox
 		for i := range job.MaxRunSignals {
@@ -38,7 +38,7 @@ func TestAcknowledgedSignalsAreKept(t *testing.T) {
 // leadWithStricterParser starts a leader that cannot parse definitions with job steps.
 func (h *harness) leadWithStricterParser() {
 	h.stopTerm()
-	h.definitions = NewDefinitions(h.Machine, workflow.Options{ParseSubmission: func([]byte) (*model.Template, []job.FieldError) {
+	h.definitions = NewDefinitionCache(h.Machine, workflow.ParseOptions{ParseSubmission: func([]byte) (*model.Template, []job.FieldError) {
 		return nil, []job.FieldError{{Pointer: "/type", Detail: "is no longer valid"}}
 	}}, 0)
 	h.startTerm()

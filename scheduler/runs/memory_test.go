@@ -63,14 +63,14 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 			}
 			synctest.Wait()
 			before := liveHeapBytes()
-			h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+			h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 			synctest.Wait()
 			grown := liveHeapBytes() - before
 			t.Logf("%d runs: the heap grew by %d bytes", c.runs, grown)
 			if grown > c.limit {
 				t.Errorf("the heap grew by %d bytes, want at most %d", grown, c.limit)
 			}
-			h.MustApply(&command.SetQueue{Queue: "last", Paused: true})
+			h.MustApply(&command.PauseQueue{Queue: "last", Paused: true})
 			for _, id := range ids {
 				h.wantWaitOutcome(id, job.RunCompleted, "")
 			}
@@ -93,7 +93,7 @@ func TestSizeEstimatesCoverHeap(t *testing.T) {
 			source += "- " + fmt.Sprintf(step, i+1) + "\n"
 		}
 		parse := func() *workflow.Definition {
-			d, problems := workflow.Parse([]byte(source), workflow.Options{})
+			d, problems := workflow.Parse([]byte(source), workflow.ParseOptions{})
 			if d == nil {
 				t.Fatal(problems)
 			}
@@ -113,7 +113,7 @@ func TestSizeEstimatesCoverHeap(t *testing.T) {
 func TestDefinitionCacheCountsBytes(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{delay: 1s}]}", false, func(h *harness) {
 		const limit = 200 << 10
-		defs := NewDefinitions(h.Machine, workflow.Options{}, limit)
+		defs := NewDefinitionCache(h.Machine, workflow.ParseOptions{}, limit)
 		for i := range 20 {
 			name := fmt.Sprint("w", i)
 			h.setWorkflow(name, "steps: [{job: t, with: "+strings.Repeat("a", 10_000)+"}]")
@@ -141,7 +141,7 @@ func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
 			h.t.Fatal(err)
 		}
 		h.stopTerm()
-		h.definitions = NewDefinitions(h.Machine, workflow.Options{ParseSubmission: fakeParseSubmission}, 1)
+		h.definitions = NewDefinitionCache(h.Machine, workflow.ParseOptions{ParseSubmission: fakeParseSubmission}, 1)
 		h.configure = func(c *Config) { c.MaxTriggerBytes = d.EstimatedHeapBytes() }
 		h.startTerm()
 		synctest.Wait()
@@ -149,7 +149,7 @@ func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
 		if held, loaded := h.definitions.cache.Get(workflowVersionKey{"w", 1}), h.definitions.cache.Get(workflowVersionKey{"x", 1}); held == nil || loaded != nil {
 			h.t.Errorf("first definition cached = %v, second = %v; want true, false", held != nil, loaded != nil)
 		}
-		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 		h.executeJobsAndWant("[one  one ]")
 	})
 }
@@ -233,7 +233,7 @@ func TestListCacheIsLimitedAndReleased(t *testing.T) {
 			h.t.Errorf("%d bytes are cached, want 1 to %d", lists.usedBytes, limit)
 		}
 		for _, id := range ids {
-			h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
+			h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 		}
 		h.executeAllJobs()
 		synctest.Wait()

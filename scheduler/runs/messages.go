@@ -14,7 +14,7 @@ import (
 // that executes that iteration.
 //
 // RouteMessage may modify m. For example, it applies default values to the new input of a retry.
-func (d *Definitions) RouteMessage(ctx context.Context, r *model.Run, m *model.RunMessage) (job.ID, error) {
+func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *model.RunMessage) (job.ID, error) {
 	if r.Parent != nil && m.Terminate {
 		return 0, d.childRunError(ctx, r, "terminated", "terminate run %d instead")
 	}
@@ -28,7 +28,7 @@ func (d *Definitions) RouteMessage(ctx context.Context, r *model.Run, m *model.R
 		return r.ID, d.validateMessage(ctx, r, m)
 	}
 	if r.State.Ended() {
-		return 0, wrongState(r, "no longer accepts votes", "GET /v1/runs/"+r.ID.String()+" lists the votes that were cast")
+		return 0, wrongStateError(r, "no longer accepts votes", "GET /v1/runs/"+r.ID.String()+" lists the votes that were cast")
 	}
 	def, err := d.ForRun(ctx, r)
 	if err != nil {
@@ -44,7 +44,7 @@ func (d *Definitions) RouteMessage(ctx context.Context, r *model.Run, m *model.R
 
 // iterationError returns the error for a message that was sent to r, a run that executes one
 // iteration of a loop. The error names the run to which the message should be sent instead.
-func (d *Definitions) iterationError(ctx context.Context, r *model.Run, kind model.RunMessageKind) (err error) {
+func (d *DefinitionCache) iterationError(ctx context.Context, r *model.Run, kind model.RunMessageKind) (err error) {
 	owner := r
 	for owner.LoopStep != "" || owner.Parent != nil && kind == model.RunRetry {
 		if owner, err = d.machine.WorkflowRun(ctx, owner.Parent.Run); err != nil {
@@ -58,7 +58,7 @@ func (d *Definitions) iterationError(ctx context.Context, r *model.Run, kind mod
 // childRunError returns the error for an attempt to retry or terminate the child run r directly.
 // In both cases, a rollback of the parent would miss some of the child's work. hintFormat takes the
 // ID of the top-level run.
-func (d *Definitions) childRunError(ctx context.Context, r *model.Run, action, hintFormat string) (err error) {
+func (d *DefinitionCache) childRunError(ctx context.Context, r *model.Run, action, hintFormat string) (err error) {
 	top := r
 	for top.Parent != nil {
 		if top, err = d.machine.WorkflowRun(ctx, top.Parent.Run); err != nil {
@@ -69,27 +69,27 @@ func (d *Definitions) childRunError(ctx context.Context, r *model.Run, action, h
 		WithHint(hintFormat, top.ID)
 }
 
-func wrongState(r *model.Run, problem, hint string) error {
+func wrongStateError(r *model.Run, problem, hint string) error {
 	return job.Errorf(job.Conflict, "wrong_state", "run %d %s and %s", r.ID, textutil.StatePhrase(r.State.String()), problem).WithHint("%s", hint)
 }
 
 // validateMessage returns an error if r cannot accept m in its current state.
-func (d *Definitions) validateMessage(ctx context.Context, r *model.Run, m *model.RunMessage) error {
+func (d *DefinitionCache) validateMessage(ctx context.Context, r *model.Run, m *model.RunMessage) error {
 	r = r.ClientView()
 	ended := r.State.Ended()
 	switch {
 	case m.Kind == model.RunRetry && (!ended || r.State == job.RunCompleted):
-		return wrongState(r, "cannot be retried", "only a run that failed, timed out or was cancelled can be retried; start a new run instead")
+		return wrongStateError(r, "cannot be retried", "only a run that failed, timed out or was cancelled can be retried; start a new run instead")
 	case m.Kind == model.RunRetry:
 		return d.validateRetry(ctx, r, m)
 	case m.Kind == model.RunPause && ended:
-		return wrongState(r, "cannot be paused", "only an unfinished run can be paused")
+		return wrongStateError(r, "cannot be paused", "only an unfinished run can be paused")
 	case m.Kind == model.RunResume && ended:
-		return wrongState(r, "cannot be resumed", d.finishedRunHint(ctx, r))
+		return wrongStateError(r, "cannot be resumed", d.finishedRunHint(ctx, r))
 	case m.Kind == model.RunResume && r.PausedAt == 0:
-		return wrongState(r, "cannot be resumed, because it is not paused", "GET /v1/runs/"+r.ID.String()+"/explain shows what the run is waiting for")
+		return wrongStateError(r, "cannot be resumed, because it is not paused", "GET /v1/runs/"+r.ID.String()+"/explain shows what the run is waiting for")
 	case ended:
-		return wrongState(r, "no longer accepts signals or commands", d.finishedRunHint(ctx, r))
+		return wrongStateError(r, "no longer accepts signals or commands", d.finishedRunHint(ctx, r))
 	case m.Kind == model.RunSignal:
 		return d.checkSignalBuffer(ctx, r, m)
 	}
@@ -97,7 +97,7 @@ func (d *Definitions) validateMessage(ctx context.Context, r *model.Run, m *mode
 }
 
 // checkSignalBuffer returns an error if r would have to store the signal m but has no space for it.
-func (d *Definitions) checkSignalBuffer(ctx context.Context, r *model.Run, m *model.RunMessage) error {
+func (d *DefinitionCache) checkSignalBuffer(ctx context.Context, r *model.Run, m *model.RunMessage) error {
 	size := model.BufferedSignalBytes(&r.RunStatus)
 	if len(r.Signals) < job.MaxRunSignals && size+len(m.Payload) <= job.MaxRunSignalBytes {
 		return nil
@@ -105,13 +105,13 @@ func (d *Definitions) checkSignalBuffer(ctx context.Context, r *model.Run, m *mo
 	if def, err := d.ForRun(ctx, r); err == nil && def.AwaitsSignal(r, d.readOnlyEnv(ctx, r), m.Name) {
 		return nil
 	}
-	return wrongState(r, fmt.Sprintf("cannot store another signal, because it already holds %d signals (%d KiB) that no step has consumed", len(r.Signals), size>>10),
+	return wrongStateError(r, fmt.Sprintf("cannot store another signal, because it already holds %d signals (%d KiB) that no step has consumed", len(r.Signals), size>>10),
 		"send the signal when a step is waiting for it")
 }
 
 // finishedRunHint returns the hint for the error that rejects a command because run r has already
 // finished. The hint suggests a retry only if r can be retried.
-func (d *Definitions) finishedRunHint(ctx context.Context, r *model.Run) string {
+func (d *DefinitionCache) finishedRunHint(ctx context.Context, r *model.Run) string {
 	if def, err := d.ForRun(ctx, r); err == nil && r.Parent == nil && def.CheckRetry(r, new(model.RunMessage)) == nil {
 		return "start a new run, or retry this one"
 	}
@@ -120,7 +120,7 @@ func (d *Definitions) finishedRunHint(ctx context.Context, r *model.Run) string 
 
 // validateRetry returns an error if r cannot be retried. New input is validated in the same way as
 // the input of a new run.
-func (d *Definitions) validateRetry(ctx context.Context, r *model.Run, m *model.RunMessage) error {
+func (d *DefinitionCache) validateRetry(ctx context.Context, r *model.Run, m *model.RunMessage) error {
 	def, err := d.ForRun(ctx, r)
 	if err != nil {
 		return err

@@ -50,8 +50,8 @@ func (p *pendingStops) isEmpty() bool {
 	return len(p.heldRuns) == 0
 }
 
-// hold makes r wait for an ancestor's stop request. It returns false if there is none.
-func (p *pendingStops) hold(r *model.Run, ancestor job.ID) bool {
+// waitForAncestor makes r wait for an ancestor's stop request. It returns false if there is none.
+func (p *pendingStops) waitForAncestor(r *model.Run, ancestor job.ID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	held := p.heldRuns[ancestor]
@@ -107,7 +107,7 @@ func (t *leaderTerm) holdForStopRequest(ctx context.Context, r *model.Run) bool 
 		return false
 	}
 	for l := t.lineageOf(ctx, r.Parent.Run); l != nil; l = t.lineageOf(ctx, l.parent) {
-		if t.stops.hold(r, l.id) {
+		if t.stops.waitForAncestor(r, l.id) {
 			return true
 		}
 	}

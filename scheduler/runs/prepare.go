@@ -15,7 +15,7 @@ import (
 // errNeedsStorage means that a transition cannot be computed from in-memory state alone.
 var errNeedsStorage = errors.New("transition needs data that is not in memory")
 
-// These constants set the work budget of one call to Service.Prepare: about 1 ms, plus 20 µs per
+// These constants set the work budget of one call to Service.PrepareEntry: about 1 ms, plus 20 µs per
 // command. The budget is small because Prepare blocks all other proposals.
 //
 // All workflow transitions in the log entry share the budget. A transition that does not fit is
@@ -32,7 +32,7 @@ type preparedTransition struct {
 	permits    permitReservation
 }
 
-// Prepare is called by the proposer just before the proposer encodes a log entry. The proposer must
+// PrepareEntry is called by the proposer just before the proposer encodes a log entry. The proposer must
 // call the returned function once, with the outcome of the entry.
 //
 // Prepare looks for commands that start a workflow run or finish the job of a step. It computes the
@@ -43,7 +43,7 @@ type preparedTransition struct {
 //
 //   - The transition needs data that is not in memory.
 //   - The attached transition is stale by the time the entry is applied.
-func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
+func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, error) {
 	t := s.activeTerm.Load()
 	if t == nil {
 		return func([]command.Result, error) {}
@@ -61,7 +61,7 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 			if x != nil {
 				c.FirstTransition = x.command
 			}
-		case *command.Finish:
+		case *command.FinishAttempt:
 			if c.NextTransition = nil; size < maxPreparedTransitionBytes {
 				x = t.transitionAfterJob(c, prepared, b)
 			}
@@ -104,7 +104,7 @@ func (t *leaderTerm) firstTransition(namespace string, spec *model.RunSpec, b *b
 // transitionAfterJob computes in advance the transition that a workflow run makes when the command
 // c finishes one of the run's jobs. It returns nil if c causes no transition. It also returns nil
 // if the transition cannot be computed from memory now. The run's shard then computes it later.
-func (t *leaderTerm) transitionAfterJob(c *command.Finish, prepared []preparedTransition, b *budget.Budget) *transition {
+func (t *leaderTerm) transitionAfterJob(c *command.FinishAttempt, prepared []preparedTransition, b *budget.Budget) *transition {
 	if !c.NextState.Terminal() {
 		return nil
 	}
@@ -148,6 +148,6 @@ func (t *leaderTerm) transitionFromMemory(r *model.Run, b *budget.Budget) *trans
 }
 
 var (
-	_ workflow.InlineEnv = (*runEnv)(nil)
-	_ workflow.EventEnv  = (*runEnv)(nil)
+	_ workflow.InlineEnv     = (*runEnv)(nil)
+	_ workflow.AsyncEventEnv = (*runEnv)(nil)
 )

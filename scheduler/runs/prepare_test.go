@@ -21,7 +21,7 @@ func TestPrepareLeavesExpensiveTransitionsToTheShard(t *testing.T) {
 			}
 			synctest.Wait()
 			start := &command.StartRun{Spec: *spec}
-			h.service.Prepare([]command.Item{{Command: start}})(nil, nil)
+			h.service.PrepareEntry([]command.Item{{Command: start}})(nil, nil)
 			if (start.FirstTransition != nil) != prepared {
 				h.t.Errorf("%s: prepared = %t, want the opposite", step, !prepared)
 			}

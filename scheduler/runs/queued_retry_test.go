@@ -55,7 +55,7 @@ func TestQueuedRetryKeepsItsOptions(t *testing.T) {
 		holder := h.startRun("{}")
 		synctest.Wait()
 		h.sendRunMessage(holder, model.RunPause, "")
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Step: "a", Payload: job.JSON(`{"n":2}`)}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Step: "a", Payload: job.JSON(`{"n":2}`)}})
 		time.Sleep(2 * time.Hour) // the timeout must not run while the retry is queued
 		h.wantUnfinished(id)
 		h.stopTerm()
@@ -118,7 +118,7 @@ func TestDroppedRetryReportsWhy(t *testing.T) {
 		id := h.startFailedRun()
 		holder := h.startRun("{}")
 		synctest.Wait()
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(`{"n":2}`)}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(`{"n":2}`)}})
 		synctest.Wait()
 		h.executeJobsAndWantOutcome(id, job.RunCancelled, fmt.Sprintf("the retry of run %d was cancelled before it started: "+
 			"dropped because run %d is active with the same concurrency key; the retry's new input was discarded", id, holder))
@@ -150,8 +150,8 @@ func TestPendingRetryShowsItsInput(t *testing.T) {
 		id := h.startFailedRun()
 		h.startRun("{}")
 		synctest.Wait()
-		retry := func(input string) *command.TellRun {
-			return &command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(input)}}
+		retry := func(input string) *command.SendRunMessage {
+			return &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(input)}}
 		}
 		check := func() {
 			h.t.Helper()

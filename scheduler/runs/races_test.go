@@ -26,7 +26,7 @@ func TestKeyedRunReceivesMessages(t *testing.T) {
 	runTestOnce(t, concurrencyLimitOneWorkflow, false, func(h *harness) {
 		h.stopTerm() // keeps the signal in the inbox
 		id := h.startRun("{}")
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "early"}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "early"}})
 		if err := h.Machine.Flush(h.t.Context()); err != nil {
 			h.t.Fatal(err)
 		}
@@ -202,7 +202,7 @@ func TestOneEventWakesManyRuns(t *testing.T) {
 			}
 			return nil
 		})
-		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 		synctest.Wait()
 		if n := h.Machine.Workflow("w").Runs.Open(); n > 0 {
 			h.t.Errorf("%d runs are still waiting, want 0", n)

@@ -46,7 +46,7 @@ func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
 		h.failingJobTypes["visit"] = true
 		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
 		h.failingJobTypes["visit"] = false
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
 		h.executeJobsAndWant("[visit 2 visit 3]")
 	})
 }
@@ -123,7 +123,7 @@ func TestRetryCannotChangeInputThatMayNeedApproval(t *testing.T) {
 }
 
 func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {
-	d, problems := workflow.Parse([]byte(`{workflow: w, input: {a: {}}, steps: [{id: ask, call: x, with: "${{ input.a }}"}]}`), workflow.Options{})
+	d, problems := workflow.Parse([]byte(`{workflow: w, input: {a: {}}, steps: [{id: ask, call: x, with: "${{ input.a }}"}]}`), workflow.ParseOptions{})
 	if d == nil {
 		t.Fatal(problems)
 	}

@@ -53,7 +53,7 @@ func TestRollbackOfChildWaitsForConcurrencyKey(t *testing.T) {
 				h.executeJobsAndWant("[]")
 				h.executeJobsAndWantOutcome(child, job.RunPending, "")
 
-				h.MustApply(&command.TellRun{Run: holder, Message: model.RunMessage{Kind: model.RunSignal, Name: "release"}})
+				h.MustApply(&command.SendRunMessage{Run: holder, Message: model.RunMessage{Kind: model.RunSignal, Name: "release"}})
 				h.executeJobsAndWant("[uninstall ]")
 				h.executeJobsAndWantOutcome(holder, job.RunCompleted, "")
 				h.executeJobsAndWantOutcome(parent, job.RunCancelled, "")
@@ -75,9 +75,9 @@ func TestNewerRunDoesNotReplaceQueuedRollback(t *testing.T) {
 func TestQueuedRollbackCanBeTerminated(t *testing.T) {
 	runTestOnce(t, parentOfDeploy, false, func(h *harness) {
 		parent, child, holder := h.startQueuedRollback("queue")
-		h.MustApply(&command.TellRun{Run: parent, Message: model.RunMessage{Kind: model.RunCancel, Terminate: true}})
+		h.MustApply(&command.SendRunMessage{Run: parent, Message: model.RunMessage{Kind: model.RunCancel, Terminate: true}})
 		h.executeJobsAndWantOutcome(child, job.RunCancelled, "terminated")
-		h.MustApply(&command.TellRun{Run: holder, Message: model.RunMessage{Kind: model.RunSignal, Name: "release"}})
+		h.MustApply(&command.SendRunMessage{Run: holder, Message: model.RunMessage{Kind: model.RunSignal, Name: "release"}})
 		h.executeJobsAndWant("[]")
 	})
 }

@@ -21,19 +21,19 @@ import (
 type harness struct {
 	// configure changes the configuration of the next leader. It may be nil.
 	configure func(*Config)
-	*fsmtest.Log
+	*fsmtest.FakeRaftLog
 	t           *testing.T
-	definitions *Definitions
+	definitions *DefinitionCache
 	stopTerm    func()
 	// service is the Service of the current term.
 	service *Service
-	// If usePrepareHook is set, the harness installs Service.Prepare as the log's prepare hook.
+	// If usePrepareHook is set, the harness installs Service.PrepareEntry as the log's prepare hook.
 	usePrepareHook bool
 	// failingJobTypes lists the job types that the simulated agent fails.
 	failingJobTypes map[string]bool
 	// Set agentOffline to simulate the only agent being disconnected.
 	agentOffline atomic.Bool
-	// diskLevel holds a disk.Level.
+	// diskLevel holds a disk.SpaceLevel.
 	diskLevel atomic.Int32
 	// clockOffset is the skew of the leader's wall clock, as a time.Duration.
 	clockOffset atomic.Int64
@@ -50,7 +50,7 @@ func fakeParseSubmission(raw []byte) (*model.Template, []job.FieldError) {
 	return t, nil
 }
 
-// runTestInBothModes runs f twice, once without and once with Service.Prepare.
+// runTestInBothModes runs f twice, once without and once with Service.PrepareEntry.
 func runTestInBothModes(t *testing.T, source string, f func(h *harness)) {
 	t.Helper()
 	t.Run("alone", func(t *testing.T) { runTestOnce(t, source, false, f) })
@@ -59,8 +59,8 @@ func runTestInBothModes(t *testing.T, source string, f func(h *harness)) {
 
 func runTestOnce(t *testing.T, source string, prepared bool, f func(h *harness)) {
 	t.Helper()
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
-		h := &harness{Log: l, t: t, usePrepareHook: prepared, failingJobTypes: map[string]bool{}, definitions: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: fakeParseSubmission}, 0)}
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		h := &harness{FakeRaftLog: l, t: t, usePrepareHook: prepared, failingJobTypes: map[string]bool{}, definitions: NewDefinitionCache(l.Machine, workflow.ParseOptions{ParseSubmission: fakeParseSubmission}, 0)}
 		d, problems := h.definitions.Parse(t.Context(), []byte(source))
 		if d == nil {
 			t.Fatal(problems)
@@ -82,10 +82,10 @@ func (h *harness) startTerm() {
 	if h.configure != nil {
 		h.configure(&s.Config)
 	}
-	s.DiskLevel = func() disk.Level { return disk.Level(h.diskLevel.Load()) }
+	s.DiskLevel = func() disk.SpaceLevel { return disk.SpaceLevel(h.diskLevel.Load()) }
 	s.wallClock = func() time.Time { return time.Now().Add(time.Duration(h.clockOffset.Load())) }
 	if h.usePrepareHook {
-		h.SetPrepareHook(s.Prepare)
+		h.SetPrepareHook(s.PrepareEntry)
 	}
 	h.service, h.stopTerm = s, h.StartLeaderService(s.Lead)
 }
@@ -148,10 +148,10 @@ func (h *harness) executePendingJobs() []*model.Job {
 }
 
 // dispatchAndBuildFinish dispatches a job and returns the command that would complete it.
-func (h *harness) dispatchAndBuildFinish(id job.ID) *command.Finish {
+func (h *harness) dispatchAndBuildFinish(id job.ID) *command.FinishAttempt {
 	h.t.Helper()
-	fence := job.Fence(h.MustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
-	return &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
+	fence := job.Fence(h.MustApply(&command.Dispatch{Job: id, Assign: command.Assignment{Agent: "a", Session: "s", Node: "n"}})[0].Index)
+	return &command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 }
 
 const threeStepWorkflow = `
@@ -220,8 +220,8 @@ func TestLeaderChange(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, j := range jobs {
-				fence := job.Fence(h.MustApply(&command.Dispatch{Job: j.ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
-				h.MustApply(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: j.Payload})
+				fence := job.Fence(h.MustApply(&command.Dispatch{Job: j.ID, Assign: command.Assignment{Agent: "a", Session: "s", Node: "n"}})[0].Index)
+				h.MustApply(&command.FinishAttempt{Job: j.ID, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: j.Payload})
 			}
 			h.startTerm()
 			time.Sleep(time.Second)
@@ -264,7 +264,7 @@ func TestConcurrencyKeys(t *testing.T) {
 						if err != nil || len(j) != 1 {
 							t.Fatal(j, err)
 						}
-						h.MustApply(&command.Dispatch{Job: j[0].ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})
+						h.MustApply(&command.Dispatch{Job: j[0].ID, Assign: command.Assignment{Agent: "a", Session: "s", Node: "n"}})
 					}
 				}
 				got := states()
@@ -273,7 +273,7 @@ func TestConcurrencyKeys(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				end := &command.Finish{Job: first, Fence: j.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
+				end := &command.FinishAttempt{Job: first, Fence: j.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 				if j.CancelRequested {
 					end.Outcome, end.NextState = job.OutcomeCancelled, job.Cancelled
 				}
@@ -293,8 +293,8 @@ func TestEventWaitSurvivesLeaderChange(t *testing.T) {
 		t := h.t
 		one, two := h.startRun("{}"), h.startRun("{}")
 		synctest.Wait()
-		h.MustApply(&command.SetQueue{Queue: "other", Paused: true}, &command.SetNamespace{Name: "elsewhere"})
-		if _, err := h.Propose(t.Context(), command.Item{Namespace: "elsewhere", Command: &command.SetQueue{Queue: "q", Paused: true}}); err != nil {
+		h.MustApply(&command.PauseQueue{Queue: "other", Paused: true}, &command.SetNamespace{Name: "elsewhere"})
+		if _, err := h.Propose(t.Context(), command.Item{Namespace: "elsewhere", Command: &command.PauseQueue{Queue: "q", Paused: true}}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -302,7 +302,7 @@ func TestEventWaitSurvivesLeaderChange(t *testing.T) {
 			t.Fatalf("run = %+v, want its step still waiting", r)
 		}
 		h.stopTerm()
-		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 		h.startTerm()
 		synctest.Wait()
 		if a, c := h.getRun(one), h.getRun(two); a.State != job.RunCompleted || c.State != job.RunCompleted {
@@ -317,7 +317,7 @@ func TestEventWaitSurvivesLeaderChange(t *testing.T) {
 	})
 }
 
-var pendingJobsFilter = model.Filter{States: []job.State{job.Pending}}
+var pendingJobsFilter = model.JobFilter{States: []job.State{job.Pending}}
 
 // Each matching event starts exactly one run, even across leader changes.
 func TestTriggers(t *testing.T) {
@@ -336,10 +336,10 @@ steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 	runTestInBothModes(t, source, func(h *harness) {
 		t := h.t
 		synctest.Wait()
-		h.MustApply(&command.SetQueue{Queue: "quiet", Paused: true}, &command.SetQueue{Queue: "loud", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "quiet", Paused: true}, &command.PauseQueue{Queue: "loud", Paused: true})
 		synctest.Wait()
 		h.stopTerm()
-		h.MustApply(&command.SetQueue{Queue: "late", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "late", Paused: true})
 		h.startTerm()
 		synctest.Wait()
 		h.stopTerm()
@@ -347,7 +347,7 @@ steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 		if got, want := fmt.Sprint(h.executeAllJobs()), `[one "loud" one "late"]`; got != want {
 			t.Errorf("executed jobs = %s, want %s", got, want)
 		}
-		h.MustApply(&command.SetQueue{Queue: "late"})
+		h.MustApply(&command.PauseQueue{Queue: "late"})
 		synctest.Wait()
 		if w := h.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 2 || !strings.Contains(w.TriggerError, "trigger wrong") {
 			t.Errorf("workflow = %+v, want 2 completed runs and an error from the second trigger", w)
@@ -364,7 +364,7 @@ func TestRetryWaitsForConcurrencyKey(t *testing.T) {
 		h.failingJobTypes["one"] = false
 		second := h.startRun("{}")
 		synctest.Wait()
-		h.MustApply(&command.TellRun{Run: first, Message: model.RunMessage{Kind: model.RunRetry}})
+		h.MustApply(&command.SendRunMessage{Run: first, Message: model.RunMessage{Kind: model.RunRetry}})
 		synctest.Wait()
 		if r, s := h.getRun(first), h.getRun(second); r.State != job.RunPending || s.State != job.RunRunning {
 			h.t.Errorf("after the retry request, runs are %s and %s, want pending and running", r.State, s.State)
@@ -384,7 +384,7 @@ func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
 			m := model.RunMessage{Kind: model.RunSignal, Name: name, Payload: job.JSON(`"` + strings.Repeat("x", 250_000) + `"`)}
 			_, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &m)
 			if err == nil {
-				h.MustApply(&command.TellRun{Run: id, Message: m})
+				h.MustApply(&command.SendRunMessage{Run: id, Message: m})
 				synctest.Wait()
 			}
 			return err

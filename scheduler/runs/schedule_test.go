@@ -21,7 +21,7 @@ func (h *harness) runSchedule(backfill ...job.Time) job.ID {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	return h.MustApply(&command.SetSchedule{Name: "s", Spec: definition}, &command.RunSchedule{Schedule: "s", RunSpec: spec, BackfillTimes: backfill})[1].Jobs[0]
+	return h.MustApply(&command.SetSchedule{Name: "s", Spec: definition}, &command.TriggerSchedule{Schedule: "s", RunSpec: spec, BackfillTimes: backfill})[1].Jobs[0]
 }
 
 func TestJobsOfAScheduledRunReceiveItsTick(t *testing.T) {
@@ -55,7 +55,7 @@ func TestJobsOfAScheduledRunReceiveItsTick(t *testing.T) {
 			}
 		}
 		wantOpen(0)
-		own, _, err := h.Machine.Query().ListJobsWithoutTimeout(h.t.Context(), model.Filter{Schedules: []string{"s"}}, 0, 10)
+		own, _, err := h.Machine.Query().ListJobsWithoutTimeout(h.t.Context(), model.JobFilter{Schedules: []string{"s"}}, 0, 10)
 		if executed != 5 || len(own) > 0 || err != nil {
 			h.t.Errorf("executed %d jobs, of which the schedule lists %d (error %v); want 5 and 0", executed, len(own), err)
 		}

@@ -28,7 +28,7 @@ type Config struct {
 	// Propose submits commands to the Raft log.
 	Propose leader.ProposeFunc
 	// Definitions provides the parsed definitions of the workflows in Machine.
-	Definitions *Definitions
+	Definitions *DefinitionCache
 	// Admitter validates the jobs that steps create and prepares them for submission. If it is nil,
 	// New creates one.
 	Admitter *admission.Admitter
@@ -42,7 +42,7 @@ type Config struct {
 	SendNotification func(ctx context.Context, n *workflow.NotifyRequest) (job.JSON, *job.RunError)
 	// DiskLevel returns the disk space level of the cluster. If it is nil, the level is always
 	// disk.OK.
-	DiskLevel func() disk.Level
+	DiskLevel func() disk.SpaceLevel
 	// These fields limit the sizes of three caches. Each limit defaults to 32 MiB.
 	//
 	//   - MaxTriggerBytes is for the parsed definitions of workflows with event triggers.
@@ -96,7 +96,7 @@ func New(cfg Config) *Service {
 		cfg.IsMemoryFull = func() bool { return false }
 	}
 	if cfg.DiskLevel == nil {
-		cfg.DiskLevel = func() disk.Level { return disk.OK }
+		cfg.DiskLevel = func() disk.SpaceLevel { return disk.OK }
 	}
 	cfg.Propose = leader.WithRetry(cfg.Propose, cfg.Log)
 	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer), wallClock: wallclock.Now}

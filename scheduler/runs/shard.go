@@ -49,7 +49,7 @@ type runShard struct {
 	// uses it.
 	tookResult bool
 	// runsNeedingActionSync holds the runs whose last transition bypassed the shard, because
-	// Service.Prepare added it directly to the log. After a normal transition, the shard registers
+	// Service.PrepareEntry added it directly to the log. After a normal transition, the shard registers
 	// the run's actions, event waits and wake-up time. For these runs, the shard still has to do
 	// so. The set also holds runs that have more steps to queue; see leaderAction.hasOverflow.
 	runsNeedingActionSync map[job.ID]struct{}

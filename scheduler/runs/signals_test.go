@@ -18,7 +18,7 @@ func TestRestoreKeepsQueuedSignalsAndWaitingIterations(t *testing.T) {
 		id := h.startRun("{}")
 		signal := func(name, payload string) {
 			synctest.Wait()
-			h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: name, Payload: job.JSON(payload)}})
+			h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: name, Payload: job.JSON(payload)}})
 		}
 		signal("stored", "1")
 		signal("stored", "2")

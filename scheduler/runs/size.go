@@ -25,7 +25,7 @@ const (
 	// consumes. Anything that does not fit is left for the next transition.
 	maxStartBytesPerTransition = 4 << 20
 	maxInboxBytesPerTransition = 4 << 20
-	// maxPreparedTransitionBytes limits the size of the transitions that Service.Prepare adds to a
+	// maxPreparedTransitionBytes limits the size of the transitions that Service.PrepareEntry adds to a
 	// log entry. Prepare runs after the proposer has checked the entry's size, so it must not add
 	// much.
 	maxPreparedTransitionBytes = 1 << 20
@@ -258,7 +258,7 @@ func (t *leaderTerm) proposeCancelsInChunks(ctx context.Context, x *transition) 
 		// twice. Messages of the other kinds stay in the transition.
 		repeatable := slices.Contains([]model.RunMessageKind{model.RunCancel, model.RunDrain, model.RunPause, model.RunResume}, s.Message.Kind)
 		if repeatable {
-			add(&command.TellRun{Run: s.Run, Message: s.Message}, t.runRowBytes(ctx, s.Run))
+			add(&command.SendRunMessage{Run: s.Run, Message: s.Message}, t.runRowBytes(ctx, s.Run))
 		}
 		return repeatable
 	})

@@ -22,7 +22,7 @@ func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 		if n := h.Machine.Stats().Jobs[job.Pending]; n != 0 {
 			h.t.Fatalf("%d jobs were created while disk space was low", n)
 		}
-		h.MustApply(&command.TellRun{Run: cancelled, Message: model.RunMessage{Kind: model.RunCancel}})
+		h.MustApply(&command.SendRunMessage{Run: cancelled, Message: model.RunMessage{Kind: model.RunCancel}})
 		h.executeJobsAndWantOutcome(cancelled, job.RunCancelled, "")
 
 		h.diskLevel.Store(int32(disk.OK))
@@ -70,7 +70,7 @@ func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
 		id := h.startRun("{}")
 		time.Sleep(time.Minute)
 		h.diskLevel.Store(int32(disk.Critical))
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 		h.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 	})
 }
@@ -80,7 +80,7 @@ func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
 		id := h.startRun("{}")
 		time.Sleep(time.Minute)
 		h.diskLevel.Store(int32(disk.Low))
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 		time.Sleep(time.Minute)
 		if n := h.Machine.Stats().Jobs[job.Pending]; n != 0 {
 			h.t.Errorf("%d jobs were created while disk space was low", n)
@@ -98,7 +98,7 @@ func TestManyJobsAreCancelledInParts(t *testing.T) {
 			}
 			return nil
 		})
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 		h.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 		if n := h.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
 			h.t.Errorf("%d jobs were cancelled, want 100", n)
@@ -117,7 +117,7 @@ func TestPrepareLimitsTheWholeEntry(t *testing.T) {
 		for i := range items {
 			items[i].Command = &command.StartRun{Spec: *spec}
 		}
-		h.service.Prepare(items)
+		h.service.PrepareEntry(items)
 		size := 0
 		for i := range items {
 			size += items[i].MaxEncodedSize()
@@ -139,7 +139,7 @@ func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
 			h.t.Errorf("the chain has %d steps in open runs, want 600", steps)
 		}
 		h.diskLevel.Store(int32(disk.Critical))
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 		h.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 		if totals := h.getRun(id).ChainTotals; totals.OpenRuns != 0 || totals.OpenSteps != 0 {
 			h.t.Errorf("the chain still has open runs: %+v", totals)

@@ -20,7 +20,7 @@ func (h *harness) setWorkflow(name, fields string) {
 
 func (h *harness) retryRun(id job.ID) {
 	h.t.Helper()
-	h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunRetry}})
+	h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry}})
 }
 
 func (h *harness) executeJobsAndWant(want string) {
@@ -76,7 +76,7 @@ func TestCompensationOfADeletedWorkflowFails(t *testing.T) {
 		h.failingJobTypes["two"], h.failingJobTypes["undo"] = true, true
 		id := h.startRunOf("w", "{}")
 		middle := h.getRun(id).Step("a").Run
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel, Terminate: true}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel, Terminate: true}})
 		h.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 		h.MustApply(&command.DeleteWorkflow{Name: "other"})
 		h.failingJobTypes["undo"] = false

@@ -34,7 +34,7 @@ func (h *harness) dispatchPendingJobs() (dispatched int) {
 	}
 	var items []command.Item
 	for _, j := range jobs {
-		items = append(items, command.Item{Command: &command.Dispatch{Job: j.ID, Assign: command.Assign{Agent: "a"}}})
+		items = append(items, command.Item{Command: &command.Dispatch{Job: j.ID, Assign: command.Assignment{Agent: "a"}}})
 	}
 	results, err := h.Propose(h.t.Context(), items...)
 	if err != nil {
@@ -86,7 +86,7 @@ func TestPendingJobsAfterAnAncestorStops(t *testing.T) {
 						delay.firstRun.Store(int64(id))
 					}
 					if tc.message != nil {
-						h.MustApply(&command.TellRun{Run: id, Message: *tc.message})
+						h.MustApply(&command.SendRunMessage{Run: id, Message: *tc.message})
 					}
 					time.Sleep(time.Minute)
 					if n := h.dispatchPendingJobs(); n != tc.wantDispatched {
@@ -129,7 +129,7 @@ func TestAssignedJobIsNotDispatchedAfterAnAncestorStops(t *testing.T) {
 		h.restartWith(func(c *Config) {
 			c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 				if x, ok := items[0].Command.(*command.AdvanceRun); ok && len(x.JobsToSubmit) > 0 {
-					x.JobsToSubmit[0].Assign = &command.Assign{Agent: "a"}
+					x.JobsToSubmit[0].Assign = &command.Assignment{Agent: "a"}
 					h.sendRunMessage(id, model.RunCancel, "")
 				}
 				return h.Propose(ctx, items...)

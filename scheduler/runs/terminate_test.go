@@ -31,7 +31,7 @@ func TestTerminateEndsCleanupThatCannotBeCancelled(t *testing.T) {
 
 				h.stopTerm()
 				h.sendRunMessage(id, model.RunCancel, "") // must not make the termination redundant
-				h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunCancel, Terminate: true}})
+				h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel, Terminate: true}})
 				h.startTerm()
 				h.executeJobsAndWant("[]")
 				h.executeJobsAndWantOutcome(id, job.RunCancelled, "the run was terminated")

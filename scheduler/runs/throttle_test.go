@@ -18,7 +18,7 @@ steps: [{foreach: "${{ range(input.n) }}", limit: 100, job: item}]
 		const all = bulkItemThreshold + 1
 		h.startRun(fmt.Sprintf(`{"n":%d}`, all))
 		first := len(h.executeAllJobs())
-		if first < 100 || first > 250 { // expect one or two transitions of 100 items, because a transition from Service.Prepare is not throttled
+		if first < 100 || first > 250 { // expect one or two transitions of 100 items, because a transition from Service.PrepareEntry is not throttled
 			h.t.Errorf("with another run active, %d items ran before throttling, want one or two transitions of 100", first)
 		}
 		time.Sleep(2 * bulkThrottleWindow)

@@ -162,7 +162,7 @@ func (t *leaderTerm) reportChainLimit(ctx context.Context, message string) {
 type transition struct {
 	runBefore     *model.Run
 	runAfter      *model.Run // state after the transition; the jobs and runs that it creates have no IDs yet
-	leaderActions []workflow.Action
+	leaderActions []workflow.LeaderAction
 	command       *command.AdvanceRun
 	// isAbort is set if the transition ends the run because of a permanent error or a termination.
 	isAbort bool
@@ -191,7 +191,7 @@ func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 
 // loadRunAndPlanTransition loads a run and returns its next transition, or nil if there is nothing
 // to do now. c is the background worker's result for the run, or nil.
-func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, id job.ID, level disk.Level, c *computation) (x *transition, err error) {
+func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, id job.ID, level disk.SpaceLevel, c *computation) (x *transition, err error) {
 	r, err := t.Machine.WorkflowRun(ctx, id)
 	if err != nil {
 		if job.KindOf(err) == job.NotFound {
@@ -240,7 +240,7 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 
 // syncCommittedRun schedules a run's wake-up, actions and event waits. The run's shard normally
 // does this in afterCommit, for each transition that it proposes. syncCommittedRun handles a
-// transition that Service.Prepare added to the log without going through the shard. It also queues
+// transition that Service.PrepareEntry added to the log without going through the shard. It also queues
 // the steps that did not fit into their queue earlier.
 func (t *leaderTerm) syncCommittedRun(ctx context.Context, r *model.Run, now job.Time) error {
 	x := &transition{runBefore: r, runAfter: r}
@@ -423,7 +423,7 @@ func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancella
 
 // admitStepJob returns the command that submits a step's job.
 //
-// When Service.Prepare is the caller, e.memoryOnly is set. Prepare must be fast, so it cannot
+// When Service.PrepareEntry is the caller, e.memoryOnly is set. Prepare must be fast, so it cannot
 // evaluate schemas, expressions or selectors. If the job needs any of these, admitStepJob returns
 // errNeedsStorage, and the run's shard computes the whole transition later.
 func (t *leaderTerm) admitStepJob(r *model.Run, template *model.Template, e *runEnv, work *budget.Budget) (*command.Submit, error) {

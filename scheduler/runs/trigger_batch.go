@@ -33,8 +33,8 @@ type workflowInChain struct {
 	root     job.ID
 }
 
-// limitedChain records that a chain limit has rejected a triggered run.
-type limitedChain struct {
+// chainLimitRejection records that a chain limit has rejected a triggered run.
+type chainLimitRejection struct {
 	message   string // the error that was reported last
 	stepCount int64  // the RunSpec.StepCount of the rejected run
 	// full is the result of the latest check. It applies to all events that the run checkedOrigin
@@ -59,7 +59,7 @@ type triggerBatch struct {
 	// position in the event feed must be committed again.
 	cursorNeedsSave bool
 	// limitedChains holds the chains that have reached a limit. It outlives a flush.
-	limitedChains map[workflowInChain]*limitedChain
+	limitedChains map[workflowInChain]*chainLimitRejection
 }
 
 // chainIsFull reports whether a firing must be skipped, because its chain has already rejected a run
@@ -103,7 +103,7 @@ func (b *triggerBatch) handleRejectedStart(ctx context.Context, f triggerFiring,
 		if len(b.limitedChains) >= maxLimitedChains {
 			clear(b.limitedChains)
 		}
-		b.limitedChains[key] = &limitedChain{message: err.Message, stepCount: c.Spec.StepCount}
+		b.limitedChains[key] = &chainLimitRejection{message: err.Message, stepCount: c.Spec.StepCount}
 		if last != nil && last.message == err.Message {
 			return
 		}
@@ -149,7 +149,7 @@ func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 		}
 	}
 	if through > 0 || len(b.triggerErrors) > 0 {
-		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{ThroughIndex: through, Errors: b.triggerErrors}})
+		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{ThroughIndex: through, Errors: b.triggerErrors}})
 	}
 	b.startRunItems, b.firings, b.triggerErrors, b.sizeBytes, b.cursorNeedsSave = nil, nil, nil, 0, through == 0
 	return ok

@@ -84,7 +84,7 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 			// Record the error, but do not emit an event for it. Triggers are reloaded whenever any
 			// workflow changes, and each reload would emit the same event again.
 			triggerErr := command.TriggerError{Workflow: w.Key(), Text: fmt.Sprintf("the workflow's triggers cannot be loaded, so they skip all events: %.1000s", err), SuppressEvent: true}
-			t.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Errors: []command.TriggerError{triggerErr}}})
+			t.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{Errors: []command.TriggerError{triggerErr}}})
 			continue
 		}
 		var held *cachedDefinition
@@ -140,7 +140,7 @@ func (t *leaderTerm) triggerLoop(ctx context.Context, _ uint64) error {
 func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 	list, from, types := t.loadTriggers(ctx)
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: 1<<32 - 1}, types...)
-	out := &triggerBatch{term: t, limitedChains: make(map[workflowInChain]*limitedChain)}
+	out := &triggerBatch{term: t, limitedChains: make(map[workflowInChain]*chainLimitRejection)}
 	byNamespace := make(map[string][]eventTrigger)
 	for _, trigger := range list {
 		byNamespace[trigger.namespace] = append(byNamespace[trigger.namespace], trigger)
@@ -346,7 +346,7 @@ func (t *leaderTerm) triggerRunSpec(ctx context.Context, trigger *eventTrigger, 
 
 // TriggeredRunSpec returns the spec of the run that a trigger starts. The work is charged to b,
 // which may be nil.
-func (d *Definitions) TriggeredRunSpec(ctx context.Context, namespace, name string, of *workflow.Trigger, cause workflow.TriggerData, b *budget.Budget) (*model.RunSpec, error) {
+func (d *DefinitionCache) TriggeredRunSpec(ctx context.Context, namespace, name string, of *workflow.Trigger, cause workflow.TriggerData, b *budget.Budget) (*model.RunSpec, error) {
 	input, failed := of.BuildRunInput(cause, b)
 	if failed != nil {
 		return nil, errors.New(failed.Message)

@@ -19,9 +19,9 @@ const pauseTriggerYAML = "triggers: [{name: paused, event: {type: queue.paused}}
 
 func TestTriggerIgnoresEarlierEvents(t *testing.T) {
 	runTestInBothModes(t, "{workflow: w, triggers: [{webhook: {name: h}}], steps: [{job: one}]}", func(h *harness) {
-		h.MustApply(&command.SetQueue{Queue: "before", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "before", Paused: true})
 		h.setWorkflow("w", pauseTriggerYAML+"steps: [{job: one}]")
-		h.MustApply(&command.SetQueue{Queue: "after", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "after", Paused: true})
 		h.executeJobsAndWant("[one ]")
 	})
 }
@@ -29,7 +29,7 @@ func TestTriggerIgnoresEarlierEvents(t *testing.T) {
 func TestTriggerOutlivesAVersion(t *testing.T) {
 	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(h *harness) {
 		h.stopTerm()
-		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 		h.setWorkflow("w", pauseTriggerYAML+"steps: [{job: two}]")
 		h.startTerm()
 		h.executeJobsAndWant("[two ]")
@@ -65,7 +65,7 @@ func TestTriggerBacklogAcrossVersions(t *testing.T) {
 				runTestOnce(t, "{workflow: w, steps: [{log: x}]}", false, func(h *harness) {
 					if replay { // the first leader starts runs, but never commits its position
 						h.SetRejectHook(func(items []command.Item) error {
-							if _, ok := items[0].Command.(*command.SeenEvents); ok {
+							if _, ok := items[0].Command.(*command.AdvanceTriggerCursor); ok {
 								return job.Errorf(job.Overloaded, "busy", "not now")
 							}
 							return nil
@@ -76,7 +76,7 @@ func TestTriggerBacklogAcrossVersions(t *testing.T) {
 					for i, triggers := range tt.versions {
 						h.setWorkflow("w", "triggers: ["+triggers+`], steps: [{job: one, with: "${{ input }}"}]`)
 						synctest.Wait()
-						h.MustApply(&command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
+						h.MustApply(&command.PauseQueue{Queue: fmt.Sprint("q", i), Paused: true})
 						synctest.Wait()
 					}
 					if replay {
@@ -109,10 +109,10 @@ func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
 			}
 			return nil
 		})
-		h.MustApply(&command.SetQueue{Queue: "first", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "first", Paused: true})
 		synctest.Wait()
 		h.setWorkflow("other", pauseTriggerYAML+"steps: [{job: two}]")
-		h.MustApply(&command.SetQueue{Queue: "second", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "second", Paused: true})
 		h.SetRejectHook(nil)
 		time.Sleep(time.Minute)
 		h.executeJobsAndWant("[two ]")
@@ -143,17 +143,17 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 	runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", true, func(h *harness) {
 		h.setWorkflow("waiter", "steps: [{wait: {event: {type: queue.resumed}}}]")
 		waiter := h.MustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
-		h.MustApply(&command.SetQueue{Queue: "processed", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "processed", Paused: true})
 		h.executeJobsAndWant("[one ]")
 		h.stopTerm()
-		h.MustApply(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
+		h.MustApply(&command.PauseQueue{Queue: "a", Paused: true}, &command.PauseQueue{Queue: "b", Paused: true}, &command.PauseQueue{Queue: "b"})
 
 		// Back up and restore twice, with no leader in between. The events that the triggers have
 		// not processed yet must survive both restores. The second backup is from another cluster,
 		// so its restore raises the workflow's revision.
 		h.Restore(h.Backup())
 		foreign := h.Backup()
-		h.MustApply(&command.Init{ClusterID: "other", PreviousClusterID: h.Machine.ClusterID()})
+		h.MustApply(&command.InitCluster{ClusterID: "other", PreviousClusterID: h.Machine.ClusterID()})
 		h.Restore(foreign)
 		if _, err := h.Machine.Feed().Subscribe(job.EventID{}).Next(h.t.Context()); !feed.IsTrimmed(err) {
 			h.t.Errorf("reading events from before the restore: error = %v, want a trimmed-feed error", err)
@@ -205,7 +205,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 	lagging := func(t *testing.T, f func(h *harness)) {
 		runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", false, func(h *harness) {
 			h.stopTerm()
-			h.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
+			h.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.PauseQueue{Queue: "q", Paused: true})
 			f(h)
 		})
 	}
@@ -245,7 +245,7 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 			}
 
 			// The new version takes effect, although its workflow.set event was trimmed.
-			h.MustApply(&command.SetQueue{Queue: "q"})
+			h.MustApply(&command.PauseQueue{Queue: "q"})
 			h.executeJobsAndWant("[two ]")
 		})
 	})
@@ -259,7 +259,7 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 		h.startRun("{}")
 		synctest.Wait()
 		h.stopTerm()
-		h.MustApply(&command.SetQueue{Queue: "q", Paused: true})
+		h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
 		h.growFeed(limit + 1)
 		h.Restore(h.Backup()) // empties the in-memory feed
 		h.trimFeed(h.service.EventWaitIndex())

@@ -32,7 +32,7 @@ func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
 		})
 		pause := func(times int) {
 			for range times {
-				h.MustApply(&command.SetQueue{Queue: "q", Paused: true}, &command.SetQueue{Queue: "q"})
+				h.MustApply(&command.PauseQueue{Queue: "q", Paused: true}, &command.PauseQueue{Queue: "q"})
 			}
 			synctest.Wait()
 		}

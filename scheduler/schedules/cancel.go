@@ -84,7 +84,7 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 // so it must belong to an earlier schedule that had the same name and was deleted.
 func (t *leaderTerm) jobsToCancel(ctx context.Context, row *model.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
-	jobs, next, err := t.machine.Query().ListJobsWithoutTimeout(ctx, model.Filter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
+	jobs, next, err := t.machine.Query().ListJobsWithoutTimeout(ctx, model.JobFilter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
 	for _, j := range jobs {
 		if j.ID > row.ID && !j.CancelRequested {
 			cancels = append(cancels, &command.Cancel{Job: j.ID, Reason: replacedByTickReason(row)})
@@ -101,7 +101,7 @@ func (t *leaderTerm) runsToCancel(ctx context.Context, row *model.Schedule, afte
 	runs, next, err := t.machine.Query().Runs(ctx, query.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPageSize)
 	for _, r := range runs {
 		if r.ID > row.ID && r.Cause.Kind == record.RunCauseSchedule && r.Cause.Name == row.Name {
-			cancels = append(cancels, &command.TellRun{Run: r.ID, Message: model.RunMessage{Kind: model.RunCancel, Text: replacedByTickReason(row)}})
+			cancels = append(cancels, &command.SendRunMessage{Run: r.ID, Message: model.RunMessage{Kind: model.RunCancel, Text: replacedByTickReason(row)}})
 		}
 	}
 	return cancels, next, err

@@ -15,7 +15,7 @@ import (
 // harness runs the service on a single-node log in virtual time. The test plays the role of the
 // agent.
 type harness struct {
-	*fsmtest.Log
+	*fsmtest.FakeRaftLog
 	t        *testing.T
 	service  *Service
 	stopTerm func()
@@ -24,9 +24,9 @@ type harness struct {
 // runTest runs f in virtual time with the schedule service started.
 func runTest(t *testing.T, f func(h *harness)) {
 	t.Helper()
-	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.Log) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		t.Helper()
-		h := &harness{Log: l, t: t, service: New(Config{Machine: l.Machine, Propose: l.Propose})}
+		h := &harness{FakeRaftLog: l, t: t, service: New(Config{Machine: l.Machine, Propose: l.Propose})}
 		h.startTerm()
 		defer func() { h.stopTerm() }()
 		f(h)
@@ -76,7 +76,7 @@ func (h *harness) firstPendingJob() job.ID {
 	if err := h.Machine.Flush(h.t.Context()); err != nil {
 		h.t.Fatal(err)
 	}
-	rows, err := h.Machine.Query().ReadyJobs(h.t.Context(), query.ReadyGroup{Queue: job.DefaultQueue, Type: "work"}, query.ReadyPos{Priority: job.MaxPriority + 1}, 1)
+	rows, err := h.Machine.Query().ReadyJobs(h.t.Context(), query.ReadyGroup{Queue: job.DefaultQueue, Type: "work"}, query.ReadyCursor{Priority: job.MaxPriority + 1}, 1)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -93,13 +93,13 @@ func (h *harness) dispatchPendingJob() *model.Job {
 	if id == 0 {
 		h.t.Fatal("no job is pending")
 	}
-	h.applyCommands(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
+	h.applyCommands(&command.Dispatch{Job: id, Assign: command.Assignment{Agent: "x", Session: "1", Node: "n1"}})
 	return h.wantJobState(id, job.Dispatched)
 }
 
 func (h *harness) finishAttempt(j *model.Job, outcome job.Outcome, next job.State) {
 	h.t.Helper()
-	h.applyCommands(&command.Finish{Job: j.ID, Fence: j.Fence, Outcome: outcome, NextState: next})
+	h.applyCommands(&command.FinishAttempt{Job: j.ID, Fence: j.Fence, Outcome: outcome, NextState: next})
 }
 
 func (h *harness) completeJob(j *model.Job) {

@@ -151,7 +151,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 				continue // the tick was skipped, so do not cancel the unfinished jobs
 			}
 			c = t.cancelJobOrRunCommand(ctx, v)
-		case *command.Tick:
+		case *command.RecordTick:
 			if b.full() {
 				return // the schedule stays due, so a later batch continues with this tick
 			}
@@ -188,7 +188,7 @@ func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cance
 	if _, err := t.machine.WorkflowRun(ctx, c.Job); err != nil {
 		return c
 	}
-	return &command.TellRun{Run: c.Job, Message: model.RunMessage{Kind: model.RunCancel, Text: c.Reason}}
+	return &command.SendRunMessage{Run: c.Job, Message: model.RunMessage{Kind: model.RunCancel, Text: c.Reason}}
 }
 
 // jobOrRunAdmission is the result of admitting the job or run that a schedule starts.
@@ -202,7 +202,7 @@ type jobOrRunAdmission struct {
 // applyToTick copies the result of admission into the tick command c. The result is a workflow
 // run's spec or the keys for a job template. If admission failed, applyToTick marks the tick as
 // skipped instead.
-func (a *jobOrRunAdmission) applyToTick(c *command.Tick) {
+func (a *jobOrRunAdmission) applyToTick(c *command.RecordTick) {
 	if a.rejectReason != "" {
 		c.Action, c.Reason = job.TickSkipped, a.rejectReason
 		return
@@ -253,7 +253,7 @@ func (t *leaderTerm) recordTickOutcomes(ctx context.Context, b *tickBatch, resul
 			from.entry.rejectedForDiskFull = true
 			continue
 		}
-		c, ok := item.Command.(*command.Tick)
+		c, ok := item.Command.(*command.RecordTick)
 		if !ok {
 			continue
 		}
@@ -282,7 +282,7 @@ func (t *leaderTerm) recordTickOutcomes(ctx context.Context, b *tickBatch, resul
 
 // skipRejectedTick records a permanently rejected tick as skipped. Otherwise the tick would stay
 // due and be proposed again in a tight loop.
-func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *command.Tick, cause *job.Error) {
+func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *command.RecordTick, cause *job.Error) {
 	skip := *c
 	skip.Action, skip.Reason, skip.RunSpec = job.TickSkipped, cause.Message, nil
 	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(cause))

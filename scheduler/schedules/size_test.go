@@ -38,11 +38,11 @@ func (h *harness) restartAfterOutage(d time.Duration, propose leader.ProposeFunc
 
 // newDiskFullProposer returns a ProposeFunc that rejects the ticks for which noSpace returns true,
 // and applies all other commands.
-func (h *harness) newDiskFullProposer(noSpace func(*command.Tick) bool) leader.ProposeFunc {
+func (h *harness) newDiskFullProposer(noSpace func(*command.RecordTick) bool) leader.ProposeFunc {
 	return func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 		var all []command.Result
 		for _, item := range items {
-			if c, ok := item.Command.(*command.Tick); ok && noSpace(c) {
+			if c, ok := item.Command.(*command.RecordTick); ok && noSpace(c) {
 				all = append(all, command.Result{Err: command.ErrDiskFull})
 				continue
 			}
@@ -109,7 +109,7 @@ func TestTicksWaitForDiskSpace(t *testing.T) {
 		h.putSchedule("small", "@every 10s", nil)
 		var space atomic.Bool
 		var rejected atomic.Int64
-		h.restartAfterOutage(0, h.newDiskFullProposer(func(c *command.Tick) bool {
+		h.restartAfterOutage(0, h.newDiskFullProposer(func(c *command.RecordTick) bool {
 			if space.Load() || !slices.Contains(large, c.Schedule) {
 				return false
 			}
@@ -154,7 +154,7 @@ func TestTickDoesNotOvertakeRejectedTick(t *testing.T) {
 	runTest(t, func(h *harness) {
 		h.putSchedule("s", "@every 10s", setCatchUpAll)
 		var seen atomic.Int64
-		h.restartAfterOutage(31*time.Second, h.newDiskFullProposer(func(*command.Tick) bool { return seen.Add(1) == 2 }))
+		h.restartAfterOutage(31*time.Second, h.newDiskFullProposer(func(*command.RecordTick) bool { return seen.Add(1) == 2 }))
 		h.advanceClock(5 * time.Second)
 		if got := h.getSchedule("s").Ticks; got.Fired != 3 {
 			t.Errorf("the schedule has %+v, want 3 fired ticks", got)

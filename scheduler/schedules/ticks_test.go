@@ -471,7 +471,7 @@ func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
 	runTest(t, func(h *harness) {
 		h.SetRejectHook(func(items []command.Item) error {
 			for _, it := range items {
-				if c, ok := it.Command.(*command.Tick); ok && c.Schedule == "bad" && c.Action.Fires() {
+				if c, ok := it.Command.(*command.RecordTick); ok && c.Schedule == "bad" && c.Action.Fires() {
 					return job.Errorf(job.TooLarge, "command_too_large", "too large")
 				}
 			}
@@ -491,7 +491,7 @@ func TestRejectedTickIsSkipped(t *testing.T) {
 		h.putSchedule("bad", "@every 10s", func(s *model.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
 		h.putSchedule("good", "@every 10s", func(s *model.ScheduleSpec) { s.Template.Payload = job.JSON(`{}`) })
 		h.advanceClock(10 * time.Second)
-		h.applyCommands(&command.SetType{Name: "work", Spec: job.TypeSpec{Schema: job.JSON(`{"type":"object"}`)}})
+		h.applyCommands(&command.SetJobType{Name: "work", Spec: job.TypeSpec{Schema: job.JSON(`{"type":"object"}`)}})
 		h.advanceClock(10 * time.Second)
 		h.wantJobState(h.getSchedule("bad").LastJob, job.Pending) // a skipped tick cancels nothing
 		h.applyCommands(&command.Cancel{Job: h.getSchedule("bad").LastJob})
@@ -509,7 +509,7 @@ func TestTickUsesLimitAddedToType(t *testing.T) {
 	runTest(t, func(h *harness) {
 		h.putSchedule("s", "@every 10s", func(s *model.ScheduleSpec) { s.Template.OmittedFields = model.FieldConcurrency })
 		defaults := &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: `"in:" + queue`, Limit: 1}}}
-		h.applyCommands(&command.SetType{Name: "work", Spec: job.TypeSpec{Defaults: defaults}})
+		h.applyCommands(&command.SetJobType{Name: "work", Spec: job.TypeSpec{Defaults: defaults}})
 		h.advanceClock(10 * time.Second)
 		if got := h.wantJobState(h.getSchedule("s").LastJob, job.Pending).Concurrency; len(got) != 1 || got[0].Key != "in:default" {
 			h.t.Errorf("concurrency limits = %+v, want one with the key in:default", got)
@@ -560,7 +560,7 @@ func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 			}
 			h.startTerm()
 			h.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
-			backfill := &command.RunSchedule{Schedule: "s"}
+			backfill := &command.TriggerSchedule{Schedule: "s"}
 			h.putSchedule("s", "@every 10s", func(s *model.ScheduleSpec) {
 				if s.Overlap = job.OverlapCancelRunning; workflow != "" {
 					s.Template, s.Workflow, backfill.RunSpec = model.Template{}, workflow, &model.RunSpec{Workflow: workflow, Version: 1}

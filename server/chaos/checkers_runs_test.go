@@ -12,7 +12,7 @@ import (
 
 func TestWorkflowCasesParse(t *testing.T) {
 	for _, c := range allWorkflows() {
-		if d, problems := workflow.Parse([]byte(c.definition()), workflow.Options{ParseSubmission: workflow.ParseSubmission}); d == nil {
+		if d, problems := workflow.Parse([]byte(c.definition()), workflow.ParseOptions{ParseSubmission: workflow.ParseSubmission}); d == nil {
 			t.Errorf("%s: %v\n%s", c.name, problems, c.definition())
 		}
 	}

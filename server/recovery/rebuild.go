@@ -96,7 +96,7 @@ func copyBackup(ctx context.Context, from, to string) error {
 
 // validateBackup checks the backup at path and applies Config.PauseSchedules. It modifies the file.
 func (r *Recovery) validateBackup(ctx context.Context, path string) (backupfile.Info, error) {
-	info, err := backupfile.Check(ctx, path)
+	info, err := backupfile.Verify(ctx, path)
 	if err == nil {
 		err = info.CheckHasData()
 	}

@@ -26,7 +26,7 @@ func (e *episode) checkStateAndBackUp() {
 	if err := os.WriteFile(path, w.Body.Bytes(), 0o600); err != nil {
 		e.t.Fatal(err)
 	}
-	info, err := backupfile.Check(e.t.Context(), path)
+	info, err := backupfile.Verify(e.t.Context(), path)
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(e.t.Context(), path, info)
 	}

@@ -293,7 +293,7 @@ func (c *fakeConsensus) bootstrap() error {
 		return nil
 	}
 	e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: c.nodeConfig.Version, Items: []command.Item{
-		{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}, {Command: &command.Init{ClusterID: "simulation"}},
+		{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}, {Command: &command.InitCluster{ClusterID: "simulation"}},
 	}}
 	data, err := e.Append(nil)
 	if err == nil {
@@ -343,7 +343,7 @@ func (c *fakeConsensus) Restore(ctx context.Context, path string, opts cluster.R
 	if err := copyFile(path, copyPath); err != nil {
 		return 0, err
 	}
-	info, err := backupfile.Check(ctx, copyPath)
+	info, err := backupfile.Verify(ctx, copyPath)
 	if err == nil && opts.PauseSchedules {
 		_, err = backupfile.PauseSchedules(ctx, copyPath, "restored from a backup")
 	}
@@ -361,7 +361,7 @@ func (c *fakeConsensus) Backup(ctx context.Context, path string) (backupfile.Inf
 
 // Verify records the hash of the leader's rows, which the replicas must reproduce.
 func (c *fakeConsensus) Verify(ctx context.Context) (api.Verification, error) {
-	results, err := c.Propose(ctx, command.Item{Command: &command.Verify{}})
+	results, err := c.Propose(ctx, command.Item{Command: &command.VerifyState{}})
 	if err != nil {
 		return api.Verification{}, err
 	}
@@ -420,8 +420,8 @@ func (c *fakeConsensus) Members(context.Context) ([]api.Member, error) { return 
 func (c *fakeConsensus) ReportCorruption(err error) {
 	c.log.failTest("the database is damaged: %v", err)
 }
-func (c *fakeConsensus) DiskLevel() disk.Level { return c.nodeConfig.DiskLevel() }
-func (c *fakeConsensus) Close()                {}
+func (c *fakeConsensus) DiskLevel() disk.SpaceLevel { return c.nodeConfig.DiskLevel() }
+func (c *fakeConsensus) Close()                     {}
 
 // describeRecord summarizes the commands of an entry and their results on the leader.
 func describeRecord(r *logRecord) string {

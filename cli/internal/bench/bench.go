@@ -65,9 +65,9 @@ type progressStage struct {
 // the results are invalid.
 var ErrCountMismatch = errors.New("the cluster's job counts do not match the benchmark's")
 
-// cleanupTimeout limits the total time for verification and cleanup, which run even after Ctrl-C.
+// verifyAndCleanupTimeout limits the total time for verification and cleanup, which run even after Ctrl-C.
 // Cleanup fails earlier if it makes no progress for jobStallTimeout.
-const cleanupTimeout = 10 * time.Minute
+const verifyAndCleanupTimeout = 10 * time.Minute
 
 // Run runs a benchmark and returns its report. The report is nil if nothing was measured.
 //
@@ -162,7 +162,7 @@ func (b *benchmark) measureAndVerify(ctx context.Context) (*Report, error) {
 	measured := err == nil || b.measuredInterval.length() > 0 && b.measuredInterval.length() < unboundedDuration || b.idleAgentCost != nil
 	rep := b.buildReport()
 	rep.Interrupted = ctx.Err() != nil
-	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), verifyAndCleanupTimeout)
 	defer cancel()
 	verifyErr := b.verifyCounts(cleanupCtx, rep, err == nil)
 	after, fetchErr := b.fetchClusterState(cleanupCtx)

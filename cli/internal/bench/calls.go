@@ -34,7 +34,7 @@ func (s *loadWorker) callOverSharedConn(ctx context.Context, t requestTicket) er
 		payload[i] = 'x'
 	}
 	payload[0], payload[len(payload)-1] = '"', '"'
-	putDigits(payload[1:1+timestampDigits], uint64(max(t.dueOffset, 0)))
+	putZeroPadded(payload[1:1+timestampDigits], uint64(max(t.dueOffset, 0)))
 	reply, err := b.sharedCallConns[s.connIndex%len(b.sharedCallConns)].Invoke(ctx, fmt.Sprintf("%s-%0*d", b.queueName, agentIDDigits, s.nextAgentNumber()), JobType, payload, 0)
 	switch {
 	case ctx.Err() != nil:
@@ -90,9 +90,9 @@ func newCallTemplate(c templateConfig, all bool) (t *requestTemplate, agent int)
 // fillCallTemplate writes the next agent's number and the call's due time into the template.
 func (s *loadWorker) fillCallTemplate(t requestTicket) {
 	if s.agentIDOffset > 0 {
-		putDigits(s.template.raw[s.agentIDOffset:s.agentIDOffset+agentIDDigits], s.nextAgentNumber())
+		putZeroPadded(s.template.raw[s.agentIDOffset:s.agentIDOffset+agentIDDigits], s.nextAgentNumber())
 	}
-	putDigits(s.template.raw[s.template.timestampOffsets[0]:s.template.timestampOffsets[0]+timestampDigits], uint64(max(t.dueOffset, 0)))
+	putZeroPadded(s.template.raw[s.template.timestampOffsets[0]:s.template.timestampOffsets[0]+timestampDigits], uint64(max(t.dueOffset, 0)))
 }
 
 // checkCallResponse checks that a call succeeded. If the call went to all agents, it also checks

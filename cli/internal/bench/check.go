@@ -37,7 +37,7 @@ func (b *benchmark) verifyCounts(ctx context.Context, rep *Report, complete bool
 }
 
 // describeMismatch describes the first inconsistency in the counts, or returns "" if there is none.
-func (c *CountCheck) describeMismatch(complete bool) string {
+func (c *JobCountCheck) describeMismatch(complete bool) string {
 	total := c.JobsDeletedByRetention
 	for _, n := range c.ServerJobsByState {
 		total += n

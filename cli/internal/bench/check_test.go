@@ -20,22 +20,22 @@ func TestCountCheckMismatch(t *testing.T) {
 	type counts = map[job.State]int64
 	for _, tt := range []struct {
 		name     string
-		check    CountCheck
+		check    JobCountCheck
 		complete bool
 		want     string // substring of the expected description
 	}{
-		{"counts match", CountCheck{AckedJobs: 3, ServerJobsByState: counts{job.Pending: 3}}, false, ""},
-		{"missing job", CountCheck{AckedJobs: 3, ServerJobsByState: counts{job.Pending: 2}}, false, "acknowledged 3 jobs but has 2"},
-		{"extra job", CountCheck{AckedJobs: 3, ServerJobsByState: counts{job.Pending: 4}}, false, "has 4 jobs but acknowledged only 3"},
-		{"extra job with an unknown outcome", CountCheck{AckedJobs: 3, UnknownOutcomeJobs: 1, ServerJobsByState: counts{job.Pending: 4}}, false, ""},
-		{"deleted jobs count as completed", CountCheck{AckedJobs: 3, RecordedResults: 3, JobsDeletedByRetention: 2, ServerJobsByState: counts{job.Completed: 1}}, true, ""},
-		{"all jobs completed", CountCheck{AckedJobs: 3, RecordedResults: 3, ServerJobsByState: counts{job.Completed: 3}}, true, ""},
-		{"unfinished job", CountCheck{AckedJobs: 3, RecordedResults: 2, ServerJobsByState: counts{job.Completed: 2, job.Running: 1}}, true, "only 2 are completed"},
-		{"unfinished job when completion is not required", CountCheck{AckedJobs: 3, RecordedResults: 2, ServerJobsByState: counts{job.Completed: 2, job.Running: 1}}, false, ""},
-		{"acknowledged result without a completed job", CountCheck{AckedJobs: 3, RecordedResults: 3, ServerJobsByState: counts{job.Completed: 2, job.Failed: 1}}, false, "acknowledged 3 results but has only 2"},
-		{"discarded result", CountCheck{AckedJobs: 3, RecordedResults: 2, DroppedResults: 1, ServerJobsByState: counts{job.Completed: 3}}, true, ""},
-		{"job executed twice", CountCheck{AckedJobs: 3, RecordedResults: 3, DroppedResults: 1, RepeatedAttempts: 1, ServerJobsByState: counts{job.Completed: 3}}, true, ""},
-		{"completed job without an acknowledged result", CountCheck{AckedJobs: 3, RecordedResults: 2, ServerJobsByState: counts{job.Completed: 3}}, true, "acknowledged only 2 results"},
+		{"counts match", JobCountCheck{AckedJobs: 3, ServerJobsByState: counts{job.Pending: 3}}, false, ""},
+		{"missing job", JobCountCheck{AckedJobs: 3, ServerJobsByState: counts{job.Pending: 2}}, false, "acknowledged 3 jobs but has 2"},
+		{"extra job", JobCountCheck{AckedJobs: 3, ServerJobsByState: counts{job.Pending: 4}}, false, "has 4 jobs but acknowledged only 3"},
+		{"extra job with an unknown outcome", JobCountCheck{AckedJobs: 3, UnknownOutcomeJobs: 1, ServerJobsByState: counts{job.Pending: 4}}, false, ""},
+		{"deleted jobs count as completed", JobCountCheck{AckedJobs: 3, RecordedResults: 3, JobsDeletedByRetention: 2, ServerJobsByState: counts{job.Completed: 1}}, true, ""},
+		{"all jobs completed", JobCountCheck{AckedJobs: 3, RecordedResults: 3, ServerJobsByState: counts{job.Completed: 3}}, true, ""},
+		{"unfinished job", JobCountCheck{AckedJobs: 3, RecordedResults: 2, ServerJobsByState: counts{job.Completed: 2, job.Running: 1}}, true, "only 2 are completed"},
+		{"unfinished job when completion is not required", JobCountCheck{AckedJobs: 3, RecordedResults: 2, ServerJobsByState: counts{job.Completed: 2, job.Running: 1}}, false, ""},
+		{"acknowledged result without a completed job", JobCountCheck{AckedJobs: 3, RecordedResults: 3, ServerJobsByState: counts{job.Completed: 2, job.Failed: 1}}, false, "acknowledged 3 results but has only 2"},
+		{"discarded result", JobCountCheck{AckedJobs: 3, RecordedResults: 2, DroppedResults: 1, ServerJobsByState: counts{job.Completed: 3}}, true, ""},
+		{"job executed twice", JobCountCheck{AckedJobs: 3, RecordedResults: 3, DroppedResults: 1, RepeatedAttempts: 1, ServerJobsByState: counts{job.Completed: 3}}, true, ""},
+		{"completed job without an acknowledged result", JobCountCheck{AckedJobs: 3, RecordedResults: 2, ServerJobsByState: counts{job.Completed: 3}}, true, "acknowledged only 2 results"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			got := tt.check.describeMismatch(tt.complete)

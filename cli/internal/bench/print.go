@@ -43,9 +43,9 @@ func PrintReport(out *output.Printer, r *Report) error {
 
 // reportTitle returns a one-line summary of the benchmark's configuration.
 func reportTitle(r *Report) string {
-	nodes := textutil.Plural(r.ClusterSize, "node")
+	nodes := textutil.FormatCount(r.ClusterSize, "node")
 	if r.IdleAgentCost != nil {
-		return fmt.Sprintf("bench %s: %s, idle for %s, %s", r.Mode, textutil.Plural(r.AgentCount, "agent"), formatSeconds(r.MeasuredSeconds-r.IdleAgentCost.ConnectSeconds), nodes)
+		return fmt.Sprintf("bench %s: %s, idle for %s, %s", r.Mode, textutil.FormatCount(r.AgentCount, "agent"), formatSeconds(r.MeasuredSeconds-r.IdleAgentCost.ConnectSeconds), nodes)
 	}
 	text := fmt.Sprintf("bench %s: %s, ", r.Mode, nodes)
 	if r.OpenLoop {
@@ -53,9 +53,9 @@ func reportTitle(r *Report) string {
 	} else {
 		text += "closed loop, "
 	}
-	text += textutil.Plural(r.Connections, "connection") + ", "
+	text += textutil.FormatCount(r.Connections, "connection") + ", "
 	if r.Mode == ModeCalls {
-		return text + fmt.Sprintf("calls with %s, %s", textutil.FormatBytes(int64(r.PayloadBytes)), textutil.Plural(r.AgentCount, "agent"))
+		return text + fmt.Sprintf("calls with %s, %s", textutil.FormatBytes(int64(r.PayloadBytes)), textutil.FormatCount(r.AgentCount, "agent"))
 	}
 	if r.BatchSize > 1 {
 		text += fmt.Sprintf("batches of %d jobs", r.BatchSize)
@@ -64,7 +64,7 @@ func reportTitle(r *Report) string {
 	}
 	text += " with " + textutil.FormatBytes(int64(r.PayloadBytes))
 	if r.Mode != ModeSubmit {
-		text += fmt.Sprintf(", %s with %s", textutil.Plural(r.AgentCount, "agent"), textutil.Plural(r.SlotsPerAgent, "slot"))
+		text += fmt.Sprintf(", %s with %s", textutil.FormatCount(r.AgentCount, "agent"), textutil.FormatCount(r.SlotsPerAgent, "slot"))
 	}
 	if r.MaxJobsInFlight > 0 {
 		text += fmt.Sprintf(", at most %s in flight", output.FormatThousands(int64(r.MaxJobsInFlight)))
@@ -87,7 +87,7 @@ func printThroughput(out *output.Printer, r *Report) error {
 	}
 	out.Printf("\n")
 	if r.OpenLoop && r.LateRequests+r.UnsentRequests > 0 {
-		out.Printf("the cluster could not keep up: %s sent more than 10 ms late, %s never sent\n", requestsText(r.LateRequests), requestsText(r.UnsentRequests))
+		out.Printf("the cluster could not keep up: %s sent more than 10 ms late, %s never sent\n", requestCountText(r.LateRequests), requestCountText(r.UnsentRequests))
 	}
 	if r.ThrottledRequests > 0 {
 		out.Printf("the cluster throttled requests (429) %s\n", occurrencesText(r.ThrottledRequests))
@@ -136,7 +136,7 @@ func printNodeUsage(out *output.Printer, r *Report) error {
 	return t.Flush()
 }
 
-func countCheckText(c *CountCheck) string {
+func countCheckText(c *JobCountCheck) string {
 	parts := []string{output.FormatThousands(c.AckedJobs) + " acknowledged"}
 	add := func(n int64, label string) {
 		if n > 0 {
@@ -168,7 +168,7 @@ func formatSeconds(s float64) string {
 	return output.FormatElapsed(time.Duration(s * float64(time.Second)))
 }
 
-func requestsText(n int64) string { return output.FormatThousands(n) + " requests" }
+func requestCountText(n int64) string { return output.FormatThousands(n) + " requests" }
 
 func occurrencesText(n int64) string {
 	if n == 1 {
@@ -207,7 +207,7 @@ func (l *ProgressLine) Update(p Progress) {
 		text += fmt.Sprintf("  %s waiting", output.FormatThousands(p.OutstandingJobs))
 	}
 	if p.ErrorCount > 0 {
-		text += fmt.Sprintf("  %s", textutil.Plural(p.ErrorCount, "error"))
+		text += fmt.Sprintf("  %s", textutil.FormatCount(p.ErrorCount, "error"))
 	}
 	l.replaceLine(text)
 }

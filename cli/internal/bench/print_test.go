@@ -32,7 +32,7 @@ func TestPrintBenchReport(t *testing.T) {
 		Latency:      []LatencySummary{{Name: "start", Count: 45_000, P50Millis: 0.5, P90Millis: 1.25, P99Millis: 12.5, P999Millis: 125, MaxMillis: 1250}},
 		ErrorsByKind: map[string]ErrorCount{"429 overloaded": {Count: 2, FirstMessage: "slower"}, "connection lost": {Count: 1, FirstMessage: "EOF\x1b"}},
 		NodeUsages:   []NodeUsage{{Addr: "http://10.0.0.1:7700", IsLeader: true, CPUCoresUsed: 1.5}},
-		CountCheck:   CountCheck{AckedJobs: 46_000, UnknownOutcomeJobs: 1, RepeatedAttempts: 3, Consistent: true, ServerJobsByState: map[job.State]int64{job.Completed: 46_001}},
+		CountCheck:   JobCountCheck{AckedJobs: 46_000, UnknownOutcomeJobs: 1, RepeatedAttempts: 3, Consistent: true, ServerJobsByState: map[job.State]int64{job.Completed: 46_001}},
 		Caveats:      []string{"something else ran"},
 	})
 	if err != nil {

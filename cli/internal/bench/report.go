@@ -51,7 +51,7 @@ type Report struct {
 
 	// OwnCPUCoresUsed is the average number of CPU cores that the benchmark process used.
 	OwnCPUCoresUsed float64        `json:"bench_cpus"`
-	CountCheck      CountCheck     `json:"check"`
+	CountCheck      JobCountCheck  `json:"check"`
 	IdleAgentCost   *IdleAgentCost `json:"idle_agents,omitempty"`
 	// Caveats describes conditions that may have made the results unreliable.
 	Caveats     []string `json:"notes,omitempty"`
@@ -74,8 +74,8 @@ type NodeUsage struct {
 	Samples []NodeSample `json:"samples,omitempty"`
 }
 
-// CountCheck compares the benchmark's job counts with the cluster's.
-type CountCheck struct {
+// JobCountCheck compares the benchmark's job counts with the cluster's.
+type JobCountCheck struct {
 	// AckedJobs counts the acknowledged submissions. UnknownOutcomeJobs counts the submissions that
 	// got no conclusive response. The cluster may or may not have recorded those submissions.
 	AckedJobs          int64 `json:"acked"`

@@ -103,19 +103,19 @@ func (c templateConfig) encodeJob() []byte {
 
 // fill writes the request ID and the jobs' due time into the template.
 func (t *requestTemplate) fill(id uint64, due time.Duration) {
-	putDigits(t.raw[t.requestIDOffset:t.requestIDOffset+requestIDDigits], id)
+	putZeroPadded(t.raw[t.requestIDOffset:t.requestIDOffset+requestIDDigits], id)
 	if len(t.timestampOffsets) == 0 {
 		return
 	}
 	first := t.raw[t.timestampOffsets[0] : t.timestampOffsets[0]+timestampDigits]
-	putDigits(first, uint64(max(due, 0)))
+	putZeroPadded(first, uint64(max(due, 0)))
 	for _, at := range t.timestampOffsets[1:] {
 		copy(t.raw[at:at+timestampDigits], first)
 	}
 }
 
-// putDigits fills b with the decimal digits of n, padded with leading zeros.
-func putDigits(b []byte, n uint64) {
+// putZeroPadded fills b with the decimal digits of n, padded with leading zeros.
+func putZeroPadded(b []byte, n uint64) {
 	for i := len(b) - 1; i >= 0; i-- {
 		b[i] = byte('0' + n%10)
 		n /= 10

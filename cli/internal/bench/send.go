@@ -21,13 +21,13 @@ type loadWorker struct {
 	targetNodeIndex int
 	conn            rawHTTPConn
 	template        *requestTemplate
-	templateKey     templateKey
+	templateKey     requestTemplateKey
 	agentIDOffset   int // byte offset of the agent ID in the request template for a call; 0 if the call goes to all agents
 	requestsSent    uint64
 }
 
-// templateKey identifies the node and job count that a requestTemplate was rendered for.
-type templateKey struct{ targetNodeIndex, jobCount int }
+// requestTemplateKey identifies the node and job count that a requestTemplate was rendered for.
+type requestTemplateKey struct{ targetNodeIndex, jobCount int }
 
 const (
 	// maxRetryDuration is how long a worker keeps retrying a failing request before it gives up.
@@ -100,7 +100,7 @@ func (s *loadWorker) sendWithRetries(ctx context.Context, t requestTicket) error
 // request, so that the cluster can deduplicate the retry.
 func (s *loadWorker) prepareRequest(t requestTicket) {
 	b := s.bench
-	key := templateKey{s.targetNodeIndex, t.jobCount}
+	key := requestTemplateKey{s.targetNodeIndex, t.jobCount}
 	if s.template == nil || s.templateKey != key {
 		to := b.targetNodes[s.targetNodeIndex]
 		s.templateKey = key

@@ -68,7 +68,7 @@ func newCaseRun(ctx context.Context, cfg *Config, id string) (*caseRun, error) {
 	}
 	for i := range r.nodes {
 		var err error
-		if r.nodes[i], err = startNode(ctx, fmt.Sprintf("n%d", i+1), r.connEvents); err != nil {
+		if r.nodes[i], err = startFakeNode(ctx, fmt.Sprintf("n%d", i+1), r.connEvents); err != nil {
 			return nil, err
 		}
 	}

@@ -66,9 +66,9 @@ type agentConn struct {
 	seenHeartbeatSeqs map[uint64]bool
 }
 
-// startNode starts a fake node on a loopback port. To stop the node, cancel ctx and then call
+// startFakeNode starts a fake node on a loopback port. To stop the node, cancel ctx and then call
 // close.
-func startNode(ctx context.Context, name string, events chan<- connEvent) (*fakeNode, error) {
+func startFakeNode(ctx context.Context, name string, events chan<- connEvent) (*fakeNode, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err

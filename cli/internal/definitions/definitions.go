@@ -84,7 +84,7 @@ func parseDefinition(n *yaml.Node) (d Definition, err error) {
 			d.Name = pair[1].Value
 		}
 	}
-	d.JSONBody = yamldoc.AppendJSON(nil, yamldoc.JobText(body))
+	d.JSONBody = yamldoc.AppendJSON(nil, yamldoc.StringifyJobFields(body))
 	return d, nil
 }
 

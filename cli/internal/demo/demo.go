@@ -59,7 +59,7 @@ type report struct {
 	MatchingHashCount int            `json:"matching"`
 	MismatchCount     int            `json:"mismatching"`
 	ChangedFileCount  int            `json:"changed"`
-	RescuedJobs       []rescuedJob   `json:"retried"`
+	RescuedJobs       []retriedJob   `json:"retried"`
 	KilledAgentPID    int            `json:"killed_pid"`
 	ElapsedText       string         `json:"duration"`
 	Mismatches        []hashMismatch `json:"mismatches,omitempty"`
@@ -76,7 +76,7 @@ func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
 	if out.JSONMode {
 		d.out, d.isTerminal = out.Stderr, output.IsTerminal(out.Stderr)
 	}
-	found, err := findFiles(cfg.InputDir, cfg.ExcludedDirName, cfg.MaxFiles)
+	found, err := listRegularFiles(cfg.InputDir, cfg.ExcludedDirName, cfg.MaxFiles)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (d *demo) runAgentKillScenario(ctx context.Context, rep *report) error {
 	if err != nil {
 		return err
 	}
-	d.printf("jobs     submitted %s, one per file; each was written to disk before it was acknowledged\n", textutil.Plural(half, "job"))
+	d.printf("jobs     submitted %s, one per file; each was written to disk before it was acknowledged\n", textutil.FormatCount(half, "job"))
 	err = d.waitUntil(ctx, "the first half of the jobs", func() bool { return d.tracker.allFinished(early) && d.tracker.isRunning(slow[0]) })
 	if err != nil {
 		return err
@@ -172,7 +172,7 @@ func (d *demo) runAgentKillScenario(ctx context.Context, rep *report) error {
 		return err
 	}
 	d.setStatusLine("")
-	d.printf("jobs     submitted %s for the remaining files\n", textutil.Plural(len(late), "job"))
+	d.printf("jobs     submitted %s for the remaining files\n", textutil.FormatCount(len(late), "job"))
 
 	killed := d.currentAgent
 	rep.KilledAgentPID = killed.pid()

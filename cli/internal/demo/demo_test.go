@@ -43,14 +43,14 @@ func TestFindFiles(t *testing.T) {
 		return strings.Join(all, " ")
 	}
 
-	found, err := findFiles(dir, "orrery-data", 100)
+	found, err := listRegularFiles(dir, "orrery-data", 100)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := names(found); got != "a/.hidden a/1 a/2 b.txt" || found.hitFileLimit || found.tooLargeCount != 1 || len(found.unreadableMessages) != 1 {
 		t.Errorf("got files %s and scan result %+v, want 4 files, 1 too large and 1 unreadable", got, found)
 	}
-	found, err = findFiles(dir, "orrery-data", 2)
+	found, err = listRegularFiles(dir, "orrery-data", 2)
 	if err != nil || names(found) != "a/.hidden a/1" || !found.hitFileLimit {
 		t.Errorf("got %+v, %v; want the first 2 files and hitFileLimit", found, err)
 	}
@@ -79,13 +79,13 @@ func TestFindFilesRejectsEmptyInput(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, err := findFiles(tt.dir, "orrery-data", 10); err == nil || !strings.Contains(err.Error(), tt.want) {
+			if _, err := listRegularFiles(tt.dir, "orrery-data", 10); err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got error %v, want an error containing %q", err, tt.want)
 			}
 		})
 	}
-	if _, err := findFiles(empty, "orrery-data", 0); err == nil {
-		t.Error("findFiles accepted a limit of 0, want an error")
+	if _, err := listRegularFiles(empty, "orrery-data", 0); err == nil {
+		t.Error("listRegularFiles accepted a limit of 0, want an error")
 	}
 }
 

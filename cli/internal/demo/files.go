@@ -27,7 +27,7 @@ type inputFile struct {
 	modTime time.Time
 }
 
-// fileScanResult is the result of findFiles.
+// fileScanResult is the result of listRegularFiles.
 type fileScanResult struct {
 	root  string
 	files []inputFile
@@ -40,9 +40,9 @@ type fileScanResult struct {
 
 func (f *fileScanResult) skippedCount() int { return f.tooLargeCount + len(f.unreadableMessages) }
 
-// findFiles walks dir in lexical order and returns the regular files in it, stopping at the given
+// listRegularFiles walks dir in lexical order and returns the regular files in it, stopping at the given
 // limit. It skips subdirectories named .git or excludeDir.
-func findFiles(dir, excludeDir string, limit int) (*fileScanResult, error) {
+func listRegularFiles(dir, excludeDir string, limit int) (*fileScanResult, error) {
 	if limit < 1 {
 		return nil, exit.Usagef("--max-files is %d; it must be at least 1", limit)
 	}
@@ -111,7 +111,7 @@ func pathErrorText(err error) string {
 	return err.Error()
 }
 
-// changedSinceScan reports whether the file has been modified or deleted since findFiles found it.
+// changedSinceScan reports whether the file has been modified or deleted since listRegularFiles found it.
 func (f inputFile) changedSinceScan() bool {
 	info, err := os.Stat(f.path)
 	return err != nil || info.Size() != f.size || !info.ModTime().Equal(f.modTime)

@@ -176,12 +176,12 @@ func (d *demo) setStatusLine(text string) {
 }
 
 func (d *demo) showFiles(f *fileScanResult) {
-	d.printf("files    computing the SHA-256 hash of %s in %s\n", textutil.Plural(len(f.files), "file"), output.Sanitize(f.root))
+	d.printf("files    computing the SHA-256 hash of %s in %s\n", textutil.FormatCount(len(f.files), "file"), output.Sanitize(f.root))
 	if f.hitFileLimit {
-		d.printf("         stopped at %s; use --max-files to include more\n", textutil.Plural(d.cfg.MaxFiles, "file"))
+		d.printf("         stopped at %s; use --max-files to include more\n", textutil.FormatCount(d.cfg.MaxFiles, "file"))
 	}
 	if f.tooLargeCount > 0 {
-		d.printf("         skipped %s larger than %d MiB\n", textutil.Plural(f.tooLargeCount, "file"), maxHashedFileBytes>>20)
+		d.printf("         skipped %s larger than %d MiB\n", textutil.FormatCount(f.tooLargeCount, "file"), maxHashedFileBytes>>20)
 	}
 	for i, u := range f.unreadableMessages {
 		if i == 5 {
@@ -223,15 +223,15 @@ func truncateLeft(s string, n int) string {
 }
 
 func (d *demo) showReport(rep *report) {
-	d.printf("\n%s finished in %s: %d results match independently computed hashes, %d differ\n", textutil.Plural(rep.FileCount, "job"), rep.ElapsedText, rep.MatchingHashCount, rep.MismatchCount)
+	d.printf("\n%s finished in %s: %d results match independently computed hashes, %d differ\n", textutil.FormatCount(rep.FileCount, "job"), rep.ElapsedText, rep.MatchingHashCount, rep.MismatchCount)
 	if rep.ChangedFileCount > 0 {
-		d.printf("%s changed during the demo and could not be verified\n", textutil.Plural(rep.ChangedFileCount, "file"))
+		d.printf("%s changed during the demo and could not be verified\n", textutil.FormatCount(rep.ChangedFileCount, "file"))
 	}
 	lost := 0
 	for _, r := range rep.RescuedJobs {
 		lost += len(r.LostAttempts)
 	}
-	d.printf("%s lost in the crash; %s retried on another agent, with each result recorded exactly once\n", textutil.Plural(lost, "attempt"), textutil.Plural(len(rep.RescuedJobs), "job"))
+	d.printf("%s lost in the crash; %s retried on another agent, with each result recorded exactly once\n", textutil.FormatCount(lost, "attempt"), textutil.FormatCount(len(rep.RescuedJobs), "job"))
 	for i, m := range rep.Mismatches {
 		if i == 10 {
 			d.printf("and %d more\n", len(rep.Mismatches)-i)

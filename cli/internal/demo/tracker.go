@@ -56,8 +56,8 @@ type lostAttempt struct {
 	Reason string `json:"reason"`
 }
 
-// rescuedJob is a job that was retried after its agent was killed.
-type rescuedJob struct {
+// retriedJob is a job that was retried after its agent was killed.
+type retriedJob struct {
 	Job          job.ID        `json:"job"`
 	LostAttempts []lostAttempt `json:"losses"`
 	// FinalAttempt is the number of the attempt that finished the job. FinalAgentID identifies the
@@ -138,11 +138,11 @@ func (t *jobTracker) allFinished(ids []job.ID) bool {
 }
 
 // rescuedJobs returns the jobs that lost at least one attempt, sorted by ID.
-func (t *jobTracker) rescuedJobs() []rescuedJob {
-	var all []rescuedJob
+func (t *jobTracker) rescuedJobs() []retriedJob {
+	var all []retriedJob
 	for _, id := range slices.Sorted(maps.Keys(t.jobs)) {
 		if j := t.jobs[id]; len(j.lostAttempts) > 0 {
-			all = append(all, rescuedJob{id, j.lostAttempts, j.latestAttempt, j.latestAgentID, j.state})
+			all = append(all, retriedJob{id, j.lostAttempts, j.latestAttempt, j.latestAgentID, j.state})
 		}
 	}
 	return all

@@ -43,7 +43,7 @@ func TestLimitFlags(t *testing.T) {
 func TestSizeFlag(t *testing.T) {
 	for text, want := range map[string]int64{"1": 1, "64MiB": 64 << 20, "2 GiB": 2 << 30, "1G": 1 << 30, "64M": 64 << 20, "500MB": 500e6, "3kB": 3000, "7B": 7} {
 		var n int64
-		if err := (sizeFlag{n: &n}).Set(text); err != nil || n != want {
+		if err := (byteSizeFlag{n: &n}).Set(text); err != nil || n != want {
 			t.Errorf("Set(%q): got %d, %v; want the size in bytes", text, n, err)
 		}
 	}

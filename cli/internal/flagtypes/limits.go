@@ -108,9 +108,9 @@ func parseRate(s string) (l job.RateLimit, err error) {
 	return l, nil
 }
 
-// Rate returns a flag value that appends one rate limit to *list each time the flag is given. The
+// JobRates returns a flag value that appends one rate limit to *list each time the flag is given. The
 // syntax is KEY[=N/DURATION][,burst=N][,units=N][,when_full=POLICY].
-func Rate(list *[]job.Rate) pflag.Value { return rateFlag{list} }
+func JobRates(list *[]job.Rate) pflag.Value { return rateFlag{list} }
 
 type rateFlag struct{ list *[]job.Rate }
 
@@ -146,9 +146,9 @@ func (f rateFlag) Set(s string) error {
 // again.
 const noLimitKeyword = "none"
 
-// RateLimit returns a flag value for the rate of a declared limit. It accepts N/DURATION[,burst=N]
+// DeclaredRate returns a flag value for the rate of a declared limit. It accepts N/DURATION[,burst=N]
 // or "none".
-func RateLimit(p **job.RateLimit) pflag.Value { return rateLimitFlag{p} }
+func DeclaredRate(p **job.RateLimit) pflag.Value { return rateLimitFlag{p} }
 
 type rateLimitFlag struct{ p **job.RateLimit }
 

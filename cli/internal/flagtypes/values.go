@@ -219,17 +219,17 @@ func FormatDuration(d time.Duration) string { return job.DurationOf(d).String() 
 // ByteSize returns a flag value that accepts a size in bytes, such as 67108864, 64MiB or 500MB. The
 // suffixes K, M, G and T mean KiB, MiB, GiB and TiB, as they do in cgroups. If minimum is zero, any
 // positive size is accepted.
-func ByteSize(n *int64, minimum int64) pflag.Value { return sizeFlag{n, minimum} }
+func ByteSize(n *int64, minimum int64) pflag.Value { return byteSizeFlag{n, minimum} }
 
-type sizeFlag struct {
+type byteSizeFlag struct {
 	n *int64
 	// minBytes is the smallest accepted size. Zero means no minimum.
 	minBytes int64
 }
 
-func (f sizeFlag) String() string { return "" }
+func (f byteSizeFlag) String() string { return "" }
 
-func (f sizeFlag) Set(s string) error {
+func (f byteSizeFlag) Set(s string) error {
 	for _, u := range []struct {
 		name  string
 		bytes int64
@@ -259,7 +259,7 @@ func (f sizeFlag) Set(s string) error {
 			break
 		}
 		if n*u.bytes < f.minBytes {
-			e := fmt.Sprintf("%q is %s, but the minimum is %s", s, textutil.Plural(n*u.bytes, "byte"), formatBinarySize(f.minBytes))
+			e := fmt.Sprintf("%q is %s, but the minimum is %s", s, textutil.FormatCount(n*u.bytes, "byte"), formatBinarySize(f.minBytes))
 			if u.name == "" && n < 1<<20 && n*1_000_000 >= f.minBytes {
 				e += fmt.Sprintf("; did you mean %dMB?", n)
 			}
@@ -271,7 +271,7 @@ func (f sizeFlag) Set(s string) error {
 	return fmt.Errorf("invalid size %q; use a size such as 64MiB or 500MB", output.CollapseAndTruncate(s, 40))
 }
 
-func (f sizeFlag) Type() string { return "size" }
+func (f byteSizeFlag) Type() string { return "size" }
 
 // formatBinarySize formats n in MiB if it is a whole number of MiB, and in KiB otherwise.
 func formatBinarySize(n int64) string {

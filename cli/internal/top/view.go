@@ -86,7 +86,7 @@ func (v *view) statusLine(now time.Time) styledLine {
 		return styledLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}
 	text := fmt.Sprintf("q quit   s sort (%s)   ↑↓ scroll (%d of %s)   %s",
-		typeSortOrders[v.sortOrderIndex].name, v.visibleTypeRowCount, textutil.Plural(len(v.Stats.Types)+v.Stats.OmittedTypeCount, "type"), v.FetchedAt.Format(time.TimeOnly))
+		typeSortOrders[v.sortOrderIndex].name, v.visibleTypeRowCount, textutil.FormatCount(len(v.Stats.Types)+v.Stats.OmittedTypeCount, "type"), v.FetchedAt.Format(time.TimeOnly))
 	return styledLine{text, tcell.StyleDefault.Dim(true)}
 }
 
@@ -99,7 +99,7 @@ func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 	agents, jobs := v.Overview.Agents, v.Stats.Counts
 	nodes, textColor := nodeSummaryText(v.Cluster)
 	add(textColor, "nodes      %s", nodes)
-	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d offline", agents.Ready, textutil.Plural(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Offline)
+	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d offline", agents.Ready, textutil.FormatCount(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Offline)
 	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
 		output.FormatThousands(jobs[job.Dispatched]+jobs[job.Running]), output.FormatThousands(jobs[job.Pending]), output.FormatThousands(jobs[job.Scheduled]))
 	all = append(all, styledLine{})
@@ -169,12 +169,12 @@ func nodeSummaryText(c *api.ClusterInfo) (string, color.Color) {
 }
 
 func attentionText(i api.AttentionItem) string {
-	jobs := textutil.Plural(i.Count, "job")
+	jobs := textutil.FormatCount(i.Count, "job")
 	switch i.Kind {
 	case "agents_offline":
-		return textutil.Plural(i.Count, "agent") + " went offline: `orrery agents`"
+		return textutil.FormatCount(i.Count, "agent") + " went offline: `orrery agents`"
 	case "approvals":
-		return textutil.Plural(i.Count, "run") + " waiting for approval: `orrery run ls`"
+		return textutil.FormatCount(i.Count, "run") + " waiting for approval: `orrery run ls`"
 	case "certificate":
 		return "the node's TLS certificate has expired or will expire soon"
 	case "dead_letters":

@@ -44,8 +44,8 @@ func (s *State) Clone() State {
 	return state
 }
 
-// Disk holds the state that survives a restart of a Machine.
-type Disk struct {
+// DurableState holds the state that survives a restart of a Machine.
+type DurableState struct {
 	mu    sync.Mutex
 	State State
 }
@@ -54,7 +54,7 @@ type Disk struct {
 // and checks that the time and term of log entries never decrease. Its state reaches Disk only
 // when it is flushed.
 type Machine struct {
-	Disk           *Disk
+	Disk           *DurableState
 	InFlush        atomic.Bool   // the result of Flushing
 	ApplyBlockedCh chan struct{} // signaled when Apply starts to block; see BlockApply
 
@@ -72,9 +72,9 @@ type Machine struct {
 
 // New returns a Machine that starts with the state stored on d. If d is nil, the Machine gets a
 // new, empty Disk.
-func New(d *Disk) *Machine {
+func New(d *DurableState) *Machine {
 	if d == nil {
-		d = &Disk{}
+		d = &DurableState{}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -141,7 +141,7 @@ func (s *State) apply(index uint64, items []command.Item) []command.Result {
 		case *command.Submit:
 			s.JobPayloads = append(s.JobPayloads, string(c.Spec.Payload))
 			results[i].Job = job.ID(len(s.JobPayloads))
-		case *command.Init:
+		case *command.InitCluster:
 			s.ClusterID = c.ClusterID
 		case *command.Migrate:
 			s.SchemaVersion = c.ToVersion

@@ -16,21 +16,21 @@ import (
 // Logger is an hclog.Logger that writes to slog. Loggers derived with With or Named share one rate
 // limit for repeated messages.
 type Logger struct {
-	log          *slog.Logger
-	name         string
-	impliedArgs  []any
-	repeatFilter *repeatFilter
+	log         *slog.Logger
+	name        string
+	impliedArgs []any
+	rateLimiter *logRateLimiter
 }
 
 var _ hclog.Logger = (*Logger)(nil)
 
 // New returns a Logger that has the given name and writes to log.
 func New(log *slog.Logger, name string) *Logger {
-	return &Logger{log: log, name: name, repeatFilter: &repeatFilter{stateByMessage: map[string]*repeatState{}}}
+	return &Logger{log: log, name: name, rateLimiter: &logRateLimiter{stateByMessage: map[string]*repeatState{}}}
 }
 
-// repeatFilter limits how often the same message is logged.
-type repeatFilter struct {
+// logRateLimiter limits how often the same message is logged.
+type logRateLimiter struct {
 	mu             sync.Mutex
 	stateByMessage map[string]*repeatState // keyed by message and peer
 }
@@ -47,7 +47,7 @@ const (
 
 // allow reports whether msg should be logged now. If so, it also returns the number of times that
 // msg was suppressed since it was last logged.
-func (f *repeatFilter) allow(msg string) (suppressed int, ok bool) {
+func (f *logRateLimiter) allow(msg string) (suppressed int, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	last := f.stateByMessage[msg]
@@ -94,7 +94,7 @@ func (lo *Logger) Log(l hclog.Level, msg string, args ...any) {
 		at = slog.LevelWarn
 	}
 	if at >= slog.LevelWarn {
-		suppressed, ok := lo.repeatFilter.allow(msg + peerFromArgs(args))
+		suppressed, ok := lo.rateLimiter.allow(msg + peerFromArgs(args))
 		switch {
 		case !ok:
 			at = slog.LevelDebug
@@ -163,7 +163,7 @@ func (lo *Logger) ImpliedArgs() []any { return lo.impliedArgs }
 
 // With implements hclog.Logger.
 func (lo *Logger) With(args ...any) hclog.Logger {
-	return &Logger{log: lo.log.With(args...), name: lo.name, impliedArgs: append(slices.Clip(lo.impliedArgs), args...), repeatFilter: lo.repeatFilter}
+	return &Logger{log: lo.log.With(args...), name: lo.name, impliedArgs: append(slices.Clip(lo.impliedArgs), args...), rateLimiter: lo.rateLimiter}
 }
 
 // Name implements hclog.Logger.
@@ -171,7 +171,7 @@ func (lo *Logger) Name() string { return lo.name }
 
 // Named implements hclog.Logger.
 func (lo *Logger) Named(name string) hclog.Logger {
-	return &Logger{log: lo.log, name: name, impliedArgs: lo.impliedArgs, repeatFilter: lo.repeatFilter}
+	return &Logger{log: lo.log, name: name, impliedArgs: lo.impliedArgs, rateLimiter: lo.rateLimiter}
 }
 
 // ResetNamed implements hclog.Logger.

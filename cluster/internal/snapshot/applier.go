@@ -156,7 +156,7 @@ func (a *Applier) Restore(rc io.ReadCloser) error {
 		return errMachineFailed
 	}
 	for {
-		if r, ok := rc.(*receivedFile); ok {
+		if r, ok := rc.(*receivedDatabase); ok {
 			return a.installReceivedFile(r)
 		}
 		w, ok := rc.(raft.ReadCloserWrapper)
@@ -167,7 +167,7 @@ func (a *Applier) Restore(rc io.ReadCloser) error {
 	}
 }
 
-func (a *Applier) installReceivedFile(r *receivedFile) error {
+func (a *Applier) installReceivedFile(r *receivedDatabase) error {
 	release := a.store.advanceEpochAndLockMarker()
 	defer release()
 	if err := a.failpoint("received"); err != nil {
@@ -231,7 +231,7 @@ func (a *Applier) failpoint(name string) error {
 
 // checkInstalled verifies the snapshot marker and the applied index of a newly installed database.
 // Pass the applied index that this node had before the installation as the last argument.
-func (a *Applier) checkInstalled(r *receivedFile, marker fsm.SnapshotMarker, before uint64) error {
+func (a *Applier) checkInstalled(r *receivedDatabase, marker fsm.SnapshotMarker, before uint64) error {
 	applied, _ := a.machine.AppliedPosition()
 	switch {
 	case marker.Index < r.meta.Index:
@@ -244,8 +244,8 @@ func (a *Applier) checkInstalled(r *receivedFile, marker fsm.SnapshotMarker, bef
 	return nil
 }
 
-// receivedFile is a database received from another node and opened for Restore.
-type receivedFile struct {
+// receivedDatabase is a database received from another node and opened for Restore.
+type receivedDatabase struct {
 	*os.File
 	path   string
 	meta   raft.SnapshotMeta
@@ -254,7 +254,7 @@ type receivedFile struct {
 
 // Close closes and removes the file. By the time Close is called, the file has been either
 // installed or rejected.
-func (r *receivedFile) Close() error {
+func (r *receivedDatabase) Close() error {
 	err := r.File.Close()
 	if removeErr := r.remove(); !errors.Is(removeErr, os.ErrNotExist) { // the file is already gone if it was installed
 		err = errors.Join(err, removeErr)

@@ -426,7 +426,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 			return nil, nil, err
 		}
 		meta := got.meta
-		return &meta, &receivedFile{File: f, path: got.path, meta: meta, remove: func() error { return os.Remove(got.path) }}, nil
+		return &meta, &receivedDatabase{File: f, path: got.path, meta: meta, remove: func() error { return os.Remove(got.path) }}, nil
 	}
 	if s.cfg.AwaitSnapshotDemand != nil {
 		if err := s.cfg.AwaitSnapshotDemand(s.cfg.RunContext()); err != nil {
@@ -467,7 +467,7 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 			return nil, nil, err
 		}
 	}
-	r := &copyReader{store: s, source: c}
+	r := &databaseCopyReader{store: s, source: c}
 	f, err := os.Open(c.path)
 	if err != nil {
 		return nil, nil, errors.Join(err, r.Close())
@@ -543,8 +543,8 @@ func (s *Store) releaseCopy(c *databaseCopy) {
 	})
 }
 
-// copyReader reads a copy that is being sent to another node.
-type copyReader struct {
+// databaseCopyReader reads a copy that is being sent to another node.
+type databaseCopyReader struct {
 	*os.File
 	store  *Store
 	source *databaseCopy
@@ -552,7 +552,7 @@ type copyReader struct {
 }
 
 // Close closes the file and releases the copy. It is idempotent.
-func (r *copyReader) Close() (err error) {
+func (r *databaseCopyReader) Close() (err error) {
 	r.once.Do(func() {
 		if r.File != nil {
 			err = r.File.Close()

@@ -44,7 +44,7 @@ func CheckQueryPlans(t *testing.T, queries []Query) {
 		for i := range args {
 			args[i] = 1
 		}
-		err := db.QueryRows(t.Context(), "EXPLAIN QUERY PLAN "+q.SQL, args, func(r database.Row) (bool, error) {
+		err := db.QueryRows(t.Context(), "EXPLAIN QUERY PLAN "+q.SQL, args, func(r database.RowScanner) (bool, error) {
 			var step string
 			err := r.Scan(new(int), new(int), new(int), &step)
 			fmt.Fprintf(&out, "\t%s\n", step)

@@ -16,7 +16,7 @@ import (
 //   - A row refers only to log indexes and job IDs that have been issued.
 func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job.ID) error {
 	var before job.Duration
-	return database.ForEachRow(ctx, q, sqlAllRequestRows, func(r database.Row) error {
+	return database.ForEachRow(ctx, q, sqlAllRequestRows, func(r database.RowScanner) error {
 		var index int64
 		doc, err := r.ScanDoc(&index)
 		if err != nil {

@@ -6,23 +6,23 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// generationSpan is how long a generation of the index accepts new request IDs before the next
+// generationDuration is how long a generation of the index accepts new request IDs before the next
 // generation starts.
-const generationSpan = 2 * job.Minute
+const generationDuration = 2 * job.Minute
 
 // requestIndex finds the SQLite rows that may contain a request's results, given the request's key.
 // It uses about 10 bytes of memory per request.
 //
 // The index is a series of hash tables, called generations. Each holds the requests from one period
 // of time, and is dropped as a whole once all of those requests have expired.
-type requestIndex struct{ generations []*requestGeneration }
+type requestIndex struct{ generations []*indexGeneration }
 
-// requestGeneration is one generation of the index: a hash table with open addressing.
+// indexGeneration is one generation of the index: a hash table with open addressing.
 //
 // The upper 32 bits of a slot hold the hash of a request's key. The lower 32 bits locate the
 // request's row, and hold (row's log index - firstLogIndex + 1). Adding 1 leaves 0 free to mark an
 // empty slot.
-type requestGeneration struct {
+type indexGeneration struct {
 	startedAt     job.Duration // on the expiry clock
 	firstLogIndex int64
 	lastLogIndex  int64
@@ -33,8 +33,8 @@ type requestGeneration struct {
 // add records that the row with the given log index contains a result for key.
 func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 	n := len(r.generations)
-	if n == 0 || now-r.generations[n-1].startedAt >= generationSpan || row-r.generations[n-1].firstLogIndex >= math.MaxUint32-1 {
-		r.generations = append(r.generations, &requestGeneration{startedAt: now, firstLogIndex: row, slots: make([]uint64, 16)})
+	if n == 0 || now-r.generations[n-1].startedAt >= generationDuration || row-r.generations[n-1].firstLogIndex >= math.MaxUint32-1 {
+		r.generations = append(r.generations, &indexGeneration{startedAt: now, firstLogIndex: row, slots: make([]uint64, 16)})
 		n++
 	}
 	g := r.generations[n-1]
@@ -48,11 +48,11 @@ func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 
 // homeSlot returns the slot at which probing for hash starts. Larger hashes map to later slots.
 // This order lets the grow method read and write memory sequentially.
-func (g *requestGeneration) homeSlot(hash uint32) int {
+func (g *indexGeneration) homeSlot(hash uint32) int {
 	return int(uint64(hash) * uint64(len(g.slots)) >> 32) //nolint:gosec // less than the length
 }
 
-func (g *requestGeneration) put(slot uint64) {
+func (g *indexGeneration) put(slot uint64) {
 	i := g.homeSlot(uint32(slot >> 32))
 	for g.slots[i] != 0 {
 		if i++; i == len(g.slots) {
@@ -62,7 +62,7 @@ func (g *requestGeneration) put(slot uint64) {
 	g.slots[i] = slot
 }
 
-func (g *requestGeneration) grow() {
+func (g *indexGeneration) grow() {
 	old := g.slots
 	g.slots = make([]uint64, len(old)+max(len(old)/4, 16))
 	for _, slot := range old {

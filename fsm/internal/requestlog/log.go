@@ -50,11 +50,11 @@ type Log struct {
 
 	currentEntryResults    []storedResult // results of the entry being applied
 	entryHadFullRejection  bool           // the current entry had a request rejected for lack of space
-	lastLookup             requestLookup  // cache of the most recent lookup
-	flushingRows           []requestRow   // being written by the flusher
+	lastLookup             requestResults // cache of the most recent lookup
+	flushingRows           []unflushedRow // being written by the flusher
 	flushingExpiredThrough int64          // the current flush deletes rows up to this index; 0 for none
-	dirtyRows              []requestRow   // rows that no flush has collected yet
-	uncommittedRows        []requestRow   // not in SQLite yet, oldest first; includes dirtyRows and flushingRows
+	dirtyRows              []unflushedRow // rows that no flush has collected yet
+	uncommittedRows        []unflushedRow // not in SQLite yet, oldest first; includes dirtyRows and flushingRows
 
 	rejectedCount, reusedIDCount int64 // for the metrics
 }
@@ -68,14 +68,14 @@ type requestRowSummary struct {
 	bytes       int32
 }
 
-// requestRow holds the encoded results of one log entry until they are written to SQLite.
-type requestRow struct {
+// unflushedRow holds the encoded results of one log entry until they are written to SQLite.
+type unflushedRow struct {
 	logIndex int64
 	doc      []byte
 }
 
-// requestLookup holds all unexpired results for one request ID.
-type requestLookup struct {
+// requestResults holds all unexpired results for one request ID.
+type requestResults struct {
 	id      string
 	key     requestKey
 	results []storedResult
@@ -197,7 +197,7 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	if err != nil {
 		return err
 	}
-	row := requestRow{logIndex: int64(index), doc: doc} //nolint:gosec // a log index
+	row := unflushedRow{logIndex: int64(index), doc: doc} //nolint:gosec // a log index
 	l.dirtyRows = append(l.dirtyRows, row)
 	l.uncommittedRows = append(l.uncommittedRows, row)
 	sum := requestRowSummary{logIndex: row.logIndex, recordedAt: l.lastRecordedAt, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // bounded by the size of a log entry
@@ -271,7 +271,7 @@ func (l *Log) Stats(now job.Time) Stats {
 // Result returns the stored result for one part of a request, and reports whether it was found. The
 // parameter "now" is the time of the last applied entry. Result returns an error if the ID was used
 // for a different request.
-func (l *Log) Result(r *command.Request, part uint32, now job.Time) (command.Result, bool, error) {
+func (l *Log) Result(r *command.IdempotentRequest, part uint32, now job.Time) (command.Result, bool, error) {
 	found, err := l.findStoredResults(nil, keyOfRequest(r.ID), l.clockAt(now).expiryClock)
 	if err != nil {
 		return command.Result{}, false, err

@@ -60,7 +60,7 @@ func (l *Log) MarkFlushed(index uint64) {
 // rows total maxBytes.
 func Load(ctx context.Context, db *database.DB, maxBytes int64) (*Log, error) {
 	l := &Log{maxBytes: maxBytes, db: db}
-	err := db.ForEachRow(ctx, sqlAllRequestRows, func(r database.Row) error {
+	err := db.ForEachRow(ctx, sqlAllRequestRows, func(r database.RowScanner) error {
 		var index int64
 		doc, err := r.ScanDoc(&index)
 		if err != nil {
@@ -92,7 +92,7 @@ func (l *Log) indexLoadedRow(row int64, doc []byte) error {
 // readRow returns the row with the given log index, from memory if it has not been flushed and from
 // SQLite otherwise.
 func (l *Log) readRow(row int64) ([]byte, error) {
-	if i, ok := slices.BinarySearchFunc(l.uncommittedRows, row, func(r requestRow, row int64) int { return int(r.logIndex - row) }); ok {
+	if i, ok := slices.BinarySearchFunc(l.uncommittedRows, row, func(r unflushedRow, row int64) int { return int(r.logIndex - row) }); ok {
 		return l.uncommittedRows[i].doc, nil
 	}
 	var doc []byte

@@ -27,7 +27,7 @@ type cache[K comparable] struct {
 	nextFlushGen uint64
 
 	committedGen atomic.Uint64 // latest generation that is in SQLite
-	readerPins   pinSet
+	readerPins   readerPins
 }
 
 // Stats reports a table's memory use and hit rate.
@@ -246,15 +246,15 @@ func (c *cache[K]) removeEntry(s *shard[K], e *entry[K]) {
 
 func (c *cache[K]) pinCommittedGen() (unpin func()) { return c.readerPins.add(c.committedGen.Load()) }
 
-// pinSet tracks the readers that have called Table.PinFlushedRows and have not finished yet. Each
+// readerPins tracks the readers that have called Table.PinFlushedRows and have not finished yet. Each
 // reader pins the generation (sequence number) of the latest committed flush. Until the reader
 // finishes, the cache cannot evict rows that later flushes write.
-type pinSet struct {
+type readerPins struct {
 	mu               sync.Mutex
 	readerCountByGen map[uint64]int
 }
 
-func (p *pinSet) add(gen uint64) (remove func()) {
+func (p *readerPins) add(gen uint64) (remove func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.readerCountByGen == nil {
@@ -271,7 +271,7 @@ func (p *pinSet) add(gen uint64) (remove func()) {
 }
 
 // oldestPinnedGen returns the oldest pinned generation, or math.MaxUint64 if there are no readers.
-func (p *pinSet) oldestPinnedGen() uint64 {
+func (p *readerPins) oldestPinnedGen() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	oldest := uint64(math.MaxUint64)

@@ -58,7 +58,7 @@ type segmentBuilder struct {
 	encodedJobIndex  []byte // per job: ID delta and document length, as varints
 	uncompressedDocs []byte
 	blockEndOffsets  []int // offsets in uncompressedDocs at which the full blocks end
-	searchTermHashes searchTerms
+	searchTermHashes searchTermHashes
 	headerBuf        []byte // scratch buffers for encode
 	encodedBuf       []byte
 }

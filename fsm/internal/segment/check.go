@@ -24,7 +24,7 @@ func Check(ctx context.Context, q database.Queryer, version int, f func(*model.J
 	if version >= schema.VersionTypesBatchesLimits {
 		last = "words"
 	}
-	return database.ForEachRow(ctx, q, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, "+last+" FROM segments ORDER BY id", func(r database.Row) error {
+	return database.ForEachRow(ctx, q, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, "+last+" FROM segments ORDER BY id", func(r database.RowScanner) error {
 		have, to := make([]any, segmentColumnCount+1), make([]any, segmentColumnCount+1)
 		for i := range have {
 			to[i] = &have[i]

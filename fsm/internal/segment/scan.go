@@ -51,8 +51,8 @@ type Scan struct {
 // For each row, f decodes the row and returns its job ID and a visit function. MergeWithRows visits
 // the packed jobs that come before that ID, and then calls the visit function. The scan stops if
 // the visit function returns false.
-func (s *Scan) MergeWithRows(ctx context.Context, query string, args []any, f func(database.Row) (job.ID, func() (bool, error), error)) error {
-	err := database.QueryRows(ctx, s.DB, query, args, func(r database.Row) (bool, error) {
+func (s *Scan) MergeWithRows(ctx context.Context, query string, args []any, f func(database.RowScanner) (job.ID, func() (bool, error), error)) error {
+	err := database.QueryRows(ctx, s.DB, query, args, func(r database.RowScanner) (bool, error) {
 		id, visit, err := f(r)
 		if err == nil {
 			err = s.visitPackedBefore(ctx, id)
@@ -109,7 +109,7 @@ func (s *Scan) LoadNextRange(ctx context.Context) error {
 			query = strings.Replace(query, "INDEXED BY segments_brief ", "", 1)
 		}
 		found := job.ID(-1)
-		err := database.QueryRows(ctx, s.DB, query+s.SegmentWhereSQL+order, slices.Concat(args, s.SegmentWhereArgs), func(r database.Row) (bool, error) {
+		err := database.QueryRows(ctx, s.DB, query+s.SegmentWhereSQL+order, slices.Concat(args, s.SegmentWhereArgs), func(r database.RowScanner) (bool, error) {
 			var id job.ID
 			var newest job.Time
 			err := r.Scan(&id, &newest)
@@ -124,7 +124,7 @@ func (s *Scan) LoadNextRange(ctx context.Context) error {
 		}
 		block := RangeStart(found)
 		end := block + 1<<idRangeBits
-		err = database.QueryRows(ctx, s.DB, sqlSegmentsInRange+s.SegmentWhereSQL, slices.Concat([]any{int64(block), int64(end)}, s.SegmentWhereArgs), func(r database.Row) (bool, error) {
+		err = database.QueryRows(ctx, s.DB, sqlSegmentsInRange+s.SegmentWhereSQL, slices.Concat([]any{int64(block), int64(end)}, s.SegmentWhereArgs), func(r database.RowScanner) (bool, error) {
 			var id job.ID
 			var doc []byte
 			if err := r.Scan(&id, &doc); err != nil {
@@ -154,7 +154,7 @@ func (s *Scan) LoadNextRange(ctx context.Context) error {
 
 // FilterSQL returns SQL conditions on the summary columns of a segment. The conditions exclude
 // segments that cannot contain a job that matches f.
-func FilterSQL(f *model.Filter, version int) (where string, args []any) {
+func FilterSQL(f *model.JobFilter, version int) (where string, args []any) {
 	if version >= schema.VersionTypesBatchesLimits {
 		where, args = termConditions(f)
 	}

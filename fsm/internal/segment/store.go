@@ -238,7 +238,7 @@ func (s *Store) CachedJob(id job.ID) (p *PackedJob, epoch uint64) { return s.cac
 // Read returns a job from its segment, or nil if no segment contains it. Call CachedJob first, and
 // pass the epoch that it returns.
 func (s *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint64) (j *model.Job, err error) {
-	err = db.LookupRows(ctx, sqlFindSegments, []any{int64(RangeStart(id)), int64(id), int64(id)}, func(r database.Row) (bool, error) {
+	err = db.LookupRows(ctx, sqlFindSegments, []any{int64(RangeStart(id)), int64(id), int64(id)}, func(r database.RowScanner) (bool, error) {
 		var first job.ID
 		var doc sql.RawBytes
 		if err := r.Scan(&first, &doc); err != nil {

@@ -7,10 +7,10 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// searchTerms holds a 4-byte hash of each correlation ID, tag and metadata pair in a segment's
+// searchTermHashes holds a 4-byte hash of each correlation ID, tag and metadata pair in a segment's
 // jobs. The hashes are stored in a column, so that a search can skip a segment without decoding it.
 // False positives are harmless, because the search then checks the jobs themselves.
-type searchTerms []byte
+type searchTermHashes []byte
 
 // maxTermsBytes limits the size of the search term column. If a segment's terms exceed the limit,
 // the column is NULL. Searches then assume that the segment may contain any term.
@@ -24,7 +24,7 @@ const (
 	termMetadata    = 'm'
 )
 
-func appendTerm(w []byte, kind byte, parts ...string) []byte {
+func appendTermHash(w []byte, kind byte, parts ...string) []byte {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte{kind})
 	for _, p := range parts {
@@ -34,21 +34,21 @@ func appendTerm(w []byte, kind byte, parts ...string) []byte {
 	return binary.BigEndian.AppendUint32(w, h.Sum32())
 }
 
-func (s *searchTerms) add(j *model.Job) {
+func (s *searchTermHashes) add(j *model.Job) {
 	if j.CorrelationID != "" {
-		*s = appendTerm(*s, termCorrelation, j.CorrelationID)
+		*s = appendTermHash(*s, termCorrelation, j.CorrelationID)
 	}
 	for _, t := range j.Tags {
-		*s = appendTerm(*s, termTag, t)
+		*s = appendTermHash(*s, termTag, t)
 	}
 	for _, l := range j.Metadata {
-		*s = appendTerm(*s, termMetadata, l.Key, l.Value)
+		*s = appendTermHash(*s, termMetadata, l.Key, l.Value)
 	}
 }
 
 // columnValue returns the search terms as they are stored in the "words" column. It returns nil if
 // there are too many terms, and an empty slice if there are no terms.
-func (s searchTerms) columnValue() any {
+func (s searchTermHashes) columnValue() any {
 	if len(s) > maxTermsBytes {
 		return nil
 	}
@@ -58,8 +58,8 @@ func (s searchTerms) columnValue() any {
 // termConditions returns SQL conditions that select the segments that may contain all of the
 // filter's search terms. False positives are possible, so the caller must still check each job
 // against the filter.
-func termConditions(f *model.Filter) (where string, args []any) {
-	var w searchTerms
+func termConditions(f *model.JobFilter) (where string, args []any) {
+	var w searchTermHashes
 	w.add(&model.Job{Spec: &model.Spec{CorrelationID: f.CorrelationID, Tags: f.Tags, Metadata: f.Metadata}})
 	for ; len(w) > 0; w = w[4:] {
 		where += " AND (words IS NULL OR instr(words, ?) > 0)"

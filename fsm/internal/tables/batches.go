@@ -56,7 +56,7 @@ func newBatchTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 		Hash: hashID[job.ID], RowBytes: record.BatchSize, Load: e.loadBatch,
 		MaxRows: MaxCachedBatches, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 16,
 	})
-	s.Batches = &BatchTable{Table: t, stateTable: newCachedTable(spec, t, rowWriter[job.ID, model.Batch]{
+	s.Batches = &BatchTable{Table: t, stateTable: newCachedTable(spec, t, rowEncoder[job.ID, model.Batch]{
 		keyColumns: func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },
 		appendValueColumns: func(tx *database.Tx, columns []driver.Value, row *model.Batch) ([]driver.Value, error) {
 			doc, err := tx.EncodeWithChecksum(row)
@@ -69,7 +69,7 @@ func newBatchTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 // load computes PendingCallbackBytes and CountsByState from the stored batches.
 func (t *BatchTable) load(ctx context.Context, st *database.DB) error {
 	query := fmt.Sprintf("SELECT doc FROM batches WHERE state IN (%d, %d, %d, %d)", job.BatchOpen, job.BatchRunning, job.BatchCancelling, job.BatchFailed)
-	err := st.ForEachRow(ctx, query, func(r database.Row) error {
+	err := st.ForEachRow(ctx, query, func(r database.RowScanner) error {
 		doc, err := r.ScanDoc()
 		if err != nil {
 			return err
@@ -83,7 +83,7 @@ func (t *BatchTable) load(ctx context.Context, st *database.DB) error {
 	if err != nil {
 		return err
 	}
-	return st.ForEachRow(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(r database.Row) error {
+	return st.ForEachRow(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(r database.RowScanner) error {
 		var state job.BatchState
 		var n int64
 		err := r.Scan(&state, &n)

@@ -12,25 +12,25 @@ import (
 // newKeyTable creates the table of idempotency and deduplication keys. Its rows are stored as plain
 // columns, without a document.
 func newKeyTable(s *Set, k *Spec, e *tableEnv) stateTable {
-	s.IdempotencyAndDedupKeys = rowcache.New(rowcache.Config[model.Key, record.KeyRow]{
+	s.IdempotencyAndDedupKeys = rowcache.New(rowcache.Config[model.Key, record.KeyOwnerRow]{
 		Hash: e.hashKey, Load: e.loadKey, MaxRows: e.cfg.MaxCachedJobs,
-		RowBytes: func(k *record.KeyRow) int { return 100 + len(k.BodyHashOrExpiry) },
+		RowBytes: func(k *record.KeyOwnerRow) int { return 100 + len(k.BodyHashOrExpiry) },
 	})
-	return newCachedTable(k, s.IdempotencyAndDedupKeys, rowWriter[model.Key, record.KeyRow]{
+	return newCachedTable(k, s.IdempotencyAndDedupKeys, rowEncoder[model.Key, record.KeyOwnerRow]{
 		keyColumns: textKeyColumn,
-		appendValueColumns: func(_ *database.Tx, columns []driver.Value, row *record.KeyRow) ([]driver.Value, error) {
+		appendValueColumns: func(_ *database.Tx, columns []driver.Value, row *record.KeyOwnerRow) ([]driver.Value, error) {
 			return append(columns, int64(row.JobOrRunID), row.BodyHashOrExpiry), nil
 		},
 	})
 }
 
 func newLogHeadTable(s *Set, k *Spec, e *tableEnv) stateTable {
-	s.LogHeads = rowcache.New(rowcache.Config[record.AttemptKey, record.LogHead]{
+	s.LogHeads = rowcache.New(rowcache.Config[record.AttemptKey, record.LogManifest]{
 		Hash:     func(k record.AttemptKey) uint32 { return hashID(k.Job) },
-		RowBytes: func(h *record.LogHead) int { return 100 + 24*len(h.Chunks) },
+		RowBytes: func(h *record.LogManifest) int { return 100 + 24*len(h.Chunks) },
 		Load:     e.loadLogHead, MaxRows: 4096,
 	})
-	return newCachedTable(k, s.LogHeads, documentWriter[record.AttemptKey, record.LogHead](func(k record.AttemptKey) []driver.Value {
+	return newCachedTable(k, s.LogHeads, documentEncoder[record.AttemptKey, record.LogManifest](func(k record.AttemptKey) []driver.Value {
 		return []driver.Value{int64(k.Job), int64(k.Fence), nil}[:2] //nolint:gosec // a log index
 	}))
 }
@@ -40,7 +40,7 @@ func newLogChunkTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 		Hash: hashID[int64], RowBytes: logChunkSize, Load: e.loadLogChunk,
 		MaxRows: 1024, MaxBytes: int64(e.cfg.MaxLogCacheBytes),
 	})
-	return newCachedTable(spec, s.LogChunks, documentWriter[int64, model.LogChunk](integerKeyColumn))
+	return newCachedTable(spec, s.LogChunks, documentEncoder[int64, model.LogChunk](integerKeyColumn))
 }
 
 // newTickTable creates the table of schedule history. Only unflushed ticks are in memory.
@@ -51,7 +51,7 @@ func newTickTable(s *Set, k *Spec, e *tableEnv) stateTable {
 		IsCold:   func(*model.Tick) bool { return true },
 		MaxRows:  1,
 	})
-	return newCachedTable(k, s.Ticks, documentWriter[record.TickKey, model.Tick](func(k record.TickKey) []driver.Value {
+	return newCachedTable(k, s.Ticks, documentEncoder[record.TickKey, model.Tick](func(k record.TickKey) []driver.Value {
 		return []driver.Value{string(k.Schedule), k.Seq, nil}[:2]
 	}))
 }

@@ -18,12 +18,12 @@ const (
 	MaxErrorGroups        = 10_000
 )
 
-func errorGroupSize(g *record.ErrorGroup) int { return 400 + len(g.NewestMessage) }
+func errorGroupSize(g *record.DeadLetterGroup) int { return 400 + len(g.NewestMessage) }
 
 // ErrorGroupTable keeps a running count of the dead letters in each group, so that the groups can
 // be listed without scanning jobs.
 type ErrorGroupTable struct {
-	*rowcache.Table[model.Key, record.ErrorGroup]
+	*rowcache.Table[model.Key, record.DeadLetterGroup]
 	stateTable
 	GroupCount int
 }
@@ -36,7 +36,7 @@ func newErrorGroupTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 
 func (t *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
 	err := t.stateTable.load(ctx, st)
-	t.Each(func(model.Key, *record.ErrorGroup) { t.GroupCount++ })
+	t.Each(func(model.Key, *record.DeadLetterGroup) { t.GroupCount++ })
 	return err
 }
 
@@ -83,7 +83,7 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 		return
 	}
 	key := record.ErrorGroupKey(next.QueueKey(), next.ErrorGroup)
-	g := &record.ErrorGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, FirstFailedAt: now}
+	g := &record.DeadLetterGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, FirstFailedAt: now}
 	if row, _ := t.Peek(key); row != nil {
 		g = new(*row)
 	} else {
@@ -92,7 +92,7 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 	g.Count++
 	g.LastFailedAt, g.NewestJob = now, next.ID
 	if f := next.Error; f != nil {
-		g.ErrorKind, g.NewestMessage = f.Kind, record.TruncateDetail(f.Message)
+		g.ErrorKind, g.NewestMessage = f.Kind, record.TruncateEventDetail(f.Message)
 	}
 	t.Put(key, g)
 }

@@ -52,7 +52,7 @@ func (l *LiveState) HandleReadError(err error) error {
 
 // QueryRows calls f for each row of a query until f returns false. It holds SwapMu, so f must not
 // call the state machine.
-func (l *LiveState) QueryRows(ctx context.Context, query string, args []any, f func(database.Row) (bool, error)) error {
+func (l *LiveState) QueryRows(ctx context.Context, query string, args []any, f func(database.RowScanner) (bool, error)) error {
 	l.SwapMu.RLock()
 	defer l.SwapMu.RUnlock()
 	if err := l.DB.QueryRows(ctx, query, args, f); err != nil {

@@ -26,8 +26,8 @@ const (
 	sqlGetRunItem         = "SELECT doc FROM run_items WHERE run = ? AND step = ? AND item = ?"
 )
 
-func (e *tableEnv) loadKey(ctx context.Context, key model.Key) (*record.KeyRow, error) {
-	var row record.KeyRow
+func (e *tableEnv) loadKey(ctx context.Context, key model.Key) (*record.KeyOwnerRow, error) {
+	var row record.KeyOwnerRow
 	var id int64
 	err := e.db.LookupRow(ctx, sqlGetKey, []any{string(key)}, &id, &row.BodyHashOrExpiry)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -40,8 +40,8 @@ func (e *tableEnv) loadKey(ctx context.Context, key model.Key) (*record.KeyRow, 
 	return &row, nil
 }
 
-func (e *tableEnv) loadLogHead(ctx context.Context, k record.AttemptKey) (*record.LogHead, error) {
-	h, err := database.LookupDoc[record.LogHead](ctx, e.db, sqlGetLogHead, int64(k.Job), int64(k.Fence)) //nolint:gosec // a log index
+func (e *tableEnv) loadLogHead(ctx context.Context, k record.AttemptKey) (*record.LogManifest, error) {
+	h, err := database.LookupDoc[record.LogManifest](ctx, e.db, sqlGetLogHead, int64(k.Job), int64(k.Fence)) //nolint:gosec // a log index
 	if err != nil {
 		return nil, fmt.Errorf("read log of job %d: %w", k.Job, err)
 	}
@@ -82,7 +82,7 @@ func (e *tableEnv) loadRunItem(ctx context.Context, ref job.StepRef) (*model.Run
 
 // loadDoc reads one document, or returns nil if there is none. Error messages include the kind of
 // row and its key.
-func loadDoc[V any, P record.Document[V]](ctx context.Context, db *database.DB, kind, query string, key ...any) (*V, error) {
+func loadDoc[V any, P record.DocumentPtr[V]](ctx context.Context, db *database.DB, kind, query string, key ...any) (*V, error) {
 	v, err := database.LookupDoc[V, P](ctx, db, query, key...)
 	if err != nil {
 		return nil, fmt.Errorf("read %s %v: %w", kind, key, err)

@@ -16,7 +16,7 @@ import (
 // entry. Reads are safe for concurrent use.
 type QueueTable struct {
 	*Spec
-	writer          rowWriter[model.Key, record.QueueInfo]
+	writer          rowEncoder[model.Key, record.QueueInfo]
 	flushingChanges []rowcache.Change[model.Key, record.QueueInfo] // collected by the current flush
 
 	mu            sync.RWMutex // guards byKey, but not the rows in it
@@ -46,7 +46,7 @@ func EmptyQueue(key model.Key) (q model.Queue) {
 func newQueueTable(s *Spec) *QueueTable {
 	return &QueueTable{
 		Spec:         s,
-		writer:       documentWriter[model.Key, record.QueueInfo](textKeyColumn),
+		writer:       documentEncoder[model.Key, record.QueueInfo](textKeyColumn),
 		byKey:        make(map[model.Key]*queueRow),
 		nextFlushGen: 1,
 	}

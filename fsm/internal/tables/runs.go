@@ -25,7 +25,7 @@ func newRunTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 		IsCold:  func(r *model.Run) bool { return r.State.Ended() },
 		MaxRows: maxCachedRuns, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 8,
 	})
-	return newCachedTable(spec, s.Runs, rowWriter[job.ID, model.Run]{
+	return newCachedTable(spec, s.Runs, rowEncoder[job.ID, model.Run]{
 		keyColumns: func(id job.ID) []driver.Value {
 			return []driver.Value{int64(id), nil, nil, nil, nil, nil, nil, nil, nil}[:1]
 		},
@@ -42,7 +42,7 @@ func newWorkflowVersionTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 		RowBytes: func(v *model.WorkflowVersion) int { return 300 + len(v.Source) },
 		MaxRows:  maxCachedWorkflowVersions, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 16,
 	})
-	return newCachedTable(spec, s.WorkflowVersions, documentWriter[model.Key, model.WorkflowVersion](textKeyColumn))
+	return newCachedTable(spec, s.WorkflowVersions, documentEncoder[model.Key, model.WorkflowVersion](textKeyColumn))
 }
 
 // RunItemTable is the table of loop items. When a workflow run is deleted, one SQL statement
@@ -63,7 +63,7 @@ func newRunItemTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 		Load:     e.loadRunItem,
 		MaxRows:  maxCachedRunItems, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 16,
 	})
-	s.RunItems = &RunItemTable{Table: t, stateTable: newCachedTable(spec, t, rowWriter[job.StepRef, model.RunItem]{
+	s.RunItems = &RunItemTable{Table: t, stateTable: newCachedTable(spec, t, rowEncoder[job.StepRef, model.RunItem]{
 		keyColumns: func(ref job.StepRef) []driver.Value {
 			return []driver.Value{int64(ref.Run), ref.Step, ref.Item, nil, nil}[:3]
 		},

@@ -17,8 +17,8 @@ import (
 // Set holds every table of one database.
 type Set struct {
 	Jobs                    *JobTable
-	IdempotencyAndDedupKeys *rowcache.Table[model.Key, record.KeyRow]
-	LogHeads                *rowcache.Table[record.AttemptKey, record.LogHead]
+	IdempotencyAndDedupKeys *rowcache.Table[model.Key, record.KeyOwnerRow]
+	LogHeads                *rowcache.Table[record.AttemptKey, record.LogManifest]
 	LogChunks               *rowcache.Table[int64, model.LogChunk]
 	Queues                  *QueueTable
 	Agents                  rowcache.SortedTable[model.Key, model.Agent]
@@ -31,7 +31,7 @@ type Set struct {
 	WorkflowVersions        *rowcache.Table[model.Key, model.WorkflowVersion]
 	Runs                    *rowcache.Table[job.ID, model.Run]
 	RunItems                *RunItemTable
-	RateLimitStates         *rowcache.Table[model.Key, record.RateRow]
+	RateLimitStates         *rowcache.Table[model.Key, record.RateLimiterRow]
 	StickyKeys              *rowcache.Table[model.Key, record.StickyRow]
 	Types                   *rowcache.Table[model.Key, model.Type]
 	Settings                *rowcache.Table[model.Key, model.SettingsRow]

@@ -36,7 +36,7 @@ func limitSize(l *model.Limit) int {
 	return n
 }
 
-func rateSize(*record.RateRow) int { return 200 }
+func rateRowSize(*record.RateLimiterRow) int { return 200 }
 
 func namespaceSize(n *model.Namespace) int { return 300 + len(n.Description) }
 
@@ -49,7 +49,7 @@ func WorkflowSize(w *model.Workflow) int {
 	return 400 + len(w.Name) + len(w.Description) + len(w.TriggerError)
 }
 
-func stickySize(r *record.StickyRow) int { return 300 + len(r.Agent) }
+func stickyRowSize(r *record.StickyRow) int { return 300 + len(r.Agent) }
 
 func twinSize(t *model.Twin) int {
 	return 400 + len(t.Desired.State) + len(t.Reported.State) + len(t.Error)

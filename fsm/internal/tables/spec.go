@@ -41,7 +41,7 @@ var Specs = [...]Spec{
 		return newResidentTable(&s.Limits, k, m, limitSize)
 	}},
 	{"rates", "key", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
-		return newResidentTable(&s.RateLimitStates, k, m, rateSize)
+		return newResidentTable(&s.RateLimitStates, k, m, rateRowSize)
 	}},
 	{"types", "name", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Types, k, m, jobTypeSize)
@@ -65,7 +65,7 @@ var Specs = [...]Spec{
 		return newResidentTable(&s.Twins, k, m, twinSize)
 	}},
 	{"sticky", "name", "", schema.VersionPlacement, func(s *Set, k *Spec, m *tableEnv) stateTable {
-		return newResidentTable(&s.StickyKeys, k, m, stickySize)
+		return newResidentTable(&s.StickyKeys, k, m, stickyRowSize)
 	}},
 }
 

@@ -32,7 +32,7 @@ func TestSpecsMatchSchemaAndSet(t *testing.T) {
 	for i := range Specs {
 		s := &Specs[i]
 		var key []string
-		err := db.ForEachRow(t.Context(), "SELECT name FROM pragma_table_info('"+s.Name+"') WHERE pk > 0 ORDER BY pk", func(r database.Row) error {
+		err := db.ForEachRow(t.Context(), "SELECT name FROM pragma_table_info('"+s.Name+"') WHERE pk > 0 ORDER BY pk", func(r database.RowScanner) error {
 			key = append(key, "")
 			return r.Scan(&key[len(key)-1])
 		})

@@ -19,7 +19,7 @@ func (s *Set) migrateLegacyYoungJobs(ctx context.Context, db *database.DB) error
 		return nil
 	}
 	found := false
-	err := db.ForEachRow(ctx, "SELECT id, doc FROM young ORDER BY id", func(r database.Row) error {
+	err := db.ForEachRow(ctx, "SELECT id, doc FROM young ORDER BY id", func(r database.RowScanner) error {
 		found = true
 		doc, err := r.ScanDoc(new(int64))
 		for err == nil && len(doc) > 0 {

@@ -44,7 +44,7 @@ type stateTable interface {
 type cachedTable[K comparable, V any] struct {
 	tableSpec       *Spec
 	rowCache        *rowcache.Table[K, V]
-	writer          rowWriter[K, V]
+	writer          rowEncoder[K, V]
 	flushingChanges []rowcache.Change[K, V] // collected by the current flush
 	// loadAllRowsFunc reads the whole table at startup. It is nil if rows are loaded on demand.
 	loadAllRowsFunc func(context.Context, *database.DB) error
@@ -82,7 +82,7 @@ func (t *cachedTable[K, V]) residentBytes() int64 {
 }
 
 // newCachedTable returns the stateTable of a table whose rows are loaded on demand.
-func newCachedTable[K comparable, V any](s *Spec, t *rowcache.Table[K, V], w rowWriter[K, V]) stateTable {
+func newCachedTable[K comparable, V any](s *Spec, t *rowcache.Table[K, V], w rowEncoder[K, V]) stateTable {
 	return &cachedTable[K, V]{tableSpec: s, rowCache: t, writer: w}
 }
 
@@ -91,11 +91,11 @@ func newCachedTable[K comparable, V any](s *Spec, t *rowcache.Table[K, V], w row
 //
 // The first argument points to a field of Set, in which newResidentTable stores the new row cache.
 // The returned stateTable loads and flushes that cache.
-func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[model.Key, V], s *Spec, e *tableEnv, size func(*V) int) stateTable {
+func newResidentTable[V any, P record.DocumentPtr[V]](table **rowcache.Table[model.Key, V], s *Spec, e *tableEnv, size func(*V) int) stateTable {
 	t := rowcache.New(rowcache.Config[model.Key, V]{Hash: e.hashKey, RowBytes: size})
 	*table = t
 	return &cachedTable[model.Key, V]{
-		tableSpec: s, rowCache: t, writer: documentWriter[model.Key, V, P](textKeyColumn),
+		tableSpec: s, rowCache: t, writer: documentEncoder[model.Key, V, P](textKeyColumn),
 		loadAllRowsFunc: func(ctx context.Context, st *database.DB) error {
 			return loadDocs[V, P](ctx, st, s, func(key model.Key, row *V) { t.CacheIfAbsent(key, row) })
 		},
@@ -103,8 +103,8 @@ func newResidentTable[V any, P record.Document[V]](table **rowcache.Table[model.
 }
 
 // loadDocs calls f for every row of a table that consists of a key and a document.
-func loadDocs[V any, P record.Document[V]](ctx context.Context, st *database.DB, s *Spec, f func(model.Key, *V)) error {
-	return st.ForEachRow(ctx, s.SelectAllSQL(), func(r database.Row) error {
+func loadDocs[V any, P record.DocumentPtr[V]](ctx context.Context, st *database.DB, s *Spec, f func(model.Key, *V)) error {
+	return st.ForEachRow(ctx, s.SelectAllSQL(), func(r database.RowScanner) error {
 		var key model.Key
 		row, err := database.DecodeRow[V, P](r, &key)
 		if err == nil {
@@ -114,24 +114,24 @@ func loadDocs[V any, P record.Document[V]](ctx context.Context, st *database.DB,
 	})
 }
 
-// rowWriter converts rows to SQL values for writeChanges.
-type rowWriter[K comparable, V any] struct {
+// rowEncoder converts rows to SQL values for writeChanges.
+type rowEncoder[K comparable, V any] struct {
 	// keyColumns returns the primary key columns.
 	keyColumns func(K) []driver.Value
 	// appendValueColumns appends the remaining columns.
 	appendValueColumns func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error)
 }
 
-// documentWriter returns the writer for rows that consist of a key and a document.
-func documentWriter[K comparable, V any, P record.Document[V]](key func(K) []driver.Value) rowWriter[K, V] {
-	return rowWriter[K, V]{keyColumns: key, appendValueColumns: func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error) {
+// documentEncoder returns the writer for rows that consist of a key and a document.
+func documentEncoder[K comparable, V any, P record.DocumentPtr[V]](key func(K) []driver.Value) rowEncoder[K, V] {
+	return rowEncoder[K, V]{keyColumns: key, appendValueColumns: func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error) {
 		doc, err := tx.EncodeWithChecksum(P(row))
 		return append(columns, doc), err
 	}}
 }
 
 // writeChanges inserts, replaces or deletes one row for each change.
-func writeChanges[K comparable, V any](tx *database.Tx, s *Spec, w *rowWriter[K, V], changes []rowcache.Change[K, V]) error {
+func writeChanges[K comparable, V any](tx *database.Tx, s *Spec, w *rowEncoder[K, V], changes []rowcache.Change[K, V]) error {
 	if len(changes) == 0 {
 		return nil
 	}

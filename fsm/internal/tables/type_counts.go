@@ -19,8 +19,8 @@ import (
 // a log entry. Reads are safe for concurrent use.
 type TypeCountTable struct {
 	*Spec
-	writer          rowWriter[record.QueueTypeKey, record.TypeCounts]
-	flushingChanges []rowcache.Change[record.QueueTypeKey, record.TypeCounts] // collected by the current flush
+	writer          rowEncoder[record.QueueTypeKey, record.JobTypeCounts]
+	flushingChanges []rowcache.Change[record.QueueTypeKey, record.JobTypeCounts] // collected by the current flush
 
 	mu            sync.RWMutex // guards byKey, but not the rows in it
 	byKey         map[record.QueueTypeKey]*typeCountRow
@@ -52,7 +52,7 @@ const (
 	MaxCountedTypes = 20_000
 )
 
-// slidingCounter is the mutable, atomic form of record.RecentCounts.
+// slidingCounter is the mutable, atomic form of record.SlidingWindowCounts.
 type slidingCounter [record.RecentSlotCount]atomic.Uint64
 
 func (c *slidingCounter) increment(now job.Time) {
@@ -65,7 +65,7 @@ func (c *slidingCounter) increment(now job.Time) {
 	at.Store(n + 1)
 }
 
-func (c *slidingCounter) snapshot() (x record.RecentCounts) {
+func (c *slidingCounter) snapshot() (x record.SlidingWindowCounts) {
 	for i := range c {
 		x[i] = c[i].Load()
 	}
@@ -75,7 +75,7 @@ func (c *slidingCounter) snapshot() (x record.RecentCounts) {
 func newTypeCountTable(s *Set, k *Spec, _ *tableEnv) stateTable {
 	s.TypeCounts = &TypeCountTable{
 		Spec: k, byKey: make(map[record.QueueTypeKey]*typeCountRow), nextFlushGen: 1,
-		writer: documentWriter[record.QueueTypeKey, record.TypeCounts](func(k record.QueueTypeKey) []driver.Value {
+		writer: documentEncoder[record.QueueTypeKey, record.JobTypeCounts](func(k record.QueueTypeKey) []driver.Value {
 			return []driver.Value{string(k.Queue), k.Type, nil}[:2]
 		}),
 	}
@@ -93,7 +93,7 @@ func (t *TypeCountTable) rowForUpdate(key record.QueueTypeKey) *typeCountRow {
 	r := t.lastEditedRow
 	if r == nil || r.key != key {
 		if r = t.byKey[key]; r == nil {
-			r = t.addRow(key, &record.TypeCounts{})
+			r = t.addRow(key, &record.JobTypeCounts{})
 		}
 		t.lastEditedRow = r
 	}
@@ -104,7 +104,7 @@ func (t *TypeCountTable) rowForUpdate(key record.QueueTypeKey) *typeCountRow {
 	return r
 }
 
-func (t *TypeCountTable) addRow(key record.QueueTypeKey, c *record.TypeCounts) *typeCountRow {
+func (t *TypeCountTable) addRow(key record.QueueTypeKey, c *record.JobTypeCounts) *typeCountRow {
 	r := &typeCountRow{key: key}
 	for i, n := range c.CountsByState {
 		r.jobCountsByState[i].Store(n)
@@ -167,8 +167,8 @@ func (t *TypeCountTable) dropIfEmpty(r *typeCountRow) {
 	t.lastEditedRow = nil
 }
 
-func (r *typeCountRow) snapshot() record.TypeCounts {
-	c := record.TypeCounts{Type: r.key.Type, RecentCompleted: r.recentCompleted.snapshot(), RecentFailed: r.recentFailed.snapshot()}
+func (r *typeCountRow) snapshot() record.JobTypeCounts {
+	c := record.JobTypeCounts{Type: r.key.Type, RecentCompleted: r.recentCompleted.snapshot(), RecentFailed: r.recentFailed.snapshot()}
 	c.Namespace, c.Queue = r.key.Queue.Split()
 	for i := range c.CountsByState {
 		c.CountsByState[i] = r.jobCountsByState[i].Load()
@@ -177,9 +177,9 @@ func (r *typeCountRow) snapshot() record.TypeCounts {
 }
 
 func (t *TypeCountTable) load(ctx context.Context, d *database.DB) error {
-	return d.ForEachRow(ctx, t.SelectAllSQL(), func(r database.Row) error {
+	return d.ForEachRow(ctx, t.SelectAllSQL(), func(r database.RowScanner) error {
 		var key record.QueueTypeKey
-		c, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
+		c, err := database.DecodeRow[record.JobTypeCounts](r, &key.Queue, &key.Type)
 		if err != nil {
 			return err
 		}
@@ -202,9 +202,9 @@ func (t *TypeCountTable) takeDirty() {
 			if r.key == (record.QueueTypeKey{}) {
 				c.CountedAfterID = t.countedAfterID
 			}
-			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Row: &c, MayExistOnDisk: true})
+			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.JobTypeCounts]{Key: r.key, Row: &c, MayExistOnDisk: true})
 		case nil:
-			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, MayExistOnDisk: true})
+			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.JobTypeCounts]{Key: r.key, MayExistOnDisk: true})
 		default: // the row was deleted and recreated; the new row is also in dirtyRows and is written instead
 		}
 	}
@@ -236,16 +236,16 @@ func (t *TypeCountTable) EachTypeJobCounts(f func(record.QueueTypeKey, *[10]atom
 }
 
 // InNamespace returns the counts for a namespace, sorted by queue and type.
-func (t *TypeCountTable) InNamespace(namespace string) []record.TypeCounts {
+func (t *TypeCountTable) InNamespace(namespace string) []record.JobTypeCounts {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	var list []record.TypeCounts
+	var list []record.JobTypeCounts
 	for key, r := range t.byKey {
 		if ns, _ := key.Queue.Split(); ns == namespace && key != (record.QueueTypeKey{}) {
 			list = append(list, r.snapshot())
 		}
 	}
-	slices.SortFunc(list, func(a, b record.TypeCounts) int {
+	slices.SortFunc(list, func(a, b record.JobTypeCounts) int {
 		if a.Queue != b.Queue {
 			return strings.Compare(a.Queue, b.Queue)
 		}

@@ -158,11 +158,11 @@ func (h *Handler) cordonDecoder(on bool) agentActionDecoder {
 
 func (h *Handler) stopRequestDecoder(to job.StopAction) agentActionDecoder {
 	return func(response *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
-		c := command.OrderAgents{Action: to}
+		c := command.RequestAgentAction{Action: to}
 		err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{
-			rest.Reason(&c.Reason),
-			rest.Bool("now", &c.Immediate),
-			rest.Func("timeout", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+			rest.ReasonField(&c.Reason),
+			rest.BoolField("now", &c.Immediate),
+			rest.FuncField("timeout", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 				c.Deadline = job.TimeOf(time.Now()).Add(d.Duration(p, value, false))
 			}),
 		})
@@ -301,7 +301,7 @@ func (h *Handler) deleteAgent(response *rest.Response, r *http.Request, _ *rest.
 	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	res, err := h.Backend.ProposeCommand(response, r, &command.ForgetAgents{IDs: []string{string(response.NamespacedKey(id))}})
+	res, err := h.Backend.ProposeCommand(response, r, &command.PruneAgents{IDs: []string{string(response.NamespacedKey(id))}})
 	if err != nil {
 		return err
 	}

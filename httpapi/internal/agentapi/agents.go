@@ -197,7 +197,7 @@ func (h *Handler) streamAgentList(r *rest.Response, agents []*model.Agent, newes
 		if i > 0 {
 			b.WriteByte(',')
 		}
-		err := rest.EncodeJSON(b, h.agentViewWithOutdatedTypes(agent, newest))
+		err := rest.AppendJSONLine(b, h.agentViewWithOutdatedTypes(agent, newest))
 		if err == nil && b.Len() > rest.SocketBufferBytes {
 			_, err = b.WriteTo(r)
 		}
@@ -259,4 +259,4 @@ func (h *Handler) connectAgent(response *rest.Response, r *http.Request, _ *rest
 }
 
 // PathAgentID returns the agent ID in the URL path.
-func PathAgentID(r *http.Request) (string, error) { return rest.PathName(r, "id", "an agent") }
+func PathAgentID(r *http.Request) (string, error) { return rest.ParsePathName(r, "id", "an agent") }

@@ -31,8 +31,8 @@ func ParseSelector(q *rest.Query) *selector.Selector {
 
 // selectorInput returns the data that the selector s needs to test an agent. It loads the agent's
 // gauges only if the selector refers to a gauge.
-func (h *Handler) selectorInput(s *selector.Selector, agent *model.Agent) selector.Agent {
-	a := selector.Agent{Agent: agent}
+func (h *Handler) selectorInput(s *selector.Selector, agent *model.Agent) selector.AgentAttributes {
+	a := selector.AgentAttributes{Agent: agent}
 	if s.NeedsGauges() {
 		load, _ := h.Scheduler.AgentLoad(agent.Key())
 		a.Gauges = load.Gauges
@@ -45,7 +45,7 @@ func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents
 	if s == nil {
 		return agents, nil
 	}
-	known := make([]selector.Agent, len(agents))
+	known := make([]selector.AgentAttributes, len(agents))
 	for i, x := range agents {
 		known[i] = h.selectorInput(s, x)
 	}
@@ -61,7 +61,7 @@ func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents
 // the given type.
 func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *selector.Selector, agents []*model.Agent) error {
 	var types []string
-	var connected []selector.Agent
+	var connected []selector.AgentAttributes
 	for _, a := range agents {
 		if a.Status != job.AgentReady {
 			continue

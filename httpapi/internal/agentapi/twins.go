@@ -255,7 +255,7 @@ func (h *Handler) readTwinStateBody(response *rest.Response, r *http.Request, ty
 	}
 	defer rest.PutBuffer(b)
 	if problem := model.ValidateTwinState(b.Bytes()); problem != "" {
-		return nil, rest.Invalid("invalid_twin", "twin state %s", problem)
+		return nil, rest.BadRequest("invalid_twin", "twin state %s", problem)
 	}
 	return bytes.Clone(jsonscan.Trim(b.Bytes())), nil
 }

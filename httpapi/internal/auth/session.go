@@ -70,7 +70,7 @@ func (h *SessionHandler) WriteSession(r *rest.Response) error {
 // SignIn checks the token in the request body and stores it in a cookie.
 func (h *SessionHandler) SignIn(response *rest.Response, r *http.Request) error {
 	var secret string
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.String("token", &secret)})
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.StringField("token", &secret)})
 	if err != nil {
 		return err
 	}

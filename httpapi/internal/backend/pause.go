@@ -46,12 +46,12 @@ func (b *Backend) ReadPauseRequest(response *rest.Response, r *http.Request, pau
 		request.Until = until
 	}
 	err = response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{
-		rest.Reason(&request.Reason),
-		rest.Func("until", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.ReasonField(&request.Reason),
+		rest.FuncField("until", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			setUntil(d, p, d.Timestamp(p, value))
 			inPast = request.Until != 0 && request.Until <= now
 		}),
-		rest.Func("for", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.FuncField("for", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			setUntil(d, p, now.Add(d.Duration(p, value, false)))
 		}),
 	})

@@ -119,7 +119,7 @@ func (b *Backend) CheckRelatedJobsSize(items ...command.Item) error {
 func (b *Backend) startedRunAndJobBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {
-		case *command.StartRun, *command.RunSchedule:
+		case *command.StartRun, *command.TriggerSchedule:
 			size += int64(c.Msgsize() + b.machine.CostEstimator().WriteAmplificationBytes(&items[i]))
 		}
 	}

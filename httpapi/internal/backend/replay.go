@@ -56,7 +56,7 @@ func (b *Backend) RecordedResult(response *rest.Response, r *http.Request, part 
 	return b.recordedResult(r.Context(), response, request, part)
 }
 
-func (b *Backend) recordedResult(ctx context.Context, r *rest.Response, request *command.Request, part uint32) (command.Result, bool, error) {
+func (b *Backend) recordedResult(ctx context.Context, r *rest.Response, request *command.IdempotentRequest, part uint32) (command.Result, bool, error) {
 	if request == nil {
 		return command.Result{}, false, nil
 	}

@@ -119,7 +119,7 @@ func (h *Handler) batchFromRequest(response *rest.Response, r *http.Request, q *
 }
 
 // pathBatchID parses the batch ID in the path.
-func pathBatchID(r *http.Request) (job.ID, error) { return rest.PathID(r, "a batch ID") }
+func pathBatchID(r *http.Request) (job.ID, error) { return rest.ParsePathID(r, "a batch ID") }
 
 // findBatch returns a batch in the request's namespace. If the batch is missing, this node may be
 // lagging, so findBatch catches up with the leader and looks once more.

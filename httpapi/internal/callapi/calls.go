@@ -25,8 +25,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
-// Caller sends calls to agents on any node.
-type Caller interface {
+// AgentCaller sends calls to agents on any node.
+type AgentCaller interface {
 	// CallAgents sends a call and its input to the agents in req. It calls onMessage for each
 	// message that an agent sends back, one message at a time. The last message from each agent is
 	// always a reply. If an agent is unreachable, CallAgents generates an error reply on the
@@ -55,7 +55,7 @@ type Handler struct {
 	AgentHandler *agentapi.Handler
 	Hub          Hub
 	// Caller may be nil, in which case calls are rejected.
-	Caller Caller
+	Caller AgentCaller
 }
 
 // Time and memory limits of a call.
@@ -160,7 +160,7 @@ type activeCall struct {
 // readCallRequest parses and validates the query parameters and the payload. It is used by both
 // callAgent and callAgents.
 func (h *Handler) readCallRequest(response *rest.Response, r *http.Request, q *rest.Query) (*activeCall, error) {
-	typ, err := rest.PathName(r, "type", "a job type")
+	typ, err := rest.ParsePathName(r, "type", "a job type")
 	if err != nil {
 		return nil, err
 	}

@@ -116,7 +116,7 @@ func (cs *multiplexSession) abortAllCalls(ctx context.Context, err error) {
 		cancelCall(err)
 	}
 	cs.mu.Unlock()
-	p, ok := rest.PublicProblem(err)
+	p, ok := rest.ProblemFromError(err)
 	if !ok {
 		return
 	}
@@ -250,7 +250,7 @@ func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
 	cs.mu.Unlock()
 	if duplicate {
 		cancelCall(nil)
-		return rest.Invalid("invalid_call", "call ID %d is already used by a call in progress", c.ID)
+		return rest.BadRequest("invalid_call", "call ID %d is already used by a call in progress", c.ID)
 	}
 	cs.callsWG.Go(func() { cs.runCall(ctx, cancelCall, &c, row) })
 	return nil

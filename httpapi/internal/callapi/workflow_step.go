@@ -118,7 +118,7 @@ func runErrorFromReply(reply *api.CallReply, end api.CallEnd) *job.RunError {
 }
 
 func toRunError(err error) *job.RunError {
-	if p, ok := rest.PublicProblem(err); ok {
+	if p, ok := rest.ProblemFromError(err); ok {
 		return &job.RunError{Kind: p.Code, Message: p.Detail}
 	}
 	return &job.RunError{Kind: "internal", Message: err.Error()}

@@ -167,7 +167,7 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 			_, err = response.Write(chunk[:n])
 		}
 		if err != nil {
-			if spaceErr, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
+			if spaceErr, ok := errors.AsType[*disk.CopySpaceError](context.Cause(ctx)); ok {
 				h.Log.ErrorContext(ctx, "backup download aborted", obs.Err(spaceErr))
 				panic(http.ErrAbortHandler)
 			}
@@ -292,9 +292,9 @@ func (h *Handler) receiveRestoreFile(response *rest.Response, r *http.Request, w
 	case err != nil:
 		return "", err
 	case size == 0:
-		return "", rest.Invalid("no_body", "the request body is empty; send a backup file")
+		return "", rest.BadRequest("no_body", "the request body is empty; send a backup file")
 	case want != nil && !bytes.Equal(want, sum.Sum(nil)):
-		return "", rest.Invalid("digest_mismatch", "the body does not match its digest and may have been corrupted in transit; send it again")
+		return "", rest.BadRequest("digest_mismatch", "the body does not match its digest and may have been corrupted in transit; send it again")
 	}
 	return file.Name(), nil
 }
@@ -321,9 +321,9 @@ func (h *Handler) copyRestoreBody(response *rest.Response, r *http.Request, to i
 		case errors.Is(err, io.EOF): // the body is complete; a truncated body would cause a different error
 			return size, nil
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return size, rest.Invalid("body_timeout", "the upload timed out: no data arrived for %s, or the rate was below %s per second", TransferChunkTimeout, textutil.FormatBytes(minTransferBytesPerSecond))
+			return size, rest.BadRequest("body_timeout", "the upload timed out: no data arrived for %s, or the rate was below %s per second", TransferChunkTimeout, textutil.FormatBytes(minTransferBytesPerSecond))
 		case err != nil:
-			return size, rest.Invalid("incomplete_body", "the request body was truncated")
+			return size, rest.BadRequest("incomplete_body", "the request body was truncated")
 		case size > maxRestoreBytes:
 			return size, rest.TooLarge("", "the body exceeds the limit of "+textutil.FormatBytes(maxRestoreBytes))
 		}
@@ -356,7 +356,7 @@ func (h *Handler) checkDiskSpace(more int64, hint string) error {
 // wrapBackupErrorIfDiskFull returns a disk_full error if ctx was cancelled because of low disk
 // space (see disk.CancelWhenLow). Otherwise, it returns err unchanged.
 func wrapBackupErrorIfDiskFull(ctx context.Context, err error) error {
-	if spaceErr, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
+	if spaceErr, ok := errors.AsType[*disk.CopySpaceError](context.Cause(ctx)); ok {
 		return newDiskFullError(backupSpaceHint, "the backup was aborted because free disk space on this node fell to %s", textutil.FormatBytes(spaceErr.FreeBytes))
 	}
 	return err

@@ -280,7 +280,7 @@ func (h *Handler) clusterInfoAndSetIndex(response *rest.Response, r *http.Reques
 
 func (h *Handler) joinNodeByAddress(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	addr := ""
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.String("address", &addr)})
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.StringField("address", &addr)})
 	if err != nil {
 		return err
 	}
@@ -310,7 +310,7 @@ func errMissingNodeID() error {
 
 func (h *Handler) removeMember(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	var req api.RemoveRequest
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.Value("id", &req.ID, decodeNodeID), rest.Bool("force", &req.Force)})
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.ValueField("id", &req.ID, decodeNodeID), rest.BoolField("force", &req.Force)})
 	switch {
 	case err != nil:
 		return err
@@ -327,7 +327,7 @@ func (h *Handler) removeMember(response *rest.Response, r *http.Request, _ *rest
 
 func (h *Handler) transferLeadership(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	to := ""
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.Value("to", &to, decodeNodeID)})
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.ValueField("to", &to, decodeNodeID)})
 	if err != nil {
 		return err
 	}
@@ -344,7 +344,7 @@ func (h *Handler) transferLeadership(response *rest.Response, r *http.Request, _
 
 func (h *Handler) setNodeDraining(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, enabled := "", true
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.Value("id", &id, decodeNodeID), rest.Bool("enabled", &enabled)})
+	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.ValueField("id", &id, decodeNodeID), rest.BoolField("enabled", &enabled)})
 	switch {
 	case err != nil:
 		return err

@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// apiDocument holds the parts of an OpenAPI document that appear in the API reference.
-type apiDocument struct {
+// openAPIDocument holds the parts of an OpenAPI document that appear in the API reference.
+type openAPIDocument struct {
 	Info       struct{ Description, Version string }
 	Tags       []struct{ Name, Description string }
 	Paths      map[string]map[string]apiOperation
@@ -58,9 +58,9 @@ type apiSchema struct {
 
 var citedPagePattern = regexp.MustCompile(`(^| )(/docs/[a-z]+(?:[/-][a-z]+)+)`)
 
-// apiText converts a description to Markdown, and turns references to documentation pages into
+// descriptionMarkdown converts a description to Markdown, and turns references to documentation pages into
 // links.
-func apiText(s string) string {
+func descriptionMarkdown(s string) string {
 	return citedPagePattern.ReplaceAllString(textutil.EscapeMarkdown(s), "$1[$2]($2.md)")
 }
 
@@ -82,28 +82,28 @@ func apiNavigation(tags []string) navGroup {
 // apiReference generates the API reference as Markdown files, keyed by file name. The reference
 // consists of an overview, one page per API area and one page per schema.
 func apiReference(openAPI []byte) (map[string][]byte, error) {
-	var doc apiDocument
+	var doc openAPIDocument
 	if err := json.Unmarshal(openAPI, &doc); err != nil {
 		return nil, fmt.Errorf("decode the OpenAPI document: %w", err)
 	}
 	files := map[string][]byte{}
 	overview := apiPage{doc: &doc}
-	overview.printf("# HTTP API\n\n<!-- keywords: REST, OpenAPI, endpoints -->\n\n%s\n\n", apiText(doc.Info.Description))
-	overview.printf("This reference describes version %s. The node serves its OpenAPI document at `/openapi.json`. ", apiText(doc.Info.Version))
+	overview.printf("# HTTP API\n\n<!-- keywords: REST, OpenAPI, endpoints -->\n\n%s\n\n", descriptionMarkdown(doc.Info.Description))
+	overview.printf("This reference describes version %s. The node serves its OpenAPI document at `/openapi.json`. ", descriptionMarkdown(doc.Info.Version))
 	overview.printf("The examples expect the node's address in `ORRERY_ADDR`:\n\n```sh\nexport ORRERY_ADDR=http://127.0.0.1:7700\n```\n\n| Area | Description |\n|---|---|\n")
 	for _, tag := range doc.Tags {
 		memory.CollectSmallHeap()
 		title := apiAreaTitle(tag.Name)
-		overview.printf("| [%s](%s.md) | %s |\n", title, tag.Name, apiText(tag.Description))
+		overview.printf("| [%s](%s.md) | %s |\n", title, tag.Name, descriptionMarkdown(tag.Description))
 		area := apiPage{doc: &doc, schemaDir: "schemas/"}
-		area.printf("# %s API\n\n%s\n\n", title, apiText(tag.Description))
+		area.printf("# %s API\n\n%s\n\n", title, descriptionMarkdown(tag.Description))
 		area.writeOperations(tag.Name)
 		files["api/"+tag.Name+".md"] = bytes.Clone(area.Bytes())
 	}
 	files["api/README.md"] = overview.Bytes()
 	for name, schema := range doc.Components.Schemas {
 		p := apiPage{doc: &doc}
-		p.printf("# %s object\n\n%s\n\n", apiText(name), describe(schema.Description, schema))
+		p.printf("# %s object\n\n%s\n\n", descriptionMarkdown(name), describeWithConstraints(schema.Description, schema))
 		p.writeFields(schema, false)
 		files["api/schemas/"+name+".md"] = bytes.Clone(p.Bytes())
 	}
@@ -113,7 +113,7 @@ func apiReference(openAPI []byte) (map[string][]byte, error) {
 // apiPage accumulates the Markdown of one page.
 type apiPage struct {
 	bytes.Buffer
-	doc *apiDocument
+	doc *openAPIDocument
 	// schemaDir is the relative path from this page to the schema pages.
 	schemaDir string
 }
@@ -135,7 +135,7 @@ func (p *apiPage) writeOperations(tag string) {
 }
 
 func (p *apiPage) writeOperation(route string, op *apiOperation) {
-	p.printf("## %s {#%s}\n\n**`%s`** · Permission: %s\n\n%s\n\n", apiText(op.Summary), op.OperationID, route, op.Permission, apiText(op.Description))
+	p.printf("## %s {#%s}\n\n**`%s`** · Permission: %s\n\n%s\n\n", descriptionMarkdown(op.Summary), op.OperationID, route, op.Permission, descriptionMarkdown(op.Description))
 	if op.Curl != "" {
 		p.printf("```sh\ncurl %s\n```\n\n", strings.ReplaceAll(op.Curl, "$ORRERY/", "$ORRERY_ADDR/"))
 	}
@@ -145,7 +145,7 @@ func (p *apiPage) writeOperation(route string, op *apiOperation) {
 			if param.Explode && param.Schema.Type == "object" {
 				param.Name += ".KEY"
 			}
-			p.printf("| `%s` | %s | %s | %s |\n", param.Name, param.In, p.typeName(param.Schema), describe(param.Description, param.Schema))
+			p.printf("| `%s` | %s | %s | %s |\n", param.Name, param.In, p.typeName(param.Schema), describeWithConstraints(param.Description, param.Schema))
 		}
 		p.printf("\n</details>\n\n")
 	}
@@ -156,7 +156,7 @@ func (p *apiPage) writeOperation(route string, op *apiOperation) {
 	}
 	p.printf("<details><summary>Responses</summary>\n\n| Status | Description | Body |\n|---|---|---|\n")
 	for _, status := range slices.Sorted(maps.Keys(op.Responses)) {
-		p.printf("| %s | %s | %s |\n", status, apiText(op.Responses[status].Description), p.mediaTypes(op.Responses[status]))
+		p.printf("| %s | %s | %s |\n", status, descriptionMarkdown(op.Responses[status].Description), p.mediaTypes(op.Responses[status]))
 	}
 	p.printf("\n</details>\n\n")
 }
@@ -165,7 +165,7 @@ func (p *apiPage) mediaTypes(body apiBody) string {
 	var lines []string
 	for _, media := range slices.Sorted(maps.Keys(body.Content)) {
 		schema := cmp.Or(body.Content[media].Schema, &apiSchema{})
-		lines = append(lines, fmt.Sprintf("`%s`: %s", media, cmp.Or(apiText(schema.Description), p.typeName(schema))))
+		lines = append(lines, fmt.Sprintf("`%s`: %s", media, cmp.Or(descriptionMarkdown(schema.Description), p.typeName(schema))))
 	}
 	return strings.Join(lines, "<br>")
 }
@@ -185,7 +185,7 @@ func (p *apiPage) writeFields(s *apiSchema, isRequest bool) {
 		if isRequest && slices.Contains(s.Required, name) {
 			rows, note = &required, ", required"
 		}
-		fmt.Fprintf(rows, "| `%s` | %s%s | %s |\n", name, p.typeName(field), note, describe(field.Description, field))
+		fmt.Fprintf(rows, "| `%s` | %s%s | %s |\n", name, p.typeName(field), note, describeWithConstraints(field.Description, field))
 	}
 	p.printf("| Field | Type | Description |\n|---|---|---|\n%s%s\n", required.String(), optional.String())
 }
@@ -223,10 +223,10 @@ func (p *apiPage) typeName(s *apiSchema) string {
 	return cmp.Or(strings.Join(names, " or "), "any")
 }
 
-// describe appends the schema's allowed values, default and limits to a description.
-func describe(description string, s *apiSchema) string {
+// describeWithConstraints appends the schema's allowed values, default and limits to a description.
+func describeWithConstraints(description string, s *apiSchema) string {
 	if s == nil {
-		return apiText(description)
+		return descriptionMarkdown(description)
 	}
 	var values []string
 	for _, v := range slices.Concat(s.Enum, cmp.Or(s.Items, &apiSchema{}).Enum) {
@@ -244,5 +244,5 @@ func describe(description string, s *apiSchema) string {
 			description += fmt.Sprintf(note[0], note[1])
 		}
 	}
-	return apiText(description)
+	return descriptionMarkdown(description)
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi/dashboard"
 )
 
-// pageHeader is the format string for the start of a page. Its arguments are the title, the
+// pageHeaderFormat is the format string for the start of a page. Its arguments are the title, the
 // relative URL of the node's root, the URL of the dashboard's files and the search query.
-const pageHeader = `<!doctype html>
+const pageHeaderFormat = `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
@@ -44,13 +44,13 @@ type pageWriter struct {
 
 func newPageWriter(root, title, query string) *pageWriter {
 	w := &pageWriter{root: root}
-	w.markup(pageHeader, title, root, root+dashboard.Load().AssetDir(), query)
+	w.writeHTMLf(pageHeaderFormat, title, root, root+dashboard.Load().AssetDir(), query)
 	return w
 }
 
-// markup writes formatted HTML. It escapes the arguments but not the format string, so the format
+// writeHTMLf writes formatted HTML. It escapes the arguments but not the format string, so the format
 // string must be a constant.
-func (w *pageWriter) markup(format string, args ...string) {
+func (w *pageWriter) writeHTMLf(format string, args ...string) {
 	escaped := make([]any, len(args))
 	for i, arg := range args {
 		escaped[i] = html.EscapeString(arg)
@@ -59,84 +59,84 @@ func (w *pageWriter) markup(format string, args ...string) {
 }
 
 func (s *Site) layoutPage(p *page, body []byte) []byte {
-	w := newPageWriter(rootFrom(p.name), p.title, "")
+	w := newPageWriter(relativeRootURL(p.name), p.title, "")
 	w.buf.Write(body)
-	w.markup("</main>\n")
+	w.writeHTMLf("</main>\n")
 	if len(p.contents) > 0 {
-		w.markup(`<nav class="contents" aria-label="On this page"><strong>On this page</strong>`)
+		w.writeHTMLf(`<nav class="contents" aria-label="On this page"><strong>On this page</strong>`)
 		for _, c := range p.contents {
-			w.markup(`<a class="level%s" href="#%s">%s</a>`, fmt.Sprint(c.level), c.anchor, c.heading)
+			w.writeHTMLf(`<a class="level%s" href="#%s">%s</a>`, fmt.Sprint(c.level), c.anchor, c.heading)
 		}
-		w.markup("</nav>\n")
+		w.writeHTMLf("</nav>\n")
 	}
-	return w.finish(s.nav, p.name)
+	return w.finishWithSidebar(s.nav, p.name)
 }
 
-func (s *Site) layoutSearch(root, query string, results []result) []byte {
+func (s *Site) layoutSearch(root, query string, results []searchResult) []byte {
 	w := newPageWriter(root, "Search", query)
-	w.markup("<h1>Search</h1>")
+	w.writeHTMLf("<h1>Search</h1>")
 	if query == "" {
-		w.markup("<p>Enter a word or phrase in the search box.</p>")
+		w.writeHTMLf("<p>Enter a word or phrase in the search box.</p>")
 	} else if len(results) == 0 {
-		w.markup(`<p>No page matches “%s”. Try other words, or browse the <a href="%sdocs">index</a>.</p>`, query, root)
+		w.writeHTMLf(`<p>No page matches “%s”. Try other words, or browse the <a href="%sdocs">index</a>.</p>`, query, root)
 	}
 	w.writeResults(results)
-	return w.finish(s.nav, "")
+	return w.finishWithSidebar(s.nav, "")
 }
 
-func (s *Site) layoutNotFound(root string, suggestions []result) []byte {
+func (s *Site) layoutNotFound(root string, suggestions []searchResult) []byte {
 	w := newPageWriter(root, "Page not found", "")
-	w.markup(`<h1>Page not found</h1><p>There is no page at this address. Use the search box or the <a href="%sdocs">index</a>.</p>`, root)
+	w.writeHTMLf(`<h1>Page not found</h1><p>There is no page at this address. Use the search box or the <a href="%sdocs">index</a>.</p>`, root)
 	if len(suggestions) > 0 {
-		w.markup("<p>You may be looking for:</p>")
+		w.writeHTMLf("<p>You may be looking for:</p>")
 	}
 	w.writeResults(suggestions)
-	return w.finish(s.nav, "")
+	return w.finishWithSidebar(s.nav, "")
 }
 
 // writeResults writes a list of search results and closes the page's <main> element.
-func (w *pageWriter) writeResults(results []result) {
-	w.markup(`<ol class="results">`)
+func (w *pageWriter) writeResults(results []searchResult) {
+	w.writeHTMLf(`<ol class="results">`)
 	for _, r := range results {
-		w.markup(`<li><a href="%s">%s</a><small>/%s</small><p>`, w.root+r.url, r.title, r.url)
+		w.writeHTMLf(`<li><a href="%s">%s</a><small>/%s</small><p>`, w.root+r.url, r.title, r.url)
 		for _, part := range r.snippet {
 			if part.match {
-				w.markup("<mark>%s</mark>", part.text)
+				w.writeHTMLf("<mark>%s</mark>", part.text)
 			} else {
-				w.markup("%s", part.text)
+				w.writeHTMLf("%s", part.text)
 			}
 		}
-		w.markup("</p></li>\n")
+		w.writeHTMLf("</p></li>\n")
 	}
-	w.markup("</ol></main>\n")
+	w.writeHTMLf("</ol></main>\n")
 }
 
-// finish writes the sidebar and returns the complete page. In the sidebar, only the group that
+// finishWithSidebar writes the sidebar and returns the complete page. In the sidebar, only the group that
 // contains the current page is expanded.
-func (w *pageWriter) finish(nav []navGroup, current string) []byte {
+func (w *pageWriter) finishWithSidebar(nav []navGroup, current string) []byte {
 	open := max(0, slices.IndexFunc(nav, func(g navGroup) bool {
 		return slices.ContainsFunc(g.links, func(l navLink) bool { return l.name == current })
 	}))
 	if isAPIReference(current) {
 		open = len(nav) - 1
 	}
-	w.markup(`<nav id="site-navigation" aria-label="Documentation">`)
+	w.writeHTMLf(`<nav id="site-navigation" aria-label="Documentation">`)
 	for i, group := range nav {
 		if i == open {
-			w.markup("<details open>")
+			w.writeHTMLf("<details open>")
 		} else {
-			w.markup("<details>")
+			w.writeHTMLf("<details>")
 		}
-		w.markup("<summary>%s</summary>\n", group.title)
+		w.writeHTMLf("<summary>%s</summary>\n", group.title)
 		for _, link := range group.links {
-			w.markup(`<a href="%s"`, w.root+pageURL(link.name))
+			w.writeHTMLf(`<a href="%s"`, w.root+pageURL(link.name))
 			if link.name == current {
-				w.markup(` aria-current="page"`)
+				w.writeHTMLf(` aria-current="page"`)
 			}
-			w.markup(">%s</a>\n", link.title)
+			w.writeHTMLf(">%s</a>\n", link.title)
 		}
-		w.markup("</details>\n")
+		w.writeHTMLf("</details>\n")
 	}
-	w.markup("</nav>\n</body>\n</html>\n")
+	w.writeHTMLf("</nav>\n</body>\n</html>\n")
 	return bytes.Clone(w.buf.Bytes())
 }

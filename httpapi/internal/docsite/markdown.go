@@ -72,11 +72,11 @@ func renderPage(body io.Writer, file string, source []byte, hasFile func(string)
 		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute)), extension.Strikethrough),
 		goldmark.WithRendererOptions(goldmarkhtml.WithUnsafe()),
 	)
-	if isAPIReference(pageName(file)) {
+	if isAPIReference(pagePath(file)) {
 		md.Parser().AddOptions(parser.WithHeadingAttribute()) // let headings set their own anchors; the API reference uses operation IDs
 	}
 	b := pageBuilder{
-		page: &page{name: pageName(file), sections: []*section{{}}},
+		page: &page{name: pagePath(file), sections: []*section{{}}},
 		file: file, source: source, hasFile: hasFile, anchors: map[string]int{}, codeBlocks: map[ast.Node]string{},
 	}
 	doc := md.Parser().Parse(text.NewReader(b.source))
@@ -164,7 +164,7 @@ func (b *pageBuilder) addHeading(n *ast.Heading) {
 // addToLinkGroup adds the link n to the navigation group for the current heading. It ignores n
 // unless n starts a list item and points to another page.
 func (b *pageBuilder) addToLinkGroup(n *ast.Link) {
-	file, _, ok := b.resolve(n.Destination)
+	file, _, ok := b.resolveLink(n.Destination)
 	if !ok || !b.hasFile(file) || path.Ext(file) != ".md" || n.PreviousSibling() != nil || n.Parent().Parent().Kind() != ast.KindListItem {
 		return
 	}
@@ -178,12 +178,12 @@ func (b *pageBuilder) addToLinkGroup(n *ast.Link) {
 		b.linkGroups = append(b.linkGroups, navGroup{title: title})
 	}
 	group := &b.linkGroups[len(b.linkGroups)-1]
-	group.links = append(group.links, navLink{title: plainText(n, b.source), name: pageName(file)})
+	group.links = append(group.links, navLink{title: plainText(n, b.source), name: pagePath(file)})
 }
 
-// resolve returns the path of the file that a relative link points to. The returned path is
+// resolveLink returns the path of the file that a relative link points to. The returned path is
 // relative to the docs directory.
-func (b *pageBuilder) resolve(destination []byte) (file, fragment string, ok bool) {
+func (b *pageBuilder) resolveLink(destination []byte) (file, fragment string, ok bool) {
 	u, err := url.Parse(string(destination))
 	if err != nil || u.Scheme != "" || u.Host != "" || u.Path == "" {
 		return "", "", false
@@ -203,18 +203,18 @@ func (b *pageBuilder) resolve(destination []byte) (file, fragment string, ok boo
 
 // rewriteLink converts a link that works on GitHub to one that works on the site.
 func (b *pageBuilder) rewriteLink(destination []byte) []byte {
-	file, fragment, ok := b.resolve(destination)
+	file, fragment, ok := b.resolveLink(destination)
 	switch {
 	case !ok:
 		return destination
 	case file == "../api/openapi.json":
-		return []byte(rootFrom(b.name) + pageURL("api"))
+		return []byte(relativeRootURL(b.name) + pageURL("api"))
 	case !b.hasFile(file):
 		return []byte(repositoryURL + path.Join("docs", file) + fragment)
 	case path.Ext(file) == ".md":
-		file = pageName(file)
+		file = pagePath(file)
 	}
-	return []byte(rootFrom(b.name) + pageURL(file) + fragment)
+	return []byte(relativeRootURL(b.name) + pageURL(file) + fragment)
 }
 
 // plainText returns the text of a node's inline children, without markup.

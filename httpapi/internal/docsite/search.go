@@ -55,8 +55,8 @@ type posting struct {
 	weight float32
 }
 
-// result is one search result: a matching page and its highest-scoring section.
-type result struct {
+// searchResult is one search result: a matching page and its highest-scoring section.
+type searchResult struct {
 	url, title string
 	snippet    []snippetPart
 
@@ -107,7 +107,7 @@ func (x *searchIndex) add(p *page, s *section) {
 
 // search returns the best pages for a query. The more query terms a section contains, the higher it
 // ranks.
-func (x *searchIndex) search(query string) []result {
+func (x *searchIndex) search(query string) []searchResult {
 	terms := stems(textutil.TruncateRunes(query, maxQueryRunes))
 	terms = terms[:min(len(terms), maxQueryTerms)]
 	scores, matched := make([]float64, len(x.entries)), make([]int, len(x.entries))
@@ -119,12 +119,12 @@ func (x *searchIndex) search(query string) []result {
 		}
 	}
 	declared := x.byKeyword[strings.Join(terms, " ")]
-	var results []result
+	var results []searchResult
 	for i, e := range x.entries {
 		if matched[i] == 0 {
 			continue
 		}
-		r := result{indexEntry: e, score: scores[i] * math.Pow(float64(matched[i])/float64(len(terms)), 3)}
+		r := searchResult{indexEntry: e, score: scores[i] * math.Pow(float64(matched[i])/float64(len(terms)), 3)}
 		if slices.Contains(declared, e.page) {
 			r.score += exactKeywordScore
 		} else if dir, _, _ := strings.Cut(e.page.name, "/"); dir == "api" || dir == "decisions" || dir == "internals" {
@@ -138,7 +138,7 @@ func (x *searchIndex) search(query string) []result {
 			results[last] = r
 		}
 	}
-	slices.SortStableFunc(results, func(a, b result) int { return cmp.Compare(b.score, a.score) })
+	slices.SortStableFunc(results, func(a, b searchResult) int { return cmp.Compare(b.score, a.score) })
 	results = slices.Clone(results[:min(len(results), maxResults)])
 	for i := range results {
 		r := &results[i]

@@ -21,12 +21,12 @@ const mediaHTML = "text/html; charset=utf-8"
 var errTooManySearches = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
 	WithHint("retry in a second")
 
-// pagePolicy is a copy of the dashboard's content security policy that also allows submitting the
+// pageCSP is a copy of the dashboard's content security policy that also allows submitting the
 // search form.
-var pagePolicy = strings.Replace(dashboard.ContentSecurityPolicy, "form-action 'none'", "form-action 'self'", 1)
+var pageCSP = strings.Replace(dashboard.ContentSecurityPolicy, "form-action 'none'", "form-action 'self'", 1)
 
-// filePolicy allows the inline styles of SVG charts and nothing else.
-const filePolicy = "default-src 'none'; style-src 'unsafe-inline'; sandbox"
+// fileCSP allows the inline styles of SVG charts and nothing else.
+const fileCSP = "default-src 'none'; style-src 'unsafe-inline'; sandbox"
 
 // mediaTypes maps file extensions to media types. Other files are served as plain text.
 var mediaTypes = map[string]string{
@@ -38,27 +38,27 @@ var mediaTypes = map[string]string{
 func (s *Site) Serve(w *rest.Response, r *http.Request) error {
 	escaped := r.URL.EscapedPath()
 	if len(escaped) > maxPathBytes {
-		return rest.NoRoute(r.Method, r.URL.Path, "/docs")
+		return rest.RouteNotFound(r.Method, r.URL.Path, "/docs")
 	}
 	root := strings.Repeat("../", strings.Count(escaped, "/")-1)
 	name := strings.Trim(strings.TrimPrefix(r.URL.Path, "/docs"), "/")
 	w.IfNoneMatch = r.Header["If-None-Match"]
-	w.Header().Set("Content-Security-Policy", pagePolicy)
+	w.Header().Set("Content-Security-Policy", pageCSP)
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	w.Header().Set("Cache-Control", "no-cache")
 
-	file := s.pageFile(pageName(name))
+	file := s.pageFile(pagePath(name))
 	switch {
-	case file != "" && escaped == "/"+pageURL(pageName(file)):
+	case file != "" && escaped == "/"+pageURL(pagePath(file)):
 		return s.writeStatic(w, mediaHTML, file)
 	case file != "":
 		// Set the header directly. http.Redirect would make the location absolute, which would drop
 		// a proxy's path prefix.
-		w.Header().Set("Location", root+pageURL(pageName(file)))
+		w.Header().Set("Location", root+pageURL(pagePath(file)))
 		w.WriteHeader(http.StatusFound)
 		return nil
 	case s.fileNames[name] || name == "style.css":
-		w.Header().Set("Content-Security-Policy", filePolicy)
+		w.Header().Set("Content-Security-Policy", fileCSP)
 		return s.writeStatic(w, cmp.Or(mediaTypes[path.Ext(name)], "text/plain; charset=utf-8"), name)
 	case name == "search":
 		query := textutil.TruncateRunes(strings.ToValidUTF8(r.URL.Query().Get("q"), ""), maxQueryRunes)
@@ -66,16 +66,16 @@ func (s *Site) Serve(w *rest.Response, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		return writeDynamic(w, http.StatusOK, s.layoutSearch(root, query, results))
+		return writeBudgetedBody(w, http.StatusOK, s.layoutSearch(root, query, results))
 	}
 	results, err := s.suggest(name)
 	if err != nil {
 		return err
 	}
-	return writeDynamic(w, http.StatusNotFound, s.layoutNotFound(root, results))
+	return writeBudgetedBody(w, http.StatusNotFound, s.layoutNotFound(root, results))
 }
 
-func (s *Site) search(query string) ([]result, error) {
+func (s *Site) search(query string) ([]searchResult, error) {
 	index, err := s.index()
 	if err != nil {
 		return nil, err
@@ -86,8 +86,8 @@ func (s *Site) search(query string) ([]result, error) {
 // suggest returns the pages that the user may have been looking for when requesting an unknown
 // path. It first looks for pages with a similar name. If there are none, it runs a text search with
 // the last segment of the path as the query.
-func (s *Site) suggest(name string) ([]result, error) {
-	base := path.Base(pageName(name))
+func (s *Site) suggest(name string) ([]searchResult, error) {
+	base := path.Base(pagePath(name))
 	var known []string
 	var links []navLink
 	for _, group := range s.nav {
@@ -95,11 +95,11 @@ func (s *Site) suggest(name string) ([]result, error) {
 			known, links = append(known, path.Base(link.name)), append(links, link)
 		}
 	}
-	var results []result
+	var results []searchResult
 	closest := textutil.ClosestMatch(base, known)
 	for i, link := range links {
 		if known[i] == base || known[i] == closest {
-			results = append(results, result{url: pageURL(link.name), title: link.title})
+			results = append(results, searchResult{url: pageURL(link.name), title: link.title})
 		}
 	}
 	if results == nil {
@@ -109,7 +109,7 @@ func (s *Site) suggest(name string) ([]result, error) {
 }
 
 func (s *Site) writeStatic(w *rest.Response, mediaType, file string) error {
-	body, err := s.response(file)
+	body, err := s.responseBody(file)
 	if err == nil && !w.Write304IfETagMatches(body) {
 		w.Header().Set("Content-Type", mediaType)
 		_, _ = w.Write(body)
@@ -117,7 +117,7 @@ func (s *Site) writeStatic(w *rest.Response, mediaType, file string) error {
 	return err
 }
 
-func writeDynamic(w *rest.Response, status int, body []byte) error {
+func writeBudgetedBody(w *rest.Response, status int, body []byte) error {
 	// Charge the response body to the budget for anonymous requests. The body stays in memory until
 	// the client has read it, and the client may be slow.
 	if w.AnonymousBudget != nil && !w.AnonymousBudget.Grow(int64(len(body))) {

@@ -91,7 +91,7 @@ func (s *Site) hasFile(file string) bool {
 // pageFile returns the Markdown file of a page, or "" if there is no such page.
 func (s *Site) pageFile(name string) string {
 	for _, file := range []string{name + ".md", path.Join(name, "README.md")} {
-		if pageName(file) == name && s.hasFile(file) {
+		if pagePath(file) == name && s.hasFile(file) {
 			return file
 		}
 	}
@@ -120,9 +120,9 @@ func (s *Site) loadPage(file string, body io.Writer) (*page, error) {
 	return p, nil
 }
 
-// response returns the response body for a file. A Markdown file is rendered as an HTML page, and
+// responseBody returns the response body for a file. A Markdown file is rendered as an HTML page, and
 // any other file is returned unchanged.
-func (s *Site) response(file string) ([]byte, error) {
+func (s *Site) responseBody(file string) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if body, ok := s.responses[file]; ok {
@@ -154,7 +154,7 @@ func (s *Site) pageFiles() ([]string, error) {
 	api, err := s.apiFiles()
 	files := slices.AppendSeq(slices.Collect(maps.Keys(s.fileNames)), maps.Keys(api))
 	files = slices.DeleteFunc(files, func(file string) bool { return path.Ext(file) != ".md" })
-	slices.SortFunc(files, func(a, b string) int { return strings.Compare(pageName(a), pageName(b)) })
+	slices.SortFunc(files, func(a, b string) int { return strings.Compare(pagePath(a), pagePath(b)) })
 	return files, err
 }
 
@@ -177,17 +177,17 @@ func (s *Site) buildIndex() (*searchIndex, error) {
 	return x, nil
 }
 
-// pageName returns the URL path of a Markdown file, relative to /docs/. For a README file, the
+// pagePath returns the URL path of a Markdown file, relative to /docs/. For a README file, the
 // result is the path of its directory.
-func pageName(file string) string {
+func pagePath(file string) string {
 	return strings.TrimSuffix(strings.TrimSuffix(strings.TrimSuffix(file, ".md"), "README"), "/")
 }
 
 // pageURL returns the URL of a page or file, relative to the node's root.
 func pageURL(name string) string { return path.Join("docs", name) }
 
-// rootFrom returns the relative URL of the node's root, as seen from the named page. For example,
+// relativeRootURL returns the relative URL of the node's root, as seen from the named page. For example,
 // it returns "../../" for the page "api/jobs".
-func rootFrom(name string) string {
+func relativeRootURL(name string) string {
 	return strings.Repeat("../", strings.Count(pageURL(name), "/"))
 }

@@ -29,7 +29,7 @@ func realSite(t testing.TB) *Site {
 	return s
 }
 
-func mustSearch(t testing.TB, s *Site, query string) []result {
+func mustSearch(t testing.TB, s *Site, query string) []searchResult {
 	t.Helper()
 	results, err := s.search(query)
 	if err != nil {
@@ -47,11 +47,11 @@ func renderAll(t testing.TB, s *Site) map[string]string {
 	}
 	pages := map[string]string{}
 	for _, file := range files {
-		body, err := s.response(file)
+		body, err := s.responseBody(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		pages[pageName(file)] = string(body)
+		pages[pagePath(file)] = string(body)
 	}
 	return pages
 }
@@ -118,7 +118,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 		}
 	}
 	err := fs.WalkDir(os.DirFS("../../../docs"), ".", func(file string, _ fs.DirEntry, err error) error {
-		if path.Ext(file) == ".md" && !listed[pageName(file)] {
+		if path.Ext(file) == ".md" && !listed[pagePath(file)] {
 			t.Errorf("docs/README.md has no list item that starts with a link to %s", file)
 		}
 		return err

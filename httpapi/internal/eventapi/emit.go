@@ -47,7 +47,7 @@ func (h *Handler) emitEvent(response *rest.Response, r *http.Request, _ *rest.Qu
 	c := new(command.EmitEvent)
 	var d rest.Decoder
 	d.Object(rest.FieldPath{}, jsonscan.Trim(b.Bytes()), rest.Fields{
-		rest.String("type", &c.Event.Type), rest.String("subject", &c.Event.Subject), rest.JSON("data", &c.Event.Data),
+		rest.StringField("type", &c.Event.Type), rest.StringField("subject", &c.Event.Subject), rest.RawJSONField("data", &c.Event.Data),
 	})
 	if err := d.Err(); err != nil {
 		return err

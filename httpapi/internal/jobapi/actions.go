@@ -140,7 +140,7 @@ func (h *Handler) signalRoutes() []rest.Route {
 }
 
 func (h *Handler) signalJob(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a signal")
+	name, err := rest.ParsePathName(r, "name", "a signal")
 	if err != nil {
 		return err
 	}

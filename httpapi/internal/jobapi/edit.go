@@ -50,22 +50,22 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.JobChange) {
 	errorsBefore := len(d.FieldErrors)
 	d.Object(p, raw, rest.Fields{
-		rest.Func("priority", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.FuncField("priority", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			c.Priority = new(int(d.Integer(p, value, 0, job.MaxPriority)))
 		}),
-		rest.Func("queue", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.FuncField("queue", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			if c.Queue = d.String(p, value); c.Queue == "" && value[0] == '"' {
 				d.AddErrorf("invalid_value", p, "is empty")
 			}
 		}),
-		rest.Time("run_at", &c.RunAt),
-		rest.Func("delay", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.TimeField("run_at", &c.RunAt),
+		rest.FuncField("delay", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			if c.Delay = d.Duration(p, value, true); c.Delay == 0 {
 				c.RunAt = runImmediatelyTime
 			}
 		}),
-		rest.JSON("payload", &c.Payload),
-		rest.Func("payload_bytes", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.RawJSONField("payload", &c.Payload),
+		rest.FuncField("payload_bytes", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			before := len(d.FieldErrors)
 			if c.PayloadBytes = d.Base64(p, value); len(c.PayloadBytes) == 0 && len(d.FieldErrors) == before {
 				d.AddErrorf("invalid_value", p, "is empty; specify a value or omit the field")
@@ -116,7 +116,7 @@ func (h *Handler) patchJob(response *rest.Response, r *http.Request, _ *rest.Que
 		err = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&c), j)
 	}
 	return h.proposeJobAction(response, r, err, func(id job.ID, rev uint64) command.Command {
-		return &command.SetJob{Job: id, ExpectedRev: rev, Change: c}
+		return &command.EditJob{Job: id, ExpectedRev: rev, Change: c}
 	})
 }
 

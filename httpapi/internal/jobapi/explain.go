@@ -183,7 +183,7 @@ func (e *Explainer) explainPausedJob(j *model.Job) {
 
 // ExplainPending explains a job that is ready to run. Pass the reasons and the error that the
 // scheduler returned for the job.
-func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.Reason, err error) {
+func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason, err error) {
 	switch {
 	case err != nil && job.KindOf(err) == job.Invalid:
 		e.AddReason("the cause cannot be determined: %s", err)
@@ -195,7 +195,7 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.Reason, err
 		e.AddReason("an agent has a free slot, and the job is about to be dispatched")
 		return
 	}
-	e.Warnings = operatorWarnings(reasons)
+	e.Warnings = pauseWarnings(reasons)
 	start, wait := false, false
 	for _, r := range reasons {
 		e.AddReason("%s", r.Text)
@@ -242,10 +242,10 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.Reason, err
 	}
 }
 
-// operatorWarnings returns the text of the reasons that describe a pause. It returns all reasons if
+// pauseWarnings returns the text of the reasons that describe a pause. It returns all reasons if
 // they all describe cordoned agents.
-func operatorWarnings(reasons []scheduler.Reason) (warnings []string) {
-	allCordoned := !slices.ContainsFunc(reasons, func(r scheduler.Reason) bool { return r.Kind != scheduler.AgentCordoned })
+func pauseWarnings(reasons []scheduler.WaitReason) (warnings []string) {
+	allCordoned := !slices.ContainsFunc(reasons, func(r scheduler.WaitReason) bool { return r.Kind != scheduler.AgentCordoned })
 	for _, r := range reasons {
 		if allCordoned || r.Kind == scheduler.QueuePaused || r.Kind == scheduler.TypePaused || r.Kind == scheduler.KeyPaused {
 			warnings = append(warnings, r.Text)

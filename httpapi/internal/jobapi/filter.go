@@ -63,7 +63,7 @@ func FilterParams() []rest.Param {
 }
 
 // ParseFilter parses the job filter in a query.
-func ParseFilter(q *rest.Query, now job.Time) (f model.Filter) {
+func ParseFilter(q *rest.Query, now job.Time) (f model.JobFilter) {
 	for _, s := range q.List("state") {
 		v, err := job.ParseState(s)
 		if err != nil {
@@ -110,7 +110,7 @@ func parseMetadataFilter(q *rest.Query) job.Labels {
 
 // DecodeFilter decodes a job filter in a request body. The filter is either a query string or an
 // object. In the object form, each value is a string or a list of strings.
-func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) model.Filter {
+func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) model.JobFilter {
 	var q *rest.Query
 	var err error
 	before := len(d.FieldErrors)
@@ -121,9 +121,9 @@ func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) m
 		q = filterObjectToQuery(d, p, raw)
 	default:
 		d.AddWrongTypeError(p, "an object or a query string such as \"type=a&queue=b\"", raw)
-		return model.Filter{}
+		return model.JobFilter{}
 	}
-	var f model.Filter
+	var f model.JobFilter
 	if len(d.FieldErrors) > before {
 		return f
 	}

@@ -12,10 +12,10 @@ import (
 )
 
 // parseFilterText parses a filter from a query string.
-func parseFilterText(text string, now job.Time) (model.Filter, error) {
+func parseFilterText(text string, now job.Time) (model.JobFilter, error) {
 	q, err := rest.ParseQuery(text, jobFilterParamNames())
 	if err != nil {
-		return model.Filter{}, err
+		return model.JobFilter{}, err
 	}
 	f := ParseFilter(q, now)
 	return f, q.Err()
@@ -33,18 +33,18 @@ func TestParseFilter(t *testing.T) {
 	}
 	tests := []struct {
 		text string
-		want model.Filter
+		want model.JobFilter
 	}{
-		{"", model.Filter{}},
-		{"state=failed,timed_out&queue=x", model.Filter{States: []job.State{job.Failed, job.TimedOut}, Queues: []string{"x"}}},
-		{"state=failed&state=pending", model.Filter{States: []job.State{job.Failed, job.Pending}}},
-		{"type=a,b&agent=c", model.Filter{Types: []string{"a", "b"}, Agents: []string{"c"}}},
-		{"tag=a,b&error_kind=exit", model.Filter{Tags: []string{"a", "b"}, ErrorKinds: []string{"exit"}}},
-		{"meta.env=prod&meta.a.b=", model.Filter{Metadata: job.Labels{{Key: "a.b"}, {Key: "env", Value: "prod"}}}},
-		{"correlation_id=c&text=hello+world", model.Filter{CorrelationID: "c", Text: "hello world"}},
-		{"created_after=2027-01-31T08:00:00Z", model.Filter{CreatedAfter: at("2027-01-31T08:00:00Z")}},
-		{"created_before=2027-01-31T08:00:00+02:00", model.Filter{CreatedBefore: at("2027-01-31T06:00:00Z")}},
-		{"finished_after=24h&finished_before=1d", model.Filter{FinishedAfter: now - job.Time(job.Day), FinishedBefore: now - job.Time(job.Day)}},
+		{"", model.JobFilter{}},
+		{"state=failed,timed_out&queue=x", model.JobFilter{States: []job.State{job.Failed, job.TimedOut}, Queues: []string{"x"}}},
+		{"state=failed&state=pending", model.JobFilter{States: []job.State{job.Failed, job.Pending}}},
+		{"type=a,b&agent=c", model.JobFilter{Types: []string{"a", "b"}, Agents: []string{"c"}}},
+		{"tag=a,b&error_kind=exit", model.JobFilter{Tags: []string{"a", "b"}, ErrorKinds: []string{"exit"}}},
+		{"meta.env=prod&meta.a.b=", model.JobFilter{Metadata: job.Labels{{Key: "a.b"}, {Key: "env", Value: "prod"}}}},
+		{"correlation_id=c&text=hello+world", model.JobFilter{CorrelationID: "c", Text: "hello world"}},
+		{"created_after=2027-01-31T08:00:00Z", model.JobFilter{CreatedAfter: at("2027-01-31T08:00:00Z")}},
+		{"created_before=2027-01-31T08:00:00+02:00", model.JobFilter{CreatedBefore: at("2027-01-31T06:00:00Z")}},
+		{"finished_after=24h&finished_before=1d", model.JobFilter{FinishedAfter: now - job.Time(job.Day), FinishedBefore: now - job.Time(job.Day)}},
 	}
 	for _, tt := range tests {
 		got, err := parseFilterText(tt.text, now)
@@ -70,7 +70,7 @@ func TestParseFilter(t *testing.T) {
 	}
 	for _, tt := range bad {
 		_, err := parseFilterText(tt.text, now)
-		p, ok := rest.PublicProblem(err)
+		p, ok := rest.ProblemFromError(err)
 		if err == nil || !ok || p.Status != http.StatusBadRequest || len(p.Errors) == 0 || p.Errors[0].Pointer != tt.pointer {
 			t.Errorf("%q: %+v", tt.text, p)
 		}
@@ -84,7 +84,7 @@ func FuzzParseFilter(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		filter, err := parseFilterText(text, 1_800_000_000_000)
 		if err != nil {
-			if p, ok := rest.PublicProblem(err); !ok || p.Status != http.StatusBadRequest {
+			if p, ok := rest.ProblemFromError(err); !ok || p.Status != http.StatusBadRequest {
 				t.Fatalf("parseFilterText(%q) = %v, want a 400 error", text, err)
 			}
 			return

@@ -21,7 +21,7 @@ import (
 // Scheduler is the part of the scheduler that this package uses.
 type Scheduler interface {
 	// Explain returns the reasons why a job is not being dispatched.
-	Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error)
+	Explain(ctx context.Context, id job.ID) ([]scheduler.WaitReason, error)
 }
 
 // Handler serves the routes that read, explain and control existing jobs.

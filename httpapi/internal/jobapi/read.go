@@ -66,7 +66,7 @@ func (h *Handler) listJobs(response *rest.Response, r *http.Request, q *rest.Que
 		return err
 	}
 	rest.SetSearchTiming(response, start)
-	list := api.JobList{Jobs: append([]*job.Job{}, model.PublicPointers(found.Jobs)...), Scanned: found.ScannedJobCount}
+	list := api.JobList{Jobs: append([]*job.Job{}, model.ToPublicSlice(found.Jobs)...), Scanned: found.ScannedJobCount}
 	if brief {
 		for i, j := range list.Jobs {
 			list.Jobs[i] = withoutLargeFields(j)

@@ -197,10 +197,10 @@ func (h *Handler) listLimits(response *rest.Response, r *http.Request, q *rest.Q
 func pathLimitKey(r *http.Request) (string, error) {
 	key := r.PathValue("key")
 	if key == "system" {
-		return "", rest.Invalid("invalid_name", "the key \"system\" is reserved, because /v1/limits/system lists the fixed system limits; use another key")
+		return "", rest.BadRequest("invalid_name", "the key \"system\" is reserved, because /v1/limits/system lists the fixed system limits; use another key")
 	}
 	if fieldErrs := model.ValidateLimit(&model.Limit{Key: key}); len(fieldErrs) > 0 {
-		return "", rest.Invalid("invalid_name", "%q is not a valid limit key: it %s", textutil.Excerpt(key), fieldErrs[0].Detail)
+		return "", rest.BadRequest("invalid_name", "%q is not a valid limit key: it %s", textutil.Excerpt(key), fieldErrs[0].Detail)
 	}
 	return key, nil
 }
@@ -278,13 +278,13 @@ func (h *Handler) putLimit(response *rest.Response, r *http.Request, _ *rest.Que
 // limitFields returns the rest.Fields that decode a request body into l.
 func limitFields(l *model.Limit) rest.Fields {
 	return rest.Fields{
-		rest.String("description", &l.Description),
-		rest.Int("concurrency", &l.Concurrency, 1, job.MaxLimitUnits),
-		rest.Func("rate", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.StringField("description", &l.Description),
+		rest.IntField("concurrency", &l.Concurrency, 1, job.MaxLimitUnits),
+		rest.FuncField("rate", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			l.Rate = new(job.RateLimit)
 			d.Object(p, value, submission.RateLimitFields(l.Rate))
 		}),
-		rest.Int("weight", &l.Weight, 1, job.MaxFairnessWeight),
+		rest.IntField("weight", &l.Weight, 1, job.MaxFairnessWeight),
 	}
 }
 

@@ -107,7 +107,7 @@ func (h *Handler) getNamespace(response *rest.Response, r *http.Request, q *rest
 func pathNamespace(r *http.Request) (string, error) {
 	name := r.PathValue("name")
 	if problem := model.ValidateNamespace(name); problem != "" {
-		return "", rest.Invalid("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(name), problem)
+		return "", rest.BadRequest("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(name), problem)
 	}
 	return name, nil
 }
@@ -129,7 +129,7 @@ func (h *Handler) setNamespace(response *rest.Response, r *http.Request, _ *rest
 		}
 	}
 	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{
-		rest.Func("description", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.FuncField("description", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			if c.Description = d.String(p, value); len(c.Description) > job.MaxDescriptionBytes {
 				d.AddErrorf("invalid_value", p, "is %d bytes long; the limit is %d", len(c.Description), job.MaxDescriptionBytes)
 			}

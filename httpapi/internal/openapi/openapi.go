@@ -53,10 +53,10 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 	annotateSchemas(schemas, requests, docs)
 	var b bytes.Buffer
 	b.Grow(1 << 20) // about the size of the document
-	err := writeIndented(&b, "", object{
+	err := writeIndented(&b, "", incrementalJSONObject{
 		"openapi": doc.OpenAPI, "info": doc.Info, "servers": doc.Servers, "security": doc.Security, "tags": doc.Tags,
 		"paths":      objectOf(doc.Paths),
-		"components": object{"schemas": objectOf(schemas), "securitySchemes": doc.Components.SecuritySchemes},
+		"components": incrementalJSONObject{"schemas": objectOf(schemas), "securitySchemes": doc.Components.SecuritySchemes},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode the OpenAPI document: %w", err)
@@ -64,13 +64,13 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 	return append(b.Bytes(), '\n'), nil
 }
 
-// An object is a JSON object that writeIndented encodes one member at a time, to save memory. If
+// An incrementalJSONObject is a JSON object that writeIndented encodes one member at a time, to save memory. If
 // the whole document were encoded in one call, each level of nesting would keep its own copy in
 // memory.
-type object map[string]any
+type incrementalJSONObject map[string]any
 
-func objectOf[T any](m map[string]T) object {
-	o := make(object, len(m))
+func objectOf[T any](m map[string]T) incrementalJSONObject {
+	o := make(incrementalJSONObject, len(m))
 	for name, v := range m {
 		o[name] = v
 	}
@@ -79,7 +79,7 @@ func objectOf[T any](m map[string]T) object {
 
 // writeIndented writes the same text as json.MarshalIndent(v, prefix, " ").
 func writeIndented(b *bytes.Buffer, prefix string, v any) error {
-	o, ok := v.(object)
+	o, ok := v.(incrementalJSONObject)
 	if !ok || len(o) == 0 {
 		memory.CollectSmallHeap()
 		text, err := json.Marshal(v)

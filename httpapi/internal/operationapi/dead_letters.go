@@ -59,7 +59,7 @@ func (h *Handler) deadLetterRoutes() []rest.Route {
 
 // restrictToDeadLetters makes sure that the filter f selects only dead letters. If f lists no
 // states, it sets f.States to the dead-letter states. It returns false if f lists any other state.
-func restrictToDeadLetters(f *model.Filter) bool {
+func restrictToDeadLetters(f *model.JobFilter) bool {
 	if len(f.States) == 0 {
 		f.States = []job.State{job.Failed, job.TimedOut}
 	}
@@ -99,7 +99,7 @@ func (h *Handler) listDeadLetters(response *rest.Response, r *http.Request, q *r
 		return err
 	}
 	rest.SetSearchTiming(response, start)
-	list.Jobs, list.Scanned = append([]*job.Job{}, model.PublicPointers(found.Jobs)...), max(list.Scanned, found.ScannedJobCount)
+	list.Jobs, list.Scanned = append([]*job.Job{}, model.ToPublicSlice(found.Jobs)...), max(list.Scanned, found.ScannedJobCount)
 	if found.NextAfterID != 0 {
 		list.NextCursor = response.LinkNextPage(r, found.NextAfterID, p.CursorScope)
 	}

@@ -158,14 +158,14 @@ func (h *Handler) getOperation(response *rest.Response, r *http.Request, q *rest
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	o, err := h.Machine.Operation(model.OperationKey(response.Namespace, id))
+	o, err := h.Machine.Operation(model.BulkOperationKey(response.Namespace, id))
 	if errors.Is(err, job.ErrOperationNotFound) {
 		// The operation may have just been started through another node, and this node may be
 		// lagging. Catch up with the leader and look again.
 		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
-		o, err = h.Machine.Operation(model.OperationKey(response.Namespace, id))
+		o, err = h.Machine.Operation(model.BulkOperationKey(response.Namespace, id))
 	}
 	if err == nil && wait > 0 {
 		o, err = h.awaitOperationFinished(r.Context(), response, o, wait)
@@ -206,7 +206,7 @@ func (h *Handler) awaitOperationFinished(ctx context.Context, r *rest.Response, 
 
 // pathOperationID parses the operation ID in the path.
 func pathOperationID(r *http.Request) (job.ID, error) {
-	return rest.PathID(r, "an operation ID")
+	return rest.ParsePathID(r, "an operation ID")
 }
 
 // wrapOperationNotFound adds the operation's ID and a hint to job.ErrOperationNotFound. It returns
@@ -234,7 +234,7 @@ const countJobsTimeout = 2 * time.Second
 
 // countAndStartOperation counts the jobs that match f and starts the operation. For a dry run, it
 // only responds with the count.
-func (h *Handler) countAndStartOperation(response *rest.Response, r *http.Request, c *command.StartOperation, f *model.Filter, dryRun bool) error {
+func (h *Handler) countAndStartOperation(response *rest.Response, r *http.Request, c *command.StartOperation, f *model.JobFilter, dryRun bool) error {
 	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 		return err
 	}
@@ -267,12 +267,12 @@ func (h *Handler) proposeOperation(response *rest.Response, r *http.Request, c c
 	if err != nil {
 		return nil, err
 	}
-	o, err := h.Machine.Operation(model.OperationKey(response.Namespace, res.Job))
+	o, err := h.Machine.Operation(model.BulkOperationKey(response.Namespace, res.Job))
 	return o, wrapOperationNotFound(res.Job, err)
 }
 
 // readOperationRequest decodes the body of POST /v1/operations into c and returns the filter.
-func (h *Handler) readOperationRequest(response *rest.Response, r *http.Request, q *rest.Query, c *command.StartOperation) (f *model.Filter, dryRun bool, err error) {
+func (h *Handler) readOperationRequest(response *rest.Response, r *http.Request, q *rest.Query, c *command.StartOperation) (f *model.JobFilter, dryRun bool, err error) {
 	dryRun = q.Boolean("dry_run", false)
 	if err := q.Err(); err != nil {
 		return nil, false, err
@@ -286,11 +286,11 @@ func (h *Handler) readOperationRequest(response *rest.Response, r *http.Request,
 		limit = rest.MaxSmallBodyBytes
 	}
 	err = response.DecodeBody(r, limit, false, rest.Fields{
-		rest.Text("action", &c.Action),
-		rest.Func("filter", func(d *rest.Decoder, p rest.FieldPath, value []byte) { f = new(jobapi.DecodeFilter(d, p, value, now)) }),
-		rest.Value("set", &c.JobChange, jobapi.DecodeJobPatch),
-		rest.Reason(&c.Reason),
-		rest.Int("per_second", &c.MaxJobsPerSecond, 1, job.MaxOperationRate),
+		rest.TextField("action", &c.Action),
+		rest.FuncField("filter", func(d *rest.Decoder, p rest.FieldPath, value []byte) { f = new(jobapi.DecodeFilter(d, p, value, now)) }),
+		rest.ValueField("set", &c.JobChange, jobapi.DecodeJobPatch),
+		rest.ReasonField(&c.Reason),
+		rest.IntField("per_second", &c.MaxJobsPerSecond, 1, job.MaxOperationRate),
 		dryRunField(&dryRun),
 	})
 	if err != nil {
@@ -305,12 +305,12 @@ func (h *Handler) readOperationRequest(response *rest.Response, r *http.Request,
 // dryRunField returns the rest.Field that decodes dry_run in the request body. If the query string
 // has already requested a dry run, "dry_run": false in the body does not override it.
 func dryRunField(dryRun *bool) rest.Field {
-	return rest.Func("dry_run", func(d *rest.Decoder, p rest.FieldPath, value []byte) { *dryRun = d.Boolean(p, value) || *dryRun })
+	return rest.FuncField("dry_run", func(d *rest.Decoder, p rest.FieldPath, value []byte) { *dryRun = d.Boolean(p, value) || *dryRun })
 }
 
 // validateAndRestrictOperation validates c and narrows the filter f. Afterward, f matches only jobs
 // that are in the given namespace and in a state that allows the action.
-func validateAndRestrictOperation(c *command.StartOperation, f *model.Filter, namespace string) error {
+func validateAndRestrictOperation(c *command.StartOperation, f *model.JobFilter, namespace string) error {
 	bad := func(pointer, format string, args ...any) error {
 		return rest.InvalidField("invalid_value", pointer, fmt.Sprintf(format, args...))
 	}
@@ -339,7 +339,7 @@ func (h *Handler) cancelOperation(response *rest.Response, r *http.Request, _ *r
 	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	o, err := h.proposeOperation(response, r, &command.EndOperation{Operation: id})
+	o, err := h.proposeOperation(response, r, &command.StopOperation{Operation: id})
 	if err != nil {
 		return wrapOperationNotFound(id, err)
 	}

@@ -24,7 +24,7 @@ import (
 // deadLetterRequest is a decoded redrive or purge request.
 type deadLetterRequest struct {
 	jobIDs     []job.ID
-	filter     model.Filter
+	filter     model.JobFilter
 	hasIDs     bool
 	hasFilter  bool
 	dryRun     bool
@@ -56,18 +56,18 @@ func (h *Handler) readDeadLetterRequest(response *rest.Response, r *http.Request
 	now := job.TimeOf(time.Now())
 	payloadSize := 0
 	fields := rest.Fields{
-		rest.Func("ids", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.FuncField("ids", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			request.hasIDs = true
 			d.ForEachElement(p, value, "ids", MaxDeadLetterIDsPerRequest, func(p rest.FieldPath, raw []byte) {
 				request.jobIDs = append(request.jobIDs, job.ID(d.Integer(p, raw, 1, math.MaxInt64)))
 			})
 		}),
-		rest.Func("filter", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.FuncField("filter", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			request.hasFilter, request.filter = true, jobapi.DecodeFilter(d, p, value, now)
 		}),
 	}
 	if allowEdits {
-		fields = append(fields, rest.Func("payload", func(d *rest.Decoder, _ rest.FieldPath, value []byte) {
+		fields = append(fields, rest.FuncField("payload", func(d *rest.Decoder, _ rest.FieldPath, value []byte) {
 			if payloadSize = len(value); payloadSize <= job.MaxPayloadBytes {
 				request.newPayload = append(job.JSON(nil), value...)
 			}
@@ -75,7 +75,7 @@ func (h *Handler) readDeadLetterRequest(response *rest.Response, r *http.Request
 			for _, e := range model.ValidateSpec(&check) {
 				d.AddErrorf("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
 			}
-		}), rest.Value("queue", &request.newQueue, (*rest.Decoder).Name))
+		}), rest.ValueField("queue", &request.newQueue, (*rest.Decoder).Name))
 	}
 	err := response.DecodeBody(r, rest.MaxSubmissionBodyBytes, false, append(fields, dryRunField(&request.dryRun)))
 	request.filter.Namespace = response.Namespace
@@ -133,7 +133,7 @@ const (
 type deadLetterUpdate struct {
 	request         *deadLetterRequest
 	newCommand      func([]job.ID) command.Command
-	dedupKey        *command.Request
+	dedupKey        *command.IdempotentRequest
 	nextRequestPart uint32 // the command.Item.RequestPart of the next command; one request can propose several commands
 	// lastProcessedJobID is the ID of the last job in the most recent chunk, or 0 before the first
 	// chunk.
@@ -176,7 +176,7 @@ func (h *Handler) updateDeadLetters(response *rest.Response, r *http.Request, re
 			continue
 		}
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind == job.Overloaded && u.response.Changed > 0 {
-			return job.Errorf(e.Kind, e.Code, "the request stopped after only %s changed: %s", textutil.Plural(u.response.Changed, "job"), e.Message)
+			return job.Errorf(e.Kind, e.Code, "the request stopped after only %s changed: %s", textutil.FormatCount(u.response.Changed, "job"), e.Message)
 		}
 		if err != nil {
 			return err

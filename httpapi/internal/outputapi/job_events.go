@@ -48,7 +48,7 @@ func (h *Handler) getJobEvents(response *rest.Response, r *http.Request, q *rest
 		return backend.WrapJobNotFound(id, err)
 	}
 	if format == rest.MediaJSON {
-		return response.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, model.PublicEvents(events)...)})
+		return response.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, model.ToPublicEvents(events)...)})
 	}
 	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {

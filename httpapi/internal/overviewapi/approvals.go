@@ -75,7 +75,7 @@ func (h *Handler) pendingApprovalItems(ctx context.Context, namespace string) ([
 	return found, nil
 }
 
-type workflowRun struct {
+type runRef struct {
 	workflow string
 	id       job.ID
 }
@@ -85,8 +85,8 @@ type workflowRun struct {
 // instead.
 //
 // The second result is the number of runs scanned, capped at maxApprovalScanRuns.
-func (h *Handler) scanApprovals(ctx context.Context, namespace string) (sinceByRun map[workflowRun]job.Time, read int, err error) {
-	sinceByRun = map[workflowRun]job.Time{}
+func (h *Handler) scanApprovals(ctx context.Context, namespace string) (sinceByRun map[runRef]job.Time, read int, err error) {
+	sinceByRun = map[runRef]job.Time{}
 	// Scan top-level runs and child runs separately. Otherwise a loop with many iterations could
 	// use up the scan limit before any top-level run was read.
 	for _, children := range []bool{false, true} {
@@ -107,7 +107,7 @@ func (h *Handler) scanApprovals(ctx context.Context, namespace string) (sinceByR
 				ok = err == nil
 			}
 			if ok {
-				key := workflowRun{r.Workflow, r.ID}
+				key := runRef{r.Workflow, r.ID}
 				sinceByRun[key] = min(since, cmp.Or(sinceByRun[key], since))
 			}
 		}
@@ -124,7 +124,7 @@ func (h *Handler) awaitsApproval(ctx context.Context, r *model.Run) (since job.T
 		}
 		// If the workflow definition cannot be loaded, ignore the error and skip the step. Without
 		// the definition, nobody could approve the step anyway.
-		if d, err := h.Definitions.ForRun(ctx, r); err == nil && d.Approval(s.ID) != nil {
+		if d, err := h.Definitions.ForRun(ctx, r); err == nil && d.ApprovalSettings(s.ID) != nil {
 			return s.StartedAt, true
 		}
 	}

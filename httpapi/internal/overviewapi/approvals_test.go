@@ -58,7 +58,7 @@ func startTestMachine(t *testing.T) *fsm.Machine {
 		}
 	})
 	e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: "test", Items: []command.Item{
-		{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}, {Command: &command.Init{ClusterID: "c1"}},
+		{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}, {Command: &command.InitCluster{ClusterID: "c1"}},
 	}}
 	data, err := e.Append(nil)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 type Handler struct {
 	Backend     *backend.Backend
 	Machine     *fsm.Machine
-	Definitions *runs.Definitions
+	Definitions *runs.DefinitionCache
 	// CertificateExpiry returns when the node's TLS certificate expires. It is nil without TLS.
 	CertificateExpiry func() time.Time
 

@@ -113,7 +113,7 @@ func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (
 	q := queueView(info)
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	q.OldestWaitingAt = finder.oldestReadyTimeInQueue(ctx, info)
-	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(info.Namespace), func(c record.TypeCounts) bool { return c.Queue != info.Name })
+	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(info.Namespace), func(c record.JobTypeCounts) bool { return c.Queue != info.Name })
 	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(ctx, types, finder, q.QueueActivity)
 	// Tenant data comes from the leader, so it is omitted if there is no leader.
 	if tenants, all, err := h.Scheduler.Tenants(ctx, model.KeyOf(info.Namespace, info.Name), maxTenantsInResponse); err == nil {
@@ -182,7 +182,7 @@ func (h *Handler) queuePauseHandler(paused bool) rest.HandlerFunc {
 		if err != nil {
 			return err
 		}
-		if _, err := h.Backend.ProposeCommand(response, r, &command.SetQueue{Queue: name, Paused: paused, Reason: p.Reason, Until: p.Until}); err != nil {
+		if _, err := h.Backend.ProposeCommand(response, r, &command.PauseQueue{Queue: name, Paused: paused, Reason: p.Reason, Until: p.Until}); err != nil {
 			return err
 		}
 		info, err := h.Machine.Queue(response.NamespacedKey(name))
@@ -243,4 +243,4 @@ func (h *Handler) setQueueRetention(response *rest.Response, r *http.Request, _ 
 	return response.WriteJSON(http.StatusOK, queueView(&info))
 }
 
-func pathQueueName(r *http.Request) (string, error) { return rest.PathName(r, "name", "a queue") }
+func pathQueueName(r *http.Request) (string, error) { return rest.ParsePathName(r, "name", "a queue") }

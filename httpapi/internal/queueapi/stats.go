@@ -19,9 +19,9 @@ import (
 )
 
 // addLastMinuteActivity adds the last minute's completions and failures from c to the totals in a.
-func addLastMinuteActivity(a *api.QueueActivity, c *record.TypeCounts, now job.Time) {
-	a.CompletedLastMinute += record.RecentCounts(c.RecentCompleted).LastMinute(now)
-	a.FailedLastMinute += record.RecentCounts(c.RecentFailed).LastMinute(now)
+func addLastMinuteActivity(a *api.QueueActivity, c *record.JobTypeCounts, now job.Time) {
+	a.CompletedLastMinute += record.SlidingWindowCounts(c.RecentCompleted).LastMinute(now)
+	a.FailedLastMinute += record.SlidingWindowCounts(c.RecentFailed).LastMinute(now)
 }
 
 // maxTypesInResponse limits the number of job types in one response.
@@ -98,11 +98,11 @@ func (h *Handler) getStats(response *rest.Response, r *http.Request, q *rest.Que
 //     come first.
 //   - The number of job types that were left out.
 //   - The sum argument plus the activity of all job types, including those that were left out.
-func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, finder *oldestPendingJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
+func (h *Handler) typeStats(ctx context.Context, types []record.JobTypeCounts, finder *oldestPendingJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
 	now := job.TimeOf(time.Now())
-	slices.SortStableFunc(types, func(a, b record.TypeCounts) int { return cmp.Compare(a.Type, b.Type) })
+	slices.SortStableFunc(types, func(a, b record.JobTypeCounts) int { return cmp.Compare(a.Type, b.Type) })
 	type total struct {
-		from   []record.TypeCounts
+		from   []record.JobTypeCounts
 		counts [10]int64
 		open   int64
 	}
@@ -175,7 +175,7 @@ func (j *oldestPendingJobFinder) oldestReadyTimeInQueue(ctx context.Context, q *
 	return j.lookupWithinBudget(q.PendingCount(), func() (job.Time, error) { return j.h.Machine.Query().OldestReadyTime(ctx, q.Key(), maxSeeksPerLookup) })
 }
 
-func (j *oldestPendingJobFinder) oldestReadyTimeOfType(ctx context.Context, c *record.TypeCounts) job.Time {
+func (j *oldestPendingJobFinder) oldestReadyTimeOfType(ctx context.Context, c *record.JobTypeCounts) job.Time {
 	return j.lookupWithinBudget(c.CountsByState[job.Pending], func() (job.Time, error) {
 		return j.h.Machine.Query().OldestReadyTimeOfType(ctx, model.KeyOf(c.Namespace, c.Queue), c.Type, maxSeeksPerLookup)
 	})

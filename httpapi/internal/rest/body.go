@@ -55,9 +55,9 @@ func (re *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error
 		if re.AnonymousBudget != nil {
 			timeout = AnonymousBodyTimeout
 		}
-		err = Invalid("body_timeout", "the request body was not received within %s", timeout)
+		err = BadRequest("body_timeout", "the request body was not received within %s", timeout)
 	case err != nil:
-		err = Invalid("incomplete_body", "the request body is incomplete")
+		err = BadRequest("incomplete_body", "the request body is incomplete")
 	case n > limit:
 		err = TooLarge("", fmt.Sprintf("the body exceeds the limit of %d bytes", limit))
 	}

@@ -15,7 +15,7 @@ const MaxReasonBytes = 500
 
 // ReadReasonBody decodes an optional body of the form {"reason": "..."}.
 func (re *Response) ReadReasonBody(r *http.Request) (reason string, err error) {
-	err = re.DecodeBody(r, MaxSmallBodyBytes, true, Fields{Reason(&reason)})
+	err = re.DecodeBody(r, MaxSmallBodyBytes, true, Fields{ReasonField(&reason)})
 	return reason, err
 }
 
@@ -32,7 +32,7 @@ func (re *Response) ReadSignalPayload(r *http.Request) (job.JSON, error) {
 	defer PutBuffer(b)
 	payload := job.JSON(bytes.Clone(jsonscan.Trim(b.Bytes())))
 	if payload.Depth() > job.MaxJSONDepth {
-		return nil, Invalid("too_deep", "the body is nested more than %d levels deep", job.MaxJSONDepth)
+		return nil, BadRequest("too_deep", "the body is nested more than %d levels deep", job.MaxJSONDepth)
 	}
 	return payload, nil
 }
@@ -81,7 +81,7 @@ func DecodeRetention(d *Decoder, p FieldPath, raw []byte) *job.Retention {
 	}
 	var fields Fields
 	for _, s := range TerminalStates {
-		fields = append(fields, Duration(s.String(), r.FieldForState(s)))
+		fields = append(fields, DurationField(s.String(), r.FieldForState(s)))
 	}
 	d.Object(p, raw, fields)
 	return r.OrNil()

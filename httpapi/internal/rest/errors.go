@@ -90,8 +90,8 @@ func defaultHintForCode(code string) string {
 	return ""
 }
 
-// Invalid returns a 400 error.
-func Invalid(code, format string, args ...any) *HTTPError {
+// BadRequest returns a 400 error.
+func BadRequest(code, format string, args ...any) *HTTPError {
 	return &HTTPError{Cause: job.Errorf(job.Invalid, code, format, args...)}
 }
 
@@ -130,9 +130,9 @@ func TooLarge(pointer, detail string) *HTTPError {
 	}
 }
 
-// NoRoute returns the 404 error for an unknown path. If a suggestion is given, the error's hint
+// RouteNotFound returns the 404 error for an unknown path. If a suggestion is given, the error's hint
 // includes it.
-func NoRoute(method, path, suggestion string) *HTTPError {
+func RouteNotFound(method, path, suggestion string) *HTTPError {
 	e := job.Errorf(job.NotFound, "route_not_found", "route %s %s not found", method, textutil.Excerpt(path))
 	if suggestion != "" {
 		e = e.WithHint("did you mean %s? GET /openapi.json lists every route", suggestion)
@@ -176,9 +176,9 @@ func errUnsupportedEncoding(got string) *HTTPError {
 	}
 }
 
-// PublicProblem converts err to a response body. It returns false if err is an internal error,
+// ProblemFromError converts err to a response body. It returns false if err is an internal error,
 // because the text of such an error must not reach a client.
-func PublicProblem(err error) (*api.Problem, bool) {
+func ProblemFromError(err error) (*api.Problem, bool) {
 	p := &api.Problem{}
 	f, isHTTPError := errors.AsType[*HTTPError](err)
 	e, ok := errors.AsType[*job.Error](err)
@@ -232,7 +232,7 @@ func (re *Response) logAndHideInternalError(ctx context.Context, err error, attr
 // ToProblem converts any error to a response body. If err is an internal error, ToProblem logs it
 // and leaves its text out of the response.
 func (re *Response) ToProblem(ctx context.Context, err error) *api.Problem {
-	if p, ok := PublicProblem(err); ok {
+	if p, ok := ProblemFromError(err); ok {
 		return p
 	}
 	return re.logAndHideInternalError(ctx, err)
@@ -257,7 +257,7 @@ func (re *Response) WriteError(r *http.Request, err error) {
 	if re.Committed {
 		err = errorAfterCommit(r.Method, err)
 	}
-	p, ok := PublicProblem(err)
+	p, ok := ProblemFromError(err)
 	if !ok {
 		p = re.logAndHideInternalError(r.Context(), err, MethodAttr(r.Method), URLPathAttr(r.URL.Path))
 	}
@@ -302,7 +302,7 @@ func (re *Response) WriteError(r *http.Request, err error) {
 // was committed. Clients treat 429 and 503 as proof that a request had no effect, so those errors
 // become outcome_unknown.
 func errorAfterCommit(method string, err error) error {
-	p, ok := PublicProblem(err)
+	p, ok := ProblemFromError(err)
 	switch {
 	case !ok:
 	case p.Status == http.StatusTooManyRequests, p.Status == http.StatusServiceUnavailable:

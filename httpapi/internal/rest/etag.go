@@ -57,8 +57,8 @@ func NotModifiedResponse() ResponseSpec {
 }
 
 // ReadPrecondition parses the If-Match and If-None-Match headers of a write (RFC 9110, section 13.1).
-func ReadPrecondition(r *http.Request) (command.Condition, error) {
-	var c command.Condition
+func ReadPrecondition(r *http.Request) (command.Precondition, error) {
+	var c command.Precondition
 	match, none := r.Header.Values("If-Match"), r.Header.Values("If-None-Match")
 	switch {
 	case len(match) > 0 && len(none) > 0:

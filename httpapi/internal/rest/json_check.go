@@ -19,7 +19,7 @@ func CheckJSON(subject string, b []byte) *HTTPError {
 		return nil
 	}
 	if len(jsonscan.Trim(b)) == 0 {
-		return Invalid("invalid_json", "%s is empty; it must be JSON", subject)
+		return BadRequest("invalid_json", "%s is empty; it must be JSON", subject)
 	}
 	if !utf8.Valid(b) {
 		at := 0
@@ -30,15 +30,15 @@ func CheckJSON(subject string, b []byte) *HTTPError {
 			}
 			at += n
 		}
-		return Invalid("invalid_utf8", "%s is not valid UTF-8 at byte %d", subject, at)
+		return BadRequest("invalid_utf8", "%s is not valid UTF-8 at byte %d", subject, at)
 	}
 	var ignored json.RawMessage
 	err := json.Unmarshal(b, &ignored)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		line, column := lineAndColumn(b, int(syntax.Offset))
-		return Invalid("invalid_json", "%s is not valid JSON at line %d, column %d: %s", subject, line, column, syntax.Error())
+		return BadRequest("invalid_json", "%s is not valid JSON at line %d, column %d: %s", subject, line, column, syntax.Error())
 	}
-	return Invalid("invalid_json", "%s is not valid JSON: %v", subject, err)
+	return BadRequest("invalid_json", "%s is not valid JSON: %v", subject, err)
 }
 
 // lineAndColumn converts a byte offset to a 1-based line and column.

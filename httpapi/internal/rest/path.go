@@ -8,27 +8,27 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// PathID parses the "id" path parameter. Pass a description such as "a job ID", which appears in
+// ParsePathID parses the "id" path parameter. Pass a description such as "a job ID", which appears in
 // the error message: "abc" is not a job ID.
-func PathID(r *http.Request, description string) (job.ID, error) {
+func ParsePathID(r *http.Request, description string) (job.ID, error) {
 	text := r.PathValue("id")
 	id, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || id <= 0 || text[0] == '+' {
-		return 0, Invalid("invalid_id", "%q is not %s; IDs are positive integers such as 42", textutil.Excerpt(text), description)
+		return 0, BadRequest("invalid_id", "%q is not %s; IDs are positive integers such as 42", textutil.Excerpt(text), description)
 	}
 	return job.ID(id), nil
 }
 
 // PathJobID parses the job ID in the path.
-func PathJobID(r *http.Request) (job.ID, error) { return PathID(r, "a job ID") }
+func PathJobID(r *http.Request) (job.ID, error) { return ParsePathID(r, "a job ID") }
 
-// PathName returns the value of a path parameter, or an error if the value is not a valid name.
+// ParsePathName returns the value of a path parameter, or an error if the value is not a valid name.
 // Pass a description such as "a queue", which appears in the error message: "a b" is not a valid
 // name for a queue.
-func PathName(r *http.Request, param, description string) (string, error) {
+func ParsePathName(r *http.Request, param, description string) (string, error) {
 	name := r.PathValue(param)
 	if detail := job.ValidateName(name); detail != "" {
-		return "", Invalid("invalid_name", "%q is not a valid name for %s: it %s", textutil.Excerpt(name), description, detail)
+		return "", BadRequest("invalid_name", "%q is not a valid name for %s: it %s", textutil.Excerpt(name), description, detail)
 	}
 	return name, nil
 }

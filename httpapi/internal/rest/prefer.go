@@ -38,7 +38,7 @@ func RequestedWait(r *http.Request, q *Query) (wait time.Duration, fromHeader bo
 	if d := q.WaitDuration(); d > 0 {
 		return d, false
 	}
-	return preferredWait(r)
+	return parsePreferWait(r)
 }
 
 // SetWaitPreferenceApplied reports in the Preference-Applied header that "Prefer: wait" was honored.
@@ -46,8 +46,8 @@ func (re *Response) SetWaitPreferenceApplied(wait time.Duration) {
 	re.Header().Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
 }
 
-// preferredWait parses "Prefer: wait=30". It ignores invalid values, as RFC 7240 requires.
-func preferredWait(r *http.Request) (time.Duration, bool) {
+// parsePreferWait parses "Prefer: wait=30". It ignores invalid values, as RFC 7240 requires.
+func parsePreferWait(r *http.Request) (time.Duration, bool) {
 	for name, value := range preferHeaderPairs(r) {
 		if !strings.EqualFold(name, "wait") {
 			continue

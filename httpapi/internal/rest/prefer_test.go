@@ -28,7 +28,7 @@ func TestPreferredWait(t *testing.T) {
 		if tt.header != "" {
 			r.Header.Set("Prefer", tt.header)
 		}
-		if got, ok := preferredWait(r); got != tt.want || ok != tt.ok {
+		if got, ok := parsePreferWait(r); got != tt.want || ok != tt.ok {
 			t.Errorf("Prefer: %q: got unexpected result %v, %v", tt.header, got, ok)
 		}
 	}

@@ -29,7 +29,7 @@ func ParseQuery(raw string, known []string) (*Query, error) {
 	}
 	values, err := url.ParseQuery(raw)
 	if err != nil {
-		return nil, Invalid("invalid_query", "the query string is malformed: %s", textutil.Excerpt(err.Error()))
+		return nil, BadRequest("invalid_query", "the query string is malformed: %s", textutil.Excerpt(err.Error()))
 	}
 	q := &Query{Values: normalizeDeepObjects(values, known)}
 	for _, name := range slices.Sorted(maps.Keys(values)) {

@@ -45,7 +45,7 @@ func requestID(r *http.Request) (string, error) {
 // returns nil if the request has no ID. The caller must read the body first.
 //
 // The digest ignores white space, the order of fields and the "wait" parameter.
-func (re *Response) RequestIDAndDigest(r *http.Request) (*command.Request, error) {
+func (re *Response) RequestIDAndDigest(r *http.Request) (*command.IdempotentRequest, error) {
 	id, err := requestID(r)
 	if id == "" || err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func (re *Response) RequestIDAndDigest(r *http.Request) (*command.Request, error
 			parts = append(parts, []byte(name), []byte(strings.Join(values, ",")))
 		}
 	}
-	return command.NewRequest(string(re.NamespacedKey(id)), parts...), nil
+	return command.NewIdempotentRequest(string(re.NamespacedKey(id)), parts...), nil
 }
 
 // storeRequestBodyDigest stores the digest of the body for RequestIDAndDigest.
@@ -100,7 +100,7 @@ func (re *Response) NewCommandItem(r *http.Request, c command.Command) (command.
 // request, or that the cluster cannot store more request IDs. Such an error rejects a whole bulk
 // request, not just one item.
 func IsRequestIDError(err error) bool {
-	p, ok := PublicProblem(err)
+	p, ok := ProblemFromError(err)
 	return ok && (p.Code == "request_id_reused" || p.Code == "request_ids_full")
 }
 

@@ -137,7 +137,7 @@ func (re *Response) RaiseIndexHeader(i uint64) {
 func (re *Response) WriteJSON(status int, v any) error {
 	b := GetBuffer()
 	defer PutBuffer(b)
-	if err := EncodeJSON(b, v); err != nil {
+	if err := AppendJSONLine(b, v); err != nil {
 		return err
 	}
 	re.WriteBody(status, MediaJSON, b)
@@ -177,9 +177,9 @@ const (
 	ResponseTimeout = time.Minute
 )
 
-// EncodeJSON appends the JSON encoding of v to b, followed by a newline. It does not escape HTML
+// AppendJSONLine appends the JSON encoding of v to b, followed by a newline. It does not escape HTML
 // characters, so payloads stay as users wrote them.
-func EncodeJSON(b *bytes.Buffer, v any) error {
+func AppendJSONLine(b *bytes.Buffer, v any) error {
 	enc := json.NewEncoder(b)
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(v); err != nil {

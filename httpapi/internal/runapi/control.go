@@ -23,8 +23,8 @@ import (
 // it was before the message took effect.
 const runMessageProcessingTimeout = 2 * time.Second
 
-// iterationNote ends the description of each route that rejects loop iterations.
-const iterationNote = "Returns 409 (run_is_iteration) if the run is an iteration of a loop."
+// loopIterationDoc ends the description of each route that rejects loop iterations.
+const loopIterationDoc = "Returns 409 (run_is_iteration) if the run is an iteration of a loop."
 
 func (h *Handler) runControlRoutes() []rest.Route {
 	errorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType}
@@ -32,7 +32,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 		return rest.Route{
 			Method: http.MethodPost, Path: "/v1/runs/{id}/" + path, OperationID: id, Tag: "runs", Permission: access.Submit,
 			Summary: summary, Description: doc, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
-			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses, CurlExample: curl,
+			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses, CurlExample: curl,
 			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
 				reason, err := response.ReadReasonBody(r)
 				if err != nil {
@@ -45,9 +45,9 @@ func (h *Handler) runControlRoutes() []rest.Route {
 	return []rest.Route{
 		newRoute(model.RunPause, "pause", "pauseRun", "Pause a run", "You can pause any unfinished run. A paused run starts no steps, items, attempts or compensations until you resume it. "+
 			"Running jobs continue, and the run accepts signals and approvals. The pause extends to loop iterations and child workflows. "+
-			"Time spent paused does not count toward delays or timeouts. "+iterationNote,
+			"Time spent paused does not count toward delays or timeouts. "+loopIterationDoc,
 			`$ORRERY/v1/runs/42/pause --json '{"reason":"wrong night"}'`),
-		newRoute(model.RunResume, "resume", "resumeRun", "Resume a paused run", "Returns 409 (parent_paused) if the run's parent is paused. "+iterationNote, `-X POST $ORRERY/v1/runs/42/resume`),
+		newRoute(model.RunResume, "resume", "resumeRun", "Resume a paused run", "Returns 409 (parent_paused) if the run's parent is paused. "+loopIterationDoc, `-X POST $ORRERY/v1/runs/42/resume`),
 		newRoute(model.RunCancel, "cancel", "cancelRun", "Cancel a run", "Requests cancellation of the run's active steps. The run then compensates its completed steps, "+
 			"if the workflow is defined to do so, and executes its finally steps. Compensations and finally steps cannot be cancelled; to skip them, terminate the run. "+
 			"Cancelling a run ends its pause. A run that has already failed still ends as failed.",
@@ -60,7 +60,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 				"Children that were started with `wait: false` continue. If the run finishes before the request is processed, it keeps its result. " +
 				"Returns 409 (run_is_child) if the run has a parent. Terminate the top-level run instead.",
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
-			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses,
+			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
 			CurlExample: `$ORRERY/v1/runs/42/terminate --json '{"reason":"cleanup is stuck"}'`,
 			Handle:      h.terminateRun,
 		},
@@ -73,9 +73,9 @@ func (h *Handler) runControlRoutes() []rest.Route {
 				"The run is pending until the retry starts, for example while its concurrency key is full. " +
 				"If the workflow's concurrency policy drops the retry, the run ends as cancelled, and its reason field explains why. " +
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +
-				"Returns 409 (input_fixed) if the request changes the input and the workflow contains an approval step or a workflow step. " + iterationNote,
+				"Returns 409 (input_fixed) if the request changes the input and the workflow contains an approval step or a workflow step. " + loopIterationDoc,
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
-			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses,
+			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/runs/42/retry`,
 			Handle:      h.retryRun,
 		},
@@ -83,9 +83,9 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Method: http.MethodPost, Path: "/v1/runs/{id}/signals/{name}", OperationID: "signalRun", Tag: "runs", Permission: access.Submit,
 			Summary: "Send a signal to a run",
 			Description: "Delivers the request body to the step that has waited longest for a signal with this name, including steps inside loops. " +
-				"If no step is waiting yet, the run stores the signal until one does. A child workflow is a separate run and has its own signals. " + iterationNote,
+				"If no step is waiting yet, the run stores the signal until one does. A child workflow is a separate run and has its own signals. " + loopIterationDoc,
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[rest.SignalPayloadSchema](), BodyOptional: true,
-			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses,
+			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
 			Handle:      h.signalRun,
 		},
@@ -100,16 +100,16 @@ func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.
 		Description: "If the step is inside a loop, the vote goes to the iteration that is waiting for approval. " +
 			"Returns 409 (ambiguous_approval) if several iterations are waiting. Each iteration is a separate run, so send the vote to that iteration's run ID instead.",
 		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,
-		SuccessResponses: runResponses(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		SuccessResponses: runResponseSpecs(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		CurlExample: `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
 		Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
 			m := &model.RunMessage{Kind: model.RunVote, Step: r.PathValue("step"), Approve: approve, By: response.Principal.TokenName}
-			err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.String("reason", &m.Text), rest.JSON("form", &m.Payload)})
+			err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.StringField("reason", &m.Text), rest.RawJSONField("form", &m.Payload)})
 			if err != nil {
 				return err
 			}
 			if m.Payload.Depth() > job.MaxJSONDepth {
-				return rest.Invalid("too_deep", "the form is nested more than %d levels deep", job.MaxJSONDepth)
+				return rest.BadRequest("too_deep", "the form is nested more than %d levels deep", job.MaxJSONDepth)
 			}
 			return h.sendRunMessage(response, r, m)
 		},
@@ -126,12 +126,12 @@ func (h *Handler) terminateRun(response *rest.Response, r *http.Request, _ *rest
 
 func (h *Handler) retryRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	m := &model.RunMessage{Kind: model.RunRetry}
-	err := response.DecodeBody(r, rest.MaxSubmissionBodyBytes, true, rest.Fields{rest.JSON("input", &m.Payload), rest.String("from", &m.Step)})
+	err := response.DecodeBody(r, rest.MaxSubmissionBodyBytes, true, rest.Fields{rest.RawJSONField("input", &m.Payload), rest.StringField("from", &m.Step)})
 	if err != nil {
 		return err
 	}
 	if m.Payload.Depth() > job.MaxJSONDepth {
-		return rest.Invalid("too_deep", "the input is nested more than %d levels deep", job.MaxJSONDepth)
+		return rest.BadRequest("too_deep", "the input is nested more than %d levels deep", job.MaxJSONDepth)
 	}
 	err = h.sendRunMessage(response, r, m)
 	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
@@ -141,7 +141,7 @@ func (h *Handler) retryRun(response *rest.Response, r *http.Request, _ *rest.Que
 }
 
 func (h *Handler) signalRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a signal")
+	name, err := rest.ParsePathName(r, "name", "a signal")
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (h *Handler) sendRunMessage(response *rest.Response, r *http.Request, m *mo
 		return err
 	}
 	target, err := h.routeRunMessage(r.Context(), response, id, m)
-	res, err := h.Backend.ProposeChecked(response, r, 0, &command.TellRun{Run: target, Message: *m}, err)
+	res, err := h.Backend.ProposeChecked(response, r, 0, &command.SendRunMessage{Run: target, Message: *m}, err)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 type Handler struct {
 	Backend       *backend.Backend
 	Machine       *fsm.Machine
-	Definitions   *runs.Definitions
+	Definitions   *runs.DefinitionCache
 	SubmitHandler *submitapi.Handler
 	Auth          *auth.Authenticator
 	// LookupWebhookSecret returns the signing key with the given name.

@@ -51,7 +51,7 @@ func (h *Handler) runReadRoutes() []rest.Route {
 				{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the run to finish, and then return its current state. The maximum is 10m.", Example: "30s"},
 				{Name: "graph", Kind: "boolean", DefaultValue: false, Doc: "Include the graph of all steps in the workflow definition, even those that have not started, and the list of steps that are waiting for an approval or a signal."},
 			}, backend.ConsistencyParams()),
-			SuccessResponses: runResponses(), ErrorStatuses: []int{http.StatusNotFound},
+			SuccessResponses: runResponseSpecs(), ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `"$ORRERY/v1/runs/42?wait=30s"`,
 			Handle:      h.getRun,
 		},
@@ -79,7 +79,7 @@ func (h *Handler) runReadRoutes() []rest.Route {
 	}
 }
 
-func runResponses() []rest.ResponseSpec {
+func runResponseSpecs() []rest.ResponseSpec {
 	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The run.", JSONBodyType: reflect.TypeFor[api.Run]()}}
 }
 
@@ -122,7 +122,7 @@ func StepsWithoutOutputs(steps []model.RunStep) []model.RunStep {
 }
 
 // pathRunID parses the run ID in the path.
-func pathRunID(r *http.Request) (job.ID, error) { return rest.PathID(r, "a run ID") }
+func pathRunID(r *http.Request) (job.ID, error) { return rest.ParsePathID(r, "a run ID") }
 
 // findRun returns a workflow run in the request's namespace. If the run is missing, this node may
 // be lagging, so findRun catches up with the leader and looks once more.
@@ -244,7 +244,7 @@ func (h *Handler) listRunItems(response *rest.Response, r *http.Request, q *rest
 	if i := slices.IndexFunc(items, func(it *model.RunItem) bool { return !isLoopItem(run.Step(step), it) }); i >= 0 {
 		items, more = items[:i], false
 	}
-	list := api.RunItems{Items: append([]*job.RunItem{}, model.PublicPointers(items)...)}
+	list := api.RunItems{Items: append([]*job.RunItem{}, model.ToPublicSlice(items)...)}
 	if more {
 		list.NextAfter = items[len(items)-1].Item
 	}

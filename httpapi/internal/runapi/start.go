@@ -69,10 +69,10 @@ func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name str
 	var d rest.Decoder
 	if len(raw) > 0 {
 		d.Object(p, raw, rest.Fields{
-			rest.JSON("input", &input),
-			rest.Int("version", &version, 1, job.HighestWorkflowVersion),
-			rest.Strings("tags", &tags, job.MaxTags),
-			rest.String("idempotency_key", &c.IdempotencyKey),
+			rest.RawJSONField("input", &input),
+			rest.IntField("version", &version, 1, job.HighestWorkflowVersion),
+			rest.StringsField("tags", &tags, job.MaxTags),
+			rest.StringField("idempotency_key", &c.IdempotencyKey),
 		})
 	}
 	for _, f := range model.ValidateTags(tags) {
@@ -154,7 +154,7 @@ func prependJSONField(raw []byte, name string, value []byte) []byte {
 // workflow, the workflow may have just been created through another node. In that case,
 // PathWorkflowName catches up with the leader before returning.
 func (h *Handler) PathWorkflowName(response *rest.Response, r *http.Request) (string, error) {
-	name, err := rest.PathName(r, "name", "a workflow")
+	name, err := rest.ParsePathName(r, "name", "a workflow")
 	if err == nil && h.Machine.Workflow(response.NamespacedKey(name)) == nil {
 		err = h.Backend.CatchUpWithLeader(r.Context())
 	}
@@ -224,7 +224,7 @@ func (h *Handler) deleteRun(response *rest.Response, r *http.Request, _ *rest.Qu
 				WithHint("delete run %d instead, which also deletes its child runs", run.Parent.Run)
 		}
 		if run.State.Ended() && run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0 {
-			return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d because it triggered %s", id, textutil.Plural(run.ChainTotals.OpenRuns, "unfinished run")).
+			return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d because it triggered %s", id, textutil.FormatCount(run.ChainTotals.OpenRuns, "unfinished run")).
 				WithHint("cancel each unfinished run or wait until it finishes; terminate a run whose compensations or finally steps do not finish")
 		}
 		return job.Errorf(job.Conflict, "run_not_ended", "cannot delete run %d because it is %s", id, run.State).

@@ -53,7 +53,7 @@ func (h *Handler) webhookRoute() rest.Route {
 }
 
 func (h *Handler) receiveWebhook(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a webhook")
+	name, err := rest.ParsePathName(r, "name", "a webhook")
 	if err != nil {
 		return err
 	}
@@ -103,19 +103,19 @@ func (h *Handler) receiveWebhook(response *rest.Response, r *http.Request, _ *re
 // condition is false. owner is the name of the trigger's workflow.
 func (h *Handler) webhookRunSpec(ctx context.Context, namespace, owner string, trigger *workflow.Trigger, data workflow.TriggerData) (*model.RunSpec, error) {
 	if accepted, failed := trigger.Webhook.Accepts(data); failed != nil {
-		return nil, rest.Invalid("invalid_webhook", "cannot evaluate the condition of webhook %s for this request: %s", trigger.Webhook.Name, failed.Message)
+		return nil, rest.BadRequest("invalid_webhook", "cannot evaluate the condition of webhook %s for this request: %s", trigger.Webhook.Name, failed.Message)
 	} else if !accepted {
 		return nil, nil //nolint:nilnil // the delivery starts no run
 	}
 	spec, err := h.Definitions.TriggeredRunSpec(ctx, namespace, owner, trigger, data, nil)
 	if err != nil {
-		return nil, rest.Invalid("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
+		return nil, rest.BadRequest("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
 	}
 	return spec, nil
 }
 
 // readDelivery reads a webhook request and checks its signature. It returns the JSON payload.
-func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *workflow.Webhook) (payload job.JSON, delivery webhook.Delivery, err error) {
+func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *workflow.WebhookTrigger) (payload job.JSON, delivery webhook.Delivery, err error) {
 	accepted := []string{rest.MediaJSON}
 	if hook.Scheme == webhook.GitHub { // GitHub can send form data; other schemes reject it, because any web page could post a form to an unsigned webhook
 		accepted = append(accepted, mediaForm)
@@ -134,8 +134,8 @@ func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *w
 		return nil, delivery, err
 	}
 	if media == mediaForm {
-		if body, err = webhook.FormPayload(body); err != nil {
-			return nil, delivery, rest.Invalid("invalid_webhook", "%s", err)
+		if body, err = webhook.JSONFromFormBody(body); err != nil {
+			return nil, delivery, rest.BadRequest("invalid_webhook", "%s", err)
 		}
 	}
 	if e := rest.CheckJSON("the body", body); e != nil {
@@ -181,7 +181,7 @@ func (h *Handler) CheckWebhooksUnique(ctx context.Context, namespace string, d *
 
 // identifyDelivery returns the identity of a webhook request. If the webhook has a secret, it
 // returns an error unless the body is signed with that secret.
-func (h *Handler) identifyDelivery(hook *workflow.Webhook, header http.Header, body []byte) (webhook.Delivery, error) {
+func (h *Handler) identifyDelivery(hook *workflow.WebhookTrigger, header http.Header, body []byte) (webhook.Delivery, error) {
 	if hook.SecretName == "" {
 		return webhook.UnsignedDelivery(header), nil
 	}

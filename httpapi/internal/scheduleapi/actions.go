@@ -52,7 +52,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 				"Pausing a schedule again replaces the reason and the expiration time.",
 			Params:          []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
 			RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			SuccessResponses: scheduleResponses("The updated schedule."), ErrorStatuses: errorStatuses,
+			SuccessResponses: scheduleResponseSpecs("The updated schedule."), ErrorStatuses: errorStatuses,
 			CurlExample: `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
 			Handle:      h.Backend.PauseHandler(true, h.setSchedulePaused),
 		},
@@ -60,7 +60,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/resume", OperationID: "resumeSchedule", Tag: "schedules", Permission: access.Operate,
 			Summary:          "Resume a schedule",
 			Params:           []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
-			SuccessResponses: scheduleResponses("The updated schedule."), ErrorStatuses: errorStatuses,
+			SuccessResponses: scheduleResponseSpecs("The updated schedule."), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/schedules/nightly/resume`,
 			Handle:      h.Backend.PauseHandler(false, h.setSchedulePaused),
 		},
@@ -102,7 +102,7 @@ func (h *Handler) runSchedule(response *rest.Response, r *http.Request, q *rest.
 	if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
 		return err
 	}
-	var c *command.RunSchedule
+	var c *command.TriggerSchedule
 	row, err := h.Machine.Schedule(response.NamespacedKey(name))
 	if err == nil {
 		c, err = h.newRunScheduleCommand(r.Context(), response, row, reason)

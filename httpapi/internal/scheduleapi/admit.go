@@ -27,13 +27,13 @@ func (h *Handler) admitScheduleTarget(ctx context.Context, r *rest.Response, s *
 
 // newRunScheduleCommand returns the command that triggers a stored schedule manually. It first
 // checks that the job or workflow run that the schedule would create is still valid.
-func (h *Handler) newRunScheduleCommand(ctx context.Context, r *rest.Response, row *model.Schedule, reason string) (*command.RunSchedule, error) {
+func (h *Handler) newRunScheduleCommand(ctx context.Context, r *rest.Response, row *model.Schedule, reason string) (*command.TriggerSchedule, error) {
 	spec := row.ScheduleSpec
 	run, err := h.admitScheduleTarget(ctx, r, &spec)
 	if err != nil {
 		return nil, err
 	}
-	return &command.RunSchedule{Schedule: row.Name, ExpectedRev: row.Rev, Reason: reason, RunSpec: run, TemplateKeys: command.TemplateKeysIfChanged(&row.Template, &spec.Template)}, nil
+	return &command.TriggerSchedule{Schedule: row.Name, ExpectedRev: row.Rev, Reason: reason, RunSpec: run, TemplateKeys: command.TemplateKeysIfChanged(&row.Template, &spec.Template)}, nil
 }
 
 // runSpecForSchedule returns the spec of the workflow run that a tick would start now. If the

@@ -135,14 +135,14 @@ func (h *Handler) readBackfillRequest(response *rest.Response, r *http.Request) 
 	now := job.TimeOf(time.Now())
 	b := &backfillRequest{to: now}
 	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{
-		rest.Time("from", &b.from),
-		rest.Func("to", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		rest.TimeField("from", &b.from),
+		rest.FuncField("to", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			if b.to = d.Timestamp(p, value); b.to > now {
 				d.AddErrorf("invalid_value", p, "must not be in the future; future ticks fire automatically")
 			}
 		}),
-		rest.Reason(&b.reason),
-		rest.Bool("dry_run", &b.dryRun),
+		rest.ReasonField(&b.reason),
+		rest.BoolField("dry_run", &b.dryRun),
 	})
 	switch {
 	case err != nil:

@@ -15,19 +15,19 @@ import (
 // template field is decoded by calling decodeTemplate.
 func scheduleFields(s *model.ScheduleSpec, decodeTemplate func(d *rest.Decoder, p rest.FieldPath, value []byte)) rest.Fields {
 	return rest.Fields{
-		rest.String("description", &s.Description),
-		rest.Value("expressions", &s.Expressions, decodeExpressions),
-		rest.String("timezone", &s.Timezone),
-		rest.Time("start", &s.Start),
-		rest.Time("end", &s.End),
-		rest.Strings("exclude", &s.Exclude, job.MaxExclusions),
-		rest.Func("jitter", func(d *rest.Decoder, p rest.FieldPath, value []byte) { s.Jitter = d.Duration(p, value, true) }),
-		rest.Value("catch_up", &s.CatchUp, decodeCatchUp),
-		rest.Text("overlap", &s.Overlap),
-		rest.Func("template", decodeTemplate),
-		rest.String("workflow", &s.Workflow),
-		rest.JSON("input", &s.Input),
-		rest.String("agent", &s.Agent),
+		rest.StringField("description", &s.Description),
+		rest.ValueField("expressions", &s.Expressions, decodeExpressions),
+		rest.StringField("timezone", &s.Timezone),
+		rest.TimeField("start", &s.Start),
+		rest.TimeField("end", &s.End),
+		rest.StringsField("exclude", &s.Exclude, job.MaxExclusions),
+		rest.FuncField("jitter", func(d *rest.Decoder, p rest.FieldPath, value []byte) { s.Jitter = d.Duration(p, value, true) }),
+		rest.ValueField("catch_up", &s.CatchUp, decodeCatchUp),
+		rest.TextField("overlap", &s.Overlap),
+		rest.FuncField("template", decodeTemplate),
+		rest.StringField("workflow", &s.Workflow),
+		rest.RawJSONField("input", &s.Input),
+		rest.StringField("agent", &s.Agent),
 	}
 }
 
@@ -44,7 +44,7 @@ func readOnlyScheduleFields() []string {
 }
 
 func catchUpFields(c *job.CatchUp) rest.Fields {
-	return rest.Fields{rest.Text("policy", &c.Policy), rest.Duration("window", &c.Window), rest.Int("max", &c.Max, 1, job.MaxCatchUpTicks)}
+	return rest.Fields{rest.TextField("policy", &c.Policy), rest.DurationField("window", &c.Window), rest.IntField("max", &c.Max, 1, job.MaxCatchUpTicks)}
 }
 
 // DecodeSchedule decodes, normalizes and validates a schedule definition. The input must have
@@ -64,7 +64,7 @@ func decodeScheduleWithExtraFields(raw []byte, extra rest.Fields) (*model.Schedu
 		hasTemplate = true
 		s.Template, inner = submission.DecodeTemplate(p, value)
 	})
-	d.Object(rest.FieldPath{}, raw, slices.Concat(fields, extra, rest.ReadOnly(readOnlyScheduleFields()...)))
+	d.Object(rest.FieldPath{}, raw, slices.Concat(fields, extra, rest.ReadOnlyFields(readOnlyScheduleFields()...)))
 	if !hasTemplate && s.Workflow == "" && (len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != "") {
 		d.AddErrorf("missing_field", rest.FieldAt("", "template"), "is required; specify the job that each tick creates, such as {\"type\":\"report\"}")
 	}

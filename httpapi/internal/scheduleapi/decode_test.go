@@ -55,7 +55,7 @@ func FuzzDecodeSchedule(f *testing.F) {
 		}
 		spec, err := DecodeSchedule(raw)
 		if err != nil {
-			p, ok := rest.PublicProblem(err)
+			p, ok := rest.ProblemFromError(err)
 			if !ok || p.Status >= 500 || len(p.Errors) == 0 {
 				t.Fatalf("DecodeSchedule(%q) returned %v, want a client error with field errors", raw, err)
 			}
@@ -71,7 +71,7 @@ func FuzzDecodeSchedule(f *testing.F) {
 			t.Fatalf("NewSetScheduleCommand for %q: %v", raw, err)
 		}
 		var b bytes.Buffer
-		if err := rest.EncodeJSON(&b, spec); err != nil {
+		if err := rest.AppendJSONLine(&b, spec); err != nil {
 			t.Fatal(err)
 		}
 		again, err := DecodeSchedule(job.JSON(b.Bytes()).MergePatch(submission.PatchRemovingInheritedFields(spec.Template.OmittedFields)))
@@ -131,7 +131,7 @@ func TestScheduleDocument(t *testing.T) {
 	own.Concurrency, own.Rate, own.Requires, own.Placement, own.Unique = nil, nil, "", "", nil
 	for _, spec := range []model.ScheduleSpec{spec, ofRuns, local} {
 		var b bytes.Buffer
-		if err := rest.EncodeJSON(&b, &spec); err != nil {
+		if err := rest.AppendJSONLine(&b, &spec); err != nil {
 			t.Fatal(err)
 		}
 		got, err := DecodeSchedule(b.Bytes())

@@ -23,7 +23,7 @@ type Handler struct {
 	Backend       *backend.Backend
 	Machine       *fsm.Machine
 	Admitter      *admission.Admitter
-	Definitions   *runs.Definitions
+	Definitions   *runs.DefinitionCache
 	SubmitHandler *submitapi.Handler
 	RunHandler    *runapi.Handler
 }
@@ -116,7 +116,7 @@ func scheduleIfMatchParam() rest.Param {
 		"Use * to match any revision. A mismatch returns 412 with the current revision in the ETag header.", Example: `"1234"`}
 }
 
-func scheduleResponses(doc string) []rest.ResponseSpec {
+func scheduleResponseSpecs(doc string) []rest.ResponseSpec {
 	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, JSONBodyType: reflect.TypeFor[api.Schedule]()}}
 }
 
@@ -130,4 +130,6 @@ func (expressionsSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{OneOf: []*huma.Schema{one, {Type: huma.TypeArray, Items: one, MinItems: new(1), MaxItems: new(job.MaxExpressions)}}}
 }
 
-func pathScheduleName(r *http.Request) (string, error) { return rest.PathName(r, "name", "a schedule") }
+func pathScheduleName(r *http.Request) (string, error) {
+	return rest.ParsePathName(r, "name", "a schedule")
+}

@@ -112,7 +112,7 @@ func rejectUnknownPatchFields(patch []byte) error {
 // applySchedulePatch applies a merge patch to a definition. The fields in replace are not merged.
 func applySchedulePatch(old *model.ScheduleSpec, patch []byte, replace []string) (*model.ScheduleSpec, error) {
 	var b bytes.Buffer
-	if err := rest.EncodeJSON(&b, old); err != nil {
+	if err := rest.AppendJSONLine(&b, old); err != nil {
 		return nil, err
 	}
 	current := job.JSON(b.Bytes()).MergePatch(submission.PatchRemovingInheritedFields(old.Template.OmittedFields))
@@ -145,6 +145,6 @@ func replaceField(merged, patch job.JSON, path []string) job.JSON {
 	}
 	to[path[0]] = json.RawMessage(replaceField(job.JSON(to[path[0]]), job.JSON(from[path[0]]), path[1:]))
 	var b bytes.Buffer
-	_ = rest.EncodeJSON(&b, to) // every value is valid JSON
+	_ = rest.AppendJSONLine(&b, to) // every value is valid JSON
 	return bytes.TrimSpace(b.Bytes())
 }

@@ -57,9 +57,9 @@ type previewRequest struct {
 // extraFields returns the fields that a preview request accepts in addition to those of a schedule.
 func (p *previewRequest) extraFields() rest.Fields {
 	return rest.Fields{
-		rest.Value("name", &p.scheduleName, (*rest.Decoder).Name),
-		rest.Int("n", &p.tickCount, 1, maxNextTicks),
-		rest.Time("from", &p.from),
+		rest.ValueField("name", &p.scheduleName, (*rest.Decoder).Name),
+		rest.IntField("n", &p.tickCount, 1, maxNextTicks),
+		rest.TimeField("from", &p.from),
 	}
 }
 

@@ -41,7 +41,7 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 			Method: http.MethodGet, Path: "/v1/schedules/{name}", OperationID: "getSchedule", Tag: "schedules", Permission: access.View,
 			Summary:          "Get a schedule",
 			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			SuccessResponses: append(scheduleResponses("The schedule. The ETag starts with its revision."), rest.NotModifiedResponse()), ErrorStatuses: notFound,
+			SuccessResponses: append(scheduleResponseSpecs("The schedule. The ETag starts with its revision."), rest.NotModifiedResponse()), ErrorStatuses: notFound,
 			CurlExample: `$ORRERY/v1/schedules/nightly`,
 			Handle:      rest.WithPathParam(pathScheduleName, h.getSchedule),
 		},

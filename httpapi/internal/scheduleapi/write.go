@@ -44,7 +44,7 @@ func (h *Handler) scheduleWriteRoutes() []rest.Route {
 			Description:     "Applies a JSON merge patch (RFC 7396) to the schedule's definition. Only the fields in the patch change, and null removes a field.",
 			Params:          []rest.Param{replaceParam(), scheduleIfMatchParam(), rest.RequestIDParam()},
 			RequestBodyType: reflect.TypeFor[schedulePatchSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			SuccessResponses: scheduleResponses("The updated schedule."), ErrorStatuses: append([]int{http.StatusNotFound}, errorStatuses...),
+			SuccessResponses: scheduleResponseSpecs("The updated schedule."), ErrorStatuses: append([]int{http.StatusNotFound}, errorStatuses...),
 			CurlExample: `-X PATCH $ORRERY/v1/schedules/nightly --json '{"overlap":"skip"}'`,
 			Handle:      h.patchSchedule,
 		},
@@ -177,7 +177,7 @@ func NewSetScheduleCommand(name string, old *model.Schedule, spec *model.Schedul
 
 // preconditionHolds reports whether a schedule satisfies If-Match and If-None-Match. The row is nil
 // if the schedule does not exist.
-func preconditionHolds(precondition command.Condition, row *model.Schedule) bool {
+func preconditionHolds(precondition command.Precondition, row *model.Schedule) bool {
 	switch {
 	case row == nil:
 		return !precondition.MustExist
@@ -189,7 +189,7 @@ func preconditionHolds(precondition command.Condition, row *model.Schedule) bool
 
 // preconditionError returns the 412 error for a schedule that does not satisfy the given
 // precondition.
-func preconditionError(precondition command.Condition, name string, row *model.Schedule) error {
+func preconditionError(precondition command.Precondition, name string, row *model.Schedule) error {
 	var e *job.Error
 	switch {
 	case row == nil:
@@ -212,7 +212,7 @@ func preconditionError(precondition command.Condition, name string, row *model.S
 //
 // A precondition can fail just because this node is lagging. So before returning an error, the
 // function catches up with the leader and checks once more.
-func (h *Handler) findScheduleWithPrecondition(ctx context.Context, r *rest.Response, name string, precondition command.Condition) (*model.Schedule, error) {
+func (h *Handler) findScheduleWithPrecondition(ctx context.Context, r *rest.Response, name string, precondition command.Precondition) (*model.Schedule, error) {
 	for caughtUp := false; ; caughtUp = true {
 		row, err := h.Machine.Schedule(r.NamespacedKey(name))
 		if err != nil && !errors.Is(err, job.ErrScheduleNotFound) {

@@ -45,7 +45,7 @@ func (h *Handler) systemLimitRoutes() []rest.Route {
 			if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 				return err
 			}
-			all := slices.Concat(model.SystemLimits(), agentconn.Limits(), fsm.SystemLimits(), httpRequestLimits())
+			all := slices.Concat(model.SystemLimits(), agentconn.SystemLimits(), fsm.SystemLimits(), httpRequestLimits())
 			slices.SortFunc(all, func(a, b job.SystemLimit) int { return strings.Compare(a.Name, b.Name) })
 			return response.WriteJSON(http.StatusOK, &api.SystemLimits{Limits: all})
 		},

@@ -119,14 +119,14 @@ func (f *submissionField) decode(d *rest.Decoder, p rest.FieldPath, value []byte
 	case **model.Unique:
 		*to = &model.Unique{}
 		if string(value) != "true" { // true selects the default policy
-			d.Object(p, value, uniqueFields(*to))
+			d.Object(p, value, uniquePolicyFields(*to))
 		}
 	case **job.Debounce:
 		*to = &job.Debounce{}
-		d.Object(p, value, debounceFields(*to))
+		d.Object(p, value, debouncePolicyFields(*to))
 	case **job.Collect:
 		*to = &job.Collect{Max: job.DefaultCollectedPayloads}
-		d.Object(p, value, collectFields(*to))
+		d.Object(p, value, collectPolicyFields(*to))
 	case **job.DependsOn:
 		*to = &job.DependsOn{}
 		if value[0] == '[' { // shorthand for {"jobs": [...]}

@@ -7,32 +7,32 @@ import (
 
 func concurrencyFields(c *job.Concurrency) rest.Fields {
 	return rest.Fields{
-		rest.String("key", &c.Key),
-		rest.String("key_from", &c.KeyFrom),
-		rest.Int("limit", &c.Limit, 1, job.MaxLimitUnits),
-		rest.Int("units", &c.Units, 1, job.MaxLimitUnits),
-		rest.Text("when_full", &c.WhenFull),
+		rest.StringField("key", &c.Key),
+		rest.StringField("key_from", &c.KeyFrom),
+		rest.IntField("limit", &c.Limit, 1, job.MaxLimitUnits),
+		rest.IntField("units", &c.Units, 1, job.MaxLimitUnits),
+		rest.TextField("when_full", &c.WhenFull),
 	}
 }
 
 func rateFields(r *job.Rate) rest.Fields {
 	return rest.Fields{
-		rest.String("key", &r.Key),
-		rest.String("key_from", &r.KeyFrom),
-		rest.Int("n", &r.N, 1, job.MaxLimitUnits),
-		rest.Duration("per", &r.Per),
-		rest.Int("burst", &r.Burst, 1, job.MaxLimitUnits),
-		rest.Int("units", &r.Units, 1, job.MaxLimitUnits),
-		rest.Text("when_full", &r.WhenFull),
+		rest.StringField("key", &r.Key),
+		rest.StringField("key_from", &r.KeyFrom),
+		rest.IntField("n", &r.N, 1, job.MaxLimitUnits),
+		rest.DurationField("per", &r.Per),
+		rest.IntField("burst", &r.Burst, 1, job.MaxLimitUnits),
+		rest.IntField("units", &r.Units, 1, job.MaxLimitUnits),
+		rest.TextField("when_full", &r.WhenFull),
 	}
 }
 
 // RateLimitFields returns the JSON fields of a rate limit, except for "key".
 func RateLimitFields(r *job.RateLimit) rest.Fields {
 	return rest.Fields{
-		rest.Int("n", &r.N, 1, job.MaxLimitUnits),
-		rest.Duration("per", &r.Per),
-		rest.Int("burst", &r.Burst, 1, job.MaxLimitUnits),
+		rest.IntField("n", &r.N, 1, job.MaxLimitUnits),
+		rest.DurationField("per", &r.Per),
+		rest.IntField("burst", &r.Burst, 1, job.MaxLimitUnits),
 	}
 }
 

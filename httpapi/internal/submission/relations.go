@@ -15,34 +15,34 @@ type Dependencies struct {
 	OnFailure string   `json:"on_failure,omitempty" doc:"The action to take if a dependency finishes unsuccessfully: fail this job, continue as if the dependency had completed, or wait until the dependency is retried and completes." enum:"fail,continue,wait" default:"fail"`
 }
 
-func uniqueFields(u *model.Unique) rest.Fields {
+func uniquePolicyFields(u *model.Unique) rest.Fields {
 	return rest.Fields{
-		rest.Strings("by", &u.By, job.MaxUniqueByFields),
-		rest.Array("states", "states", len(job.States), func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+		rest.StringsField("by", &u.By, job.MaxUniqueByFields),
+		rest.ArrayField("states", "states", len(job.States), func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
 			var s job.State
 			d.DecodeTextValue(p, raw, &s)
 			u.States |= 1 << s
 		}),
-		rest.Duration("period", &u.Period),
-		rest.Text("on_conflict", &u.OnConflict),
+		rest.DurationField("period", &u.Period),
+		rest.TextField("on_conflict", &u.OnConflict),
 	}
 }
 
-func debounceFields(b *job.Debounce) rest.Fields {
-	return rest.Fields{rest.String("key", &b.Key), rest.Duration("wait", &b.Wait), rest.Duration("max_wait", &b.MaxWait)}
+func debouncePolicyFields(b *job.Debounce) rest.Fields {
+	return rest.Fields{rest.StringField("key", &b.Key), rest.DurationField("wait", &b.Wait), rest.DurationField("max_wait", &b.MaxWait)}
 }
 
-func collectFields(c *job.Collect) rest.Fields {
-	return rest.Fields{rest.String("key", &c.Key), rest.Int("max", &c.Max, 2, job.MaxCollectedPayloads), rest.Duration("wait", &c.Wait)}
+func collectPolicyFields(c *job.Collect) rest.Fields {
+	return rest.Fields{rest.StringField("key", &c.Key), rest.IntField("max", &c.Max, 2, job.MaxCollectedPayloads), rest.DurationField("wait", &c.Wait)}
 }
 
 func dependsOnFields(o *job.DependsOn) rest.Fields {
 	return rest.Fields{
-		rest.Value("jobs", &o.Jobs, decodeDependencyIDs),
-		rest.Array("items", "indexes", job.MaxDependencies, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+		rest.ValueField("jobs", &o.Jobs, decodeDependencyIDs),
+		rest.ArrayField("items", "indexes", job.MaxDependencies, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
 			o.Items = append(o.Items, int(d.Integer(p, raw, 0, job.MaxBatchJobs-1)))
 		}),
-		rest.Text("on_failure", &o.OnFailure),
+		rest.TextField("on_failure", &o.OnFailure),
 	}
 }
 
@@ -60,7 +60,7 @@ func NestedFieldNames(field string) []string {
 	case "retry":
 		return retryFields(new(job.Retry)).Names()
 	case "unique":
-		return uniqueFields(new(model.Unique)).Names()
+		return uniquePolicyFields(new(model.Unique)).Names()
 	}
 	return nil
 }

@@ -79,16 +79,16 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 
 func retryFields(r *job.Retry) rest.Fields {
 	return rest.Fields{
-		rest.Text("backoff", &r.Backoff),
-		rest.Duration("initial", &r.Initial),
-		rest.Duration("max", &r.Max),
-		rest.Value("multiplier", &r.Multiplier, (*rest.Decoder).Float),
-		rest.Array("delays", "durations", job.MaxAttempts, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+		rest.TextField("backoff", &r.Backoff),
+		rest.DurationField("initial", &r.Initial),
+		rest.DurationField("max", &r.Max),
+		rest.ValueField("multiplier", &r.Multiplier, (*rest.Decoder).Float),
+		rest.ArrayField("delays", "durations", job.MaxAttempts, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
 			r.Delays = append(r.Delays, d.Duration(p, raw, true))
 		}),
-		rest.Bool("no_jitter", &r.NoJitter),
-		rest.Strings("on", &r.On, job.MaxErrorPatterns),
-		rest.Strings("except", &r.Except, job.MaxErrorPatterns),
+		rest.BoolField("no_jitter", &r.NoJitter),
+		rest.StringsField("on", &r.On, job.MaxErrorPatterns),
+		rest.StringsField("except", &r.Except, job.MaxErrorPatterns),
 	}
 }
 

@@ -40,7 +40,7 @@ func FuzzDecodeSubmission(f *testing.F) {
 		}
 		s, err := Decode(rest.FieldPath{}, raw)
 		if err != nil {
-			if p, ok := rest.PublicProblem(err); !ok || p.Status >= 500 {
+			if p, ok := rest.ProblemFromError(err); !ok || p.Status >= 500 {
 				t.Fatalf("Decode(%q) = %v, want a client error", raw, err)
 			}
 			return
@@ -134,9 +134,9 @@ func TestSubmissionFields(t *testing.T) {
 	}
 	for documented, fields := range map[reflect.Type]rest.Fields{
 		reflect.TypeFor[api.RetryPolicy]():    retryFields(new(job.Retry)),
-		reflect.TypeFor[api.UniquePolicy]():   uniqueFields(new(model.Unique)),
-		reflect.TypeFor[api.DebouncePolicy](): debounceFields(new(job.Debounce)),
-		reflect.TypeFor[api.CollectPolicy]():  collectFields(new(job.Collect)),
+		reflect.TypeFor[api.UniquePolicy]():   uniquePolicyFields(new(model.Unique)),
+		reflect.TypeFor[api.DebouncePolicy](): debouncePolicyFields(new(job.Debounce)),
+		reflect.TypeFor[api.CollectPolicy]():  collectPolicyFields(new(job.Collect)),
 		reflect.TypeFor[Dependencies]():       dependsOnFields(new(job.DependsOn)),
 		reflect.TypeFor[job.Concurrency]():    concurrencyFields(new(job.Concurrency)),
 		reflect.TypeFor[job.Rate]():           rateFields(new(job.Rate)),

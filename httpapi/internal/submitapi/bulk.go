@@ -107,7 +107,7 @@ func allItemsCreated(b *api.BatchResult) bool {
 func (h *Handler) writeBinaryJobRows(r *rest.Response, jobs []*model.Job) error {
 	b := rest.GetBuffer()
 	defer rest.PutBuffer(b)
-	rows, err := model.AppendRows(b.AvailableBuffer(), jobs)
+	rows, err := model.AppendJobRows(b.AvailableBuffer(), jobs)
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 		return nil, err
 	}
 	if len(raw) == 0 {
-		return nil, rest.Invalid("empty_batch", "the request contains no jobs")
+		return nil, rest.BadRequest("empty_batch", "the request contains no jobs")
 	}
 	b := &bulkSubmission{batchTarget: to, itemsNeedJSONCheck: body.isNDJSON, admittedSubmits: make([]*command.Submit, 0, len(raw)), responseIndexBySubmit: make([]int, 0, len(raw))}
 	b.response.Items = make([]api.BatchItem, len(raw))
@@ -287,7 +287,7 @@ func errTooManyJobs() error {
 // into a single response. If err names no field, the result points to the whole job, whose location
 // in the request body is p.
 func fieldErrorsOf(err error, p rest.FieldPath) []job.FieldError {
-	problem, ok := rest.PublicProblem(err)
+	problem, ok := rest.ProblemFromError(err)
 	if !ok {
 		return nil
 	}
@@ -300,7 +300,7 @@ func fieldErrorsOf(err error, p rest.FieldPath) []job.FieldError {
 // atomicBulkError returns the error that rejects a whole atomic request. The result has the same
 // kind and code as the error of the first rejected job.
 func atomicBulkError(first error, fieldErrs []job.FieldError) error {
-	problem, ok := rest.PublicProblem(first)
+	problem, ok := rest.ProblemFromError(first)
 	if !ok {
 		return first
 	}
@@ -404,7 +404,7 @@ func CheckDependencyCount(submits []*command.Submit) error {
 // BatchTarget is the batch that a bulk submission adds its jobs to. The zero value means no batch.
 type BatchTarget struct {
 	BatchID       job.ID
-	CallerAttempt *command.Attempt
+	CallerAttempt *command.AttemptRef
 }
 
 // assignToBatch adds the submission s to the target batch. It fails if s specifies a different
@@ -425,7 +425,7 @@ func (t *BatchTarget) assignToBatch(p rest.FieldPath, s *submission.Submission) 
 // isRequestLevelError reports whether err means that the target batch cannot accept any jobs from
 // this caller. Such an error rejects the whole request instead of a single job.
 func (t *BatchTarget) isRequestLevelError(err error) bool {
-	p, ok := rest.PublicProblem(err)
+	p, ok := rest.ProblemFromError(err)
 	codes := []string{job.ErrBatchNotFound.Code, "batch_closed", "batch_cancelled", job.ErrJobNotFound.Code, job.ErrStaleFence.Code}
 	return ok && t.BatchID != 0 && slices.Contains(codes, p.Code)
 }

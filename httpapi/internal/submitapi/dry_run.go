@@ -26,7 +26,7 @@ func (h *Handler) explainSubmission(response *rest.Response, r *http.Request, q 
 	now := job.TimeOf(time.Now())
 	run, err := h.dryRunSubmission(r, response, b.Bytes(), now)
 	if err != nil {
-		p, ok := rest.PublicProblem(err)
+		p, ok := rest.ProblemFromError(err)
 		if !ok || p.Status >= http.StatusInternalServerError {
 			return err
 		}

@@ -21,10 +21,10 @@ const maxBodyExpansionFactor = 2
 // most of those bytes, so ChargeJob subtracts this amount from its estimate.
 var emptySubmitSize = new(command.Submit).Msgsize()
 
-// ExpansionBudget limits the memory and CPU time that one bulk request can consume. Limiting the
+// BulkRequestBudget limits the memory and CPU time that one bulk request can consume. Limiting the
 // body size is not enough, because a small item can be expensive: each item gets its own copy of
 // the stored defaults, and each item is validated against stored schemas.
-type ExpansionBudget struct {
+type BulkRequestBudget struct {
 	handler  *Handler
 	response *rest.Response
 	itemNoun string // "jobs" or "runs"
@@ -54,14 +54,14 @@ type selectorKey struct{ queue, jobType, selectorText string }
 // NewExpansionBudget returns the budget that limits the expanded size of one bulk request. It also
 // stores a separate work budget in r.AdmissionWorkBudget. The work budget rejects further work once
 // ctx is cancelled.
-func (h *Handler) NewExpansionBudget(ctx context.Context, r *rest.Response, noun string, bodyLimit int64) *ExpansionBudget {
+func (h *Handler) NewExpansionBudget(ctx context.Context, r *rest.Response, noun string, bodyLimit int64) *BulkRequestBudget {
 	r.AdmissionWorkBudget = budget.New(ctx, admission.MaxRequestCost)
-	return &ExpansionBudget{handler: h, response: r, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
+	return &BulkRequestBudget{handler: h, response: r, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
 }
 
 // ChargeJob charges one job to the budget. c is the job's Submit command and may be nil. The
 // rejection argument is the error if the job was rejected, and nil otherwise.
-func (e *ExpansionBudget) ChargeJob(c *command.Submit, rejection error) error {
+func (e *BulkRequestBudget) ChargeJob(c *command.Submit, rejection error) error {
 	size := 0
 	if c != nil {
 		size = c.Msgsize() - emptySubmitSize
@@ -72,7 +72,7 @@ func (e *ExpansionBudget) ChargeJob(c *command.Submit, rejection error) error {
 
 // countSelectorMatches estimates how many agents a job's selector can match, and adds the estimate
 // to selectorMatchCount. The estimate considers only the selector's equality tests.
-func (e *ExpansionBudget) countSelectorMatches(spec *model.Spec) {
+func (e *BulkRequestBudget) countSelectorMatches(spec *model.Spec) {
 	key := selectorKey{spec.Queue, spec.Type, spec.Requires}
 	if spec.Requires == "" || e.seenSelectors[key] {
 		return
@@ -103,7 +103,7 @@ func (e *ExpansionBudget) countSelectorMatches(spec *model.Spec) {
 
 // ChargeRun charges one workflow run to the budget. The argument c is the command that starts the
 // run, and may be nil. The last argument is the error that rejected the run, or nil.
-func (e *ExpansionBudget) ChargeRun(c *command.StartRun, rejection error) error {
+func (e *BulkRequestBudget) ChargeRun(c *command.StartRun, rejection error) error {
 	size := 0
 	if c != nil {
 		size = c.Msgsize()
@@ -116,7 +116,7 @@ func (e *ExpansionBudget) ChargeRun(c *command.StartRun, rejection error) error 
 //
 // If this item has already been rejected, the caller passes that error as well. Its message is
 // added to the size, because the message can be large when it quotes a stored schema.
-func (e *ExpansionBudget) chargeItem(size int, rejection error) error {
+func (e *BulkRequestBudget) chargeItem(size int, rejection error) error {
 	if f, ok := errors.AsType[*rest.HTTPError](rejection); ok {
 		size += len(f.Cause.Message)
 		for _, field := range f.FieldErrors {
@@ -140,7 +140,7 @@ func (e *ExpansionBudget) chargeItem(size int, rejection error) error {
 	return nil
 }
 
-func (e *ExpansionBudget) tooLargeError(limit, fix string) error {
+func (e *BulkRequestBudget) tooLargeError(limit, fix string) error {
 	f := rest.TooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %s", e.itemCount, e.itemNoun, limit))
 	f.Cause = f.Cause.WithHint("nothing was created; send at most %d of these %s per request, or %s", max(1, e.itemCount-1), e.itemNoun, fix)
 	return f

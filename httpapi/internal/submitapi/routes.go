@@ -51,7 +51,7 @@ func (h *Handler) submitRoutes() []rest.Route {
 			RequestBodyType: reflect.TypeFor[api.Submission](),
 			SuccessResponses: append([]rest.ResponseSpec{
 				{Status: http.StatusCreated, Doc: "The job was created. The Location header has its URL.", JSONBodyType: reflect.TypeFor[job.Job]()},
-			}, deduplicatedResponses()...),
+			}, deduplicatedResponseSpecs()...),
 			ErrorStatuses: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
 			CurlExample:   `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
 			Handle:        h.submitJob,
@@ -81,8 +81,8 @@ func (h *Handler) submitRoutes() []rest.Route {
 // existing job.
 const DedupOutcomeHeader = "Orrery-Deduplication"
 
-// deduplicatedResponses documents the response to a submission that matched an existing job.
-func deduplicatedResponses() []rest.ResponseSpec {
+// deduplicatedResponseSpecs documents the response to a submission that matched an existing job.
+func deduplicatedResponseSpecs() []rest.ResponseSpec {
 	return []rest.ResponseSpec{{
 		Status: http.StatusOK, JSONBodyType: reflect.TypeFor[job.Job](),
 		Doc: "The submission matched an existing job, whose URL is in the Content-Location header. The " + DedupOutcomeHeader + " header has one of these values: `returned` (for a unique job), `replaced`, `debounced` or `collected`. " +

@@ -31,11 +31,11 @@ func (payloadSchemaOpenAPIType) Schema(huma.Registry) *huma.Schema {
 // jobTypeFields returns the rest.Fields that decode the writable fields of a job type into s.
 func jobTypeFields(s *job.TypeSpec) rest.Fields {
 	return rest.Fields{
-		rest.String("description", &s.Description),
-		rest.JSON("schema", &s.Schema),
-		rest.Value("defaults", &s.Defaults, submission.DecodeTypeDefaults),
-		rest.Value("error_rules", &s.ErrorRules, decodeErrorPolicies),
-		rest.Value("retention", &s.Retention, rest.DecodeRetention),
+		rest.StringField("description", &s.Description),
+		rest.RawJSONField("schema", &s.Schema),
+		rest.ValueField("defaults", &s.Defaults, submission.DecodeTypeDefaults),
+		rest.ValueField("error_rules", &s.ErrorRules, decodeErrorPolicies),
+		rest.ValueField("retention", &s.Retention, rest.DecodeRetention),
 	}
 }
 
@@ -73,7 +73,7 @@ func (h *Handler) readTypeSpec(response *rest.Response, r *http.Request) (*job.T
 func decodeTypeSpec(raw []byte) (*job.TypeSpec, error) {
 	var d rest.Decoder
 	s := new(job.TypeSpec)
-	d.Object(rest.FieldPath{}, raw, append(jobTypeFields(s), rest.ReadOnly(readOnlyTypeFields()...)...))
+	d.Object(rest.FieldPath{}, raw, append(jobTypeFields(s), rest.ReadOnlyFields(readOnlyTypeFields()...)...))
 	if len(d.FieldErrors) == 0 {
 		for _, f := range model.ValidateTypeSpec(s) {
 			d.AddError("invalid_value", f)
@@ -91,7 +91,7 @@ func decodeTypeSpec(raw []byte) (*job.TypeSpec, error) {
 func decodeErrorPolicies(d *rest.Decoder, p rest.FieldPath, raw []byte) (policies []job.ErrorPolicy) {
 	d.ForEachElement(p, raw, "rules", job.MaxErrorPolicies, func(p rest.FieldPath, raw []byte) {
 		var e job.ErrorPolicy
-		d.Object(p, raw, rest.Fields{rest.String("match", &e.Match), rest.Text("action", &e.Action), rest.Duration("delay", &e.Delay)})
+		d.Object(p, raw, rest.Fields{rest.StringField("match", &e.Match), rest.TextField("action", &e.Action), rest.DurationField("delay", &e.Delay)})
 		policies = append(policies, e)
 	})
 	return policies

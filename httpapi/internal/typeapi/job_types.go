@@ -179,7 +179,7 @@ func (h *Handler) listTypes(response *rest.Response, r *http.Request, q *rest.Qu
 }
 
 func (h *Handler) getType(response *rest.Response, r *http.Request, q *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a job type")
+	name, err := rest.ParsePathName(r, "name", "a job type")
 	if err != nil {
 		return err
 	}
@@ -211,8 +211,8 @@ func (h *Handler) putType(response *rest.Response, r *http.Request, _ *rest.Quer
 	if err != nil {
 		return err
 	}
-	res, name, err := h.proposeTypeChange(response, r, func(name string, precondition command.Condition) command.Command {
-		return &command.SetType{Name: name, Precondition: precondition, Spec: *spec}
+	res, name, err := h.proposeTypeChange(response, r, func(name string, precondition command.Precondition) command.Command {
+		return &command.SetJobType{Name: name, Precondition: precondition, Spec: *spec}
 	})
 	if err != nil {
 		return err
@@ -229,8 +229,8 @@ func (h *Handler) deleteType(response *rest.Response, r *http.Request, _ *rest.Q
 	if err := response.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	_, _, err := h.proposeTypeChange(response, r, func(name string, precondition command.Condition) command.Command {
-		return &command.DeleteType{Name: name, Precondition: precondition}
+	_, _, err := h.proposeTypeChange(response, r, func(name string, precondition command.Precondition) command.Command {
+		return &command.DeleteJobType{Name: name, Precondition: precondition}
 	})
 	if err == nil {
 		response.WriteHeader(http.StatusNoContent)
@@ -239,8 +239,8 @@ func (h *Handler) deleteType(response *rest.Response, r *http.Request, _ *rest.Q
 }
 
 func (h *Handler) setTypePaused(response *rest.Response, r *http.Request, p backend.PauseRequest) error {
-	_, name, err := h.proposeTypeChange(response, r, func(name string, precondition command.Condition) command.Command {
-		return &command.PauseType{Name: name, Precondition: precondition, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
+	_, name, err := h.proposeTypeChange(response, r, func(name string, precondition command.Precondition) command.Command {
+		return &command.PauseJobType{Name: name, Precondition: precondition, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
 	})
 	if err != nil {
 		return err
@@ -250,8 +250,8 @@ func (h *Handler) setTypePaused(response *rest.Response, r *http.Request, p back
 
 // proposeTypeChange proposes a command for the job type in the path, with the request's If-Match or
 // If-None-Match precondition.
-func (h *Handler) proposeTypeChange(response *rest.Response, r *http.Request, newCommand func(name string, precondition command.Condition) command.Command) (res command.Result, name string, err error) {
-	if name, err = rest.PathName(r, "name", "a job type"); err != nil {
+func (h *Handler) proposeTypeChange(response *rest.Response, r *http.Request, newCommand func(name string, precondition command.Precondition) command.Command) (res command.Result, name string, err error) {
+	if name, err = rest.ParsePathName(r, "name", "a job type"); err != nil {
 		return res, name, err
 	}
 	precondition, err := rest.ReadPrecondition(r)
@@ -270,7 +270,7 @@ func (h *Handler) proposeTypeChange(response *rest.Response, r *http.Request, ne
 
 // typePreconditionError returns the 412 error for a failed precondition. row is nil if the type is
 // not defined.
-func typePreconditionError(name string, row *model.Type, precondition command.Condition) error {
+func typePreconditionError(name string, row *model.Type, precondition command.Precondition) error {
 	e := &rest.HTTPError{StatusOverride: http.StatusPreconditionFailed}
 	switch {
 	case row == nil:

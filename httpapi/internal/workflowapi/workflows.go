@@ -29,7 +29,7 @@ import (
 type Handler struct {
 	Backend     *backend.Backend
 	Machine     *fsm.Machine
-	Definitions *runs.Definitions
+	Definitions *runs.DefinitionCache
 	RunHandler  *runapi.Handler
 }
 
@@ -221,7 +221,7 @@ func (h *Handler) listWorkflows(response *rest.Response, r *http.Request, q *res
 // level. A workflow may be missing only because this node is lagging. So before it reports a
 // missing workflow, the function catches up with the leader and looks again.
 func (h *Handler) workflowFromRequest(response *rest.Response, r *http.Request, q *rest.Query) (*model.Workflow, error) {
-	name, err := rest.PathName(r, "name", "a workflow")
+	name, err := rest.ParsePathName(r, "name", "a workflow")
 	if err == nil {
 		err = h.Backend.PrepareJSONRead(response, r, q)
 	}
@@ -343,7 +343,7 @@ func errInvalidDefinition(problems []api.WorkflowProblem) error {
 }
 
 func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a workflow")
+	name, err := rest.ParsePathName(r, "name", "a workflow")
 	if err != nil {
 		return err
 	}
@@ -393,7 +393,7 @@ func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.
 }
 
 func (h *Handler) deleteWorkflow(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := rest.PathName(r, "name", "a workflow")
+	name, err := rest.ParsePathName(r, "name", "a workflow")
 	if err == nil {
 		err = response.RequireEmptyBody(r)
 	}
@@ -446,9 +446,9 @@ func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, workflow mo
 
 // proposeWorkflowChange proposes c and converts a failed precondition to a 412 error. The last
 // argument is the error from the handler's own checks, or nil. See backend.Backend.ProposeChecked.
-func (h *Handler) proposeWorkflowChange(response *rest.Response, r *http.Request, name string, precondition command.Condition, c command.Command, rejection error) (command.Result, error) {
+func (h *Handler) proposeWorkflowChange(response *rest.Response, r *http.Request, name string, precondition command.Precondition, c command.Command, rejection error) (command.Result, error) {
 	res, err := h.Backend.ProposeChecked(response, r, 0, c, rejection)
-	p, ok := rest.PublicProblem(err)
+	p, ok := rest.ProblemFromError(err)
 	if !ok || p.Code != "revision_conflict" && !(precondition.MustExist && p.Code == "workflow_not_found") {
 		return res, err
 	}

@@ -75,8 +75,8 @@ func TestGeneratorNestsEveryConstructInEveryOther(t *testing.T) {
 	n := nesting{}
 	for seed := range uint64(10_000) {
 		w := newGenerator(seed).program(seed).Workflow
-		if depth := max(n.add(w.Steps), n.add(w.Finally, "finally")); depth != Depth {
-			t.Fatalf("seed %d: got depth %d, want %d", seed, depth, Depth)
+		if depth := max(n.add(w.Steps), n.add(w.Finally, "finally")); depth != NestingDepth {
+			t.Fatalf("seed %d: got depth %d, want %d", seed, depth, NestingDepth)
 		}
 	}
 	for _, outer := range enclosingConstructs {

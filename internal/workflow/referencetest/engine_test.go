@@ -60,9 +60,9 @@ func TestEngineAgreesWithReference(t *testing.T) {
 					t.Errorf("seed %d: %v\n%s", p.Seed, err, p)
 					continue
 				}
-				verdict, _ := referencetest.Check(p, got, searchTries)
+				verdict, _ := referencetest.CheckTrace(p, got, searchTries)
 				if verdict == referencetest.Illegal && *longSearchTries > searchTries {
-					verdict, _ = referencetest.Check(p, got, *longSearchTries)
+					verdict, _ = referencetest.CheckTrace(p, got, *longSearchTries)
 				}
 				switch {
 				case verdict == referencetest.Legal:
@@ -92,11 +92,11 @@ func describeDisagreement(p *referencetest.Program) string {
 		if err != nil {
 			return false
 		}
-		verdict, _ := referencetest.Check(p, got, shrinkTries)
+		verdict, _ := referencetest.CheckTrace(p, got, shrinkTries)
 		return verdict == referencetest.Illegal || *strict && verdict == referencetest.Undecided
 	})
 	got, _ := runOnEngine(p)
-	_, want := referencetest.Check(p, got, searchTries)
+	_, want := referencetest.CheckTrace(p, got, searchTries)
 	return fmt.Sprintf("the engine and the interpreter disagree; reproduce with -seed %d -programs 1\n%sengine:\n%sinterpreter:\n%s", p.Seed, p, got, want)
 }
 
@@ -116,7 +116,7 @@ func (r *engineRun) record(text string) { r.trace.Add(int64(r.Now()-workflowtest
 // runOnEngine returns the engine's trace, or an error if the engine rejects a definition.
 func runOnEngine(p *referencetest.Program) (referencetest.Trace, error) {
 	r := &engineRun{Simulator: &workflowtest.Simulator{Workflows: make(map[string]*workflowtest.Definition)}, runs: map[job.ID]bool{}, endedJobs: map[job.ID]bool{}}
-	for _, w := range p.Workflow.Family() {
+	for _, w := range p.Workflow.WithDescendants() {
 		d, problems := workflowtest.Parse([]byte(w.YAML()), workflowtest.Options{})
 		if d == nil {
 			return nil, fmt.Errorf("workflow %s is invalid: %+v", w.Name, problems)
@@ -128,21 +128,21 @@ func runOnEngine(p *referencetest.Program) (referencetest.Trace, error) {
 	r.DuplicateMessage = func() bool { return random.IntN(8) == 0 }
 	performed := make(map[string]int)
 	r.Execute = func(w workflowtest.Work) workflowtest.Outcome {
-		payload := referencetest.Canonical(w.Payload)
+		payload := referencetest.CanonicalJSON(w.Payload)
 		r.record(payload)
 		performed[payload]++
-		return simulatedOutcome(p.Perform(payload, performed[payload]))
+		return simulatedOutcome(p.SimulateOutcome(payload, performed[payload]))
 	}
 	r.OnTransition = func(_ *workflowtest.Definition, before, after *workflowtest.StoredRun, t *workflowtest.Transition) {
 		r.recordLateWork(before, t)
 		for _, e := range t.Events {
-			r.record(referencetest.Emitted(e.Type, referencetest.Canonical(e.Data)))
+			r.record(referencetest.EmitEvent(e.Type, referencetest.CanonicalJSON(e.Data)))
 		}
 		if t.RunEnded && after.ID == r.id {
-			r.record(referencetest.RunEnded(after.State.String(), cmp.Or(after.Error, &job.RunError{}).Kind, referencetest.Canonical(after.Output)))
+			r.record(referencetest.RunEnded(after.State.String(), cmp.Or(after.Error, &job.RunError{}).Kind, referencetest.CanonicalJSON(after.Output)))
 		}
 	}
-	r.id = r.Start(r.definition, input(referencetest.Input))
+	r.id = r.Start(r.definition, input(referencetest.InitialInput))
 	for _, c := range p.Commands {
 		r.ScheduleAt(workflowtest.StartTime.Add(job.Duration(c.At)), func() { r.send(c) })
 	}

@@ -8,23 +8,23 @@ type feedEvent struct {
 	data               any
 }
 
-// output returns the event as the output of a wait step, in the form that [Canonical] gives it.
+// output returns the event as the output of a wait step, in the form that [CanonicalJSON] gives it.
 func (e feedEvent) output() any {
 	return map[string]any{"type": e.eventType, "data": e.data}
 }
 
-func (at position) emit(s *Step) {
+func (at execContext) emit(s *Step) {
 	e := feedEvent{eventType: s.EventTypes[0], data: s.Value.eval(at)}
 	if s.Subject != nil {
 		e.subject = s.Subject.eval(at).(string)
 	}
 	at.feed = append(at.feed, e)
-	at.observe(Emitted(e.eventType, encode(e.data)))
+	at.recordEvent(EmitEvent(e.eventType, encode(e.data)))
 }
 
 // eventWait is a step that is waiting for an event.
 type eventWait struct {
-	at   position
+	at   execContext
 	step *Step
 	task *task
 	// startedAt is the time at which the step started. late is set if a slow step of the same race
@@ -46,7 +46,7 @@ func (w *eventWait) match() int {
 }
 
 // waitForEvent executes a wait step for an event, and sets the cursor of x.
-func (at position) waitForEvent(s *Step, x *execution) result {
+func (at execContext) waitForEvent(s *Step, x *execution) result {
 	w, feedAtStart := &eventWait{at: at, step: s, task: at.current, startedAt: at.now}, len(at.feed)
 	race := at.current.race
 	if race != nil {
@@ -101,11 +101,11 @@ func (r *raceEvents) holdsBack(w *eventWait) bool {
 // isSlow reports whether the events of a race can overtake s, even if s finishes in the millisecond
 // in which it starts.
 func (s *Step) isSlow() bool {
-	return s.isolated() || slices.Contains([]string{"job", "call", "notify", "workflow", "wait", "approval", "delay", "until"}, s.Kind)
+	return s.copiesNestedSteps() || slices.Contains([]string{"job", "call", "notify", "workflow", "wait", "approval", "delay", "until"}, s.Kind)
 }
 
 // beginSlowStep takes the current task out of its race until the returned function is called.
-func (at position) beginSlowStep() (end func()) {
+func (at execContext) beginSlowStep() (end func()) {
 	t := at.current
 	race := t.race
 	t.race = nil
@@ -115,14 +115,14 @@ func (at position) beginSlowStep() (end func()) {
 	}
 }
 
-func (at position) endSlowStep() {
+func (at execContext) endSlowStep() {
 	if race := at.current.race; race != nil {
 		race.slowStepEndedAt = at.now
 	}
 }
 
-// reached returns the furthest feed position of the steps in the lists.
-func (at position) reached(lists ...[]*Step) int {
+// maxStepFeedPosition returns the furthest feed position of the steps in the lists.
+func (at execContext) maxStepFeedPosition(lists ...[]*Step) int {
 	cursor := at.cursor
 	for _, s := range slices.Concat(lists...) {
 		if rec := at.frame.find(s.ID); rec != nil {
@@ -132,8 +132,8 @@ func (at position) reached(lists ...[]*Step) int {
 	return cursor
 }
 
-// furthest returns the furthest feed position of the given items, repetitions or attempts.
-func (at position) furthest(executions []*execution) int {
+// maxExecutionFeedPosition returns the furthest feed position of the given items, repetitions or attempts.
+func (at execContext) maxExecutionFeedPosition(executions []*execution) int {
 	cursor := at.cursor
 	for _, x := range executions {
 		cursor = max(cursor, x.cursor)

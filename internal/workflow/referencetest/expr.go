@@ -8,47 +8,47 @@ import (
 // Expr is an expression in two forms: CEL for the engine, and a function for the interpreter.
 type Expr struct {
 	cel  string
-	eval func(position) any
+	eval func(execContext) any
 }
 
-// missing is the value of an expression that cannot be evaluated.
-type missing struct{}
+// missingValue is the value of an expression that cannot be evaluated.
+type missingValue struct{}
 
 // holds evaluates a condition. A nil condition is true.
-func (e *Expr) holds(at position) bool { return e == nil || e.eval(at) == true }
+func (e *Expr) holds(at execContext) bool { return e == nil || e.eval(at) == true }
 
 var (
-	inputExpr     = &Expr{"input.p", func(at position) any { return at.run.input }}
-	itemExpr      = &Expr{"item", func(at position) any { return at.item }}
-	indexExpr     = &Expr{"index", func(at position) any { return at.index }}
-	previousExpr  = &Expr{"previous", func(at position) any { return at.previous }}
-	ownOutputExpr = &Expr{"output", func(at position) any { return at.output }}
-	errorKindExpr = &Expr{"error.kind", func(at position) any { return at.caught.Kind }}
-	exitCodeExpr  = &Expr{"error.exit_code", func(at position) any { return at.caught.ExitCode }}
-	runStateExpr  = &Expr{"run.state", func(at position) any { return at.run.result.state }}
+	inputExpr     = &Expr{"input.p", func(at execContext) any { return at.run.input }}
+	itemExpr      = &Expr{"item", func(at execContext) any { return at.item }}
+	indexExpr     = &Expr{"index", func(at execContext) any { return at.index }}
+	previousExpr  = &Expr{"previous", func(at execContext) any { return at.previous }}
+	ownOutputExpr = &Expr{"output", func(at execContext) any { return at.output }}
+	errorKindExpr = &Expr{"error.kind", func(at execContext) any { return at.caught.Kind }}
+	exitCodeExpr  = &Expr{"error.exit_code", func(at execContext) any { return at.caught.ExitCode }}
+	runStateExpr  = &Expr{"run.state", func(at execContext) any { return at.run.result.state }}
 )
 
 // literal returns a string or integer constant.
 func literal(v any) *Expr {
-	return &Expr{strings.ReplaceAll(encode(v), `"`, "'"), func(position) any { return v }}
+	return &Expr{strings.ReplaceAll(encode(v), `"`, "'"), func(execContext) any { return v }}
 }
 
 func equal(a *Expr, v any) *Expr {
-	return &Expr{a.cel + " == " + literal(v).cel, func(at position) any { return a.eval(at) == v }}
+	return &Expr{a.cel + " == " + literal(v).cel, func(at execContext) any { return a.eval(at) == v }}
 }
 
 func not(a *Expr) *Expr {
-	return &Expr{"!(" + a.cel + ")", func(at position) any { return !a.holds(at) }}
+	return &Expr{"!(" + a.cel + ")", func(at execContext) any { return !a.holds(at) }}
 }
 
 // concat appends the text of b to the string a.
 func concat(a, b *Expr) *Expr {
-	return &Expr{a.cel + " + string(" + b.cel + ")", func(at position) any { return fmt.Sprint(a.eval(at), b.eval(at)) }}
+	return &Expr{a.cel + " + string(" + b.cel + ")", func(at execContext) any { return fmt.Sprint(a.eval(at), b.eval(at)) }}
 }
 
-// below returns an expression that tests whether the string a sorts before the given limit.
-func below(a *Expr, limit string) *Expr {
-	return &Expr{fmt.Sprintf("%s < '%s'", a.cel, limit), func(at position) any { return a.eval(at).(string) < limit }}
+// lessThan returns an expression that tests whether the string a sorts before the given limit.
+func lessThan(a *Expr, limit string) *Expr {
+	return &Expr{fmt.Sprintf("%s < '%s'", a.cel, limit), func(at execContext) any { return a.eval(at).(string) < limit }}
 }
 
 func listOf(elements ...*Expr) *Expr {
@@ -56,7 +56,7 @@ func listOf(elements ...*Expr) *Expr {
 	for _, e := range elements {
 		texts = append(texts, e.cel)
 	}
-	return &Expr{"[" + strings.Join(texts, ", ") + "]", func(at position) any {
+	return &Expr{"[" + strings.Join(texts, ", ") + "]", func(at execContext) any {
 		values := []any{}
 		for _, e := range elements {
 			values = append(values, e.eval(at))
@@ -66,11 +66,11 @@ func listOf(elements ...*Expr) *Expr {
 }
 
 func stateOf(s *Step) *Expr {
-	return &Expr{"steps." + s.ID + ".state", func(at position) any { return at.frame.read(s.ID).state }}
+	return &Expr{"steps." + s.ID + ".state", func(at execContext) any { return at.frame.read(s.ID).state }}
 }
 
 func errorKindOf(s *Step) *Expr {
-	return &Expr{"steps." + s.ID + ".error.kind", func(at position) any {
+	return &Expr{"steps." + s.ID + ".error.kind", func(at execContext) any {
 		if r := at.frame.read(s.ID); r.err != nil {
 			return r.err.Kind
 		}
@@ -81,11 +81,11 @@ func errorKindOf(s *Step) *Expr {
 // outputOf returns an expression that reads the output of s. The expression fails if s did not
 // complete.
 func outputOf(s *Step) *Expr {
-	return &Expr{"steps." + s.ID + ".output", func(at position) any {
+	return &Expr{"steps." + s.ID + ".output", func(at execContext) any {
 		if r := at.frame.read(s.ID); r.state == completed {
 			return r.output
 		}
-		return missing{}
+		return missingValue{}
 	}}
 }
 
@@ -93,8 +93,8 @@ func outputOf(s *Step) *Expr {
 func outputOrNull(s *Step) *Expr {
 	if s.Foreach != nil {
 		cel := fmt.Sprintf("%s ? dyn(steps.%s.outputs) : null", equal(stateOf(s), completed).cel, s.ID)
-		return &Expr{cel, func(at position) any { return at.frame.read(s.ID).outputs }}
+		return &Expr{cel, func(at execContext) any { return at.frame.read(s.ID).outputs }}
 	}
 	cel := fmt.Sprintf("has(%s) ? dyn(%[1]s) : null", outputOf(s).cel)
-	return &Expr{cel, func(at position) any { return at.frame.read(s.ID).output }}
+	return &Expr{cel, func(at execContext) any { return at.frame.read(s.ID).output }}
 }

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// Depth is the nesting depth of every generated program. The deepest step has this many enclosing
+// NestingDepth is the nesting depth of every generated program. The deepest step has this many enclosing
 // steps.
-const Depth = 4
+const NestingDepth = 4
 
 // Generate returns the random program for a seed.
 func Generate(seed uint64) *Program {
@@ -32,26 +32,26 @@ func Generate(seed uint64) *Program {
 // with a retry and a cancellation, which are sent after the run has finished.
 //
 // Every payload contains a step ID of the form "sSEED_N". If a compensation must run at a fixed
-// position in the rollback, its payload starts with [Ordered].
+// position in the rollback, its payload starts with [OrderedCompensationMark].
 func GenerateUntimed(seed uint64) *Program {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), untimed: true, stepPrefix: fmt.Sprintf("s%d_", seed)}
 	p := g.program(seed)
-	for range UntimedSignals {
+	for range UntimedSignalCount {
 		p.Commands = append(p.Commands, Command{At: 1, Kind: "signal", Name: "go", Value: "sent"})
 	}
-	p.Commands = append(p.Commands, Command{At: phase, Kind: "retry"}, Command{At: 2 * phase, Kind: "cancel"})
+	p.Commands = append(p.Commands, Command{At: runRetryInterval, Kind: "retry"}, Command{At: 2 * runRetryInterval, Kind: "cancel"})
 	return p
 }
 
-// UntimedSignals is the number of signals named "go" that an untimed program receives.
-const UntimedSignals = 20
+// UntimedSignalCount is the number of signals named "go" that an untimed program receives.
+const UntimedSignalCount = 20
 
-// Ordered marks a compensation whose place in the rollback is fixed, because its step never runs
+// OrderedCompensationMark marks a compensation whose place in the rollback is fixed, because its step never runs
 // concurrently with other steps. It is the first element of the compensation's payload.
-const Ordered = "undo in order"
+const OrderedCompensationMark = "undo in order"
 
-// phase is the time between retries of a run. It is long enough for almost every run to finish.
-const phase = 10_000_000
+// runRetryInterval is the time between retries of a run. It is long enough for almost every run to finish.
+const runRetryInterval = 10_000_000
 
 type generator struct {
 	*rand.Rand
@@ -68,11 +68,11 @@ func newGenerator(seed uint64) *generator {
 	return &generator{Rand: rand.New(rand.NewPCG(seed, 0)), stepPrefix: "s"}
 }
 
-// site describes the place in a program where a step is being generated.
-type site struct {
+// stepContext describes the place in a program where a step is being generated.
+type stepContext struct {
 	depth int
 	// deepen is set if the generator must keep nesting steps inside this step until it reaches
-	// [Depth] levels.
+	// [NestingDepth] levels.
 	deepen bool
 	// readable lists the steps that an expression can read here. variables lists the other values
 	// that it can read, such as the loop index.
@@ -88,7 +88,7 @@ type site struct {
 	inFinally, inChild, concurrent bool
 }
 
-func (at site) with(variables ...*Expr) site {
+func (at stepContext) with(variables ...*Expr) stepContext {
 	at.variables = slices.Concat(at.variables, variables)
 	return at
 }
@@ -115,19 +115,19 @@ func (g *generator) program(seed uint64) *Program {
 	if g.chance(40) {
 		g.eventPrefix = fmt.Sprintf("p%d.", seed)
 	}
-	return &Program{Seed: seed, FailPercent: pick(g, 0, 3, 8, 15, 30), Workflow: g.workflow(fmt.Sprintf("w%d-", seed), site{deepen: true})}
+	return &Program{Seed: seed, FailPercent: pick(g, 0, 3, 8, 15, 30), Workflow: g.workflow(fmt.Sprintf("w%d-", seed), stepContext{deepen: true})}
 }
 
-func (g *generator) workflow(prefix string, at site) *Workflow {
+func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 	w := &Workflow{Name: g.name(prefix), OnFailure: pick(g, "stop", "continue", "compensate", "compensate")}
-	at = site{depth: at.depth, deepen: at.deepen, path: inputExpr, inChild: at.depth > 0, concurrent: at.concurrent}
+	at = stepContext{depth: at.depth, deepen: at.deepen, path: inputExpr, inChild: at.depth > 0, concurrent: at.concurrent}
 	if !g.untimed && g.chance(12) {
 		w.Timeout = g.duration(60)
 	}
 	cleanup := at.with(runStateExpr)
 	cleanup.deepen, cleanup.inFinally = at.deepen && g.chance(12), true
 	at.deepen = at.deepen && !cleanup.deepen
-	w.Steps = g.list(w, at)
+	w.Steps = g.stepList(w, at)
 	if !at.inChild && w.OnFailure == "compensate" && g.chance(40) {
 		// Add a step that fails after all other steps, so that the rollback has as much as possible
 		// to compensate.
@@ -137,9 +137,9 @@ func (g *generator) workflow(prefix string, at site) *Workflow {
 		}
 		w.Steps = append(w.Steps, last)
 	}
-	cleanup.readable = exposed(w.Steps...)
+	cleanup.readable = readableSteps(w.Steps...)
 	if cleanup.deepen || g.chance(35) {
-		w.Finally = g.list(w, cleanup)
+		w.Finally = g.stepList(w, cleanup)
 	}
 	if g.chance(25) {
 		at.readable = cleanup.readable
@@ -148,9 +148,9 @@ func (g *generator) workflow(prefix string, at site) *Workflow {
 	return w
 }
 
-// list generates a list of steps. They usually run in sequence, but sometimes have explicit "needs"
+// stepList generates a list of steps. They usually run in sequence, but sometimes have explicit "needs"
 // fields.
-func (g *generator) list(w *Workflow, at site) (steps []*Step) {
+func (g *generator) stepList(w *Workflow, at stepContext) (steps []*Step) {
 	n := pick(g, 1, 1, 2, 2, 3)
 	if at.depth == 0 && !at.inFinally {
 		n++
@@ -175,22 +175,22 @@ func (g *generator) list(w *Workflow, at site) (steps []*Step) {
 			}
 		}
 		here := at
-		here.deepen, here.readable = at.deepen && i == deepest, slices.Concat(at.readable, exposed(before[s.ID]...))
+		here.deepen, here.readable = at.deepen && i == deepest, slices.Concat(at.readable, readableSteps(before[s.ID]...))
 		g.step(w, s, here)
 		s.Continue = s.Continue || g.untimed && graph
 	}
 	return steps
 }
 
-// exposed returns the steps whose results a later expression can read. These are the given steps
+// readableSteps returns the steps whose results a later expression can read. These are the given steps
 // and the steps nested in them, except for those in the body of a foreach step.
-func exposed(steps ...*Step) (all []*Step) {
+func readableSteps(steps ...*Step) (all []*Step) {
 	for _, s := range steps {
-		lists := s.nested()
+		lists := s.nestedLists()
 		if s.Foreach != nil {
 			lists = lists[len(s.Lists):]
 		}
-		all = append(append(all, s), exposed(slices.Concat(lists...)...)...)
+		all = append(append(all, s), readableSteps(slices.Concat(lists...)...)...)
 	}
 	return all
 }
@@ -198,7 +198,7 @@ func exposed(steps ...*Step) (all []*Step) {
 // value returns a list expression for use as a payload or output. The first elements of the list
 // identify this execution of the step. The list also includes randomly chosen variables and step
 // results, so that the test compares their values too.
-func (g *generator) value(label string, at site, more ...*Expr) *Expr {
+func (g *generator) value(label string, at stepContext, more ...*Expr) *Expr {
 	elements := append([]*Expr{literal(label), at.path}, more...)
 	if len(at.variables) > 0 {
 		elements = append(elements, pick(g, at.variables...))
@@ -224,8 +224,8 @@ func (g *generator) value(label string, at site, more ...*Expr) *Expr {
 	return listOf(elements...)
 }
 
-func (g *generator) condition(at site) *Expr {
-	choices := []*Expr{equal(inputExpr, Input)}
+func (g *generator) condition(at stepContext) *Expr {
+	choices := []*Expr{equal(inputExpr, InitialInput)}
 	if len(at.readable) > 0 {
 		choices = append(choices, equal(stateOf(pick(g, at.readable...)), completed))
 	}
@@ -245,7 +245,7 @@ func (g *generator) commands(w *Workflow) (all []Command) {
 	steps := allSteps(w.Steps, w.Finally)
 	for n := range int64(pick(g, 1, 2, 2, 3)) {
 		add := func(at int64, kind, name, value string) {
-			all = append(all, Command{At: n*phase + at, Kind: kind, Name: name, Value: value})
+			all = append(all, Command{At: n*runRetryInterval + at, Kind: kind, Name: name, Value: value})
 		}
 		soon := func() int64 { return g.duration(pick[int64](g, 5, 20, 60)) }
 		if n > 0 {
@@ -267,7 +267,7 @@ func (g *generator) commands(w *Workflow) (all []Command) {
 			}
 		}
 		if g.eventPrefix != "" {
-			all = append(all, g.eventCommands(n*phase)...)
+			all = append(all, g.eventCommands(n*runRetryInterval)...)
 		}
 		for g.chance(25) {
 			at := soon()
@@ -279,7 +279,7 @@ func (g *generator) commands(w *Workflow) (all []Command) {
 				add(soon(), kind, "", "")
 			}
 		}
-		add(phase/2, "cancel", "", "")
+		add(runRetryInterval/2, "cancel", "", "")
 	}
 	return sortCommands(all)
 }
@@ -294,7 +294,7 @@ func (g *generator) addTermination(p *Program) {
 	}
 	at := max(1, pick(g, events...).At+pick(g, 0, g.duration(1), g.duration(1), g.duration(10)))
 	p.Commands = sortCommands(append(p.Commands,
-		Command{At: at, Kind: "terminate"}, Command{At: at + g.duration(5), Kind: "retry"}, Command{At: at + phase/4, Kind: "cancel"}))
+		Command{At: at, Kind: "terminate"}, Command{At: at + g.duration(5), Kind: "retry"}, Command{At: at + runRetryInterval/4, Kind: "cancel"}))
 }
 
 // sortCommands sorts commands by time, and keeps only the first of several simultaneous commands.

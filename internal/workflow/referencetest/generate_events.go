@@ -9,7 +9,7 @@ func (g *generator) eventType() string {
 }
 
 // subject returns the subject of an emitted event, or the subject that a wait requires.
-func (g *generator) subject(at site) *Expr {
+func (g *generator) subject(at stepContext) *Expr {
 	if slices.Contains(at.variables, indexExpr) && g.chance(60) {
 		return concat(literal("k"), indexExpr)
 	}
@@ -18,7 +18,7 @@ func (g *generator) subject(at site) *Expr {
 
 var eventSubjects = []string{"k0", "k1"}
 
-func (g *generator) emit(s *Step, at site) {
+func (g *generator) emit(s *Step, at stepContext) {
 	at.readable = nil // events that contain earlier outputs could exceed the size limit
 	at.variables = slices.DeleteFunc(slices.Clone(at.variables), func(e *Expr) bool { return e == previousExpr })
 	s.EventTypes, s.Value = []string{g.eventType()}, g.value(s.ID, at)
@@ -27,7 +27,7 @@ func (g *generator) emit(s *Step, at site) {
 	}
 }
 
-func (g *generator) eventWait(s *Step, at site) {
+func (g *generator) eventWait(s *Step, at stepContext) {
 	s.EventTypes = []string{g.eventType()}
 	if g.chance(40) {
 		s.EventTypes = slices.Compact(append(s.EventTypes, g.eventType()))
@@ -43,7 +43,7 @@ func (g *generator) eventWait(s *Step, at site) {
 
 // eventRace generates a race whose branches start with a wait for an event, and a job that reveals
 // the winner.
-func (g *generator) eventRace(w *Workflow, at site) []*Step {
+func (g *generator) eventRace(w *Workflow, at stepContext) []*Step {
 	race := &Step{ID: g.name(g.stepPrefix), Kind: "race"}
 	for range pick(g, 2, 2, 3) {
 		branch := []*Step{{ID: g.name(g.stepPrefix), Kind: "event"}}
@@ -55,11 +55,11 @@ func (g *generator) eventRace(w *Workflow, at site) []*Step {
 		}
 		race.Lists = append(race.Lists, branch)
 	}
-	return []*Step{race, g.report(race, at)}
+	return []*Step{race, g.outputEchoJob(race, at)}
 }
 
-// report generates a job whose payload contains the output of s.
-func (g *generator) report(s *Step, at site) *Step {
+// outputEchoJob generates a job whose payload contains the output of s.
+func (g *generator) outputEchoJob(s *Step, at stepContext) *Step {
 	report := &Step{ID: g.name(g.stepPrefix), Kind: "job"}
 	report.Value = g.value(report.ID, at, outputOrNull(s))
 	return report

@@ -16,9 +16,9 @@ var (
 )
 
 // step generates the fields of s. The ID must already be set.
-func (g *generator) step(w *Workflow, s *Step, at site) {
-	deepHandler := at.deepen && at.depth < Depth && g.chance(12)
-	deepFinally := at.deepen && !deepHandler && at.depth < Depth && g.chance(10)
+func (g *generator) step(w *Workflow, s *Step, at stepContext) {
+	deepHandler := at.deepen && at.depth < NestingDepth && g.chance(12)
+	deepFinally := at.deepen && !deepHandler && at.depth < NestingDepth && g.chance(10)
 	at.deepen = at.deepen && !deepHandler && !deepFinally
 	s.Kind = g.kind(at)
 	if s.Continue = g.chance(12); g.chance(12) || s.Kind == "fail" || s.Kind == "succeed" {
@@ -28,28 +28,28 @@ func (g *generator) step(w *Workflow, s *Step, at site) {
 	inner.depth++
 	g.body(w, s, inner)
 	if s.Repeat != nil && s.Repeat.Max > 0 && s.Lists != nil && g.chance(30) {
-		s.Repeat.Until = equal(stateOf(pick(g, exposed(s.Lists[0]...)...)), completed)
+		s.Repeat.Until = equal(stateOf(pick(g, readableSteps(s.Lists[0]...)...)), completed)
 	}
 	if slices.Contains([]string{"job", "call", "notify", "workflow"}, s.Kind) && !at.inFinally && g.chance(map[bool]int{true: 25, false: 50}[s.Child != nil]) {
 		g.compensation(s, inner)
 	}
-	if at.deepen = deepHandler; deepHandler || at.depth < Depth && g.chance(12) {
-		g.handlers(w, s, at)
+	if at.deepen = deepHandler; deepHandler || at.depth < NestingDepth && g.chance(12) {
+		g.catchHandlers(w, s, at)
 	}
-	if at.deepen = deepFinally; deepFinally || at.depth < Depth && g.chance(10) {
+	if at.deepen = deepFinally; deepFinally || at.depth < NestingDepth && g.chance(10) {
 		at.depth++
-		at.inFinally, at.readable = true, slices.Concat(at.readable, exposed(s)[1:], []*Step{s})
-		s.Finally = g.list(w, at)
+		at.inFinally, at.readable = true, slices.Concat(at.readable, readableSteps(s)[1:], []*Step{s})
+		s.Finally = g.stepList(w, at)
 	}
 }
 
-func (g *generator) kind(at site) string {
+func (g *generator) kind(at stepContext) string {
 	for {
 		kind := pick(g, leafKinds...)
 		if g.eventPrefix != "" && g.chance(45) {
 			kind = pick(g, "emit", "emit", "event", "event", "event")
 		}
-		if at.depth < Depth && (at.deepen || g.chance(10)) {
+		if at.depth < NestingDepth && (at.deepen || g.chance(10)) {
 			kind = pick(g, containerKinds...)
 		}
 		switch {
@@ -64,7 +64,7 @@ func (g *generator) kind(at site) string {
 // loop randomly adds "foreach", "repeat" and "retry" fields to step s. It returns the site (the
 // generator's context) for generating the step's other fields. That site includes the new loop's
 // variables.
-func (g *generator) loop(s *Step, at site) site {
+func (g *generator) loop(s *Step, at stepContext) stepContext {
 	percent := map[string]int{"job": 12, "call": 15, "notify": 15, "workflow": 20, "steps": 35}[s.Kind]
 	switch n := g.IntN(100); {
 	case s.Kind == "notify":
@@ -82,7 +82,7 @@ func (g *generator) loop(s *Step, at site) site {
 	case n < percent*7/4:
 		s.Repeat = &Repeat{Until: equal(indexExpr, pick(g, 0, 1, 1, 1, 2)), Delay: pick(g, 0, g.duration(3)), Max: pick(g, 2, 3, 3), Initial: pick[any](g, nil, "first")}
 		if s.Kind != "steps" && s.Kind != "workflow" && g.chance(50) {
-			s.Repeat.Until = below(ownOutputExpr, "8")
+			s.Repeat.Until = lessThan(ownOutputExpr, "8")
 		} else if !at.inFinally && !g.untimed && g.chance(25) {
 			s.Repeat.Max, s.Repeat.Delay = 0, 1000+s.Repeat.Delay
 		}
@@ -91,12 +91,12 @@ func (g *generator) loop(s *Step, at site) site {
 	// Do not give a job step a retry policy, because the workflow engine does not handle the
 	// retries of jobs.
 	if percent > 0 && s.Kind != "job" && g.chance(30) {
-		s.Retry = &Retry{Attempts: pick(g, 2, 3), Delay: g.duration(3), On: g.patterns(25), Except: g.patterns(25)}
+		s.Retry = &Retry{Attempts: pick(g, 2, 3), Delay: g.duration(3), On: g.pickErrorPatterns(25), Except: g.pickErrorPatterns(25)}
 	}
 	return at
 }
 
-func (g *generator) patterns(percent int) []string {
+func (g *generator) pickErrorPatterns(percent int) []string {
 	if !g.chance(percent) {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (g *generator) patterns(percent int) []string {
 }
 
 // body adds the fields that depend on the step's kind.
-func (g *generator) body(w *Workflow, s *Step, at site) {
+func (g *generator) body(w *Workflow, s *Step, at stepContext) {
 	switch s.Kind {
 	case "job", "call":
 		s.Value, s.Returns = g.value(s.ID, at), g.chance(8)
@@ -128,14 +128,14 @@ func (g *generator) body(w *Workflow, s *Step, at site) {
 	case "workflow":
 		s.Value, s.Child = at.path, g.workflow(w.Name+"-", at)
 	case "steps", "switch", "parallel", "race":
-		g.lists(w, s, at)
+		g.nestedLists(w, s, at)
 	}
 	if (s.Lists != nil || s.Child != nil) && !g.untimed && g.chance(15) {
 		s.Timeout = g.duration(20)
 	}
 }
 
-func (g *generator) wait(s *Step, at site) {
+func (g *generator) wait(s *Step, at stepContext) {
 	// Add a timeout wherever the step could otherwise wait forever:
 	//   - in a child run, because child runs receive no commands
 	//   - in a finally step, because such a step cannot be cancelled
@@ -158,12 +158,12 @@ func (g *generator) wait(s *Step, at site) {
 	}
 }
 
-// lists adds the nested lists of a group, switch, parallel step or race.
-func (g *generator) lists(w *Workflow, s *Step, at site) {
+// nestedLists adds the nested lists of a group, switch, parallel step or race.
+func (g *generator) nestedLists(w *Workflow, s *Step, at stepContext) {
 	n := pick(g, 2, 2, 2, 3)
 	switch s.Kind {
 	case "steps":
-		if n = 1; !s.isolated() && g.chance(40) {
+		if n = 1; !s.copiesNestedSteps() && g.chance(40) {
 			n, s.If = 2, g.condition(at)
 		}
 	case "switch":
@@ -176,15 +176,15 @@ func (g *generator) lists(w *Workflow, s *Step, at site) {
 	deepest, deepen := g.IntN(n), at.deepen
 	for i := range n {
 		at.deepen = deepen && i == deepest
-		s.Lists = append(s.Lists, g.list(w, at))
+		s.Lists = append(s.Lists, g.stepList(w, at))
 	}
 	if isInvalidRace(s) {
 		s.Kind = "parallel"
 	}
-	if s.Kind == "steps" && !g.untimed && !at.inChild && at.depth < Depth && g.chance(15) {
+	if s.Kind == "steps" && !g.untimed && !at.inChild && at.depth < NestingDepth && g.chance(15) {
 		s.Lists[0] = append(s.Lists[0], g.signalRace(at)...)
 	}
-	if s.Kind == "steps" && !g.untimed && g.eventPrefix != "" && at.depth < Depth && g.chance(20) {
+	if s.Kind == "steps" && !g.untimed && g.eventPrefix != "" && at.depth < NestingDepth && g.chance(20) {
 		s.Lists[0] = append(s.Lists[0], g.eventRace(w, at)...)
 	}
 	if g.untimed && s.Kind == "parallel" {
@@ -194,8 +194,8 @@ func (g *generator) lists(w *Workflow, s *Step, at site) {
 	}
 }
 
-func (g *generator) compensation(s *Step, at site) {
-	label := Ordered
+func (g *generator) compensation(s *Step, at stepContext) {
+	label := OrderedCompensationMark
 	if at.concurrent {
 		label = "undo"
 	}
@@ -206,13 +206,13 @@ func (g *generator) compensation(s *Step, at site) {
 	s.Compensate = &Compensation{With: listOf(elements...), Always: g.chance(30)}
 }
 
-func (g *generator) handlers(w *Workflow, s *Step, at site) {
+func (g *generator) catchHandlers(w *Workflow, s *Step, at stepContext) {
 	at = at.with(errorKindExpr, exitCodeExpr)
 	if at.depth++; s.Foreach == nil {
-		at.readable = slices.Concat(at.readable, exposed(slices.Concat(s.Lists...)...))
+		at.readable = slices.Concat(at.readable, readableSteps(slices.Concat(s.Lists...)...))
 	}
 	for n := pick(g, 1, 1, 1, 2); n > 0; n-- {
-		h := &Handler{On: g.patterns(30 * n), Steps: g.list(w, at)}
+		h := &CatchHandler{On: g.pickErrorPatterns(30 * n), Steps: g.stepList(w, at)}
 		if g.chance(15) || n > 1 && h.On == nil {
 			h.If = not(equal(errorKindExpr, "red"))
 		}

@@ -3,20 +3,20 @@ package referencetest
 import "cmp"
 
 // loop runs all items, repetitions and attempts of a step.
-func (at position) loop(s *Step, rec *record) result {
+func (at execContext) loop(s *Step, rec *stepRecord) result {
 	if s.isSlow() {
 		defer at.beginSlowStep()()
 	}
 	switch {
 	case s.Foreach != nil:
-		return at.timed(s, func(at position) result { return at.inner().foreach(s, rec) })
+		return at.runWithTimeout(s, func(at execContext) result { return at.withChildScope().foreach(s, rec) })
 	case s.Repeat != nil:
 		return at.repeat(s, rec)
 	}
-	return at.attempts(s, rec)
+	return at.runWithRetries(s, rec)
 }
 
-func (at position) foreach(s *Step, rec *record) result {
+func (at execContext) foreach(s *Step, rec *stepRecord) result {
 	if rec.items == nil {
 		rec.items = s.Foreach.Items.eval(at).([]any)
 		for range rec.items {
@@ -69,7 +69,7 @@ func (at position) foreach(s *Step, rec *record) result {
 	return r
 }
 
-func (at position) repeat(s *Step, rec *record) result {
+func (at execContext) repeat(s *Step, rec *stepRecord) result {
 	if rec.repetitions == rec.limit {
 		rec.limit += s.Repeat.Max
 	}
@@ -80,7 +80,7 @@ func (at position) repeat(s *Step, rec *record) result {
 				at.previous = x.output
 			}
 		}
-		r := at.attempts(s, rec)
+		r := at.runWithRetries(s, rec)
 		if r.state != completed || r.exit {
 			return r
 		}
@@ -97,12 +97,12 @@ func (at position) repeat(s *Step, rec *record) result {
 	}
 }
 
-// attempts runs a step until it completes or its retry policy gives up.
-func (at position) attempts(s *Step, rec *record) result {
+// runWithRetries runs a step until it completes or its retry policy gives up.
+func (at execContext) runWithRetries(s *Step, rec *stepRecord) result {
 	for n := 1; ; n++ {
 		x := rec.current()
-		at.cursor = at.furthest(rec.executions[:len(rec.executions)-1])
-		r := at.timed(s, func(at position) result { return at.execute(s, rec, x) })
+		at.cursor = at.maxExecutionFeedPosition(rec.executions[:len(rec.executions)-1])
+		r := at.runWithTimeout(s, func(at execContext) result { return at.execute(s, rec, x) })
 		if !r.failed() || x.invalidOutput != nil || x.failed() && x.err.Kind == rollbackFailed.err.Kind || !s.Retry.allows(n, r.err) {
 			return r
 		}
@@ -119,7 +119,7 @@ func (r *Retry) allows(attempts int, err *Error) bool {
 
 // current returns the execution to run or resume, which is normally the latest execution. If the
 // record has no executions or the latest is superseded, it adds a new execution.
-func (r *record) current() *execution {
+func (r *stepRecord) current() *execution {
 	if n := len(r.executions); n == 0 || r.executions[n-1].superseded {
 		r.executions = append(r.executions, &execution{})
 	}

@@ -16,13 +16,13 @@ type Program struct {
 	Workflow *Workflow
 	// Commands are sent to the run in order.
 	Commands []Command
-	// Seed and FailPercent determine the results of jobs and calls. See [Program.Perform].
+	// Seed and FailPercent determine the results of jobs and calls. See [Program.SimulateOutcome].
 	Seed        uint64
 	FailPercent int
 }
 
-// Input is the value of input.p with which every program starts.
-const Input = "p"
+// InitialInput is the value of input.p with which every program starts.
+const InitialInput = "p"
 
 // Command is a request that is sent to the top-level run, or an event that is published.
 type Command struct {
@@ -60,7 +60,7 @@ type Step struct {
 	If    *Expr
 	// Continue is "on_error: continue".
 	Continue bool
-	// Returns is set if the output of a job or call must match validOutput.
+	// Returns is set if the output of a job or call must match validOutputPattern.
 	Returns bool
 	// Value depends on the step's kind. It is the payload of a job, call or request, the input.p of
 	// a child workflow, the signal name of a wait, the data of emit, or the value of set or succeed.
@@ -86,13 +86,13 @@ type Step struct {
 	Foreach    *Foreach
 	Repeat     *Repeat
 	Retry      *Retry
-	Catch      []*Handler
+	Catch      []*CatchHandler
 	Finally    []*Step
 	Compensate *Compensation
 }
 
-// validOutput matches three quarters of the outputs of jobs and calls.
-var validOutput = regexp.MustCompile("^[^0-3]")
+// validOutputPattern matches three quarters of the outputs of jobs and calls.
+var validOutputPattern = regexp.MustCompile("^[^0-3]")
 
 // Foreach holds the fields of a loop over a list.
 type Foreach struct {
@@ -115,8 +115,8 @@ type Retry struct {
 	On, Except []string
 }
 
-// Handler is one entry of a step's catch field.
-type Handler struct {
+// CatchHandler is one entry of a step's catch field.
+type CatchHandler struct {
 	On    []string
 	If    *Expr
 	Steps []*Step
@@ -136,8 +136,8 @@ func needs(list []*Step, i int) []string {
 	return list[i].Needs
 }
 
-// isolated reports whether each execution of s has its own copy of the nested steps.
-func (s *Step) isolated() bool { return s.Foreach != nil || s.Repeat != nil || s.Retry != nil }
+// copiesNestedSteps reports whether each execution of s has its own copy of the nested steps.
+func (s *Step) copiesNestedSteps() bool { return s.Foreach != nil || s.Repeat != nil || s.Retry != nil }
 
 // isRequest reports whether s sends a call or an HTTP request.
 func (s *Step) isRequest() bool { return s.Kind == "call" || s.Kind == "notify" }
@@ -146,8 +146,8 @@ func (s *Step) isRequest() bool { return s.Kind == "call" || s.Kind == "notify" 
 // belongs to the wait itself.
 func (s *Step) isWait() bool { return s.Kind == "wait" || s.Kind == "event" || s.Kind == "approval" }
 
-// nested returns the lists directly inside s, including its handlers and its finally steps.
-func (s *Step) nested() [][]*Step {
+// nestedLists returns the lists directly inside s, including its handlers and its finally steps.
+func (s *Step) nestedLists() [][]*Step {
 	lists := slices.Clone(s.Lists)
 	for _, h := range s.Catch {
 		lists = append(lists, h.Steps)
@@ -161,16 +161,16 @@ func (s *Step) nested() [][]*Step {
 // allSteps returns the steps of the lists at every depth, without entering child workflows.
 func allSteps(lists ...[]*Step) (all []*Step) {
 	for _, s := range slices.Concat(lists...) {
-		all = append(append(all, s), allSteps(s.nested()...)...)
+		all = append(append(all, s), allSteps(s.nestedLists()...)...)
 	}
 	return all
 }
 
-// Family returns w and all its descendants, with each child before its parent.
-func (w *Workflow) Family() (all []*Workflow) {
+// WithDescendants returns w and all its descendants, with each child before its parent.
+func (w *Workflow) WithDescendants() (all []*Workflow) {
 	for _, s := range allSteps(w.Steps, w.Finally) {
 		if s.Child != nil {
-			all = append(all, s.Child.Family()...)
+			all = append(all, s.Child.WithDescendants()...)
 		}
 	}
 	return append(all, w)
@@ -199,13 +199,13 @@ type Outcome struct {
 
 var workErrors = []Error{{Kind: "red"}, {Kind: "blue"}, {Kind: "exit", ExitCode: 75}, {Kind: "http", HTTPStatus: 503}}
 
-// Perform returns the simulated outcome of a job or call. The outcome depends on the payload and on
+// SimulateOutcome returns the simulated outcome of a job or call. The outcome depends on the payload and on
 // n, which counts the executions with that payload. The payload must be in the format that
-// [Canonical] returns.
+// [CanonicalJSON] returns.
 //
 // Concurrent jobs and calls always have different payloads, so their outcomes do not depend on the
 // order in which they start.
-func (p *Program) Perform(payload string, n int) Outcome {
+func (p *Program) SimulateOutcome(payload string, n int) Outcome {
 	sum := sha256.Sum256(fmt.Append(nil, p.Seed, payload, n))
 	draw := func(i, limit int) int { return int(binary.BigEndian.Uint32(sum[4*i:]) % uint32(limit)) }
 	o := Outcome{Duration: int64(1 + draw(0, 10_000)), Output: fmt.Sprintf("%x", sum[30:])}
@@ -215,29 +215,29 @@ func (p *Program) Perform(payload string, n int) Outcome {
 	return o
 }
 
-// Canonical returns JSON text with sorted keys and without spaces. Empty text counts as null.
+// CanonicalJSON returns JSON text with sorted keys and without spaces. Empty text counts as null.
 // Events are reduced to their type and data, because their IDs and timestamps vary.
-func Canonical(text []byte) string {
+func CanonicalJSON(text []byte) string {
 	var v any
 	if len(text) > 0 && json.Unmarshal(text, &v) != nil {
 		return "invalid JSON: " + string(text)
 	}
-	reduceEvents(v)
+	stripEventMetadata(v)
 	return encode(v)
 }
 
-func reduceEvents(v any) {
+func stripEventMetadata(v any) {
 	switch v := v.(type) {
 	case []any:
 		for _, element := range v {
-			reduceEvents(element)
+			stripEventMetadata(element)
 		}
 	case map[string]any:
 		if v["subject"] != nil {
 			maps.DeleteFunc(v, func(key string, _ any) bool { return key != "type" && key != "data" })
 		}
 		for _, field := range v {
-			reduceEvents(field)
+			stripEventMetadata(field)
 		}
 	}
 }

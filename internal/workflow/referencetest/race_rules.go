@@ -20,7 +20,7 @@ func hasCompetingWaits(race *Step, kind string) bool {
 		if hasKind(kind, list) {
 			waiting++
 		}
-		looped = looped || slices.ContainsFunc(allSteps(list), func(s *Step) bool { return s.isolated() && hasKind(kind, s.Lists...) })
+		looped = looped || slices.ContainsFunc(allSteps(list), func(s *Step) bool { return s.copiesNestedSteps() && hasKind(kind, s.Lists...) })
 	}
 	return looped && waiting > 1
 }
@@ -41,7 +41,7 @@ func endsWithRetriedWait(list []*Step, retried bool) bool {
 		return false
 	}
 	switch s := last[0]; {
-	case s.Kind == "wait" && retried, slices.ContainsFunc(s.Catch, func(h *Handler) bool { return endsWithRetriedWait(h.Steps, retried) }):
+	case s.Kind == "wait" && retried, slices.ContainsFunc(s.Catch, func(h *CatchHandler) bool { return endsWithRetriedWait(h.Steps, retried) }):
 		return true
 	case s.Foreach != nil, s.Repeat != nil, s.Kind == "parallel" && len(s.Lists) > 1:
 		return false

@@ -20,26 +20,26 @@ func (o object) with(key string, v any) object {
 	return o
 }
 
-func template(e *Expr) string {
+func formatTemplate(e *Expr) string {
 	if e == nil {
 		return ""
 	}
 	return "${{ " + e.cel + " }}"
 }
 
-func duration(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
+func formatDuration(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
 
-func optionalDuration(ms int64) string {
+func formatOptionalDuration(ms int64) string {
 	if ms == 0 {
 		return ""
 	}
-	return duration(ms)
+	return formatDuration(ms)
 }
 
 // YAML returns the definition. Jobs and calls have the type "work".
 func (w *Workflow) YAML() string {
 	o := object{"workflow": w.Name, "input": object{"p": object{"type": "string"}}, "on_failure": w.OnFailure, "steps": renderList(w.Steps)}
-	o.with("finally", renderList(w.Finally)).with("timeout", optionalDuration(w.Timeout)).with("output", template(w.Output))
+	o.with("finally", renderList(w.Finally)).with("timeout", formatOptionalDuration(w.Timeout)).with("output", formatTemplate(w.Output))
 	var b strings.Builder
 	writeObject(&b, o, "", "")
 	return b.String()
@@ -48,7 +48,7 @@ func (w *Workflow) YAML() string {
 // String returns the program's definitions and commands.
 func (p *Program) String() string {
 	var b strings.Builder
-	for _, w := range p.Workflow.Family() {
+	for _, w := range p.Workflow.WithDescendants() {
 		b.WriteString("---\n" + w.YAML())
 	}
 	fmt.Fprintf(&b, "---\ncommands: %v\n", p.Commands)
@@ -57,7 +57,7 @@ func (p *Program) String() string {
 
 func renderList(steps []*Step) (list []object) {
 	for _, s := range steps {
-		o := object{"id": s.ID}.with("needs", s.Needs).with("if", template(s.If))
+		o := object{"id": s.ID}.with("needs", s.Needs).with("if", formatTemplate(s.If))
 		renderKind(o, s)
 		renderModifiers(o, s)
 		list = append(list, o)
@@ -71,11 +71,11 @@ func renderKind(o object, s *Step) {
 	timed := o
 	switch s.Kind {
 	case "job", "call":
-		o.with(s.Kind, "work").with("with", template(s.Value))
+		o.with(s.Kind, "work").with("with", formatTemplate(s.Value))
 	case "notify":
-		o["notify"] = object{"url": "https://example.com/work", "body": template(s.Value)}
+		o["notify"] = object{"url": "https://example.com/work", "body": formatTemplate(s.Value)}
 	case "emit":
-		o["emit"] = object{"type": s.EventTypes[0], "data": template(s.Value)}.with("subject", template(s.Subject))
+		o["emit"] = object{"type": s.EventTypes[0], "data": formatTemplate(s.Value)}.with("subject", formatTemplate(s.Subject))
 	case "event":
 		event := object{"type": s.EventTypes}
 		if s.Subject != nil {
@@ -84,19 +84,19 @@ func renderKind(o object, s *Step) {
 		timed = object{"event": event}
 		o["wait"] = timed
 	case "until":
-		o["until"] = "${{ now() + duration('" + duration(s.Delay) + "') }}"
+		o["until"] = "${{ now() + duration('" + formatDuration(s.Delay) + "') }}"
 	case "workflow":
-		o.with("workflow", s.Child.Name).with("with", object{"p": template(s.Value)})
+		o.with("workflow", s.Child.Name).with("with", object{"p": formatTemplate(s.Value)})
 	case "set", "succeed":
-		o[s.Kind] = template(s.Value)
+		o[s.Kind] = formatTemplate(s.Value)
 	case "log":
 		o["log"] = s.ID
 	case "fail":
 		o["fail"] = object{"kind": s.ErrorKind, "message": s.ID}
 	case "delay":
-		o["delay"] = duration(s.Delay)
+		o["delay"] = formatDuration(s.Delay)
 	case "wait":
-		timed = object{"signal": template(s.Value)}
+		timed = object{"signal": formatTemplate(s.Value)}
 		o["wait"] = timed
 	case "approval":
 		timed = object{"message": s.ID}
@@ -109,7 +109,7 @@ func renderKind(o object, s *Step) {
 		var cases []object
 		for i, list := range s.Lists {
 			if i < len(s.Cases) {
-				cases = append(cases, object{"if": template(s.Cases[i]), "steps": renderList(list)})
+				cases = append(cases, object{"if": formatTemplate(s.Cases[i]), "steps": renderList(list)})
 			} else {
 				cases = append(cases, object{"else": renderList(list)})
 			}
@@ -124,7 +124,7 @@ func renderKind(o object, s *Step) {
 			o["mode"] = "race"
 		}
 	}
-	timed.with("timeout", optionalDuration(s.Timeout)).with("on_timeout", s.OnTimeout)
+	timed.with("timeout", formatOptionalDuration(s.Timeout)).with("on_timeout", s.OnTimeout)
 }
 
 func renderModifiers(o object, s *Step) {
@@ -132,23 +132,23 @@ func renderModifiers(o object, s *Step) {
 		o["on_error"] = "continue"
 	}
 	if s.Returns {
-		o["returns"] = object{"type": "string", "pattern": validOutput.String()}
+		o["returns"] = object{"type": "string", "pattern": validOutputPattern.String()}
 	}
 	if f := s.Foreach; f != nil {
-		o.with("foreach", template(f.Items)).with("limit", f.Limit).with("tolerate", f.Tolerate)
+		o.with("foreach", formatTemplate(f.Items)).with("limit", f.Limit).with("tolerate", f.Tolerate)
 	}
 	if r := s.Repeat; r != nil {
-		o["repeat"] = object{"until": template(r.Until), "delay": duration(r.Delay), "max": "unlimited"}.with("max", r.Max).with("initial", r.Initial)
+		o["repeat"] = object{"until": formatTemplate(r.Until), "delay": formatDuration(r.Delay), "max": "unlimited"}.with("max", r.Max).with("initial", r.Initial)
 	}
 	if r := s.Retry; r != nil {
-		o["retry"] = object{"max_attempts": r.Attempts, "backoff": "fixed", "initial": duration(r.Delay)}.with("on", r.On).with("except", r.Except)
+		o["retry"] = object{"max_attempts": r.Attempts, "backoff": "fixed", "initial": formatDuration(r.Delay)}.with("on", r.On).with("except", r.Except)
 	}
 	if c := s.Compensate; c != nil {
-		o["compensate"] = object{"job": "work", "with": template(c.With)}.with("always", c.Always)
+		o["compensate"] = object{"job": "work", "with": formatTemplate(c.With)}.with("always", c.Always)
 	}
 	var handlers []object
 	for _, h := range s.Catch {
-		handlers = append(handlers, object{"steps": renderList(h.Steps)}.with("on", h.On).with("if", template(h.If)))
+		handlers = append(handlers, object{"steps": renderList(h.Steps)}.with("on", h.On).with("if", formatTemplate(h.If)))
 	}
 	o.with("catch", handlers).with("finally", renderList(s.Finally))
 }

@@ -32,7 +32,7 @@ func (w *Workflow) hasFixedInput() bool {
 // reset prepares the workflow run for a retry. If a rollback has started, the next call to the
 // execute method continues the rollback. Otherwise, that call resumes the main steps.
 func (r *run) reset() {
-	r.scope = &scope{}
+	r.scope = &cancelScope{}
 	if !r.rollbackStarted {
 		r.decided = result{}
 	}
@@ -41,13 +41,13 @@ func (r *run) reset() {
 // rewind discards the results of a step and of the steps that follow it. It returns false, and
 // changes nothing, if the run cannot be retried from that step.
 func (r *run) rewind(id string) bool {
-	discarded, enclosing := following(r.workflow.Steps, id)
+	discarded, enclosing := stepsAffectedByRetry(r.workflow.Steps, id)
 	if rec := r.frame.find(id); discarded == nil || rec == nil || rec.state == "" {
 		return false
 	}
-	isDiscarded := func(rec *record) bool { return slices.Contains(discarded, rec.step) }
+	isDiscarded := func(rec *stepRecord) bool { return slices.Contains(discarded, rec.step) }
 	for _, rec := range r.frame.records {
-		if isDiscarded(rec) && rec.position() > 0 && r.workflow.OnFailure == "compensate" {
+		if isDiscarded(rec) && rec.rollbackSortKey() > 0 && r.workflow.OnFailure == "compensate" {
 			return false
 		}
 	}
@@ -66,10 +66,10 @@ func containsStep(list []*Step, id string) bool {
 	return slices.ContainsFunc(allSteps(list), func(s *Step) bool { return s.ID == id })
 }
 
-// following returns the steps that are affected by a retry from the step with the given ID. The
+// stepsAffectedByRetry returns the steps that are affected by a retry from the step with the given ID. The
 // first result contains that step and the steps that run after it. The second result contains the
 // steps in which it is nested.
-func following(list []*Step, id string) (steps, enclosing []*Step) {
+func stepsAffectedByRetry(list []*Step, id string) (steps, enclosing []*Step) {
 	affected := make(map[string]bool)
 	for i, s := range list {
 		if s.ID == id || slices.ContainsFunc(needs(list, i), func(need string) bool { return affected[need] }) {
@@ -77,12 +77,12 @@ func following(list []*Step, id string) (steps, enclosing []*Step) {
 			steps = append(steps, allSteps([]*Step{s})...)
 			continue
 		}
-		for n, nested := range s.nested()[:len(s.Lists)+len(s.Catch)] { // A retry cannot start in finally.
-			if inner, outer := following(nested, id); inner != nil {
+		for n, nested := range s.nestedLists()[:len(s.Lists)+len(s.Catch)] { // A retry cannot start in finally.
+			if inner, outer := stepsAffectedByRetry(nested, id); inner != nil {
 				affected[s.ID] = true
 				steps, enclosing = inner, append(outer, s)
 				if n < len(s.Lists) { // The target is in the body of s, so the catch and finally steps of s come after the target too.
-					steps = append(steps, allSteps(s.nested()[len(s.Lists):]...)...)
+					steps = append(steps, allSteps(s.nestedLists()[len(s.Lists):]...)...)
 				}
 			}
 		}
@@ -91,7 +91,7 @@ func following(list []*Step, id string) (steps, enclosing []*Step) {
 }
 
 // resumes reports whether the step continues from earlier progress, instead of starting again.
-func (r *record) resumes() bool {
+func (r *stepRecord) resumes() bool {
 	if r.items != nil || r.repetitions > 0 {
 		return true
 	}

@@ -8,25 +8,25 @@ func (x *execution) ownCompensation(s *Step) bool {
 	return s.Compensate != nil && (x.state == completed || x.invalidOutput != nil || s.Compensate.Always && x.started)
 }
 
-// nested returns the frame that holds the steps inside x, or nil. These are the steps of its child
+// nestedFrame returns the frame that holds the steps inside x, or nil. These are the steps of its child
 // run or of its body. If x has no compensation of its own, a rollback compensates these steps
 // instead.
-func (x *execution) nested() *frame {
+func (x *execution) nestedFrame() *frame {
 	if x.child != nil && !x.child.rolledBack {
 		return x.child.frame
 	}
 	return x.body
 }
 
-// position returns the sort key that orders this step in a rollback. Among the step's executions
+// rollbackSortKey returns the sort key that orders this step in a rollback. Among the step's executions
 // that need compensation, it returns the highest order field. It returns zero if there is nothing
 // to compensate.
-func (r *record) position() (last int) {
+func (r *stepRecord) rollbackSortKey() (last int) {
 	if r.inFinally {
 		return 0
 	}
 	for _, x := range r.executions {
-		if x.ownCompensation(r.step) || x.nested().compensable() {
+		if x.ownCompensation(r.step) || x.nestedFrame().compensable() {
 			last = max(last, x.order)
 		}
 	}
@@ -34,15 +34,15 @@ func (r *record) position() (last int) {
 }
 
 func (f *frame) compensable() bool {
-	return f != nil && slices.ContainsFunc(f.records, func(r *record) bool { return r.position() > 0 })
+	return f != nil && slices.ContainsFunc(f.records, func(r *stepRecord) bool { return r.rollbackSortKey() > 0 })
 }
 
 // rollBack compensates the frame's steps in reverse order of completion, and reports whether all
 // compensations succeeded. It does not repeat a compensation that succeeded in an earlier call.
 func (f *frame) rollBack() bool {
 	ok := true
-	for _, r := range slices.SortedFunc(slices.Values(f.records), func(a, b *record) int { return b.position() - a.position() }) {
-		if r.position() > 0 && !r.rollBack() {
+	for _, r := range slices.SortedFunc(slices.Values(f.records), func(a, b *stepRecord) int { return b.rollbackSortKey() - a.rollbackSortKey() }) {
+		if r.rollbackSortKey() > 0 && !r.rollBack() {
 			ok = false
 		}
 	}
@@ -51,15 +51,15 @@ func (f *frame) rollBack() bool {
 
 // rollBack compensates the executions of one step in reverse order, starting with the last loop
 // item or repetition.
-func (r *record) rollBack() bool {
+func (r *stepRecord) rollBack() bool {
 	limit, running := 1, 0
 	if r.step.Foreach != nil {
 		limit = r.step.Foreach.Limit
 	}
-	var at position
+	var at execContext
 	ok := true
 	for _, x := range slices.Backward(r.executions) {
-		if x.compensated || !x.ownCompensation(r.step) && !x.nested().compensable() {
+		if x.compensated || !x.ownCompensation(r.step) && !x.nestedFrame().compensable() {
 			continue
 		}
 		at = x.at
@@ -82,13 +82,13 @@ func (x *execution) rollBack(s *Step) bool {
 		if x.child != nil {
 			x.child.rolledBackByParent = true
 		}
-		return x.nested().rollBack()
+		return x.nestedFrame().rollBack()
 	}
 	at := x.at
 	if at.output = x.output; x.invalidOutput != nil {
 		at.output = x.invalidOutput
 	}
-	return at.work(s, s.Compensate.With, func() bool { return false }).state == completed
+	return at.runJobOrCall(s, s.Compensate.With, func() bool { return false }).state == completed
 }
 
 // hasFailedRollback reports whether the child run's own rollback failed, and its parent has not

@@ -62,8 +62,8 @@ type interpreter struct {
 	terminated bool
 }
 
-// observe adds an effect of a run to the trace. After a termination, no run has any effects.
-func (in *interpreter) observe(text string) {
+// recordEvent adds an effect of a run to the trace. After a termination, no run has any effects.
+func (in *interpreter) recordEvent(text string) {
 	if !in.terminated {
 		in.trace.Add(in.now, text)
 	}
@@ -76,7 +76,7 @@ type run struct {
 	input    string
 	frame    *frame
 	// scope contains the run's main steps.
-	scope *scope
+	scope *cancelScope
 	// The "decided" field holds the result of the main steps. Its state is "" until those steps
 	// have an outcome.
 	//
@@ -105,10 +105,10 @@ type waiter struct {
 // interpret executes p and returns its trace. The order o decides which task runs first when
 // several are ready at once. The second result lists the times at which that happened. At those
 // times, a different order could change the trace.
-func interpret(p *Program, o order) (Trace, []int64) {
+func interpret(p *Program, o taskOrder) (Trace, []int64) {
 	in := &interpreter{program: p, performed: make(map[string]int)}
 	in.order = o
-	r := in.newRun(p.Workflow, Input)
+	r := in.newRun(p.Workflow, InitialInput)
 	in.spawn(func() {
 		finished := r.start()
 		for _, c := range p.Commands {
@@ -130,7 +130,7 @@ func interpret(p *Program, o order) (Trace, []int64) {
 }
 
 func (in *interpreter) newRun(w *Workflow, input string) *run {
-	return &run{interpreter: in, workflow: w, input: input, frame: &frame{}, scope: &scope{}}
+	return &run{interpreter: in, workflow: w, input: input, frame: &frame{}, scope: &cancelScope{}}
 }
 
 // start executes the top-level run in a new task.
@@ -141,7 +141,7 @@ func (r *run) start() (finished func() bool) {
 			r.result = rollbackFailed
 		}
 		err := cmp.Or(r.result.err, &Error{})
-		r.observe(RunEnded(r.result.state, err.Kind, encode(r.result.output)))
+		r.recordEvent(RunEnded(r.result.state, err.Kind, encode(r.result.output)))
 	})
 }
 
@@ -159,9 +159,9 @@ func (r *run) receive(c Command) {
 		r.paused = c.Kind == "pause"
 	case "cancel":
 		r.paused = false
-		r.interrupt(stoppedResult)
+		r.cancelMainSteps(stoppedResult)
 	case "terminate":
-		r.observe(RunEnded(cancelled, terminatedKind, ""))
+		r.recordEvent(RunEnded(cancelled, terminatedKind, ""))
 		r.terminated = true
 		r.receive(Command{Kind: "cancel"}) // lets the remaining tasks return, without any effects
 	case "signal":
@@ -177,9 +177,9 @@ func (r *run) receive(c Command) {
 	}
 }
 
-// interrupt cancels the main steps. The given result becomes the run's result, unless an earlier
+// cancelMainSteps cancels the main steps. The given result becomes the run's result, unless an earlier
 // failure, cancellation or timeout has already decided it.
-func (r *run) interrupt(with result) {
+func (r *run) cancelMainSteps(with result) {
 	if draining := r.scope.err != nil && r.workflow.OnFailure != "continue"; r.decided.state == "" && !draining {
 		r.decided = with
 	}
@@ -189,12 +189,12 @@ func (r *run) interrupt(with result) {
 // execute runs the main steps, the rollback and the finally steps. When a run is retried after its
 // rollback has started, execute only continues the rollback.
 func (r *run) execute() {
-	at := position{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure, cursor: r.feedAtStart}
+	at := execContext{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure, cursor: r.feedAtStart}
 	if r.decided.state == "" {
 		r.mainSteps(at)
 	}
 	r.result = r.decided
-	at.scope = &scope{} // use a new scope, so that a stop request does not interrupt the rollback or the finally steps
+	at.scope = &cancelScope{} // use a new scope, so that a stop request does not interrupt the rollback or the finally steps
 	onlyCompensations := r.rollbackStarted
 	if r.result.state != completed && r.workflow.OnFailure == "compensate" && r.frame.compensable() {
 		r.rollbackStarted = true
@@ -203,9 +203,9 @@ func (r *run) execute() {
 		}
 	}
 	if !onlyCompensations {
-		at.cursor = at.reached(r.workflow.Steps)
+		at.cursor = at.maxStepFeedPosition(r.workflow.Steps)
 		at.frame, at.onFailure = &frame{parent: r.frame}, "finally"
-		if cleanup := at.list(r.workflow.Finally); cleanup.failed() && r.result.state == completed {
+		if cleanup := at.runSteps(r.workflow.Finally); cleanup.failed() && r.result.state == completed {
 			r.result = cleanup
 		}
 	}
@@ -214,9 +214,9 @@ func (r *run) execute() {
 
 func (r *run) awaitResume() { r.await(func() bool { return !r.paused }) }
 
-func (r *run) mainSteps(at position) {
-	stopTimer := r.watch(r.timeout(r.workflow.Timeout), func() { r.interrupt(result{state: timedOut, err: &Error{Kind: "timeout"}}) })
-	steps := at.list(r.workflow.Steps)
+func (r *run) mainSteps(at execContext) {
+	stopTimer := r.callWhen(r.timeout(r.workflow.Timeout), func() { r.cancelMainSteps(result{state: timedOut, err: &Error{Kind: "timeout"}}) })
+	steps := at.runSteps(r.workflow.Steps)
 	stopTimer()
 	if !steps.failed() {
 		r.awaitResume()
@@ -232,9 +232,9 @@ func (r *run) mainSteps(at position) {
 	}
 }
 
-// child executes a step that runs another workflow. It starts or resumes the child run and returns
+// runChildWorkflow executes a step that runs another workflow. It starts or resumes the child run and returns
 // the step's result.
-func (at position) child(s *Step, x *execution) result {
+func (at execContext) runChildWorkflow(s *Step, x *execution) result {
 	isNew := x.child == nil || x.child.rolledBack
 	if isNew {
 		x.child = at.newRun(s.Child, s.Value.eval(at).(string))
@@ -246,9 +246,9 @@ func (at position) child(s *Step, x *execution) result {
 	if at.yield(); isNew {
 		x.child.feedAtStart = len(at.feed)
 	}
-	defer at.watch(at.scope.cancelled, func() {
+	defer at.callWhen(at.scope.cancelled, func() {
 		at.yield()
-		x.child.interrupt(stoppedResult)
+		x.child.cancelMainSteps(stoppedResult)
 	})()
 	x.child.execute()
 	if at.yield(); x.child.result.stopped() && !at.scope.cancelled() {
@@ -260,8 +260,8 @@ func (at position) child(s *Step, x *execution) result {
 	return x.child.result
 }
 
-// work performs a job, call or compensation. It gives up as soon as abandon returns true.
-func (at position) work(s *Step, payload *Expr, abandon func() bool) result {
+// runJobOrCall performs a job, call or compensation. It gives up as soon as abandon returns true.
+func (at execContext) runJobOrCall(s *Step, payload *Expr, abandon func() bool) result {
 	if s.isRequest() {
 		// A call or request is sent some time after its step has started.
 		sent := at.spawn(at.yield)
@@ -270,9 +270,9 @@ func (at position) work(s *Step, payload *Expr, abandon func() bool) result {
 		}
 	}
 	text := encode(payload.eval(at))
-	at.observe(text)
+	at.recordEvent(text)
 	at.performed[text]++
-	outcome := at.program.Perform(text, at.performed[text])
+	outcome := at.program.SimulateOutcome(text, at.performed[text])
 	due := at.after(outcome.Duration, false)
 	at.await(func() bool { return due() || abandon() })
 	if abandon() {
@@ -286,7 +286,7 @@ func (at position) work(s *Step, payload *Expr, abandon func() bool) result {
 }
 
 // wait executes a wait or approval step, which waits for a command with the given name.
-func (at position) wait(s *Step, name string) result {
+func (at execContext) wait(s *Step, name string) result {
 	w := &waiter{name: name}
 	matches := func(c Command) bool { return c.Name == name }
 	if slices.ContainsFunc(at.signals, matches) {

@@ -19,15 +19,15 @@ type scheduler struct {
 
 	// The order field decides which task runs first when several are ready. ties lists the times at
 	// which several tasks were ready.
-	order  order
+	order  taskOrder
 	random *rand.Rand
 	ties   []int64
 }
 
-// An order determines the sequence in which simultaneous tasks run. It maps a virtual time to a
+// An taskOrder determines the sequence in which simultaneous tasks run. It maps a virtual time to a
 // random seed, which orders the tasks that are ready at that time. If a time has no seed, its tasks
 // run depth first until they yield.
-type order map[int64]uint64
+type taskOrder map[int64]uint64
 
 type task struct {
 	ready    func() bool
@@ -49,10 +49,10 @@ type timer struct {
 func always() bool { return true }
 
 // spawn starts a task, and returns a function that reports whether the task has finished.
-func (s *scheduler) spawn(body func()) (finished func() bool) { return s.when(always, body) }
+func (s *scheduler) spawn(body func()) (finished func() bool) { return s.spawnWhen(always, body) }
 
-// when is like spawn, but the task does not start until the given ready function returns true.
-func (s *scheduler) when(ready func() bool, body func()) (finished func() bool) {
+// spawnWhen is like spawn, but the task does not start until the given ready function returns true.
+func (s *scheduler) spawnWhen(ready func() bool, body func()) (finished func() bool) {
 	t, done := &task{ready: ready}, false
 	t.resume, _ = iter.Pull(func(suspend func(struct{}) bool) {
 		t.suspend = suspend
@@ -100,11 +100,11 @@ func (s *scheduler) join(tasks []func() bool) {
 	})
 }
 
-// watch calls the action function once, when the trigger function returns true. Calling the
+// callWhen calls the action function once, when the trigger function returns true. Calling the
 // returned stop function cancels the watch.
-func (s *scheduler) watch(trigger func() bool, action func()) (stop func()) {
+func (s *scheduler) callWhen(trigger func() bool, action func()) (stop func()) {
 	stopped := false
-	s.when(func() bool { return stopped || trigger() }, func() {
+	s.spawnWhen(func() bool { return stopped || trigger() }, func() {
 		if !stopped {
 			action()
 		}
@@ -153,7 +153,7 @@ func (s *scheduler) pick() (best *task) {
 			s.random = rand.New(rand.NewPCG(s.order[s.now], 0))
 		}
 		if s.random != nil && (t.priority == 0 || s.random.IntN(16) == 0) {
-			t.priority = s.draw()
+			t.priority = s.randomPriority()
 		}
 		if best != nil && !slices.Contains(s.ties, s.now) {
 			s.ties = append(s.ties, s.now)
@@ -165,9 +165,9 @@ func (s *scheduler) pick() (best *task) {
 	return best
 }
 
-// draw returns a random priority for a task. If the seed for the current time is even, draw usually
+// randomPriority returns a random priority for a task. If the seed for the current time is even, draw usually
 // returns the same priority, so that tasks run almost in their default order.
-func (s *scheduler) draw() float64 {
+func (s *scheduler) randomPriority() float64 {
 	if s.order[s.now]%2 == 0 && s.random.IntN(8) > 0 {
 		return 0.5
 	}

@@ -10,7 +10,7 @@ func Shrink(p *Program, fails func() bool) {
 		sh.progress = false
 		// Keep the last command. It is a cancellation, which guarantees that the run finishes.
 		for i := len(p.Commands) - 2; i >= 0; i-- {
-			try(sh, &p.Commands, slices.Delete(slices.Clone(p.Commands), i, i+1))
+			trySet(sh, &p.Commands, slices.Delete(slices.Clone(p.Commands), i, i+1))
 		}
 		sh.workflow(p.Workflow)
 	}
@@ -21,9 +21,9 @@ type shrinker struct {
 	progress bool
 }
 
-// try sets a field to the given value, and reports whether the program still fails. If the program
+// trySet sets a field to the given value, and reports whether the program still fails. If the program
 // no longer fails, try restores the old value.
-func try[T any](sh *shrinker, field *T, value T) bool {
+func trySet[T any](sh *shrinker, field *T, value T) bool {
 	old := *field
 	if *field = value; !sh.fails() {
 		*field = old
@@ -33,16 +33,16 @@ func try[T any](sh *shrinker, field *T, value T) bool {
 	return true
 }
 
-// drop tries to remove an optional field.
-func drop[T comparable](sh *shrinker, field *T) {
+// tryRemove tries to remove an optional field.
+func tryRemove[T comparable](sh *shrinker, field *T) {
 	if zero := *new(T); *field != zero {
-		try(sh, field, zero)
+		trySet(sh, field, zero)
 	}
 }
 
 func (sh *shrinker) workflow(w *Workflow) {
-	drop(sh, &w.Timeout)
-	drop(sh, &w.Output)
+	tryRemove(sh, &w.Timeout)
+	tryRemove(sh, &w.Output)
 	sh.list(&w.Finally)
 	sh.list(&w.Steps)
 }
@@ -52,8 +52,8 @@ steps:
 	for i := range slices.Backward(*list) {
 		s := (*list)[i]
 		// Try to remove the step, or to replace it with one of its nested lists.
-		for _, replacement := range append([][]*Step{nil}, s.nested()...) {
-			if try(sh, list, slices.Concat((*list)[:i], replacement, (*list)[i+1:])) {
+		for _, replacement := range append([][]*Step{nil}, s.nestedLists()...) {
+			if trySet(sh, list, slices.Concat((*list)[:i], replacement, (*list)[i+1:])) {
 				continue steps
 			}
 		}
@@ -63,35 +63,35 @@ steps:
 
 func (sh *shrinker) step(s *Step) {
 	if s.Needs != nil {
-		try(sh, &s.Needs, nil)
+		trySet(sh, &s.Needs, nil)
 	}
 	if s.Catch != nil {
-		try(sh, &s.Catch, nil)
+		trySet(sh, &s.Catch, nil)
 	}
 	if id := literal(s.ID); s.Value != nil && s.Value.cel != id.cel && s.Kind != "wait" {
-		try(sh, &s.Value, id)
+		trySet(sh, &s.Value, id)
 	}
 	if !s.isWait() {
-		drop(sh, &s.Timeout)
+		tryRemove(sh, &s.Timeout)
 	}
-	if len(s.EventTypes) > 1 && !try(sh, &s.EventTypes, s.EventTypes[:1]) {
-		try(sh, &s.EventTypes, s.EventTypes[1:])
+	if len(s.EventTypes) > 1 && !trySet(sh, &s.EventTypes, s.EventTypes[:1]) {
+		trySet(sh, &s.EventTypes, s.EventTypes[1:])
 	}
-	drop(sh, &s.Subject)
-	drop(sh, &s.If)
-	drop(sh, &s.Continue)
-	drop(sh, &s.Returns)
-	drop(sh, &s.Foreach)
-	drop(sh, &s.Repeat)
-	drop(sh, &s.Retry)
-	drop(sh, &s.Compensate)
+	tryRemove(sh, &s.Subject)
+	tryRemove(sh, &s.If)
+	tryRemove(sh, &s.Continue)
+	tryRemove(sh, &s.Returns)
+	tryRemove(sh, &s.Foreach)
+	tryRemove(sh, &s.Repeat)
+	tryRemove(sh, &s.Retry)
+	tryRemove(sh, &s.Compensate)
 	for i := range s.Lists {
 		sh.list(&s.Lists[i])
 	}
 	for _, h := range s.Catch {
 		sh.list(&h.Steps)
 	}
-	if s.Finally != nil && !try(sh, &s.Finally, nil) {
+	if s.Finally != nil && !trySet(sh, &s.Finally, nil) {
 		sh.list(&s.Finally)
 	}
 	if s.Child != nil {

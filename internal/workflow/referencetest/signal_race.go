@@ -6,7 +6,7 @@ import "slices"
 // one of its waiting branches is already stored. The oldest such signal wins, the other signals
 // stay stored, and no other step starts. The scheduler would otherwise allow every order of the
 // branches, including those that consume two signals or let another branch finish first.
-func (at position) raceOfStoredSignals(s *Step) (r result, decided bool) {
+func (at execContext) raceOfStoredSignals(s *Step) (r result, decided bool) {
 	if !isSignalRace(s) || slices.ContainsFunc(s.Lists, func(list []*Step) bool { return at.frame.find(list[0].ID) != nil }) {
 		return result{}, false
 	}
@@ -20,7 +20,7 @@ func (at position) raceOfStoredSignals(s *Step) (r result, decided bool) {
 		}
 		at.signals = slices.Delete(at.signals, i, i+1)
 		for n, list := range s.Lists {
-			rec := &record{step: list[0], inFinally: at.onFailure == "finally", result: stoppedResult}
+			rec := &stepRecord{step: list[0], inFinally: at.onFailure == "finally", result: stoppedResult}
 			if n == winner {
 				rec.result, rec.final = success(signal.Value), true
 			}
@@ -51,7 +51,7 @@ var raceSignals = []string{"left", "right"}
 
 // signalRace generates a race between two signal waits, sometimes with a third branch, and a job
 // that reveals which signal the race consumed.
-func (g *generator) signalRace(at site) []*Step {
+func (g *generator) signalRace(at stepContext) []*Step {
 	race := &Step{ID: g.name(g.stepPrefix), Kind: "race"}
 	for _, i := range g.Perm(len(raceSignals)) {
 		wait := &Step{ID: g.name(g.stepPrefix), Kind: "wait"}
@@ -64,5 +64,5 @@ func (g *generator) signalRace(at site) []*Step {
 		other.Value = g.value(other.ID, at)
 		race.Lists = slices.Insert(race.Lists, pick(g, 1, 2), []*Step{other})
 	}
-	return []*Step{race, g.report(race, at)}
+	return []*Step{race, g.outputEchoJob(race, at)}
 }

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// position is the context in which a step executes. It holds the variables that the step's
+// execContext is the context in which a step executes. It holds the variables that the step's
 // expressions can read, and the scope that can stop the step.
-type position struct {
+type execContext struct {
 	*run
 	frame *frame
-	scope *scope
+	scope *cancelScope
 	// onFailure holds the workflow's on_failure setting. While the "finally" steps are running, it
 	// holds "finally" instead.
 	onFailure string
@@ -22,9 +22,9 @@ type position struct {
 	cursor int
 }
 
-// scope is a set of steps that stop together. Stopping a scope also stops the scopes inside it.
-type scope struct {
-	parent *scope
+// cancelScope is a set of steps that stop together. Stopping a scope also stops the scopes inside it.
+type cancelScope struct {
+	parent *cancelScope
 	stop   int
 	// err is the first error among the scope's own steps.
 	err *Error
@@ -39,18 +39,18 @@ const (
 	cancel
 )
 
-func (s *scope) stopped() bool   { return s != nil && (s.stop >= drain || s.parent.stopped()) }
-func (s *scope) cancelled() bool { return s != nil && (s.stop == cancel || s.parent.cancelled()) }
+func (s *cancelScope) stopped() bool   { return s != nil && (s.stop >= drain || s.parent.stopped()) }
+func (s *cancelScope) cancelled() bool { return s != nil && (s.stop == cancel || s.parent.cancelled()) }
 
-// inner returns a copy of the position with a new scope, which is nested in the current scope.
-func (at position) inner() position {
-	at.scope = &scope{parent: at.scope}
+// withChildScope returns a copy of the position with a new scope, which is nested in the current scope.
+func (at execContext) withChildScope() execContext {
+	at.scope = &cancelScope{parent: at.scope}
 	return at
 }
 
 // fail records a failure in the current scope. If on_failure is "stop" or "compensate", it also
 // drains the scope, so that no new steps start there.
-func (at position) fail(err *Error) {
+func (at execContext) fail(err *Error) {
 	at.scope.err = cmp.Or(at.scope.err, err)
 	if at.onFailure == "stop" || at.onFailure == "compensate" {
 		at.scope.stop = max(at.scope.stop, drain)
@@ -58,7 +58,7 @@ func (at position) fail(err *Error) {
 }
 
 // noteExit cancels the current scope if a "succeed" step produced the result r.
-func (at position) noteExit(r result) {
+func (at execContext) noteExit(r result) {
 	if r.exit {
 		r.err = nil // the step caught this error, so don't pass the error up to the enclosing step
 		at.scope.exit, at.scope.stop = cmp.Or(at.scope.exit, &r), cancel
@@ -66,13 +66,13 @@ func (at position) noteExit(r result) {
 }
 
 // mayStart waits while the run is paused, and reports whether new work may start.
-func (at position) mayStart() bool {
+func (at execContext) mayStart() bool {
 	at.await(func() bool { return !at.paused || at.scope.stopped() })
 	return !at.scope.stopped()
 }
 
 // sleep waits for the given time. It returns false if the scope is stopped first.
-func (at position) sleep(ms int64) bool {
+func (at execContext) sleep(ms int64) bool {
 	due := at.after(ms, true)
 	at.await(func() bool { return due() || at.scope.stopped() })
 	return !at.scope.stopped()
@@ -81,11 +81,11 @@ func (at position) sleep(ms int64) bool {
 // frame holds the steps of a run, or of one iteration, repetition or attempt of a group.
 type frame struct {
 	parent  *frame
-	records []*record
+	records []*stepRecord
 }
 
-// record holds the stored state of one step.
-type record struct {
+// stepRecord holds the stored state of one step.
+type stepRecord struct {
 	step      *Step
 	inFinally bool
 	result
@@ -97,7 +97,7 @@ type record struct {
 	// retry of the run resumes the step, the step reuses these choices.
 	branch  int
 	items   []any
-	handler *Handler
+	handler *CatchHandler
 	caught  *Error
 	// repetitions counts the completed repetitions, and limit is the count at which the step fails.
 	repetitions, limit int
@@ -109,7 +109,7 @@ type record struct {
 // execution is one item, repetition or attempt of a step.
 type execution struct {
 	result
-	at position
+	at execContext
 	// started is set if the execution started a job, call or child run.
 	started bool
 	// invalidOutput is the output of a job or call that completed, but did not match "returns".
@@ -125,15 +125,15 @@ type execution struct {
 	cursor int
 }
 
-func (f *frame) find(id string) *record {
-	if i := slices.IndexFunc(f.records, func(r *record) bool { return r.step.ID == id }); i >= 0 {
+func (f *frame) find(id string) *stepRecord {
+	if i := slices.IndexFunc(f.records, func(r *stepRecord) bool { return r.step.ID == id }); i >= 0 {
 		return f.records[i]
 	}
 	return nil
 }
 
 func (f *frame) discard(steps []*Step) {
-	f.records = slices.DeleteFunc(f.records, func(r *record) bool { return slices.Contains(steps, r.step) })
+	f.records = slices.DeleteFunc(f.records, func(r *stepRecord) bool { return slices.Contains(steps, r.step) })
 }
 
 // read returns the result of a step as expressions see it.
@@ -148,7 +148,7 @@ func (f *frame) read(id string) result {
 
 // findLatest is like find, but also searches the steps that are nested in groups. If a group ran
 // several times, only its latest repetition or attempt is searched.
-func (f *frame) findLatest(id string) *record {
+func (f *frame) findLatest(id string) *stepRecord {
 	for _, r := range f.records {
 		if r.step.ID == id {
 			return r
@@ -162,8 +162,8 @@ func (f *frame) findLatest(id string) *record {
 	return nil
 }
 
-// list runs a list of steps in the current scope.
-func (at position) list(steps []*Step) result {
+// runSteps runs a list of steps in the current scope.
+func (at execContext) runSteps(steps []*Step) result {
 	finished := make(map[string]bool)
 	// broken marks the steps that failed or were skipped because of a failure. Steps that need them
 	// are skipped.
@@ -171,7 +171,7 @@ func (at position) list(steps []*Step) result {
 	var tasks []func() bool
 	for i, s := range steps {
 		if at.frame.find(s.ID) == nil {
-			at.frame.records = append(at.frame.records, &record{step: s, inFinally: at.onFailure == "finally"})
+			at.frame.records = append(at.frame.records, &stepRecord{step: s, inFinally: at.onFailure == "finally"})
 		}
 		rec, needs := at.frame.find(s.ID), needs(steps, i)
 		at.noteExit(rec.result) // if the run was retried, a "succeed" step may already have run before the retry
@@ -182,7 +182,7 @@ func (at position) list(steps []*Step) result {
 			waiting := slices.ContainsFunc(needs, func(id string) bool { return !finished[id] })
 			return !waiting && (!at.paused || at.scope.stopped() || blocked() || rec.final)
 		}
-		tasks = append(tasks, at.when(ready, func() {
+		tasks = append(tasks, at.spawnWhen(ready, func() {
 			defer func() { finished[s.ID] = true }()
 			at := at
 			for _, id := range needs {
@@ -212,7 +212,7 @@ func (at position) list(steps []*Step) result {
 	return at.listResult(steps)
 }
 
-func (at position) listResult(steps []*Step) result {
+func (at execContext) listResult(steps []*Step) result {
 	if at.scope.err != nil {
 		return result{state: failed, err: at.scope.err}
 	}
@@ -233,55 +233,55 @@ func (at position) listResult(steps []*Step) result {
 
 // stepAndFinally runs a step and then its finally steps. When a run is retried, a step that has
 // already completed is not repeated; only its finally steps run.
-func (at position) stepAndFinally(s *Step, rec *record) result {
+func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 	r := rec.beforeFinally
 	switch {
 	case r.state == completed:
-	case at.scope.stopped() && rec.handler == nil && (s.isolated() || s.Child != nil):
+	case at.scope.stopped() && rec.handler == nil && (s.copiesNestedSteps() || s.Child != nil):
 		r = stoppedResult // The scope is already stopping, so the iterations or child runs are not resumed.
 	default:
-		r = at.step(s, rec)
+		r = at.runStep(s, rec)
 	}
 	if s.Finally == nil || r.state == skipped {
 		return r
 	}
 	rec.result, rec.beforeFinally = r, r
-	at.scope, at.onFailure, at.cursor = &scope{}, "finally", rec.cursor
-	if cleanup := at.list(s.Finally); cleanup.failed() && r.state == completed {
+	at.scope, at.onFailure, at.cursor = &cancelScope{}, "finally", rec.cursor
+	if cleanup := at.runSteps(s.Finally); cleanup.failed() && r.state == completed {
 		return cleanup
 	}
 	return r
 }
 
-// The step method runs s. If s fails, it runs the first matching catch handler.
-func (at position) step(s *Step, rec *record) result {
+// The runStep method runs s. If s fails, it runs the first matching catch handler.
+func (at execContext) runStep(s *Step, rec *stepRecord) result {
 	if rec.handler == nil {
-		if !rec.resumes() && !at.choose(s, rec) {
+		if !rec.resumes() && !at.selectBranch(s, rec) {
 			rec.cursor = at.cursor
 			return result{state: skipped}
 		}
 		r := at.loop(s, rec)
-		if rec.cursor = at.furthest(rec.executions); !r.failed() {
+		if rec.cursor = at.maxExecutionFeedPosition(rec.executions); !r.failed() {
 			return r
 		}
 		at.caught = r.err
-		i := slices.IndexFunc(s.Catch, func(h *Handler) bool { return (h.On == nil || r.err.matches(h.On)) && h.If.holds(at) })
+		i := slices.IndexFunc(s.Catch, func(h *CatchHandler) bool { return (h.On == nil || r.err.matches(h.On)) && h.If.holds(at) })
 		if i < 0 {
 			return r
 		}
 		rec.handler, rec.caught = s.Catch[i], r.err
 	}
-	at.caught, at.cursor = rec.caught, at.furthest(rec.executions)
-	r := at.inner().list(rec.handler.Steps)
-	if rec.cursor = at.reached(rec.handler.Steps); r.state == completed {
+	at.caught, at.cursor = rec.caught, at.maxExecutionFeedPosition(rec.executions)
+	r := at.withChildScope().runSteps(rec.handler.Steps)
+	if rec.cursor = at.maxStepFeedPosition(rec.handler.Steps); r.state == completed {
 		r.hasOutput, r.err = true, rec.caught
 	}
 	return r
 }
 
-// choose evaluates the step's "if" condition and switch cases, and stores the selected branch in
+// selectBranch evaluates the step's "if" condition and switch cases, and stores the selected branch in
 // rec. It reports whether the step runs.
-func (at position) choose(s *Step, rec *record) bool {
+func (at execContext) selectBranch(s *Step, rec *stepRecord) bool {
 	if !s.If.holds(at) {
 		rec.branch = 1
 		return s.Kind == "steps" && len(s.Lists) == 2
@@ -292,14 +292,14 @@ func (at position) choose(s *Step, rec *record) bool {
 	return s.Kind != "switch" || rec.branch < len(s.Lists)
 }
 
-// timed runs body in a scope that is cancelled when the step's timeout expires.
-func (at position) timed(s *Step, body func(position) result) result {
+// runWithTimeout runs body in a scope that is cancelled when the step's timeout expires.
+func (at execContext) runWithTimeout(s *Step, body func(execContext) result) result {
 	if s.Timeout == 0 || s.isWait() {
 		return body(at)
 	}
-	at = at.inner()
+	at = at.withChildScope()
 	due := at.timeout(s.Timeout)
-	defer at.watch(func() bool { return due() && !at.scope.cancelled() }, func() { at.scope.stop = cancel })()
+	defer at.callWhen(func() bool { return due() && !at.scope.cancelled() }, func() { at.scope.stop = cancel })()
 	r := body(at)
 	if at.scope.stop == cancel && r.state != completed {
 		return failure(timedOut, "timeout", s)
@@ -308,14 +308,14 @@ func (at position) timed(s *Step, body func(position) result) result {
 }
 
 // execute runs or resumes x, which is one item, repetition or attempt of the step s.
-func (at position) execute(s *Step, rec *record, x *execution) result {
+func (at execContext) execute(s *Step, rec *stepRecord, x *execution) result {
 	beforeRetry := x.cursor
 	x.at, x.cursor, x.invalidOutput = at, at.cursor, nil
-	x.result = at.act(s, rec, x)
+	x.result = at.runByKind(s, rec, x)
 	if s.Foreach != nil {
 		x.cursor = max(x.cursor, beforeRetry)
 	}
-	if s.Returns && x.state == completed && !validOutput.MatchString(x.output.(string)) {
+	if s.Returns && x.state == completed && !validOutputPattern.MatchString(x.output.(string)) {
 		x.invalidOutput, x.result = x.output, failure(failed, "output", s)
 	}
 	at.endedExecutions++
@@ -323,26 +323,26 @@ func (at position) execute(s *Step, rec *record, x *execution) result {
 	return x.result
 }
 
-func (at position) act(s *Step, rec *record, x *execution) result {
+func (at execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
 	switch s.Kind {
 	case "job", "call", "notify":
 		x.started = true
-		return at.work(s, s.Value, func() bool { return at.scope.cancelled() && (s.Kind == "job" || s.Compensate == nil) })
+		return at.runJobOrCall(s, s.Value, func() bool { return at.scope.cancelled() && (s.Kind == "job" || s.Compensate == nil) })
 	case "workflow":
-		return at.child(s, x)
+		return at.runChildWorkflow(s, x)
 	case "steps", "switch":
-		if s.isolated() {
+		if s.copiesNestedSteps() {
 			x.body = cmp.Or(x.body, &frame{parent: at.frame})
 			at.frame = x.body
 			at.yield()
 			defer at.yield()
 		}
-		r := at.inner().list(s.Lists[rec.branch])
-		x.cursor = at.reached(s.Lists[rec.branch])
+		r := at.withChildScope().runSteps(s.Lists[rec.branch])
+		x.cursor = at.maxStepFeedPosition(s.Lists[rec.branch])
 		return r
 	case "parallel":
 		r := at.parallel(s)
-		x.cursor = at.reached(s.Lists...)
+		x.cursor = at.maxStepFeedPosition(s.Lists...)
 		return r
 	case "race":
 		return at.race(s, x)
@@ -364,7 +364,7 @@ func (at position) act(s *Step, rec *record, x *execution) result {
 			return stoppedResult
 		}
 	case "set":
-		if v := s.Value.eval(at); v != (missing{}) {
+		if v := s.Value.eval(at); v != (missingValue{}) {
 			return success(v)
 		}
 		return failure(failed, "expression", s)
@@ -378,11 +378,11 @@ func (at position) act(s *Step, rec *record, x *execution) result {
 
 // parallel runs the step's branches concurrently. The branches share one scope, so draining that
 // scope stops new steps from starting in every branch.
-func (at position) parallel(s *Step) result {
-	at = at.inner()
+func (at execContext) parallel(s *Step) result {
+	at = at.withChildScope()
 	var tasks []func() bool
 	for _, branch := range s.Lists {
-		tasks = append(tasks, at.spawn(func() { at.list(branch) }))
+		tasks = append(tasks, at.spawn(func() { at.runSteps(branch) }))
 	}
 	at.join(tasks)
 	outputs := make(map[string]any)
@@ -397,11 +397,11 @@ func (at position) parallel(s *Step) result {
 }
 
 // race runs each branch in its own scope, and cancels the others when one has finished.
-func (at position) race(s *Step, x *execution) result {
+func (at execContext) race(s *Step, x *execution) result {
 	if r, decided := at.raceOfStoredSignals(s); decided {
 		return r
 	}
-	at = at.inner()
+	at = at.withChildScope()
 	if t := at.current; t.race == nil {
 		t.race = &raceEvents{slowStepEndedAt: -1}
 		defer func() { t.race = nil }()
@@ -410,7 +410,7 @@ func (at position) race(s *Step, x *execution) result {
 	var tasks []func() bool
 	for i, branch := range s.Lists {
 		tasks = append(tasks, at.spawn(func() {
-			r := at.inner().list(branch)
+			r := at.withChildScope().runSteps(branch)
 			if r.stopped() || !winner.stopped() {
 				return
 			}
@@ -421,6 +421,6 @@ func (at position) race(s *Step, x *execution) result {
 		}))
 	}
 	at.join(tasks)
-	x.cursor = at.reached(counted...)
+	x.cursor = at.maxStepFeedPosition(counted...)
 	return winner
 }

@@ -12,7 +12,7 @@ import (
 
 // Event is an observable effect of a run. Its Text is one of the following:
 //   - The payload of a job, call or compensation that started.
-//   - A string returned by [Emitted] or [RunEnded].
+//   - A string returned by [EmitEvent] or [RunEnded].
 //   - [RetryRejected].
 type Event struct {
 	At   int64
@@ -22,10 +22,10 @@ type Event struct {
 // RetryRejected is the event for a retry that is not allowed.
 const RetryRejected = "retry rejected"
 
-// Emitted returns the event for an emit step. The data must be canonical JSON.
-func Emitted(eventType, data string) string { return EmitPrefix + eventType + " " + data }
+// EmitEvent returns the event for an emit step. The data must be canonical JSON.
+func EmitEvent(eventType, data string) string { return EmitPrefix + eventType + " " + data }
 
-// EmitPrefix starts every string that [Emitted] returns.
+// EmitPrefix starts every string that [EmitEvent] returns.
 const EmitPrefix = "emit "
 
 // RunEnded returns the event for the end of the top-level run. The output must be canonical JSON.
@@ -65,7 +65,7 @@ func Interpret(p *Program) Trace {
 	return trace
 }
 
-// Verdict is the result of [Check].
+// Verdict is the result of [CheckTrace].
 type Verdict int
 
 const (
@@ -80,16 +80,16 @@ const (
 	Undecided
 )
 
-// Check searches for an order of simultaneous events that makes the interpreter produce the given
+// CheckTrace searches for an order of simultaneous events that makes the interpreter produce the given
 // sorted trace. The last argument limits the number of orders to try. Check returns the verdict and
 // the closest trace that the interpreter produced.
 //
 // Each try reorders the events at one or two points in time. These points lie at or before the
 // first difference between the traces. The search keeps the new order unless it makes the traces
 // differ earlier.
-func Check(p *Program, got Trace, tries int) (Verdict, Trace) {
+func CheckTrace(p *Program, got Trace, tries int) (Verdict, Trace) {
 	random := rand.New(rand.NewPCG(p.Seed, 1))
-	best := order{}
+	best := taskOrder{}
 	want, ties := interpret(p, best)
 	verdict := Illegal
 	for ; !slices.Equal(got, want); tries-- {

@@ -23,8 +23,8 @@ const (
 	minCapacity  = 16
 )
 
-// Usage counts the jobs in all windows that share MaxTotalJobs.
-type Usage struct {
+// SharedUsage counts the jobs in all windows that share MaxTotalJobs.
+type SharedUsage struct {
 	TotalJobs int
 }
 
@@ -66,14 +66,14 @@ func (j Job) compare(job Job) int {
 // SizeKiBAtLeastOne returns j.SizeKiB, or 1 if that is zero.
 func (j Job) SizeKiBAtLeastOne() int { return max(1, int(j.SizeKiB)) }
 
-// sortPosition packs a job's ready time and priority into one value. It is used to detect stale
+// sortKey packs a job's ready time and priority into one value. It is used to detect stale
 // heap entries. When a job's ready time or priority changes, the window adds a new heap entry
-// without removing the old entry. Only the new entry matches the sortPosition that the window
+// without removing the old entry. Only the new entry matches the sortKey that the window
 // stores for the job.
-type sortPosition int64
+type sortKey int64
 
-func (j Job) position() sortPosition {
-	return sortPosition(j.ReadyAt)<<4 | sortPosition(j.Priority)
+func (j Job) sortKey() sortKey {
+	return sortKey(j.ReadyAt)<<4 | sortKey(j.Priority)
 }
 
 // BeforeFirst is a sentinel that sorts before every job. If a window's CoveredThrough field is
@@ -88,14 +88,14 @@ type Window struct {
 	// sortPositionByJob holds the current position of every job in the window. A heap entry that
 	// does not match this map is stale. A stale entry is discarded when it reaches the top of the
 	// heap.
-	sortPositionByJob map[job.ID]sortPosition
+	sortPositionByJob map[job.ID]sortKey
 	// HoldsAllJobs is set if the window holds all jobs of the group.
 	HoldsAllJobs bool
 	// CoveredThrough marks the end of the window when HoldsAllJobs is false. The window holds every
 	// pending job up to and including this position in dispatch order.
 	CoveredThrough Job
 	// Usage is shared with other windows. It may be nil.
-	Usage *Usage
+	Usage *SharedUsage
 }
 
 // Len returns the number of jobs in the window.
@@ -147,14 +147,14 @@ func (w *Window) Add(j Job) bool {
 }
 
 func (w *Window) insertOrUpdate(j Job) {
-	if at, ok := w.sortPositionByJob[j.ID]; ok && at == j.position() {
+	if at, ok := w.sortPositionByJob[j.ID]; ok && at == j.sortKey() {
 		return
 	}
 	if w.sortPositionByJob == nil {
-		w.sortPositionByJob = make(map[job.ID]sortPosition)
+		w.sortPositionByJob = make(map[job.ID]sortKey)
 	}
 	before := len(w.sortPositionByJob)
-	w.sortPositionByJob[j.ID] = j.position()
+	w.sortPositionByJob[j.ID] = j.sortKey()
 	w.addUsage(len(w.sortPositionByJob) - before)
 	w.heap = append(w.heap, j)
 	w.siftUp(len(w.heap) - 1)
@@ -176,7 +176,7 @@ func (w *Window) Remove(id job.ID) {
 
 func (w *Window) isLiveEntry(j Job) bool {
 	at, ok := w.sortPositionByJob[j.ID]
-	return ok && at == j.position()
+	return ok && at == j.sortKey()
 }
 
 // Head returns the first job.

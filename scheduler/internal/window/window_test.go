@@ -105,7 +105,7 @@ func TestWindow(t *testing.T) {
 
 	t.Run("shrinks to a minimum when other windows use the budget", func(t *testing.T) {
 		for others, want := range map[int]int{0: MaxCapacity, MaxTotalJobs - MaxCapacity: MaxCapacity, MaxTotalJobs - 1000: 1000, 2 * MaxTotalJobs: minCapacity} {
-			usage := &Usage{TotalJobs: others}
+			usage := &SharedUsage{TotalJobs: others}
 			w := Window{HoldsAllJobs: true, Usage: usage}
 			for i := range 2*MaxCapacity + 1 {
 				w.Add(Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1)})
@@ -117,7 +117,7 @@ func TestWindow(t *testing.T) {
 	})
 
 	t.Run("removing jobs releases the shared budget", func(t *testing.T) {
-		usage := new(Usage)
+		usage := new(SharedUsage)
 		w := Window{HoldsAllJobs: true, Usage: usage}
 		for i := range 10 {
 			w.Add(Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1)})

@@ -44,15 +44,17 @@ func (e *executor) abandonAttempts() (margin time.Duration) {
 	return e.lease.safetyMargin
 }
 
-// abandoned reports whether the agent has left the cluster that dispatched the attempt.
-func (at *attempt) abandoned() bool { return at.clusterEpoch != at.sendQueue.clusterEpoch.Load() }
+// fromPreviousCluster reports whether the agent has left the cluster that dispatched the attempt.
+func (at *attempt) fromPreviousCluster() bool {
+	return at.clusterEpoch != at.sendQueue.clusterEpoch.Load()
+}
 
 // queueUnlessAbandoned queues a control message about the attempt, unless the attempt is abandoned
 // or the agent is disconnected.
 func (at *attempt) queueUnlessAbandoned(m wire.Message) {
 	at.executor.mu.Lock()
 	defer at.executor.mu.Unlock()
-	if !at.abandoned() {
+	if !at.fromPreviousCluster() {
 		at.sendQueue.queueControl(m)
 	}
 }

@@ -208,7 +208,7 @@ func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.runningHandlerCount--
-	if at.abandoned() {
+	if at.fromPreviousCluster() {
 		e.notifyWaiters()
 		return
 	}

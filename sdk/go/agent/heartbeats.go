@@ -110,8 +110,8 @@ func (a *Agent) collectGauges() map[string]float64 {
 	return all
 }
 
-// tickResult describes the work that runHeartbeats must do after a tick.
-type tickResult struct {
+// heartbeatActions describes the work that runHeartbeats must do after a tick.
+type heartbeatActions struct {
 	heartbeatDue bool
 	// nodeUnresponsive is set if the node did not acknowledge a heartbeat in time.
 	nodeUnresponsive bool
@@ -119,7 +119,7 @@ type tickResult struct {
 }
 
 // runPeriodicChecks performs the time-based checks for every attempt and plans the next tick.
-func (e *executor) runPeriodicChecks() tickResult {
+func (e *executor) runPeriodicChecks() heartbeatActions {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.heartbeatState.ticksPaused = false
@@ -183,7 +183,7 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 	}
 	if ran := now.Sub(at.startedAt); e.connected && !at.startSent && ran >= startReportDelay && !at.revoked.Load() {
 		at.startSent = true
-		e.sendQueue.queueControl(wire.Message{Start: &wire.Start{Job: at.id(), Fence: at.fence(), ElapsedMillis: ran.Milliseconds()}})
+		e.sendQueue.queueControl(wire.Message{Start: &wire.AttemptStarted{Job: at.id(), Fence: at.fence(), ElapsedMillis: ran.Milliseconds()}})
 	}
 	at.queuePendingProgress()
 	if e.connected {
@@ -192,8 +192,8 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 }
 
 // planNextTick decides whether a heartbeat is due and when to tick next.
-func (e *executor) planNextTick(now time.Time) tickResult {
-	t := tickResult{nextTickIn: idleTickInterval}
+func (e *executor) planNextTick(now time.Time) heartbeatActions {
+	t := heartbeatActions{nextTickIn: idleTickInterval}
 	if e.connected {
 		interval := e.lease.heartbeatInterval
 		t.nextTickIn = interval

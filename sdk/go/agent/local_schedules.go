@@ -24,7 +24,7 @@ func (a *Agent) openOutboxDir() (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.outboxLockFileWatcher.SetGroup("lock", atomicfs.LockPath(dir))
+	a.outboxLockFileWatcher.SetGroup("lock", atomicfs.LockFilePath(dir))
 	if err = a.executor.loadSpool(dir); err == nil {
 		a.localSchedules, err = local.Open(local.Config{
 			Dir: dir, MaxTickBytes: a.cfg.OutboxSize, MaxConcurrentAttempts: a.cfg.Slots, ExecuteAttempt: a.executeLocal, SendToNode: a.executor.sendQueue.queueControl, Log: a.log,

@@ -153,7 +153,7 @@ func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
 		return true
 	}
 	lines, report, more := at.logBuffer.takeUnsent(wire.TargetFrameSize-f.sizeBytes, &at.sendQueue.bufferedLogBytes)
-	if at.abandoned() {
+	if at.fromPreviousCluster() {
 		return more
 	}
 	if len(lines) > 0 {

@@ -46,7 +46,7 @@ func (s *tokenSource) currentToken(ctx context.Context, log *slog.Logger) (strin
 		return secret, err
 	}
 	if last == "" {
-		return blocking.Call(ctx, s.readTimeoutGuard, read)
+		return blocking.CallWithTimeout(ctx, s.readTimeoutGuard, read)
 	}
 	secret, err := blocking.CallRejectingPipes(ctx, s.readTimeoutGuard, read, s.file)
 	if errors.Is(err, blocking.ErrTimeout) || errors.Is(err, blocking.ErrNamedPipe) {

@@ -93,7 +93,7 @@ type BatchOptions struct {
 // decodeBatchResultRows decodes a batch response in the binary row format. A node uses this format
 // only if every submission created a new job, so every item gets the status 201 Created.
 func decodeBatchResultRows(r *api.BatchResult, data []byte) error {
-	jobs, err := model.DecodeRows(data)
+	jobs, err := model.DecodeJobRows(data)
 	r.Items, r.Accepted = make([]api.BatchItem, len(jobs)), len(jobs)
 	for i, j := range jobs {
 		r.Items[i] = api.BatchItem{Status: http.StatusCreated, ID: j.ID, Job: j.Public()}

@@ -71,7 +71,7 @@ func (b *fakeSubmitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 				jobs = append(jobs, &model.Job{ID: j.ID, Spec: &model.Spec{Type: j.Type}, State: j.State})
 			}
 		}
-		if rows, _ := model.AppendRows(nil, jobs); len(jobs) > 0 {
+		if rows, _ := model.AppendJobRows(nil, jobs); len(jobs) > 0 {
 			w.Header().Set("Content-Type", model.RowsMediaType)
 			_, _ = w.Write(rows)
 		} else {

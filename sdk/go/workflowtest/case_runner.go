@@ -49,7 +49,7 @@ func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
 	res.Run, res.Started = r.sim.Run(r.runID), r.sim.Started()
 	for _, command := range r.deferredCommands {
 		if len(command.sentFor) == 0 {
-			failf("the command for step %s was never sent, because the step never started or never waited for approval", command.step())
+			failf("the command for step %s was never sent, because the step never started or never waited for approval", command.awaitedStepID())
 		}
 	}
 	c.checkExpectations(&res, r.sim, r.runID, failf)
@@ -79,9 +79,9 @@ type deferredCommand struct {
 
 func (c *Command) isVote() bool { return c.Approve != "" || c.Reject != "" }
 
-// step returns the ID of the step that the command waits for, such as "review". The ID may include
+// awaitedStepID returns the ID of the step that the command waits for, such as "review". The ID may include
 // a loop iteration number, as in "review[2]".
-func (c *Command) step() string { return cmp.Or(c.Approve, c.Reject, c.After) }
+func (c *Command) awaitedStepID() string { return cmp.Or(c.Approve, c.Reject, c.After) }
 
 func (r *caseRunner) executeStub(w Work) Outcome {
 	for _, name := range []string{StartedStep{Step: w.Step, Item: w.Item}.String(), w.Step, w.Type} {
@@ -137,9 +137,9 @@ func (r *caseRunner) isOwnRun(run *model.Run) bool {
 // command is due only once, when its step first starts. If the command selects an iteration, as in
 // review[2], other iterations are ignored.
 func (c *deferredCommand) isDue(run *model.Run) bool {
-	id, _, selectsIteration := strings.Cut(c.step(), "[")
+	id, _, selectsIteration := strings.Cut(c.awaitedStepID(), "[")
 	switch s := run.Step(id); {
-	case s == nil, selectsIteration && c.step() != StartedStep{Step: id, Item: run.LoopIndex + 1}.String():
+	case s == nil, selectsIteration && c.awaitedStepID() != StartedStep{Step: id, Item: run.LoopIndex + 1}.String():
 		return false
 	case c.isVote():
 		return s.State == job.StepWaiting && !slices.Contains(c.sentFor, run.ID)
@@ -157,7 +157,7 @@ func (r *caseRunner) sendCommand(c *Command, stepRun job.ID) {
 		m.Kind, m.Name = model.RunSignal, c.Signal
 	case c.isVote():
 		m.Kind, m.Approve = model.RunVote, c.Approve != ""
-		m.Step, _, _ = strings.Cut(c.step(), "[")
+		m.Step, _, _ = strings.Cut(c.awaitedStepID(), "[")
 		r.sim.Send(stepRun, m)
 		return
 	case c.Pause:

@@ -46,7 +46,7 @@ func TestWorkflowDefinition(t *testing.T) {
 	if !strings.Contains(string(source), "a < b && b > c") {
 		t.Errorf("the source contains HTML escapes:\n%s", source)
 	}
-	d, problems := workflow.Parse(source, workflow.Options{})
+	d, problems := workflow.Parse(source, workflow.ParseOptions{})
 	if d == nil {
 		t.Fatalf("%+v\n%s", problems, source)
 	}
@@ -100,7 +100,7 @@ func TestWorkflowDefinition_allStepTypes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, problems := workflow.Parse(source, workflow.Options{})
+	d, problems := workflow.Parse(source, workflow.ParseOptions{})
 	if d == nil {
 		t.Fatalf("%+v\n%s", problems, source)
 	}
@@ -134,7 +134,7 @@ func TestWorkflowDefinition_triggersAndEmit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, problems := workflow.Parse(source, workflow.Options{})
+	d, problems := workflow.Parse(source, workflow.ParseOptions{})
 	if d == nil || len(d.Triggers[0].Event.Types) != 2 || d.Triggers[1].Webhook.Scheme != "stripe" {
 		t.Fatalf("%+v\n%s", problems, source)
 	}

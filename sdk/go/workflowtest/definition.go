@@ -48,5 +48,5 @@ const (
 // Parse parses a workflow definition in YAML or JSON. If the definition is invalid, Parse returns
 // nil and the problems.
 func Parse(text []byte, o Options) (*Definition, []api.WorkflowProblem) {
-	return workflow.Parse(text, workflow.Options{ParseSubmission: o.Submission})
+	return workflow.Parse(text, workflow.ParseOptions{ParseSubmission: o.Submission})
 }

@@ -23,7 +23,7 @@ func TestDocs(t *testing.T) {
 	}
 	shown := make(map[string]bool)
 	for _, m := range docsWorkflowPattern.FindAllSubmatch(text, -1) {
-		d, problems := workflow.Parse(m[1], workflow.Options{})
+		d, problems := workflow.Parse(m[1], workflow.ParseOptions{})
 		if d == nil {
 			t.Errorf("workflow %s in %s is invalid: %+v", m[2], page, problems)
 			continue
@@ -32,7 +32,7 @@ func TestDocs(t *testing.T) {
 			shown[s.Kind] = true
 		}
 	}
-	for _, kind := range workflow.Kinds() {
+	for _, kind := range workflow.StepKeywords() {
 		if !shown[kind] {
 			t.Errorf("no definition in %s has a %s step", page, kind)
 		}

@@ -145,7 +145,7 @@ func runAndCheckRandomWorkflow(t *testing.T, seed uint64) (job.RunState, int) {
 	random := rand.New(rand.NewPCG(seed, 1))
 	w := &workflowGenerator{Rand: random}
 	text := w.generateDefinition()
-	d, problems := workflow.Parse([]byte(text), workflow.Options{})
+	d, problems := workflow.Parse([]byte(text), workflow.ParseOptions{})
 	if d == nil {
 		t.Fatalf("seed %d: %+v\n%s", seed, problems, text)
 	}

@@ -105,7 +105,7 @@ type simulatedRun struct {
 	attemptCounts map[string]int
 	// stepsByUnfinishedJob maps each job that can still be cancelled to its step.
 	stepsByUnfinishedJob map[job.ID]job.StepRef
-	// performedActions is the set of workflow.Action.Attempt values that the simulator has already
+	// performedActions is the set of workflow.LeaderAction.Attempt values that the simulator has already
 	// handled. It prevents a call, HTTP request or event delivery from being repeated.
 	performedActions map[int]bool
 }

@@ -185,7 +185,7 @@ func (r *simulatedRun) notifyParent() {
 
 // performActions simulates the calls and HTTP requests that the leader would send, and delivers the
 // events that steps are waiting for.
-func (r *simulatedRun) performActions(actions []workflow.Action) {
+func (r *simulatedRun) performActions(actions []workflow.LeaderAction) {
 	var matches []eventMatch
 	for i := range actions {
 		a := &actions[i]
@@ -208,7 +208,7 @@ func (r *simulatedRun) performActions(actions []workflow.Action) {
 }
 
 // sendRequest simulates the call or HTTP request of a step.
-func (r *simulatedRun) sendRequest(a *workflow.Action) {
+func (r *simulatedRun) sendRequest(a *workflow.LeaderAction) {
 	r.performedActions[a.Attempt] = true
 	w := Work{Step: a.Step}
 	switch rendered := r.definition.RenderAction(r.runRow, r, a.Step, a.Attempt); {
@@ -233,7 +233,7 @@ type eventMatch struct {
 }
 
 // findEvent returns the first event in the feed that a waiting step matches, if there is one.
-func (r *simulatedRun) findEvent(a *workflow.Action) (match eventMatch, ok bool) {
+func (r *simulatedRun) findEvent(a *workflow.LeaderAction) (match eventMatch, ok bool) {
 	unread := r.sim.events[r.runRow.Step(a.Step).EventCursor.Index:]
 	for i, e := range unread {
 		if matched, matchErr := a.Event.Matches(e, nil); matched || matchErr != nil {

@@ -32,7 +32,7 @@ steps:
 // TestSimulator runs a workflow in which an approval step times out. The run must then compensate
 // (roll back) the earlier steps.
 func TestSimulator(t *testing.T) {
-	d, problems := workflow.Parse([]byte(deployWorkflowYAML), workflow.Options{})
+	d, problems := workflow.Parse([]byte(deployWorkflowYAML), workflow.ParseOptions{})
 	if d == nil {
 		t.Fatal(problems)
 	}

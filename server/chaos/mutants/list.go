@@ -257,7 +257,7 @@ func (d *Definitions) since(name model.Key) job.ID {
 	{
 		name: "last-repetition", removedSafeguard: "only the last repetition of a step is compensated",
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
-		sourceEdits: []sourceEdit{{"internal/workflow/compensation.go", "if !execution.Flags.Has(compensationFlags) {", "if !execution.Flags.Has(compensationFlags) || s.repeat != nil && n < lastExecution(ev.state(s)) {"}},
+		sourceEdits: []sourceEdit{{"internal/workflow/compensation.go", "if !execution.Flags.Has(compensationFlags) {", "if !execution.Flags.Has(compensationFlags) || s.repeat != nil && n < lastExecutionNumber(ev.state(s)) {"}},
 	},
 	{
 		name: "loop-output", removedSafeguard: "a group that ends in foreach returns the previous step's output",

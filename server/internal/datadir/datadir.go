@@ -230,7 +230,7 @@ func checkEmptyOrDataDir(path string) error {
 		return nil
 	}
 	for _, e := range entries {
-		if holdsData(e) {
+		if isDataEntry(e) {
 			return fmt.Errorf("%s is not a data directory and is not empty (it contains %s); "+
 				"set --data DIR to the node's data directory, or to an empty directory for a new node", path, e.Name())
 		}
@@ -238,8 +238,8 @@ func checkEmptyOrDataDir(path string) error {
 	return nil
 }
 
-// holdsData reports whether an entry keeps a directory from counting as empty.
-func holdsData(e fs.DirEntry) bool {
+// isDataEntry reports whether an entry keeps a directory from counting as empty.
+func isDataEntry(e fs.DirEntry) bool {
 	return !slices.Contains([]string{"LOCK", "node.json.new", "lost+found", RebuildDir}, e.Name())
 }
 

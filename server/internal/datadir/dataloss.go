@@ -75,17 +75,17 @@ func dataDirTag(abs string) string {
 // incidents. It omits files that have no cluster ID, because they contain no data. In a
 // world-writable directory, it also omits the files of unrelated users (see checkRescueOwner).
 func FindRescueFiles(dataDir string) []RescueFile {
-	files, _ := findRescues(dataDir)
+	files, _ := findRescueFilesAndMarkers(dataDir)
 	return files
 }
 
-// findRescues is like FindRescueFiles, but also returns the loss markers of unfinished rescues.
-func findRescues(dataDir string) (files, markers []RescueFile) {
+// findRescueFilesAndMarkers is like FindRescueFiles, but also returns the loss markers of unfinished rescues.
+func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 	abs, err := filepath.Abs(dataDir)
 	if err != nil || dataDir == "" {
 		return nil, nil
 	}
-	for _, parent := range rescueParents(abs) {
+	for _, parent := range rescueDirCandidates(abs) {
 		entries, _ := os.ReadDir(parent) // an unreadable directory must not prevent a start or a recovery
 		for _, entry := range entries {
 			m := rescueNamePattern.FindStringSubmatch(entry.Name())
@@ -136,7 +136,7 @@ func sameDataDirPaths(files []RescueFile, format func(RescueFile) string) (paths
 // A service manager restarts a node that has lost its data. If the node then formed an empty
 // cluster, that cluster would issue IDs that clients already hold for other jobs.
 func CheckNewClusterAllowed(dataDir string) error {
-	files, markers := findRescues(dataDir)
+	files, markers := findRescueFilesAndMarkers(dataDir)
 	var evidence []string
 	source := "the latest backup or another node's rescue file, whichever is more recent"
 	if paths := sameDataDirPaths(files, RescueFile.Describe); len(paths) > 0 {
@@ -160,13 +160,13 @@ func CheckNewClusterAllowed(dataDir string) error {
 // rescueFileIn returns the path of the file in a rescue directory.
 func rescueFileIn(dir string) string { return filepath.Join(dir, filepath.Base(dir)+".db") }
 
-// rescueParents returns the directories in which a node tries to save a rescue file, in order.
-func rescueParents(dataDir string) []string {
+// rescueDirCandidates returns the directories in which a node tries to save a rescue file, in order.
+func rescueDirCandidates(dataDir string) []string {
 	return slices.Compact([]string{filepath.Dir(dataDir), filepath.Clean(os.TempDir())})
 }
 
-// OpenDatabase describes the database that a node still has open after losing its files.
-type OpenDatabase struct {
+// RescuableDatabase describes the database that a node still has open after losing its files.
+type RescuableDatabase struct {
 	// ClusterID is the database's cluster ID, or "" if the database is empty.
 	ClusterID string
 	// FormerClusterIDs lists the clusters from which that cluster was recovered or rebuilt.
@@ -182,18 +182,18 @@ type OpenDatabase struct {
 //
 // The database that is still open may be the last copy of the data. This method therefore first
 // saves the database outside the data directory, unless it is empty.
-func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, db OpenDatabase) error {
+func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, db RescuableDatabase) error {
 	return fmt.Errorf("the node stopped because it can no longer keep its data: %w. "+
-		"If the files still exist, put them back or mount the volume, and start the node again, unless the node has already rejoined its cluster. Otherwise %s", lost, d.rescue(standalone, db))
+		"If the files still exist, put them back or mount the volume, and start the node again, unless the node has already rejoined its cluster. Otherwise %s", lost, d.saveRescueFile(standalone, db))
 }
 
-// rescue saves the database and returns the advice for an operator who cannot put the files back.
-func (d *Dir) rescue(standalone bool, db OpenDatabase) string {
+// saveRescueFile saves the database and returns the advice for an operator who cannot put the files back.
+func (d *Dir) saveRescueFile(standalone bool, db RescuableDatabase) string {
 	if db.ClusterID == "" && d.ClusterID() == "" {
 		return "move the rest of the directory aside and start the node again; it had not received any cluster data, so it saved no rescue file"
 	}
 	if db.ClusterID == "" { // leave only a loss marker, because the node did belong to a cluster
-		db = OpenDatabase{ClusterID: d.ClusterID(), Backup: func(string) error { return errors.New("it is empty") }}
+		db = RescuableDatabase{ClusterID: d.ClusterID(), Backup: func(string) error { return errors.New("it is empty") }}
 	}
 	path, err := d.saveRescueBackup(db)
 	if err != nil {
@@ -223,7 +223,7 @@ func (d *Dir) rescue(standalone bool, db OpenDatabase) string {
 // findCompetingRescueFile returns a rescue file that may have data that db lacks. That is a more
 // recent file of the same cluster, or a file for this directory from a cluster that db does not
 // descend from.
-func (d *Dir) findCompetingRescueFile(db OpenDatabase) (RescueFile, bool) {
+func (d *Dir) findCompetingRescueFile(db RescuableDatabase) (RescueFile, bool) {
 	for _, f := range FindRescueFiles(d.path) {
 		if f.ClusterID == db.ClusterID && cmp.Or(cmp.Compare(f.Term, db.Term), cmp.Compare(f.Index, db.Index)) > 0 ||
 			f.ClusterID != db.ClusterID && f.SameDataDir && !slices.Contains(db.FormerClusterIDs, f.ClusterID) {
@@ -240,10 +240,10 @@ func (d *Dir) findCompetingRescueFile(db OpenDatabase) (RescueFile, bool) {
 //
 // The path includes the log position, so that an operator can compare the backups of several nodes.
 // File times are misleading, because a lagging node may be the last to write its backup.
-func (d *Dir) saveRescueBackup(db OpenDatabase) (string, error) {
+func (d *Dir) saveRescueBackup(db RescuableDatabase) (string, error) {
 	name := fmt.Sprintf(rescueNameFormat, db.Index, db.Term, db.ClusterID, d.NodeID(), dataDirTag(d.path), rand.Uint32()) //nolint:gosec // only avoids name clashes
 	var markers, failures []string
-	for _, parent := range rescueParents(d.path) {
+	for _, parent := range rescueDirCandidates(d.path) {
 		dir := filepath.Join(parent, name)
 		// Try the backup even if the marker cannot be created or synced.
 		if marker, err := os.OpenFile(dir+lossMarkerSuffix, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600); err == nil {

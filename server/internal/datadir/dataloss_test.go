@@ -15,7 +15,7 @@ func TestFindRescueFilesRanksByTermThenIndex(t *testing.T) {
 	t.Setenv("TMPDIR", temp)
 	save := func(parent, cluster string, term, index uint64) string {
 		d := &Dir{path: filepath.Join(parent, "data"), identity: nodeIdentity{NodeID: "n-a"}}
-		path, err := d.saveRescueBackup(OpenDatabase{ClusterID: cluster, Index: index, Term: term, Backup: writeEmptyFile})
+		path, err := d.saveRescueBackup(RescuableDatabase{ClusterID: cluster, Index: index, Term: term, Backup: writeEmptyFile})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,13 +59,13 @@ func newLostDir(t *testing.T, clusterID string) *Dir {
 
 func TestNodeWithoutClusterLeavesNoRescueFile(t *testing.T) {
 	d := newLostDir(t, "")
-	if advice := d.rescue(false, OpenDatabase{Backup: writeEmptyFile}); strings.Contains(advice, "rebuild") {
+	if advice := d.saveRescueFile(false, RescuableDatabase{Backup: writeEmptyFile}); strings.Contains(advice, "rebuild") {
 		t.Errorf("got %q, want no advice to rebuild", advice)
 	}
 	if entries, err := os.ReadDir(filepath.Dir(d.path)); err != nil || len(entries) > 0 {
 		t.Errorf("the node left %v (%v)", entries, err)
 	}
-	if _, err := d.saveRescueBackup(OpenDatabase{Backup: writeEmptyFile}); err != nil {
+	if _, err := d.saveRescueBackup(RescuableDatabase{Backup: writeEmptyFile}); err != nil {
 		t.Fatal(err)
 	}
 	if files, err := FindRescueFiles(d.path), CheckNewClusterAllowed(d.path); len(files) > 0 || err != nil {
@@ -84,11 +84,11 @@ func TestUnfinishedRescueBlocksNewCluster(t *testing.T) {
 		}
 	}
 	d := newLostDir(t, "A")
-	d.rescue(false, OpenDatabase{Backup: writeEmptyFile})
+	d.saveRescueFile(false, RescuableDatabase{Backup: writeEmptyFile})
 	check(d, "database not received yet")
 
 	d = newLostDir(t, "A")
-	d.rescue(true, OpenDatabase{ClusterID: "A", Index: 5, Backup: func(string) error {
+	d.saveRescueFile(true, RescuableDatabase{ClusterID: "A", Index: 5, Backup: func(string) error {
 		check(d, "killed during the rescue")
 		return syscall.ENOSPC
 	}})
@@ -98,13 +98,13 @@ func TestUnfinishedRescueBlocksNewCluster(t *testing.T) {
 	}
 
 	d = newLostDir(t, "A")
-	d.rescue(true, OpenDatabase{ClusterID: "A", Index: 5, Backup: func(path string) error {
+	d.saveRescueFile(true, RescuableDatabase{ClusterID: "A", Index: 5, Backup: func(path string) error {
 		if strings.HasPrefix(path, filepath.Dir(d.path)) {
 			return errors.New("no space next to the data directory")
 		}
 		return writeEmptyFile(path)
 	}})
-	if files, markers := findRescues(d.path); len(files) != 1 || len(markers) > 0 {
+	if files, markers := findRescueFilesAndMarkers(d.path); len(files) != 1 || len(markers) > 0 {
 		t.Errorf("got the files %v and the markers %v, want one file and no markers", files, markers)
 	}
 }
@@ -112,22 +112,22 @@ func TestUnfinishedRescueBlocksNewCluster(t *testing.T) {
 func TestRescueAdvisesOwnFileOnlyIfNoOtherHasMoreData(t *testing.T) {
 	for _, c := range []struct {
 		name        string
-		db          OpenDatabase
-		split       *SplitBrain
+		db          RescuableDatabase
+		split       *SplitBrainEvidence
 		wantOwnFile bool
 	}{
-		{"more recent", OpenDatabase{ClusterID: "A", Term: 4, Index: 5}, nil, true},
-		{"less recent", OpenDatabase{ClusterID: "A", Term: 2, Index: 50}, nil, false},
-		{"later cluster", OpenDatabase{ClusterID: "B", FormerClusterIDs: []string{"A"}, Term: 1, Index: 5}, nil, true},
-		{"unrelated cluster", OpenDatabase{ClusterID: "B", Term: 9, Index: 50}, nil, false},
-		{"split brain", OpenDatabase{ClusterID: "A", Term: 4, Index: 50}, &SplitBrain{ClusterID: "C"}, false},
+		{"more recent", RescuableDatabase{ClusterID: "A", Term: 4, Index: 5}, nil, true},
+		{"less recent", RescuableDatabase{ClusterID: "A", Term: 2, Index: 50}, nil, false},
+		{"later cluster", RescuableDatabase{ClusterID: "B", FormerClusterIDs: []string{"A"}, Term: 1, Index: 5}, nil, true},
+		{"unrelated cluster", RescuableDatabase{ClusterID: "B", Term: 9, Index: 50}, nil, false},
+		{"split brain", RescuableDatabase{ClusterID: "A", Term: 4, Index: 50}, &SplitBrainEvidence{ClusterID: "C"}, false},
 	} {
 		d := newLostDir(t, c.db.ClusterID)
-		if _, err := d.saveRescueBackup(OpenDatabase{ClusterID: "A", Term: 3, Index: 9, Backup: writeEmptyFile}); err != nil {
+		if _, err := d.saveRescueBackup(RescuableDatabase{ClusterID: "A", Term: 3, Index: 9, Backup: writeEmptyFile}); err != nil {
 			t.Fatal(err)
 		}
 		d.identity.SplitBrain, c.db.Backup = c.split, writeEmptyFile
-		if advice := d.rescue(true, c.db); strings.Contains(advice, "--from-backup "+filepath.Dir(d.path)) != c.wantOwnFile {
+		if advice := d.saveRescueFile(true, c.db); strings.Contains(advice, "--from-backup "+filepath.Dir(d.path)) != c.wantOwnFile {
 			t.Errorf("%s: got %q, want a command with the node's own file: %t", c.name, advice, c.wantOwnFile)
 		}
 	}
@@ -138,7 +138,7 @@ func TestRebuildAsRootRejectsAnotherUsersMissingDirectory(t *testing.T) {
 		t.Skip("requires root")
 	}
 	d := newLostDir(t, "A")
-	file, err := d.saveRescueBackup(OpenDatabase{ClusterID: "A", Index: 5, Backup: writeEmptyFile})
+	file, err := d.saveRescueBackup(RescuableDatabase{ClusterID: "A", Index: 5, Backup: writeEmptyFile})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestRescueFileOwnersInWorldWritableDirectory(t *testing.T) {
 		}
 	}
 	d := newLostDir(t, "A")
-	file, err := d.saveRescueBackup(OpenDatabase{ClusterID: "A", Index: 5, Backup: writeEmptyFile})
+	file, err := d.saveRescueBackup(RescuableDatabase{ClusterID: "A", Index: 5, Backup: writeEmptyFile})
 	must(err)
 	dir := filepath.Dir(file)
 	marker := dir + lossMarkerSuffix
@@ -172,7 +172,7 @@ func TestRescueFileOwnersInWorldWritableDirectory(t *testing.T) {
 		if err := errors.Join(os.Lchown(dir, owner, -1), os.Lchown(marker, owner, -1)); err != nil {
 			t.Skip("cannot change the owner of a file:", err)
 		}
-		if files, markers := findRescues(d.path); len(files) != want || len(markers) != want {
+		if files, markers := findRescueFilesAndMarkers(d.path); len(files) != want || len(markers) != want {
 			t.Errorf("%s: got the files %v and the markers %v, want %d of each", when, files, markers, want)
 		}
 		err := CheckNewClusterAllowed(d.path)

@@ -32,12 +32,12 @@ type nodeIdentity struct {
 	// SeenMemberIDs are the IDs of all other nodes that this node has ever seen as members. The
 	// list includes former members.
 	SeenMemberIDs []string `json:"members,omitempty"`
-	// SplitBrain is set if the node has discovered that it is running as a one-node cluster,
+	// SplitBrainEvidence is set if the node has discovered that it is running as a one-node cluster,
 	// separate from the real cluster.
-	SplitBrain *SplitBrain `json:"split_brain,omitempty"`
+	SplitBrain *SplitBrainEvidence `json:"split_brain,omitempty"`
 	// DismissedClusterIDs lists the rival clusters that the operator has chosen to ignore. If the
 	// operator recovers this node to keep its data after a split brain, the cluster named in
-	// SplitBrain is added here.
+	// SplitBrainEvidence is added here.
 	DismissedClusterIDs []string `json:"dismissed_clusters,omitempty"`
 	// WriterVersion is the version of the program that wrote the file.
 	WriterVersion string `json:"version"`
@@ -110,7 +110,7 @@ func (d *Dir) ClusterMismatchMessage(database string) string {
 	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.identity.ClusterID, database)
 }
 
-// LeaveCluster clears the cluster ID and the list of members. It also clears the SplitBrain record.
+// LeaveCluster clears the cluster ID and the list of members. It also clears the SplitBrainEvidence record.
 // The rival cluster in that record is added to DismissedClusterIDs, so that the node ignores it
 // from now on.
 func (d *Dir) LeaveCluster() error {

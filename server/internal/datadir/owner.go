@@ -20,7 +20,7 @@ import (
 // It checks the owner of the files, not of the data directory. The directory may be a mount point,
 // which often belongs to a different user than the node.
 func checkRecoveryUser(path string) error {
-	owner, sudoUser := foreignOwner(path, IdentityFile, filepath.Join(DatabaseDir, "CURRENT"), filepath.Join(RaftDir, "raft.db"))
+	owner, sudoUser := firstNonRootOwner(path, IdentityFile, filepath.Join(DatabaseDir, "CURRENT"), filepath.Join(RaftDir, "raft.db"))
 	if owner == "" {
 		return nil
 	}
@@ -33,8 +33,8 @@ func checkRecoveryUser(path string) error {
 // files does.
 func checkRebuildUser(path string) error {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		files, markers := findRescues(path)
-		owner, sudoUser := foreignOwner("", sameDataDirPaths(slices.Concat(files, markers), func(f RescueFile) string { return f.Path })...)
+		files, markers := findRescueFilesAndMarkers(path)
+		owner, sudoUser := firstNonRootOwner("", sameDataDirPaths(slices.Concat(files, markers), func(f RescueFile) string { return f.Path })...)
 		if owner == "" {
 			return nil
 		}
@@ -42,7 +42,7 @@ func checkRebuildUser(path string) error {
 			"create the directory with %s and run the command as that user, for example with `sudo -u %s`; if the node now runs as root, create the directory as root first",
 			path, owner, remedy.CreateDataDirCommand(path, owner), sudoUser)
 	}
-	owner, sudoUser := foreignOwner(path, ".")
+	owner, sudoUser := firstNonRootOwner(path, ".")
 	if owner == "" {
 		return nil
 	}
@@ -50,9 +50,9 @@ func checkRebuildUser(path string) error {
 		"run the command as that user, for example with `sudo -u %s`; if the node runs as root, make root the owner of the directory first", path, owner, sudoUser)
 }
 
-// foreignOwner returns the first owner other than root of the named entries in path, both as a name
+// firstNonRootOwner returns the first owner other than root of the named entries in path, both as a name
 // and as an argument for `sudo -u`. It returns "" if there is none or the process is not root.
-func foreignOwner(path string, names ...string) (owner, sudoUser string) {
+func firstNonRootOwner(path string, names ...string) (owner, sudoUser string) {
 	if os.Geteuid() != 0 {
 		return "", ""
 	}

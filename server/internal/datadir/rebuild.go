@@ -23,7 +23,7 @@ func checkEmptyForRebuild(path string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return explainPathError(path, err)
 	}
-	if i := slices.IndexFunc(entries, holdsData); i >= 0 {
+	if i := slices.IndexFunc(entries, isDataEntry); i >= 0 {
 		return fmt.Errorf("a rebuild from a backup needs an empty data directory, but %s contains %s; "+
 			"stop the node, move the directory aside (or its contents, if it is a mount point) and run the command again", path, entries[i].Name())
 	}

@@ -2,10 +2,10 @@ package datadir
 
 import "slices"
 
-// SplitBrain records evidence that this node is running as a one-node cluster, separate from the
+// SplitBrainEvidence records evidence that this node is running as a one-node cluster, separate from the
 // real cluster. The evidence is a connection from a node of the real cluster, and the fields
 // identify that node.
-type SplitBrain struct {
+type SplitBrainEvidence struct {
 	NodeID    string `json:"node"`
 	Address   string `json:"address"`
 	ClusterID string `json:"cluster"`
@@ -17,12 +17,12 @@ type SplitBrain struct {
 	OutdatedCopy bool `json:"outdated_copy,omitempty"`
 }
 
-// SplitBrain returns the evidence that RecordSplitBrain stored, and whether there is any.
-func (d *Dir) SplitBrain() (SplitBrain, bool) {
+// SplitBrainEvidence returns the evidence that RecordSplitBrain stored, and whether there is any.
+func (d *Dir) SplitBrain() (SplitBrainEvidence, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.identity.SplitBrain == nil {
-		return SplitBrain{}, false
+		return SplitBrainEvidence{}, false
 	}
 	return *d.identity.SplitBrain, true
 }
@@ -33,7 +33,7 @@ func (d *Dir) SplitBrain() (SplitBrain, bool) {
 //
 // If the disk write fails, the evidence stays in memory, so [Dir.SplitBrain] still returns it. The
 // next call to SetClusterID retries the write.
-func (d *Dir) RecordSplitBrain(s SplitBrain) error {
+func (d *Dir) RecordSplitBrain(s SplitBrainEvidence) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.identity.SplitBrain != nil || slices.Contains(d.identity.DismissedClusterIDs, s.ClusterID) {

@@ -26,9 +26,9 @@ const (
 // authentication.
 const maxProfileConnections = 16
 
-// ListenProfile opens the profiling port. addr must be a loopback address, because profiles expose
+// ListenPprof opens the profiling port. addr must be a loopback address, because profiles expose
 // the process's memory and the port requires no token.
-func ListenProfile(ctx context.Context, addr string) (net.Listener, error) {
+func ListenPprof(ctx context.Context, addr string) (net.Listener, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil || !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--pprof-addr %s is not a loopback address such as 127.0.0.1:6060; profiles must not be exposed to other machines", addr)
@@ -40,8 +40,8 @@ func ListenProfile(ctx context.Context, addr string) (net.Listener, error) {
 	return connlimit.NewListener(l, connlimit.Config{MaxAuthenticatedConns: maxProfileConnections, MaxAnonymousConns: maxProfileConnections, MaxAnonymousBytes: 2 << 20}), nil
 }
 
-// ServeProfile serves /debug/pprof on l until ctx ends.
-func ServeProfile(ctx context.Context, l net.Listener, readTimeout time.Duration) error {
+// ServePprof serves /debug/pprof on l until ctx ends.
+func ServePprof(ctx context.Context, l net.Listener, readTimeout time.Duration) error {
 	runtime.SetMutexProfileFraction(mutexProfileFraction)
 	runtime.SetBlockProfileRate(blockProfileRate)
 	mux := http.NewServeMux()

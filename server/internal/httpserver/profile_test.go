@@ -9,7 +9,7 @@ import (
 
 func TestProfilingPortEvictsIdleConnections(t *testing.T) {
 	t.Parallel()
-	l, err := ListenProfile(t.Context(), "127.0.0.1:0")
+	l, err := ListenPprof(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,7 @@ func New(cfg Config) (s *Service, err error) {
 func (s *Service) Prune(ctx context.Context, target int64) {
 	// Ignore a timeout. The deletion continues in the background, and the next disk check sees the
 	// space that it freed.
-	_, _ = blocking.Call(ctx, s.pruneHangGuard, func() (struct{}, error) {
+	_, _ = blocking.CallWithTimeout(ctx, s.pruneHangGuard, func() (struct{}, error) {
 		if s.cfg.Machine.ClusterID() != "" {
 			s.periodicBackups.PruneToFreeSpace(ctx, target)
 		}

@@ -61,7 +61,7 @@ func (n *Network) SyncMembersLoop(ctx context.Context) error {
 		nodes := n.PeerIDs()
 		for _, id := range nodes {
 			if !slices.Contains(linked, id) {
-				n.linkMesh.Connect(id)
+				n.linkMesh.KeepConnected(id)
 			}
 		}
 		for _, id := range linked {

@@ -84,9 +84,9 @@ type Network struct {
 	gossip                  *gossip.Gossip
 	bootstrapper            *bootstrap.Bootstrapper
 	raftTransport           *transport.Transport
-	identityConflictTracker *membership.Conflicts
+	identityConflictTracker *membership.ConflictTracker
 	openedAt                time.Time
-	addressClaim            addressClaim
+	addressConflict         addressConflict
 }
 
 // Open validates cfg and opens the cluster port. It starts nothing.
@@ -94,7 +94,7 @@ func Open(cfg Config) (*Network, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	n := &Network{cfg: cfg, localNodeID: cfg.DataDir.NodeID(), openedAt: time.Now(), identityConflictTracker: membership.NewConflicts(cfg.Log)}
+	n := &Network{cfg: cfg, localNodeID: cfg.DataDir.NodeID(), openedAt: time.Now(), identityConflictTracker: membership.NewConflictTracker(cfg.Log)}
 	if err := n.open(); err != nil {
 		n.Close()
 		return nil, err

@@ -34,26 +34,26 @@ const (
 	// is a clone of a running node. The node checks by contacting the --join addresses, and rejects
 	// writes in the meantime.
 	cloneSearchTimeout = 3 * time.Second
-	// addressClaimTTL is how long an addressClaim stays valid after the last connection attempt.
+	// addressClaimTTL is how long an addressConflict stays valid after the last connection attempt.
 	addressClaimTTL = 30 * time.Second
 )
 
-// addressClaim records that another cluster expects one of its members at this node's address. This
+// addressConflict records that another cluster expects one of its members at this node's address. This
 // node finds out when a node of the other cluster connects and asks for that member. Only the most
 // recent claim is kept.
-type addressClaim struct {
+type addressConflict struct {
 	mu         sync.Mutex
 	claimant   port.PeerMismatch
 	lastSeenAt time.Time
 }
 
-func (c *addressClaim) set(peer port.PeerMismatch) {
+func (c *addressConflict) set(peer port.PeerMismatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.claimant, c.lastSeenAt = peer, time.Now()
 }
 
-func (c *addressClaim) recentClaimant() (port.PeerMismatch, bool) {
+func (c *addressConflict) recentClaimant() (port.PeerMismatch, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.claimant, !c.lastSeenAt.IsZero() && time.Since(c.lastSeenAt) < addressClaimTTL
@@ -67,7 +67,7 @@ func (n *Network) onPeerMismatch(peer port.PeerMismatch) {
 		return
 	}
 	if peer.ExpectedNodeID != "" {
-		n.addressClaim.set(peer)
+		n.addressConflict.set(peer)
 		n.detectSecondCluster()
 	}
 	if ownClusterID == "" {
@@ -108,7 +108,7 @@ func (n *Network) admitPeerUnlessDataOutdated(node, address string, memberAtInde
 		return false // the stored configuration may be behind the log; decide when the peer reconnects
 	}
 	if aloneSince, _ := n.cfg.Machine.Configuration(); memberAtIndex > aloneSince {
-		n.recordSplitBrain(datadir.SplitBrain{NodeID: node, Address: address, ClusterID: n.storedOrPendingClusterID(), OutdatedCopy: true})
+		n.recordSplitBrain(datadir.SplitBrainEvidence{NodeID: node, Address: address, ClusterID: n.storedOrPendingClusterID(), OutdatedCopy: true})
 	} else {
 		n.identityConflictTracker.RecordUnknownMember(node, address)
 	}
@@ -127,7 +127,7 @@ func (n *Network) memberAtIndex(node string) uint64 {
 // bootstrapDelayReason returns why this node may not bootstrap a cluster yet, or "" if it may. The
 // argument is the time since the node started looking for other nodes.
 func (n *Network) bootstrapDelayReason(waited time.Duration) string {
-	if peer, ok := n.addressClaim.recentClaimant(); ok {
+	if peer, ok := n.addressConflict.recentClaimant(); ok {
 		return fmt.Sprintf("cluster %s lists this node's address as a member; contacting node %s at %s to join that cluster", peer.ClusterID, peer.NodeID, peer.Address)
 	}
 	switch {
@@ -183,7 +183,7 @@ func (n *Network) CheckSecondCluster() error {
 // recovered or rebuilt it. Such a cluster may run on the addresses of an old cluster, and a
 // leftover node of the old cluster must not stop it.
 func (n *Network) detectSecondCluster() {
-	peer, ok := n.addressClaim.recentClaimant()
+	peer, ok := n.addressConflict.recentClaimant()
 	if !ok || n.cfg.DataDir.HasSeenAnyMember() || len(n.cfg.Machine.Settings().FormerClusterIDs) > 0 {
 		return
 	}
@@ -191,11 +191,11 @@ func (n *Network) detectSecondCluster() {
 		return
 	}
 	if servers := n.raftNode.Status().Servers; len(servers) == 1 && servers[0].ID == n.localNodeID {
-		n.recordSplitBrain(datadir.SplitBrain{NodeID: peer.NodeID, Address: peer.Address, ClusterID: peer.ClusterID, ExpectedNodeID: peer.ExpectedNodeID})
+		n.recordSplitBrain(datadir.SplitBrainEvidence{NodeID: peer.NodeID, Address: peer.Address, ClusterID: peer.ClusterID, ExpectedNodeID: peer.ExpectedNodeID})
 	}
 }
 
-func (n *Network) recordSplitBrain(evidence datadir.SplitBrain) {
+func (n *Network) recordSplitBrain(evidence datadir.SplitBrainEvidence) {
 	if err := n.cfg.DataDir.RecordSplitBrain(evidence); err != nil {
 		n.cfg.Log.Warn("node.json could not be updated; retrying", obs.Err(err))
 	}
@@ -218,7 +218,7 @@ func CheckDataDir(dir *datadir.Dir, standalone bool) error {
 
 // describeSplitBrain returns a description of the split brain, and advice for the operator. The
 // advice offers two options: rejoin the original cluster, or keep this node as a separate cluster.
-func describeSplitBrain(s datadir.SplitBrain) (problem, advice string) {
+func describeSplitBrain(s datadir.SplitBrainEvidence) (problem, advice string) {
 	if s.OutdatedCopy {
 		return fmt.Sprintf("this data directory is a copy from before node %s at %s joined the cluster; "+
 				"any jobs that this node has accepted since it started exist only here", s.NodeID, s.Address),

@@ -18,7 +18,7 @@ type Node interface {
 	StartupChecked() <-chan struct{}
 	Status() cluster.Status
 	ReportCorruption(err error)
-	DiskLevel() disk.Level
+	DiskLevel() disk.SpaceLevel
 
 	Propose(ctx context.Context, items ...command.Item) ([]command.Result, error)
 	ReadIndex(ctx context.Context) (uint64, error)

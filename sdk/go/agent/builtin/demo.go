@@ -61,15 +61,15 @@ func handleSleep(ctx context.Context, j *agent.Job[job.JSON]) (sleepResult, erro
 	}
 }
 
-// failResult is the result of a successful attempt of the "fail" handler. The handler succeeds
+// failHandlerResult is the result of a successful attempt of the "fail" handler. The handler succeeds
 // after it has failed the requested number of times.
-type failResult struct {
+type failHandlerResult struct {
 	Attempt int `json:"attempt"`
 }
 
 // handleFail returns the error that the payload describes. If "times" is set, only that many
 // attempts fail. Otherwise every attempt fails.
-func handleFail(_ context.Context, j *agent.Job[job.JSON]) (failResult, error) {
+func handleFail(_ context.Context, j *agent.Job[job.JSON]) (failHandlerResult, error) {
 	var p struct {
 		Message   string        `json:"message"`
 		Kind      string        `json:"kind"`
@@ -78,13 +78,13 @@ func handleFail(_ context.Context, j *agent.Job[job.JSON]) (failResult, error) {
 		Times     *int          `json:"times"`
 	}
 	if err := decodePayload(j, &p, `{"message":"no disk"}`); err != nil {
-		return failResult{}, err
+		return failHandlerResult{}, err
 	}
 	if p.Times != nil && *p.Times < 0 {
-		return failResult{}, badPayloadError("sets \"times\" to %d; it must not be negative", *p.Times)
+		return failHandlerResult{}, badPayloadError("sets \"times\" to %d; it must not be negative", *p.Times)
 	}
 	if p.Times != nil && j.Attempt > *p.Times {
-		return failResult{j.Attempt}, nil
+		return failHandlerResult{j.Attempt}, nil
 	}
 	err := error(&agent.Error{Kind: p.Kind, Message: cmp.Or(p.Message, "failed as requested by the payload")})
 	if p.Snooze != nil {
@@ -93,5 +93,5 @@ func handleFail(_ context.Context, j *agent.Job[job.JSON]) (failResult, error) {
 	if p.Permanent {
 		err = agent.Permanent(err)
 	}
-	return failResult{}, err
+	return failHandlerResult{}, err
 }

@@ -53,13 +53,13 @@ func resolveUser(name, group string, allowed []string) (*processUser, error) {
 	if os.Geteuid() != 0 {
 		return nil, notAllowedError("the agent runs as %s, but must run as root to start programs as another user or group", own.Username)
 	}
-	return resolveGroups(u, group, len(allowed) > 0)
+	return newProcessUser(u, group, len(allowed) > 0)
 }
 
-// resolveGroups returns a processUser with the user and group IDs of u. If the "group" argument is
+// newProcessUser returns a processUser with the user and group IDs of u. If the "group" argument is
 // not empty, that group replaces the user's primary group. If "members" is true, u must be a member
 // of that group.
-func resolveGroups(u *user.User, group string, members bool) (*processUser, error) {
+func newProcessUser(u *user.User, group string, members bool) (*processUser, error) {
 	ids, err := u.GroupIds()
 	if err != nil {
 		return nil, fmt.Errorf("look up the groups of %s: %w", u.Username, err)

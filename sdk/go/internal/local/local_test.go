@@ -38,7 +38,7 @@ type runnerFixture struct {
 
 	mu                 sync.Mutex
 	executedTickLabels []string
-	lastReport         *wire.Ticks
+	lastReport         *wire.TickReport
 }
 
 func (f *runnerFixture) must(err error) {
@@ -98,7 +98,7 @@ func (f *runnerFixture) sendSchedules() {
 	f.scheduleRow.Rev++
 	text, err := json.Marshal(&f.scheduleRow)
 	f.must(err)
-	f.deliverToRunner(wire.Message{Schedules: &wire.Schedules{LeaderUnixMillis: int64(now()), LocalSchedules: []wire.LocalSchedule{{ScheduleJSON: text, RecordedThroughMillis: int64(f.startedAt)}}}})
+	f.deliverToRunner(wire.Message{Schedules: &wire.ScheduleSync{LeaderUnixMillis: int64(now()), LocalSchedules: []wire.LocalSchedule{{ScheduleJSON: text, RecordedThroughMillis: int64(f.startedAt)}}}})
 }
 
 // advancePastMinute advances the simulated clock to 30 seconds after the given minute.
@@ -135,7 +135,7 @@ func (f *runnerFixture) ackAndExpectReports(want string) {
 			}
 			got = append(got, strings.Join(fields, " "))
 		}
-		f.deliverToRunner(wire.Message{TicksAck: &wire.TicksAck{ReportSeq: m.ReportSeq}})
+		f.deliverToRunner(wire.Message{TicksAck: &wire.TickReportAck{ReportSeq: m.ReportSeq}})
 	}
 	if got := strings.Join(got, ", "); got != want {
 		f.t.Errorf("reported %q, want %q", got, want)
@@ -226,8 +226,8 @@ func TestRunner(t *testing.T) {
 				f.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 				f.startRunner()
 				synctest.Wait()
-				f.deliverToRunner(wire.Message{TicksAck: &wire.TicksAck{ReportSeq: f.lastReport.ReportSeq, RejectionReason: "another cluster"}})
-				f.deliverToRunner(wire.Message{Schedules: new(wire.Schedules)})
+				f.deliverToRunner(wire.Message{TicksAck: &wire.TickReportAck{ReportSeq: f.lastReport.ReportSeq, RejectionReason: "another cluster"}})
+				f.deliverToRunner(wire.Message{Schedules: new(wire.ScheduleSync)})
 				f.lastReport = nil
 				if !strings.Contains(log.String(), "unreported_ticks=2") {
 					f.t.Errorf("the log does not report 2 unreported ticks:\n%s", &log)
@@ -334,7 +334,7 @@ func TestRunner(t *testing.T) {
 			name: "removing a schedule deletes its files",
 			play: func(f *runnerFixture) {
 				f.advancePastMinute(1)
-				f.deliverToRunner(wire.Message{Schedules: new(wire.Schedules)})
+				f.deliverToRunner(wire.Message{Schedules: new(wire.ScheduleSync)})
 				f.advancePastMinute(3)
 				if left := f.filesWithSuffix(""); len(left) > 0 {
 					f.t.Errorf("files were not deleted: %v", left)

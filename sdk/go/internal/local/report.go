@@ -21,7 +21,7 @@ const (
 type tickReport struct {
 	lastSeq uint64
 	// unackedMessage is the report in flight, or nil.
-	unackedMessage *wire.Ticks
+	unackedMessage *wire.TickReport
 	schedule       *schedule
 	sentAt         time.Time
 	resendBackoff  time.Duration
@@ -37,7 +37,7 @@ type tickReport struct {
 func (r *Runner) sendRequestsAndReports() {
 	if time.Since(r.schedulesRequestedAt) >= scheduleRefreshInterval {
 		r.schedulesRequestedAt = time.Now()
-		r.cfg.SendToNode(wire.Message{Schedules: &wire.Schedules{ListVersion: r.scheduleListVersion}})
+		r.cfg.SendToNode(wire.Message{Schedules: &wire.ScheduleSync{ListVersion: r.scheduleListVersion}})
 	}
 	report := &r.currentReport
 	for i := 0; i < len(r.schedules) && report.unackedMessage == nil; i++ {
@@ -54,8 +54,8 @@ func (r *Runner) sendRequestsAndReports() {
 // nextReport returns the next report for a schedule, or nil if there is nothing to report. Ticks
 // must be reported in order, so the report includes only the ticks that come before the first
 // unfinished tick.
-func (r *Runner) nextReport(s *schedule) *wire.Ticks {
-	m := &wire.Ticks{ScheduleName: s.Row.Name, ScheduleID: s.Row.ID, ScheduleCreatedMillis: int64(s.Row.CreatedAt), ScheduleRevision: s.Row.Rev}
+func (r *Runner) nextReport(s *schedule) *wire.TickReport {
+	m := &wire.TickReport{ScheduleName: s.Row.Name, ScheduleID: s.Row.ID, ScheduleCreatedMillis: int64(s.Row.CreatedAt), ScheduleRevision: s.Row.Rev}
 	size := 0
 	for _, e := range s.unackedTicks {
 		if !e.finished() || len(m.Ticks) == wire.MaxTicksPerReport {
@@ -88,7 +88,7 @@ func (r *Runner) nextReport(s *schedule) *wire.Ticks {
 
 // handleAck handles the cluster's acknowledgement of the report in flight. It deletes the reported
 // ticks, even if the cluster rejected them.
-func (r *Runner) handleAck(ack *wire.TicksAck) {
+func (r *Runner) handleAck(ack *wire.TickReportAck) {
 	m, s := r.currentReport.unackedMessage, r.currentReport.schedule
 	if m == nil || m.ReportSeq != ack.ReportSeq {
 		return

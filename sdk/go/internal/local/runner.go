@@ -53,8 +53,8 @@ type Runner struct {
 	// These fields pass messages from Receive to Run. Receive stores the latest message of each
 	// kind and then signals loopWake, which has a capacity of 1. This way Receive never blocks, and
 	// the connection does not have to wait for Run's disk I/O.
-	receivedSchedules atomic.Pointer[wire.Schedules]
-	receivedTicksAck  atomic.Pointer[wire.TicksAck]
+	receivedSchedules atomic.Pointer[wire.ScheduleSync]
+	receivedTicksAck  atomic.Pointer[wire.TickReportAck]
 	welcomeReceived   atomic.Bool
 	loopWake          chan struct{}
 

@@ -145,7 +145,7 @@ func (s *schedule) appendTick(e *tickEntry, through job.Time) {
 
 // replaceSchedules replaces the agent's schedules with the leader's list. If an error occurs,
 // scheduleListVersion is left empty. The next poll then fetches the list again.
-func (r *Runner) replaceSchedules(m *wire.Schedules) error {
+func (r *Runner) replaceSchedules(m *wire.ScheduleSync) error {
 	r.scheduleListVersion = ""
 	rows := make([]model.Schedule, len(m.LocalSchedules))
 	for i, x := range m.LocalSchedules {
