@@ -140,7 +140,7 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*model.ChainTo
 		*next.ChainTotals = *old.ChainTotals
 	}
 	change(next.ChainTotals)
-	a.tables.Runs.Put(root, next)
+	a.tables.Runs.PutGrown(root, next, 0) // Put would scan the root's inbox for each run in the chain
 }
 
 // admitRunToChain adds a new workflow run to the chain of the run that triggered it. It returns the

@@ -55,6 +55,9 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if got, _ := h.machine.liveStore.Tables.Runs.CachedRowBytes(id); got != record.RunSize(r) {
+		t.Errorf("the cache counts %d bytes for the run, want %d", got, record.RunSize(r))
+	}
 	if m := r.Inbox[minInboxLengthToShorten-1]; m.Error.Message != text || m.JobSteps == nil {
 		t.Error("a result was truncated before the inbox reached minInboxLengthToShorten")
 	}

@@ -26,7 +26,7 @@ func BatchSize(b *model.Batch) int { return 500 + b.Msgsize() }
 
 // RunSize estimates the bytes of a run in memory, including its steps, signals and inbox.
 func RunSize(r *model.Run) int {
-	n := 1000 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 400*len(r.Steps) + 256*len(r.Inbox) + model.BufferedSignalBytes(&r.RunStatus)
+	n := 1000 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 400*len(r.Steps) + model.BufferedSignalBytes(&r.RunStatus)
 	n += len(r.Reason) + len(r.StopReason) + model.RunErrorSize(r.Error) + model.RunErrorSize(r.ErrorBeforeRollback) + 64*len(r.Signals) + 8*len(r.FailedRollbacks)
 	if q := r.QueuedRetry; q != nil {
 		n += len(q.From) + len(q.Input) + model.RunErrorSize(q.Error)
@@ -43,7 +43,10 @@ func RunSize(r *model.Run) int {
 		n += len(r.Steps[i].ID) + model.RunStepSize(&r.Steps[i])
 	}
 	for i := range r.Inbox {
-		n += model.RunMessageSize(&r.Inbox[i])
+		n += InboxMessageSize(&r.Inbox[i])
 	}
 	return n
 }
+
+// InboxMessageSize returns the bytes that a message in a run's inbox adds to RunSize.
+func InboxMessageSize(m *model.RunMessage) int { return 256 + model.RunMessageSize(m) }

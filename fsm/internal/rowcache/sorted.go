@@ -31,6 +31,7 @@ func WithSortedIndex[K comparable, V any](t *Table[K, V], compare func(a, b K) i
 	}
 	base := *t
 	t.Put = func(key K, row *V) { base.Put(key, row); update(key, row) }
+	t.PutGrown = func(key K, row *V, extraBytes int) { base.PutGrown(key, row, extraBytes); update(key, row) }
 	t.Insert = func(key K, row *V) { base.Insert(key, row); update(key, row) }
 	t.Remove = func(key K) { t.Put(key, nil) }
 	t.CacheIfAbsent = func(key K, row *V) *V {

@@ -63,6 +63,9 @@ type Table[K comparable, V any] struct {
 
 	// Put stores a new version of a row.
 	Put func(K, *V)
+	// PutGrown is like Put for a version that is extraBytes larger than the latest one. It does not
+	// measure the whole row again if the latest version is in memory.
+	PutGrown func(key K, row *V, extraBytes int)
 	// Insert is like Put, but the key must never have existed. The flush can then skip looking for
 	// an existing row.
 	Insert func(K, *V)
@@ -97,6 +100,13 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 		Insert:         func(key K, row *V) { set(key, row, false) },
 		Remove:         func(key K) { set(key, nil, true) },
 		CacheIfAbsent:  func(key K, row *V) *V { return c.addCleanIfAbsent(key, row, cfg.RowBytes(row)).(*V) },
+	}
+	t.PutGrown = func(key K, row *V, extraBytes int) {
+		if size, ok := c.cachedRowBytes(key); ok {
+			c.putDirty(key, row, size+extraBytes, true)
+		} else {
+			t.Put(key, row)
+		}
 	}
 	t.Peek = func(key K) (*V, bool) {
 		row, ok := c.peek(key).(*V)

@@ -253,3 +253,14 @@ func TestSortedListsASnapshotInKeyOrder(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestPutGrownMeasuresOnlyUncachedRows(t *testing.T) {
+	measured := 0
+	table := New(Config[int, testRow]{Hash: func(int) uint32 { return 0 }, RowBytes: func(r *testRow) int { measured++; return r.value }})
+	for size := 10; size <= 30; size += 5 {
+		table.PutGrown(1, &testRow{size}, 5)
+	}
+	if row, _ := table.Peek(1); row.value != 30 || table.Stats.Bytes() != 30 || measured != 1 {
+		t.Errorf("row %d has %d bytes after %d measurements, want 30, 30 and 1", row.value, table.Stats.Bytes(), measured)
+	}
+}
