@@ -270,9 +270,10 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 			queued = true // this run has to wait, so later runs must wait too, even if their workflow version has a higher limit
 		}
 	}
-	if len(items) == 0 {
-		return nil
+	for part := range t.activity.proposals(items) {
+		if _, err := t.Propose(ctx, part...); err != nil {
+			return err
+		}
 	}
-	_, err = t.Propose(ctx, items...)
-	return err
+	return nil
 }

@@ -19,6 +19,7 @@
 //   - prepare.go adds a transition to the log entry that causes the transition.
 //   - size.go, disk.go, throttle.go and abort.go limit transitions. They also fail a run that
 //     exceeds a limit.
+//   - fair_share.go keeps proposals small while namespaces compete.
 //   - concurrency.go admits runs that share a concurrency key.
 //   - actions.go executes call and notify steps. targets.go handles unreachable agents.
 //   - event_waits.go and event_matcher.go deliver events to waiting steps.

@@ -114,6 +114,7 @@ type leaderTerm struct {
 	loopListCache       loopListCache
 	lineages            lineageCache
 	stops               pendingStops
+	activity            namespaceActivity
 	// lastNonBulkTransitionAt controls the throttling of bulk loops, which are loops with very many
 	// items. It holds the job.Time at which a run outside such a loop last advanced. Bulk loops are
 	// throttled for bulkThrottleWindow after this time. See throttle.go.
@@ -190,6 +191,7 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 
 // enqueueRunInNamespace adds a run to its shard's queue, so that its next transition is computed.
 func (t *leaderTerm) enqueueRunInNamespace(namespace string, id job.ID) {
+	t.activity.record(namespace)
 	t.shardOf(id).enqueue(namespace, id)
 }
 

@@ -101,7 +101,7 @@ func (t *leaderTerm) requestActionSync(namespace string, id job.ID) {
 	s.mu.Lock()
 	s.runsNeedingActionSync[id] = struct{}{}
 	s.mu.Unlock()
-	s.enqueue(namespace, id)
+	t.enqueueRunInNamespace(namespace, id)
 }
 
 // takeActionSync removes a run from runsNeedingActionSync, and reports whether the run was in that

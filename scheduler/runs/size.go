@@ -128,7 +128,7 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.
 	prefix, size := *r, 0
 	prefix.Inbox = slices.Clone(r.Inbox)
 	for i := range prefix.Inbox {
-		if size > maxInboxBytesPerTransition && !keepAll {
+		if !keepAll && (size > maxInboxBytesPerTransition || i == contendedInboxMessages && t.activity.isContended(r.Namespace)) {
 			prefix.Inbox = prefix.Inbox[:i]
 			break
 		}
@@ -148,12 +148,16 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.
 	return &prefix, nil
 }
 
-// cancelsTooLargeForEntry reports whether c stops too many jobs and child runs for one log entry.
+// cancelsTooLargeForEntry reports whether x stops too many jobs and child runs for one log entry.
 // Stopping a job or run rewrites its row, so the check considers the total size of those rows as
 // well as their number.
-func (t *leaderTerm) cancelsTooLargeForEntry(ctx context.Context, c *command.AdvanceRun) bool {
-	if len(c.JobsToCancel)+len(c.MessagesToRuns) <= maxCancelsPerEntry {
+func (t *leaderTerm) cancelsTooLargeForEntry(ctx context.Context, x *transition) bool {
+	c := x.command
+	switch n := len(c.JobsToCancel) + len(c.MessagesToRuns); {
+	case n <= maxCancelsPerEntry:
 		return false
+	case n > maxRunsPerBatch && t.activity.isContended(x.runBefore.Namespace):
+		return true
 	}
 	size := 0
 	for i := 0; i < len(c.JobsToCancel) && size <= maxCancelledBytesPerEntry; i++ {
@@ -262,12 +266,14 @@ func (t *leaderTerm) proposeCancelsInChunks(ctx context.Context, x *transition) 
 		}
 		return repeatable
 	})
-	for _, part := range chunks {
-		results, err := t.Propose(ctx, part...)
-		// Give up only if the proposal failed or the log is overloaded. Ignore any other rejection,
-		// because it means that the job or child run has already ended.
-		if err != nil || slices.ContainsFunc(results, func(r command.Result) bool { return r.Err != nil && r.Err.Kind == job.Overloaded }) {
-			return false
+	for _, chunk := range chunks {
+		for part := range t.activity.proposals(chunk) {
+			results, err := t.Propose(ctx, part...)
+			// Give up only if the proposal failed or the log is overloaded. Ignore any other rejection,
+			// because it means that the job or child run has already ended.
+			if err != nil || slices.ContainsFunc(results, func(r command.Result) bool { return r.Err != nil && r.Err.Kind == job.Overloaded }) {
+				return false
+			}
 		}
 	}
 	return true

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,12 +46,16 @@ func (t *leaderTerm) shardLoop(ctx context.Context, s *runShard) error {
 func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken []queuedRun) ([]*transition, []queuedRun) {
 	var batch []*transition
 	size, runBytes := 0, 0
-	for start := time.Now(); len(taken) < maxRunsPerBatch && size <= maxBatchBytes && runBytes <= maxBatchRunRowBytes && time.Since(start) < maxBatchComputeTime; {
+	takenByNamespace, shareUsed := make(map[string]int), false
+	for start := time.Now(); !shareUsed && len(taken) < maxRunsPerBatch && size <= maxBatchBytes && runBytes <= maxBatchRunRowBytes && time.Since(start) < maxBatchComputeTime; {
 		r, computed, ok := s.next(taken)
 		if !ok {
 			break
 		}
 		taken = append(taken, r)
+		namespace := cmp.Or(r.namespace, job.DefaultNamespace)
+		takenByNamespace[namespace]++
+		shareUsed = takenByNamespace[namespace] >= t.activity.maxRunsPerProposal(namespace)
 		id := r.id
 		if s.isThrottled(id) || s.isSplitting(id) {
 			continue
@@ -63,7 +68,7 @@ func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken
 			t.enqueueRunAfterDelay(r.namespace, id)
 		case err == nil && x != nil && mustWaitForDisk(x, level):
 			s.parkForDisk(r, level)
-		case err == nil && x != nil && t.cancelsTooLargeForEntry(ctx, x.command):
+		case err == nil && x != nil && t.cancelsTooLargeForEntry(ctx, x):
 			t.commitInBackground(ctx, s, x)
 		case err == nil && x != nil:
 			batch, size, runBytes = append(batch, x), size+x.command.Msgsize(), runBytes+x.runBefore.Msgsize()
@@ -116,7 +121,7 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 				break
 			}
 			// This is rare, so it may block the shard.
-			if t.cancelsTooLargeForEntry(ctx, abort.command) && !t.proposeCancelsInChunks(ctx, abort) {
+			if t.cancelsTooLargeForEntry(ctx, abort) && !t.proposeCancelsInChunks(ctx, abort) {
 				return ctx.Err() != nil
 			}
 			aborts = append(aborts, abort)
