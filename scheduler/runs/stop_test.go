@@ -188,6 +188,35 @@ func TestLargeCancellationDoesNotBlockItsShard(t *testing.T) {
 	})
 }
 
+func TestLargeAbortDoesNotBlockItsShard(t *testing.T) {
+	source := `{workflow: w, steps: [{foreach: "${{ range(90) }}", limit: 90, job: a, with: "` + strings.Repeat("x", 100<<10) + `"}]}`
+	runTestOnce(t, source, false, func(h *harness) {
+		h.setWorkflow("other", "steps: [{log: a}]")
+		id := h.startRun("{}")
+		synctest.Wait()
+		h.restartWith(func(c *Config) {
+			c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+				switch x := items[0].Command.(type) {
+				case *command.Cancel:
+					time.Sleep(time.Minute)
+				case *command.AdvanceRun:
+					if x.Run == id && !x.Transition.RunEnded {
+						return []command.Result{{Err: errTransitionTooLarge}}, nil
+					}
+				}
+				return h.Propose(ctx, items...)
+			}
+		})
+		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "s"}})
+		synctest.Wait()
+		for range numShards { // consecutive IDs cover all shards
+			h.wantStateSoon(h.startRunOfWorkflow("other"), job.RunCompleted)
+		}
+		time.Sleep(10 * time.Minute)
+		h.wantStateSoon(id, job.RunFailed)
+	})
+}
+
 func TestNoJobStartsWhileALargeLoopIsCancelled(t *testing.T) {
 	testenv.RequireLong(t, "starts 5,000 iterations")
 	const source = `{workflow: w, steps: [{foreach: "${{ range(5000) }}", limit: 5000, steps: [{job: a}, {job: b}]}], finally: [{job: cleanup}]}`

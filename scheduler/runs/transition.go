@@ -120,9 +120,14 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 			if abort, err = t.buildAbortTransition(ctx, x.runBefore, e); err != nil {
 				break
 			}
-			// This is rare, so it may block the shard.
-			if t.cancelsTooLargeForEntry(ctx, abort) && !t.proposeCancelsInChunks(ctx, abort) {
-				return ctx.Err() != nil
+			if t.cancelsTooLargeForEntry(ctx, abort) {
+				if !s.isSplitting(x.runBefore.ID) { // otherwise, this call is already in the background
+					t.commitInBackground(ctx, s, abort)
+					continue
+				}
+				if !t.proposeCancelsInChunks(ctx, abort) {
+					return ctx.Err() != nil
+				}
 			}
 			aborts = append(aborts, abort)
 			continue
