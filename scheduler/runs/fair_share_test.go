@@ -90,7 +90,7 @@ func TestBacklogDoesNotDelayOtherNamespaces(t *testing.T) {
 				probe()
 				start := committed.Load()
 				if tc.message != nil {
-					h.MustApply(&command.TellRun{Run: id, Message: *tc.message})
+					h.MustApply(&command.SendRunMessage{Run: id, Message: *tc.message})
 				} else {
 					h.MustApply(&command.EmitEvent{Event: model.CustomEvent{Type: tc.event}})
 				}

@@ -207,7 +207,7 @@ func TestLargeAbortDoesNotBlockItsShard(t *testing.T) {
 				return h.Propose(ctx, items...)
 			}
 		})
-		h.MustApply(&command.TellRun{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "s"}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "s"}})
 		synctest.Wait()
 		for range numShards { // consecutive IDs cover all shards
 			h.wantStateSoon(h.startRunOfWorkflow("other"), job.RunCompleted)
