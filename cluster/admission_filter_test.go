@@ -65,8 +65,8 @@ func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{
 			command.KindSubmit: errMemoryFull, command.KindSubmitAll: errMemoryFull, command.KindSetSchedule: errMemoryFull,
-			command.KindTick: errMemoryFull, command.KindRunSchedule: errMemoryFull, command.KindCreateBatch: errMemoryFull,
-			command.KindSetType: errMemoryFull, command.KindSetLimit: errMemoryFull, command.KindChangeTwin: errMemoryFull,
+			command.KindRecordTick: errMemoryFull, command.KindTriggerSchedule: errMemoryFull, command.KindCreateBatch: errMemoryFull,
+			command.KindSetJobType: errMemoryFull, command.KindSetLimit: errMemoryFull, command.KindChangeTwin: errMemoryFull,
 			command.KindSetWorkflow: errMemoryFull, command.KindStartRun: errMemoryFull, command.KindReportTicks: errMemoryFull,
 			command.KindEmitEvent: errMemoryFull,
 		}[k]

@@ -126,7 +126,7 @@ func (a *entryApplier) pausedLimitFor(j *model.Job) *model.Limit {
 		return nil
 	}
 	if a.pausedLimitKeys == nil {
-		a.pausedLimitKeys = new(model.PausedKeysOf(a.tables.AllLimits()))
+		a.pausedLimitKeys = new(model.NewPausedLimitIndex(a.tables.AllLimits()))
 	}
 	return a.pausedLimitKeys.PausingLimitForSpec(j.Namespace, j.Spec)
 }

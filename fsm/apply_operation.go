@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// startOperation creates a bulk operation. Jobs are processed later, by stepOperation.
+// startOperation creates a bulk operation. Jobs are processed later, by advanceOperation.
 func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Result) error {
 	if c.Action < job.BulkCancel || c.Action > job.BulkSet {
 		return reject(job.Errorf(job.Invalid, "unknown_action", "unknown bulk operation action %d", c.Action))
@@ -52,10 +52,10 @@ func (a *entryApplier) requireRunningOperation(id job.ID) (*model.Operation, err
 	return o, nil
 }
 
-// stepOperation applies an operation to the next group of jobs and advances the operation's
+// advanceOperation applies an operation to the next group of jobs and advances the operation's
 // position. If a job changed after the leader selected it, the job is left alone and added to
 // JobsToRevisit.
-func (a *entryApplier) stepOperation(c *command.AdvanceOperation, r *command.Result) error {
+func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.Result) error {
 	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
 		return err

@@ -18,9 +18,9 @@ func (ha *harness) operation(id job.ID) *model.Operation {
 	return o
 }
 
-// stepOperationCommand returns a command that applies the bulk operation with the given ID to the
+// advanceOperationCommand returns a command that applies the bulk operation with the given ID to the
 // given jobs, at their current revisions.
-func (ha *harness) stepOperationCommand(id job.ID, jobs ...job.ID) *command.AdvanceOperation {
+func (ha *harness) advanceOperationCommand(id job.ID, jobs ...job.ID) *command.AdvanceOperation {
 	ha.t.Helper()
 	o := ha.operation(id)
 	c := &command.AdvanceOperation{Operation: id, ExpectedRev: o.Rev, Jobs: jobs, ScannedThroughID: o.Position}
@@ -45,7 +45,7 @@ func TestOperation(t *testing.T) {
 	}
 
 	// One job changes after the step is built but before it is applied.
-	step := h.stepOperationCommand(id, ids[0], ids[1], ids[2])
+	step := h.advanceOperationCommand(id, ids[0], ids[1], ids[2])
 	h.mustApply(&command.EditJob{Job: ids[1], Change: job.JobChange{Priority: new(9)}})
 	if r := h.mustApply(step); r.AffectedCount != 2 {
 		t.Errorf("the step changed %d jobs, want 2", r.AffectedCount)
@@ -64,7 +64,7 @@ func TestOperation(t *testing.T) {
 		}
 	})
 
-	last := h.stepOperationCommand(id, ids[1], ids[3], ids[4], ids[5])
+	last := h.advanceOperationCommand(id, ids[1], ids[3], ids[4], ids[5])
 	last.IsLastStep = true
 	h.mustApply(&command.Cancel{Job: ids[5]})
 	h.mustApply(last)
@@ -119,7 +119,7 @@ func TestOperation_actions(t *testing.T) {
 				j = h.job(h.mustApply(submitCommand(func(s *model.Spec) { s.ExpiresAt = h.now.Add(job.Hour) })).Job)
 			}
 			id := h.mustApply(&command.StartOperation{Action: tt.action, JobChange: tt.set}).Job
-			h.mustApply(h.stepOperationCommand(id, j.ID))
+			h.mustApply(h.advanceOperationCommand(id, j.ID))
 			o := h.operation(id)
 			if got := [3]int64{o.Done, o.Skipped, o.Failed}; got != tt.counts || len(o.Errors) != int(o.Failed) {
 				t.Errorf("wrong done, skipped and failed counts %v, with errors %v", got, o.Errors)

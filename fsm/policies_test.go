@@ -27,7 +27,7 @@ func TestOperationOnDuplicateJobs(t *testing.T) {
 			h.dispatchAndFinish(ids[0], job.OutcomeFailed, job.Failed)
 		}
 		id := h.mustApply(&command.StartOperation{Action: action}).Job
-		h.mustApply(h.stepOperationCommand(id, ids...))
+		h.mustApply(h.advanceOperationCommand(id, ids...))
 		if one, two := h.job(ids[0]).State, h.job(ids[1]).State; one != job.Pending || two != job.Cancelled {
 			t.Errorf("after a bulk %s of two duplicates: got states %s and %s, want pending and cancelled", action, one, two)
 		}

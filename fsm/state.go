@@ -38,8 +38,8 @@ type state struct {
 	tables     *tables.Set
 	requestLog *requestlog.Log
 
-	activeSettings  *model.Settings   // derived from the settings row
-	pausedLimitKeys *model.PausedKeys // computed from the limits on demand; reset to nil when a limit changes
+	activeSettings  *model.Settings         // derived from the settings row
+	pausedLimitKeys *model.PausedLimitIndex // computed from the limits on demand; reset to nil when a limit changes
 
 	unflushedFeedEntries []*feed.Entry // not collected by a flush yet
 	unflushedFeedBytes   int           // memory that unflushedFeedEntries uses

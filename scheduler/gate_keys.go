@@ -5,7 +5,7 @@ import "github.com/orrery-io/orrery/internal/model"
 // keyPauseGate blocks a group if one of the group's keys belongs to a paused limit. It checks
 // concurrency keys, rate keys and the fairness key.
 type keyPauseGate struct {
-	pausedKeys model.PausedKeys
+	pausedKeys model.PausedLimitIndex
 	// blockersByLimit is indexed by the key of each paused limit, which may be a pattern.
 	blockersByLimit map[model.Key]*dispatchBlocker
 }
@@ -43,7 +43,7 @@ func (p *keyPauseGate) pausedLimit(g *readyGroup) *model.Limit {
 // whose limit is no longer paused.
 func (dg *dispatchGates) setPausedKeys(limits []*model.Limit) {
 	p := &dg.keyPauseGate
-	p.pausedKeys = model.PausedKeysOf(limits)
+	p.pausedKeys = model.NewPausedLimitIndex(limits)
 	before := p.blockersByLimit
 	p.blockersByLimit = make(map[model.Key]*dispatchBlocker)
 	for _, l := range limits {

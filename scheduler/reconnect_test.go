@@ -144,7 +144,7 @@ func TestRevokedAttemptIsNotSent(t *testing.T) {
 		a := h.connectAgent("x", 1)
 		h.restartTerm()
 		h.setProposeHook(func(items []command.Item) error {
-			if items[0].Command.Kind() == command.KindFinish {
+			if items[0].Command.Kind() == command.KindFinishAttempt {
 				return job.ErrNotLeader
 			}
 			return nil

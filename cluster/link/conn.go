@@ -271,7 +271,7 @@ func (c *conn) writeLoop() {
 		select {
 		case <-c.writerWake:
 		case <-tick.C:
-			if c.outbound && c.idle() && !c.keepOpenWhenIdle() {
+			if c.outbound && c.idleTimedOut() && !c.keepOpenWhenIdle() {
 				c.closeAfterFlush(errConnNotNeeded)
 			}
 			c.enqueueBypassingLimit(message{Kind: kindHeartbeat})
@@ -303,9 +303,9 @@ func (c *conn) dropQueued() {
 	c.queuedBytes, c.queuedUrgentBytes = 0, 0
 }
 
-// idle reports whether the connection has nothing in flight and has been unused for
+// idleTimedOut reports whether the connection has nothing in flight and has been unused for
 // idleTimeout.
-func (c *conn) idle() bool {
+func (c *conn) idleTimedOut() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.pendingCalls)+len(c.streamReaders)+len(c.sendQueue) == 0 && time.Since(c.lastUsedAt) >= idleTimeout

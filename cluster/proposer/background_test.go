@@ -11,7 +11,7 @@ import (
 
 func TestBackgroundLanesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		results, transitions, other := laneKey{"busy", command.KindTellRun}, laneKey{"busy", command.KindAdvanceRun}, laneKey{"other", command.KindTellRun}
+		results, transitions, other := laneKey{"busy", command.KindSendRunMessage}, laneKey{"busy", command.KindAdvanceRun}, laneKey{"other", command.KindSendRunMessage}
 		b := newBackgroundBudget(1)
 		admitted := make(chan laneKey, 10)
 		wait := func(ctx context.Context, key laneKey) {

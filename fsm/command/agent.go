@@ -59,7 +59,7 @@ type RequestAgentAction struct {
 }
 
 // Kind implements Command.
-func (*RequestAgentAction) Kind() Kind { return KindOrderAgents }
+func (*RequestAgentAction) Kind() Kind { return KindRequestAgentAction }
 
 // MinSchemaVersion implements Versioned.
 func (a *RequestAgentAction) MinSchemaVersion() int {

@@ -25,7 +25,7 @@ type EndAgentSession struct {
 }
 
 // Kind implements Command.
-func (*EndAgentSession) Kind() Kind { return KindAgentGone }
+func (*EndAgentSession) Kind() Kind { return KindEndAgentSession }
 
 // PruneAgents deletes agents that have been offline for a long time. Connected agents are skipped.
 type PruneAgents struct {
@@ -34,7 +34,7 @@ type PruneAgents struct {
 }
 
 // Kind implements Command.
-func (*PruneAgents) Kind() Kind { return KindForgetAgents }
+func (*PruneAgents) Kind() Kind { return KindPruneAgents }
 
 // InitCluster sets the cluster ID. It is rejected unless the current ID equals PreviousClusterID.
 type InitCluster struct {
@@ -48,7 +48,7 @@ type InitCluster struct {
 }
 
 // Kind implements Command.
-func (*InitCluster) Kind() Kind { return KindInit }
+func (*InitCluster) Kind() Kind { return KindInitCluster }
 
 // Migrate upgrades the schema to ToVersion. Every node migrates at the same log entry.
 type Migrate struct {
@@ -72,4 +72,4 @@ func (*TrimFeed) Kind() Kind { return KindTrimFeed }
 type VerifyState struct{}
 
 // Kind implements Command.
-func (*VerifyState) Kind() Kind { return KindVerify }
+func (*VerifyState) Kind() Kind { return KindVerifyState }

@@ -11,11 +11,11 @@ import (
 
 func TestFullDiskAllowList(t *testing.T) {
 	allowed := []Kind{
-		KindStart, KindDelete, KindAgentGone, KindForgetAgents, KindInit,
-		KindMigrate, KindTrimFeed, KindVerify, KindDeleteSchedule, KindSetSettings, KindNarrowLease,
-		KindDeleteQueue, KindDeleteNamespace, KindDeleteBatches, KindDeleteType, KindSetRetention, KindEndOperation,
-		KindForgetOperations, KindDeleteLimit, KindForgetRates, KindDeleteTwin, KindDeleteWorkflow, KindDeleteRuns,
-		KindForgetSticky, KindFinish, KindCancel, KindCancelBatch, KindAdvanceRun,
+		KindStartAttempt, KindDelete, KindEndAgentSession, KindPruneAgents, KindInitCluster,
+		KindMigrate, KindTrimFeed, KindVerifyState, KindDeleteSchedule, KindSetSettings, KindConfirmShorterLease,
+		KindDeleteQueue, KindDeleteNamespace, KindDeleteBatches, KindDeleteJobType, KindSetRetention, KindStopOperation,
+		KindPruneOperations, KindDeleteLimit, KindPruneRateLimiters, KindDeleteTwin, KindDeleteWorkflow, KindDeleteRuns,
+		KindPruneStickyKeys, KindFinishAttempt, KindCancel, KindCancelBatch, KindAdvanceRun,
 	}
 	for _, k := range Kinds() {
 		if got := AllowedOnFullDisk(New(k), Origin{}); got != slices.Contains(allowed, k) {

@@ -116,7 +116,7 @@ type MarkPending struct {
 }
 
 // Kind implements Command.
-func (*MarkPending) Kind() Kind { return KindReady }
+func (*MarkPending) Kind() Kind { return KindMarkPending }
 
 // Dispatch assigns a pending job to an agent. The entry's log index becomes the attempt's fencing
 // token.
@@ -139,7 +139,7 @@ type StartAttempt struct {
 }
 
 // Kind implements Command.
-func (*StartAttempt) Kind() Kind { return KindStart }
+func (*StartAttempt) Kind() Kind { return KindStartAttempt }
 
 // SetProgress records the progress of an attempt.
 type SetProgress struct {
@@ -149,7 +149,7 @@ type SetProgress struct {
 }
 
 // Kind implements Command.
-func (*SetProgress) Kind() Kind { return KindProgress }
+func (*SetProgress) Kind() Kind { return KindSetProgress }
 
 // SaveCheckpoint stores data from which the job's next attempt can resume. It is ignored if the
 // attempt has already stored a checkpoint with the same or a higher Seq.
@@ -215,7 +215,7 @@ type FinishAttempt struct {
 }
 
 // Kind implements Command.
-func (*FinishAttempt) Kind() Kind { return KindFinish }
+func (*FinishAttempt) Kind() Kind { return KindFinishAttempt }
 
 // Unassign implements Assignable.
 func (f *FinishAttempt) Unassign() { f.NextTransition = nil }
@@ -297,7 +297,7 @@ type NotifyDependents struct {
 }
 
 // Kind implements Command.
-func (*NotifyDependents) Kind() Kind { return KindRelease }
+func (*NotifyDependents) Kind() Kind { return KindNotifyDependents }
 
 // PauseQueue pauses or resumes a queue. It is valid to pause a queue that does not exist yet.
 type PauseQueue struct {
@@ -312,7 +312,7 @@ type PauseQueue struct {
 }
 
 // Kind implements Command.
-func (*PauseQueue) Kind() Kind { return KindSetQueue }
+func (*PauseQueue) Kind() Kind { return KindPauseQueue }
 
 // MinSchemaVersion implements Versioned.
 func (q *PauseQueue) MinSchemaVersion() int {

@@ -14,59 +14,59 @@ type Kind uint8
 const (
 	KindSubmit Kind = iota + 1
 	KindSubmitAll
-	KindReady
+	KindMarkPending
 	KindDispatch
-	KindStart
-	KindProgress
+	KindStartAttempt
+	KindSetProgress
 	KindAppendLog
-	KindFinish
+	KindFinishAttempt
 	KindCancel
 	KindExpire
 	KindRetry
 	KindPromote
 	KindRedrive
 	KindDelete
-	KindSetQueue
+	KindPauseQueue
 	KindSetAgent
-	KindAgentGone
-	KindForgetAgents
-	KindInit
+	KindEndAgentSession
+	KindPruneAgents
+	KindInitCluster
 	KindMigrate
 	KindTrimFeed
-	KindVerify
+	KindVerifyState
 	KindSetSchedule
 	KindPauseSchedule
 	KindDeleteSchedule
-	KindTick
-	KindRunSchedule
+	KindRecordTick
+	KindTriggerSchedule
 	KindSetSettings
-	KindNarrowLease
+	KindConfirmShorterLease
 	KindDeleteQueue
 	KindSetNamespace
 	KindDeleteNamespace
-	KindRelease
+	KindNotifyDependents
 	KindCreateBatch
 	KindCloseBatch
 	KindCancelBatch
 	KindDeleteBatches
-	KindSetType
-	KindDeleteType
-	KindPauseType
+	KindSetJobType
+	KindDeleteJobType
+	KindPauseJobType
 	KindPauseJob
 	KindSetRetention
-	KindSetJob
+	KindEditJob
 	KindStartOperation
-	KindStepOperation
-	KindEndOperation
-	KindForgetOperations
+	KindAdvanceOperation
+	KindStopOperation
+	KindPruneOperations
 	KindSetLimit
 	KindDeleteLimit
-	KindForgetRates
+	KindPruneRateLimiters
 	KindSaveCheckpoint
 	KindPauseLimit
 	KindLabelAgents
 	KindCordonAgents
-	KindOrderAgents
+	KindRequestAgentAction
 	KindChangeTwin
 	KindDeleteTwin
 	KindSaveStep
@@ -74,11 +74,11 @@ const (
 	KindSetWorkflow
 	KindDeleteWorkflow
 	KindStartRun
-	KindTellRun
+	KindSendRunMessage
 	KindAdvanceRun
 	KindDeleteRuns
-	KindSeenEvents
-	KindForgetSticky
+	KindAdvanceTriggerCursor
+	KindPruneStickyKeys
 	KindReportTicks
 	KindEmitEvent
 	KindClaimRequest
@@ -109,76 +109,76 @@ const createsRows, createsNoRows = true, false
 // kindTable has a row for every kind. The rows use unkeyed fields so that omitting a field is a
 // compile error.
 var kindTable = [kindEnd]kindInfo{
-	KindSubmit:           {"submit", newCommand[Submit], createsRows, 1, allowNever},
-	KindSubmitAll:        {"submit_all", newCommand[SubmitAll], createsRows, 1, allowNever},
-	KindReady:            {"ready", newCommand[MarkPending], createsNoRows, 1, allowNever},
-	KindDispatch:         {"dispatch", newCommand[Dispatch], createsNoRows, 1, allowNever},
-	KindStart:            {"start", newCommand[StartAttempt], createsNoRows, 1, allowAlways},
-	KindProgress:         {"progress", newCommand[SetProgress], createsNoRows, 1, allowNever},
-	KindAppendLog:        {"append_log", newCommand[AppendLog], createsNoRows, 1, allowNever},
-	KindFinish:           {"finish", newCommand[FinishAttempt], createsNoRows, 1, allowSmallResult},
-	KindCancel:           {"cancel", newCommand[Cancel], createsNoRows, 1, allowClientCancel},
-	KindExpire:           {"expire", newCommand[Expire], createsNoRows, 1, allowNever},
-	KindRetry:            {"retry", newCommand[Retry], createsNoRows, 1, allowNever},
-	KindPromote:          {"promote", newCommand[Promote], createsNoRows, 1, allowNever},
-	KindRedrive:          {"redrive", newCommand[Redrive], createsNoRows, 1, allowNever},
-	KindDelete:           {"delete", newCommand[Delete], createsNoRows, 1, allowAlways},
-	KindSetQueue:         {"set_queue", newCommand[PauseQueue], createsNoRows, 1, allowNever},
-	KindSetAgent:         {"set_agent", newCommand[SetAgent], createsNoRows, 1, allowNever},
-	KindAgentGone:        {"agent_gone", newCommand[EndAgentSession], createsNoRows, 1, allowAlways},
-	KindForgetAgents:     {"forget_agents", newCommand[PruneAgents], createsNoRows, 1, allowAlways},
-	KindInit:             {"init", newCommand[InitCluster], createsNoRows, 1, allowAlways},
-	KindMigrate:          {"migrate", newCommand[Migrate], createsNoRows, 1, allowAlways},
-	KindTrimFeed:         {"trim_feed", newCommand[TrimFeed], createsNoRows, 1, allowAlways},
-	KindVerify:           {"verify", newCommand[VerifyState], createsNoRows, 1, allowAlways},
-	KindSetSchedule:      {"set_schedule", newCommand[SetSchedule], createsRows, 2, allowNever},
-	KindPauseSchedule:    {"pause_schedule", newCommand[PauseSchedule], createsNoRows, 2, allowNever},
-	KindDeleteSchedule:   {"delete_schedule", newCommand[DeleteSchedule], createsNoRows, 2, allowAlways},
-	KindTick:             {"tick", newCommand[RecordTick], createsRows, 2, allowNever},
-	KindRunSchedule:      {"run_schedule", newCommand[TriggerSchedule], createsRows, 2, allowNever},
-	KindSetSettings:      {"set_settings", newCommand[SetSettings], createsNoRows, 3, allowCleanupConfig},
-	KindNarrowLease:      {"narrow_lease", newCommand[ConfirmShorterLease], createsNoRows, 3, allowAlways},
-	KindDeleteQueue:      {"delete_queue", newCommand[DeleteQueue], createsNoRows, 3, allowAlways},
-	KindSetNamespace:     {"set_namespace", newCommand[SetNamespace], createsNoRows, 4, allowNever},
-	KindDeleteNamespace:  {"delete_namespace", newCommand[DeleteNamespace], createsNoRows, 4, allowAlways},
-	KindRelease:          {"release", newCommand[NotifyDependents], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindCreateBatch:      {"create_batch", newCommand[CreateBatch], createsRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindCloseBatch:       {"close_batch", newCommand[CloseBatch], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindCancelBatch:      {"cancel_batch", newCommand[CancelBatch], createsNoRows, schema.VersionTypesBatchesLimits, allowClientCancel},
-	KindDeleteBatches:    {"delete_batches", newCommand[DeleteBatches], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
-	KindSetType:          {"set_type", newCommand[SetJobType], createsRows, schema.VersionTypesBatchesLimits, allowCleanupConfig},
-	KindDeleteType:       {"delete_type", newCommand[DeleteJobType], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
-	KindPauseType:        {"pause_type", newCommand[PauseJobType], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindPauseJob:         {"pause_job", newCommand[PauseJob], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindSetRetention:     {"set_retention", newCommand[SetRetention], createsNoRows, schema.VersionTypesBatchesLimits, allowCleanupConfig},
-	KindSetJob:           {"set_job", newCommand[EditJob], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindStartOperation:   {"start_operation", newCommand[StartOperation], createsNoRows, schema.VersionTypesBatchesLimits, allowCleanupConfig},
-	KindStepOperation:    {"step_operation", newCommand[AdvanceOperation], createsNoRows, schema.VersionTypesBatchesLimits, allowBulkDelete},
-	KindEndOperation:     {"end_operation", newCommand[StopOperation], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
-	KindForgetOperations: {"forget_operations", newCommand[PruneOperations], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
-	KindSetLimit:         {"set_limit", newCommand[SetLimit], createsRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindDeleteLimit:      {"delete_limit", newCommand[DeleteLimit], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
-	KindForgetRates:      {"forget_rates", newCommand[PruneRateLimiters], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
-	KindSaveCheckpoint:   {"save_checkpoint", newCommand[SaveCheckpoint], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindPauseLimit:       {"pause_limit", newCommand[PauseLimit], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindLabelAgents:      {"label_agents", newCommand[LabelAgents], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindCordonAgents:     {"cordon_agents", newCommand[CordonAgents], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
-	KindOrderAgents:      {"order_agents", newCommand[RequestAgentAction], createsNoRows, schema.VersionTypesBatchesLimits, allowLeaderCursorUpdate},
-	KindChangeTwin:       {"change_twin", newCommand[ChangeTwin], createsRows, schema.VersionTwins, allowNever},
-	KindDeleteTwin:       {"delete_twin", newCommand[DeleteTwin], createsNoRows, schema.VersionTwins, allowAlways},
-	KindSaveStep:         {"save_step", newCommand[SaveStep], createsNoRows, schema.VersionDurableSteps, allowNever},
-	KindSignalJob:        {"signal_job", newCommand[SignalJob], createsNoRows, schema.VersionDurableSteps, allowNever},
-	KindSetWorkflow:      {"set_workflow", newCommand[SetWorkflow], createsRows, schema.VersionRuns, allowCleanupConfig},
-	KindDeleteWorkflow:   {"delete_workflow", newCommand[DeleteWorkflow], createsNoRows, schema.VersionRuns, allowAlways},
-	KindStartRun:         {"start_run", newCommand[StartRun], createsRows, schema.VersionRuns, allowNever},
-	KindTellRun:          {"tell_run", newCommand[SendRunMessage], createsNoRows, schema.VersionRuns, allowClientCancel},
-	KindAdvanceRun:       {"advance_run", newCommand[AdvanceRun], createsNoRows, schema.VersionRuns, allowSmallRunStop},
-	KindDeleteRuns:       {"delete_runs", newCommand[DeleteRuns], createsNoRows, schema.VersionRuns, allowAlways},
-	KindSeenEvents:       {"seen_events", newCommand[AdvanceTriggerCursor], createsNoRows, schema.VersionRuns, allowLeaderCursorUpdate},
-	KindForgetSticky:     {"forget_sticky", newCommand[PruneStickyKeys], createsNoRows, schema.VersionPlacement, allowAlways},
-	KindReportTicks:      {"report_ticks", newCommand[ReportTicks], createsRows, schema.VersionLocalSchedules, allowNever},
-	KindEmitEvent:        {"emit_event", newCommand[EmitEvent], createsRows, schema.VersionCustomEvents, allowNever},
-	KindClaimRequest:     {"claim_request", newCommand[ClaimRequest], createsNoRows, schema.VersionCustomEvents, allowNever},
+	KindSubmit:               {"submit", newCommand[Submit], createsRows, 1, allowNever},
+	KindSubmitAll:            {"submit_all", newCommand[SubmitAll], createsRows, 1, allowNever},
+	KindMarkPending:          {"ready", newCommand[MarkPending], createsNoRows, 1, allowNever},
+	KindDispatch:             {"dispatch", newCommand[Dispatch], createsNoRows, 1, allowNever},
+	KindStartAttempt:         {"start", newCommand[StartAttempt], createsNoRows, 1, allowAlways},
+	KindSetProgress:          {"progress", newCommand[SetProgress], createsNoRows, 1, allowNever},
+	KindAppendLog:            {"append_log", newCommand[AppendLog], createsNoRows, 1, allowNever},
+	KindFinishAttempt:        {"finish", newCommand[FinishAttempt], createsNoRows, 1, allowSmallResult},
+	KindCancel:               {"cancel", newCommand[Cancel], createsNoRows, 1, allowClientCancel},
+	KindExpire:               {"expire", newCommand[Expire], createsNoRows, 1, allowNever},
+	KindRetry:                {"retry", newCommand[Retry], createsNoRows, 1, allowNever},
+	KindPromote:              {"promote", newCommand[Promote], createsNoRows, 1, allowNever},
+	KindRedrive:              {"redrive", newCommand[Redrive], createsNoRows, 1, allowNever},
+	KindDelete:               {"delete", newCommand[Delete], createsNoRows, 1, allowAlways},
+	KindPauseQueue:           {"set_queue", newCommand[PauseQueue], createsNoRows, 1, allowNever},
+	KindSetAgent:             {"set_agent", newCommand[SetAgent], createsNoRows, 1, allowNever},
+	KindEndAgentSession:      {"agent_gone", newCommand[EndAgentSession], createsNoRows, 1, allowAlways},
+	KindPruneAgents:          {"forget_agents", newCommand[PruneAgents], createsNoRows, 1, allowAlways},
+	KindInitCluster:          {"init", newCommand[InitCluster], createsNoRows, 1, allowAlways},
+	KindMigrate:              {"migrate", newCommand[Migrate], createsNoRows, 1, allowAlways},
+	KindTrimFeed:             {"trim_feed", newCommand[TrimFeed], createsNoRows, 1, allowAlways},
+	KindVerifyState:          {"verify", newCommand[VerifyState], createsNoRows, 1, allowAlways},
+	KindSetSchedule:          {"set_schedule", newCommand[SetSchedule], createsRows, 2, allowNever},
+	KindPauseSchedule:        {"pause_schedule", newCommand[PauseSchedule], createsNoRows, 2, allowNever},
+	KindDeleteSchedule:       {"delete_schedule", newCommand[DeleteSchedule], createsNoRows, 2, allowAlways},
+	KindRecordTick:           {"tick", newCommand[RecordTick], createsRows, 2, allowNever},
+	KindTriggerSchedule:      {"run_schedule", newCommand[TriggerSchedule], createsRows, 2, allowNever},
+	KindSetSettings:          {"set_settings", newCommand[SetSettings], createsNoRows, 3, allowCleanupConfig},
+	KindConfirmShorterLease:  {"narrow_lease", newCommand[ConfirmShorterLease], createsNoRows, 3, allowAlways},
+	KindDeleteQueue:          {"delete_queue", newCommand[DeleteQueue], createsNoRows, 3, allowAlways},
+	KindSetNamespace:         {"set_namespace", newCommand[SetNamespace], createsNoRows, 4, allowNever},
+	KindDeleteNamespace:      {"delete_namespace", newCommand[DeleteNamespace], createsNoRows, 4, allowAlways},
+	KindNotifyDependents:     {"release", newCommand[NotifyDependents], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindCreateBatch:          {"create_batch", newCommand[CreateBatch], createsRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindCloseBatch:           {"close_batch", newCommand[CloseBatch], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindCancelBatch:          {"cancel_batch", newCommand[CancelBatch], createsNoRows, schema.VersionTypesBatchesLimits, allowClientCancel},
+	KindDeleteBatches:        {"delete_batches", newCommand[DeleteBatches], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
+	KindSetJobType:           {"set_type", newCommand[SetJobType], createsRows, schema.VersionTypesBatchesLimits, allowCleanupConfig},
+	KindDeleteJobType:        {"delete_type", newCommand[DeleteJobType], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
+	KindPauseJobType:         {"pause_type", newCommand[PauseJobType], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindPauseJob:             {"pause_job", newCommand[PauseJob], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindSetRetention:         {"set_retention", newCommand[SetRetention], createsNoRows, schema.VersionTypesBatchesLimits, allowCleanupConfig},
+	KindEditJob:              {"set_job", newCommand[EditJob], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindStartOperation:       {"start_operation", newCommand[StartOperation], createsNoRows, schema.VersionTypesBatchesLimits, allowCleanupConfig},
+	KindAdvanceOperation:     {"step_operation", newCommand[AdvanceOperation], createsNoRows, schema.VersionTypesBatchesLimits, allowBulkDelete},
+	KindStopOperation:        {"end_operation", newCommand[StopOperation], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
+	KindPruneOperations:      {"forget_operations", newCommand[PruneOperations], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
+	KindSetLimit:             {"set_limit", newCommand[SetLimit], createsRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindDeleteLimit:          {"delete_limit", newCommand[DeleteLimit], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
+	KindPruneRateLimiters:    {"forget_rates", newCommand[PruneRateLimiters], createsNoRows, schema.VersionTypesBatchesLimits, allowAlways},
+	KindSaveCheckpoint:       {"save_checkpoint", newCommand[SaveCheckpoint], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindPauseLimit:           {"pause_limit", newCommand[PauseLimit], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindLabelAgents:          {"label_agents", newCommand[LabelAgents], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindCordonAgents:         {"cordon_agents", newCommand[CordonAgents], createsNoRows, schema.VersionTypesBatchesLimits, allowNever},
+	KindRequestAgentAction:   {"order_agents", newCommand[RequestAgentAction], createsNoRows, schema.VersionTypesBatchesLimits, allowLeaderCursorUpdate},
+	KindChangeTwin:           {"change_twin", newCommand[ChangeTwin], createsRows, schema.VersionTwins, allowNever},
+	KindDeleteTwin:           {"delete_twin", newCommand[DeleteTwin], createsNoRows, schema.VersionTwins, allowAlways},
+	KindSaveStep:             {"save_step", newCommand[SaveStep], createsNoRows, schema.VersionDurableSteps, allowNever},
+	KindSignalJob:            {"signal_job", newCommand[SignalJob], createsNoRows, schema.VersionDurableSteps, allowNever},
+	KindSetWorkflow:          {"set_workflow", newCommand[SetWorkflow], createsRows, schema.VersionRuns, allowCleanupConfig},
+	KindDeleteWorkflow:       {"delete_workflow", newCommand[DeleteWorkflow], createsNoRows, schema.VersionRuns, allowAlways},
+	KindStartRun:             {"start_run", newCommand[StartRun], createsRows, schema.VersionRuns, allowNever},
+	KindSendRunMessage:       {"tell_run", newCommand[SendRunMessage], createsNoRows, schema.VersionRuns, allowClientCancel},
+	KindAdvanceRun:           {"advance_run", newCommand[AdvanceRun], createsNoRows, schema.VersionRuns, allowSmallRunStop},
+	KindDeleteRuns:           {"delete_runs", newCommand[DeleteRuns], createsNoRows, schema.VersionRuns, allowAlways},
+	KindAdvanceTriggerCursor: {"seen_events", newCommand[AdvanceTriggerCursor], createsNoRows, schema.VersionRuns, allowLeaderCursorUpdate},
+	KindPruneStickyKeys:      {"forget_sticky", newCommand[PruneStickyKeys], createsNoRows, schema.VersionPlacement, allowAlways},
+	KindReportTicks:          {"report_ticks", newCommand[ReportTicks], createsRows, schema.VersionLocalSchedules, allowNever},
+	KindEmitEvent:            {"emit_event", newCommand[EmitEvent], createsRows, schema.VersionCustomEvents, allowNever},
+	KindClaimRequest:         {"claim_request", newCommand[ClaimRequest], createsNoRows, schema.VersionCustomEvents, allowNever},
 }
 
 func newCommand[T any, P interface {

@@ -54,4 +54,4 @@ type PruneRateLimiters struct {
 }
 
 // Kind implements Command.
-func (*PruneRateLimiters) Kind() Kind { return KindForgetRates }
+func (*PruneRateLimiters) Kind() Kind { return KindPruneRateLimiters }

@@ -18,7 +18,7 @@ type EditJob struct {
 }
 
 // Kind implements Command.
-func (*EditJob) Kind() Kind { return KindSetJob }
+func (*EditJob) Kind() Kind { return KindEditJob }
 
 // StartOperation starts a bulk operation on all jobs that match a filter. Its fields correspond to
 // those of job.Operation.
@@ -55,7 +55,7 @@ type AdvanceOperation struct {
 }
 
 // Kind implements Command.
-func (*AdvanceOperation) Kind() Kind { return KindStepOperation }
+func (*AdvanceOperation) Kind() Kind { return KindAdvanceOperation }
 
 // StopOperation stops a running operation. The operation is marked as failed if Error is set, and as
 // cancelled otherwise.
@@ -65,7 +65,7 @@ type StopOperation struct {
 }
 
 // Kind implements Command.
-func (*StopOperation) Kind() Kind { return KindEndOperation }
+func (*StopOperation) Kind() Kind { return KindStopOperation }
 
 // PruneOperations deletes finished operations. Running operations are skipped.
 type PruneOperations struct {
@@ -73,4 +73,4 @@ type PruneOperations struct {
 }
 
 // Kind implements Command.
-func (*PruneOperations) Kind() Kind { return KindForgetOperations }
+func (*PruneOperations) Kind() Kind { return KindPruneOperations }

@@ -13,4 +13,4 @@ type PruneStickyKeys struct {
 }
 
 // Kind implements Command.
-func (*PruneStickyKeys) Kind() Kind { return KindForgetSticky }
+func (*PruneStickyKeys) Kind() Kind { return KindPruneStickyKeys }

@@ -18,7 +18,7 @@ func newPooled(k Kind) Command {
 		c = submitPool.Get()
 	case KindDispatch:
 		c = dispatchPool.Get()
-	case KindFinish:
+	case KindFinishAttempt:
 		c = finishPool.Get()
 	default:
 		return New(k)

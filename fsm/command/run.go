@@ -74,7 +74,7 @@ type SendRunMessage struct {
 }
 
 // Kind implements Command.
-func (*SendRunMessage) Kind() Kind { return KindTellRun }
+func (*SendRunMessage) Kind() Kind { return KindSendRunMessage }
 
 // ClaimRequest records that the leader is about to send the request of a call or notify step. It
 // clears model.RunStep.Unsent, and is rejected unless that flag is set for the given attempt. An
@@ -180,4 +180,4 @@ type TriggerError struct {
 }
 
 // Kind implements Command.
-func (*AdvanceTriggerCursor) Kind() Kind { return KindSeenEvents }
+func (*AdvanceTriggerCursor) Kind() Kind { return KindAdvanceTriggerCursor }

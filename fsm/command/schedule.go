@@ -108,7 +108,7 @@ type RecordTick struct {
 }
 
 // Kind implements Command.
-func (*RecordTick) Kind() Kind { return KindTick }
+func (*RecordTick) Kind() Kind { return KindRecordTick }
 
 // TemplateKeys holds the concurrency, rate and fairness keys of a model.Template. The leader
 // computes these keys when it admits a job. The keys depend on the job type's defaults, so they can
@@ -153,7 +153,7 @@ type TriggerSchedule struct {
 }
 
 // Kind implements Command.
-func (*TriggerSchedule) Kind() Kind { return KindRunSchedule }
+func (*TriggerSchedule) Kind() Kind { return KindTriggerSchedule }
 
 // ReportTicks records ticks that an agent has processed for a local schedule. Like Tick, it
 // advances the cursor. Ticks at or before the cursor are skipped, so each tick is recorded once.

@@ -26,4 +26,4 @@ type ConfirmShorterLease struct {
 }
 
 // Kind implements Command.
-func (*ConfirmShorterLease) Kind() Kind { return KindNarrowLease }
+func (*ConfirmShorterLease) Kind() Kind { return KindConfirmShorterLease }

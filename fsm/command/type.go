@@ -33,7 +33,7 @@ type SetJobType struct {
 }
 
 // Kind implements Command.
-func (*SetJobType) Kind() Kind { return KindSetType }
+func (*SetJobType) Kind() Kind { return KindSetJobType }
 
 // DeleteJobType deletes the definition of a job type and removes any pause.
 type DeleteJobType struct {
@@ -42,7 +42,7 @@ type DeleteJobType struct {
 }
 
 // Kind implements Command.
-func (*DeleteJobType) Kind() Kind { return KindDeleteType }
+func (*DeleteJobType) Kind() Kind { return KindDeleteJobType }
 
 // PauseJobType pauses or resumes a job type. A type can be paused without having a definition.
 type PauseJobType struct {
@@ -55,4 +55,4 @@ type PauseJobType struct {
 }
 
 // Kind implements Command.
-func (*PauseJobType) Kind() Kind { return KindPauseType }
+func (*PauseJobType) Kind() Kind { return KindPauseJobType }

@@ -427,8 +427,8 @@ func rewriteMapEntries(m ast.Expr, key, value func(ast.Expr) ast.Expr) {
 	}
 }
 
-// FieldError is an expression error in the form that the API reports for a request field.
-type FieldError struct {
+// RequestFieldError is an expression error in the form that the API reports for a request field.
+type RequestFieldError struct {
 	// Detail is the text to print after the field's name, such as "is invalid: …".
 	Detail string
 	// Position is the 1-based character position of the error in the expression, or zero if it is
@@ -437,15 +437,15 @@ type FieldError struct {
 }
 
 // Error returns the detail.
-func (f *FieldError) Error() string { return f.Detail }
+func (f *RequestFieldError) Error() string { return f.Detail }
 
-// FieldError converts e to a FieldError whose detail starts with the given prefix. The text
+// RequestFieldError converts e to a RequestFieldError whose detail starts with the given prefix. The text
 // argument is the source of the expression in which the error occurred.
-func (e *Error) FieldError(text, prefix string) *FieldError {
+func (e *Error) FieldError(text, prefix string) *RequestFieldError {
 	if e.Line < 1 {
-		return &FieldError{Detail: prefix + ": " + e.Message}
+		return &RequestFieldError{Detail: prefix + ": " + e.Message}
 	}
-	return &FieldError{
+	return &RequestFieldError{
 		Detail:   fmt.Sprintf("%s: line %d, column %d: %s", prefix, e.Line, e.Column, e.Message),
 		Position: utf8.RuneCountInString(text[:errorOffset(text, e)]) + 1,
 	}

@@ -51,7 +51,7 @@ type KeyCache struct {
 type cachedProgram struct {
 	compileOnce sync.Once
 	compiled    *Program
-	compileErr  *FieldError
+	compileErr  *RequestFieldError
 }
 
 // keyEnv returns the environment that all key expressions share.
@@ -73,14 +73,16 @@ var keyEnv = sync.OnceValues(func() (*Env, error) {
 
 // Check returns an error if the expression does not compile. An expression that compiles can still
 // fail when it is evaluated for a particular job.
-func (c *KeyCache) Check(text string) *FieldError { return c.lookupOrCompile(text, nil).compileErr }
+func (c *KeyCache) Check(text string) *RequestFieldError {
+	return c.lookupOrCompile(text, nil).compileErr
+}
 
 // Eval evaluates an expression for a job and returns the key. The payload of v is decoded once and
 // reused in later calls with the same v.
 //
 // All work, including any compilation, is charged to the budget b, which may be nil. If b.Err()
 // returns an error afterward, ignore the result.
-func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *FieldError) {
+func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *RequestFieldError) {
 	p := c.lookupOrCompile(text, b)
 	if p.compileErr != nil {
 		return "", p.compileErr
@@ -91,7 +93,7 @@ func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *Fie
 	}
 	s, ok := out.(types.String)
 	if !ok {
-		return "", &FieldError{Detail: fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", out.Type().TypeName())}
+		return "", &RequestFieldError{Detail: fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", out.Type().TypeName())}
 	}
 	return string(s), nil
 }
@@ -120,7 +122,7 @@ func (c *KeyCache) lookupOrCompile(text string, b *budget.Budget) *cachedProgram
 func (p *cachedProgram) compile(text string, b *budget.Budget) {
 	env, err := keyEnv()
 	if err != nil {
-		p.compileErr = &FieldError{Detail: "cannot be compiled: " + err.Error()} // only a programming error can cause this
+		p.compileErr = &RequestFieldError{Detail: "cannot be compiled: " + err.Error()} // only a programming error can cause this
 		return
 	}
 	tree, invalid := env.Parse(text, b)
@@ -135,7 +137,7 @@ func (p *cachedProgram) compile(text string, b *budget.Budget) {
 	// reads the payload, because the type checker can only guess the types of payload fields. Eval
 	// checks the actual result instead.
 	if t := tree.Type(); !t.IsExactType(types.StringType) && !t.IsExactType(types.DynType) && !strings.Contains(text, "payload") {
-		p.compileErr = &FieldError{Detail: fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", t)}
+		p.compileErr = &RequestFieldError{Detail: fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", t)}
 		return
 	}
 	if p.compiled, invalid = env.BuildProgram(tree); invalid != nil {
@@ -143,7 +145,7 @@ func (p *cachedProgram) compile(text string, b *budget.Budget) {
 	}
 }
 
-func evaluationError(text string, err error) *FieldError {
+func evaluationError(text string, err error) *RequestFieldError {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
 		e = &Error{Message: fmt.Sprintf("the expression exceeds the limit of %d work units; use fewer loops or smaller values", maxKeySteps)}

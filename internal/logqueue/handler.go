@@ -82,7 +82,7 @@ func copyAttr(a slog.Attr, size *int) slog.Attr {
 		case error:
 			*size += len(fmt.Sprint(v))
 		default:
-			f := formatValue(v)
+			f := captureJSONAndText(v)
 			*size += len(f.text) + len(f.json)
 			a.Value = slog.AnyValue(f)
 		}
@@ -98,7 +98,7 @@ type formattedValue struct {
 	json []byte
 }
 
-func formatValue(v any) (f formattedValue) {
+func captureJSONAndText(v any) (f formattedValue) {
 	defer func() {
 		if recover() != nil { // like slog, tolerate a marshaler that panics on a nil receiver
 			f = formattedValue{text: fmt.Sprint(v)}

@@ -2,15 +2,15 @@ package model
 
 import "strings"
 
-// PausedKeys is an index of the paused limits in all namespaces. The zero value is empty.
-type PausedKeys struct {
+// PausedLimitIndex is an index of the paused limits in all namespaces. The zero value is empty.
+type PausedLimitIndex struct {
 	limitsByKey    map[Key]*Limit
 	wildcardLimits []*Limit
 }
 
-// PausedKeysOf indexes the limits that are paused. If several paused patterns match a key, lookups
+// NewPausedLimitIndex indexes the limits that are paused. If several paused patterns match a key, lookups
 // return the pattern that comes first in the given slice.
-func PausedKeysOf(limits []*Limit) (p PausedKeys) {
+func NewPausedLimitIndex(limits []*Limit) (p PausedLimitIndex) {
 	for _, l := range limits {
 		_, pattern := l.PatternPrefix()
 		switch {
@@ -28,10 +28,10 @@ func PausedKeysOf(limits []*Limit) (p PausedKeys) {
 }
 
 // Empty reports whether nothing is paused.
-func (p *PausedKeys) Empty() bool { return len(p.limitsByKey)+len(p.wildcardLimits) == 0 }
+func (p *PausedLimitIndex) Empty() bool { return len(p.limitsByKey)+len(p.wildcardLimits) == 0 }
 
 // PausingLimitForKey returns the limit that pauses key, or nil if the key is not paused.
-func (p *PausedKeys) PausingLimitForKey(key Key) *Limit {
+func (p *PausedLimitIndex) PausingLimitForKey(key Key) *Limit {
 	if l := p.limitsByKey[key]; l != nil || len(p.wildcardLimits) == 0 {
 		return l
 	}
@@ -46,7 +46,7 @@ func (p *PausedKeys) PausingLimitForKey(key Key) *Limit {
 
 // PausingLimitForSpec returns a limit that pauses one of the job's keys. It checks the concurrency
 // keys, the rate keys and the fairness key. If none of these keys is paused, it returns nil.
-func (p *PausedKeys) PausingLimitForSpec(namespace string, s *Spec) *Limit {
+func (p *PausedLimitIndex) PausingLimitForSpec(namespace string, s *Spec) *Limit {
 	if p.Empty() {
 		return nil
 	}

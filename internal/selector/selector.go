@@ -54,7 +54,7 @@ type Selector struct {
 
 // Parse parses a selector in the short form or in CEL. It returns nil for a blank string.
 //
-// Any error is an *expression.FieldError. The error's message is a phrase such as "is not valid
+// Any error is an *expression.RequestFieldError. The error's message is a phrase such as "is not valid
 // UTF-8", so the caller should put the name of the request field in front of it.
 func Parse(text string) (*Selector, error) { return parse(text, nil) }
 

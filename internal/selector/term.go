@@ -430,8 +430,8 @@ func (p *termParser) errorAt(at int, format string, args ...any) error {
 
 // errorAt returns an error at the given 1-based character position. Position zero refers to the
 // whole selector.
-func errorAt(at int, format string, args ...any) *expression.FieldError {
-	f := &expression.FieldError{Detail: fmt.Sprintf(format, args...), Position: at}
+func errorAt(at int, format string, args ...any) *expression.RequestFieldError {
+	f := &expression.RequestFieldError{Detail: fmt.Sprintf(format, args...), Position: at}
 	if at > 0 {
 		f.Detail = fmt.Sprintf("is invalid: character %d: %s", at, f.Detail)
 	}

@@ -87,7 +87,7 @@ func (a *Admitter) evaluateKeyExpressions(s *model.Spec, list []keyExpression) (
 		key, fieldErr := a.keyExpressionCache.Eval(*e.expressionPtr, vars, a.workBudget)
 		if fieldErr == nil {
 			if problem := model.ValidateLimitKey(key); problem != "" {
-				fieldErr = &expression.FieldError{Detail: fmt.Sprintf("evaluates to %q, which %s", textutil.Excerpt(key), problem)}
+				fieldErr = &expression.RequestFieldError{Detail: fmt.Sprintf("evaluates to %q, which %s", textutil.Excerpt(key), problem)}
 			}
 		}
 		if fieldErr != nil {

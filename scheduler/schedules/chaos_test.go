@@ -34,7 +34,7 @@ func checkTicksFireExactlyOnce(h *harness, seed uint64) {
 		case 1:
 			h.SetRejectHook(func(items []command.Item) error {
 				switch {
-				case items[0].Command.Kind() != command.KindTick:
+				case items[0].Command.Kind() != command.KindRecordTick:
 					return nil
 				case which.IntN(2) == 0:
 					return &job.Error{Kind: job.Overloaded, Code: "overloaded"}

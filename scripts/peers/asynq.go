@@ -66,7 +66,7 @@ func (a *asynq) Submit(ctx context.Context) error {
 // an fsync on every fetch, so a single server would make Asynq many times slower.
 const asynqServerCount = 10
 
-func (a *asynq) Work(ctx context.Context, slots int, done func()) error {
+func (a *asynq) RunWorkers(ctx context.Context, slots int, done func()) error {
 	redis := a.redis
 	redis.PoolSize = slots / asynqServerCount // each of a server's slots needs a Redis connection to report finished jobs
 	// Count each job in its handler, because Asynq has no hook that runs after the result is

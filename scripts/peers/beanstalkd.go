@@ -74,7 +74,7 @@ func (b *beanstalkd) Submit(context.Context) error {
 	return err
 }
 
-func (b *beanstalkd) Work(ctx context.Context, slots int, done func()) error {
+func (b *beanstalkd) RunWorkers(ctx context.Context, slots int, done func()) error {
 	conns := make([]*beanstalk.Conn, slots)
 	for i := range conns {
 		c, err := beanstalk.Dial("tcp", b.addr)

@@ -80,7 +80,7 @@ func (l *loadGenerator) measureProcessing(ctx context.Context, slots int) (perSe
 	begin, end, err := l.runAndSample(ctx, &processed, func(ctx context.Context, group *errgroup.Group) {
 		context.AfterFunc(ctx, waiting.close)
 		group.Go(func() error {
-			err := w.Work(ctx, slots, func() {
+			err := w.RunWorkers(ctx, slots, func() {
 				processed.Add(1)
 				waiting.release()
 			})

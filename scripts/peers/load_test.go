@@ -31,7 +31,7 @@ func (f *fakeQueue) SubmitBatch(_ context.Context, jobs int) error {
 	return f.err
 }
 
-func (f *fakeQueue) Work(ctx context.Context, slots int, done func()) error {
+func (f *fakeQueue) RunWorkers(ctx context.Context, slots int, done func()) error {
 	ended := make(chan struct{})
 	for range slots {
 		go func() {

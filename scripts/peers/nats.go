@@ -155,7 +155,7 @@ func (n *natsQueue) SubmitBatch(ctx context.Context, jobs int) error {
 	return nil
 }
 
-func (n *natsQueue) Work(ctx context.Context, slots int, done func()) error {
+func (n *natsQueue) RunWorkers(ctx context.Context, slots int, done func()) error {
 	// MaxAckPending limits the messages in flight to the number of slots.
 	consumer, err := n.streams[0].CreateOrUpdateConsumer(ctx, natsStream, jetstream.ConsumerConfig{
 		Durable: "agent", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: slots,

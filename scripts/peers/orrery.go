@@ -128,7 +128,7 @@ func (o *orrery) SubmitBatch(ctx context.Context, jobs int) error {
 	return nil
 }
 
-func (o *orrery) Work(ctx context.Context, slots int, done func()) error {
+func (o *orrery) RunWorkers(ctx context.Context, slots int, done func()) error {
 	a, err := agent.New(agent.Config{
 		Addrs: o.urls, Slots: slots, Log: o.log,
 		DrainTimeout: -1, // do not drain; the cluster is discarded

@@ -129,7 +129,7 @@ func (r *river) SubmitBatch(ctx context.Context, jobs int) error {
 	return err
 }
 
-func (r *river) Work(ctx context.Context, slots int, done func()) error {
+func (r *river) RunWorkers(ctx context.Context, slots int, done func()) error {
 	workers := riverqueue.NewWorkers()
 	riverqueue.AddWorker(workers, &riverWorker{})
 	c, err := riverqueue.NewClient(riverpgxv5.New(r.pool), &riverqueue.Config{

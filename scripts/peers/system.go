@@ -55,9 +55,9 @@ type batcher interface {
 
 // worker is a queue whose jobs can be executed by this process.
 type worker interface {
-	// Work executes no-op jobs in the given number of concurrent slots, and returns nil when ctx is
+	// RunWorkers executes no-op jobs in the given number of concurrent slots, and returns nil when ctx is
 	// done. It calls the done function for each job whose completion the system has recorded.
-	Work(ctx context.Context, slots int, done func()) error
+	RunWorkers(ctx context.Context, slots int, done func()) error
 }
 
 // rpcQueue is a queue that also supports request-response calls, which are not stored.

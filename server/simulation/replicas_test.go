@@ -85,7 +85,7 @@ func recomputeOutcomes(t *testing.T, log []*logRecord) {
 		}
 		entry, err := command.Decode(rec.Data)
 		r.must(err)
-		if slices.ContainsFunc(entry.Items, func(it command.Item) bool { return it.Command.Kind() == command.KindVerify }) {
+		if slices.ContainsFunc(entry.Items, func(it command.Item) bool { return it.Command.Kind() == command.KindVerifyState }) {
 			rec.leaderStateHash = r.stateHashAt(rec.Index)
 		}
 	}

@@ -143,7 +143,7 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 	}
 	b.queues.add(string(j.QueueKey()))
 	b.types.add(j.Type)
-	b.searchTermHashes.add(j)
+	b.searchTermHashes.addJobTerms(j)
 }
 
 // lastBlockEnd returns the offset at which the last full block ends.

@@ -34,7 +34,7 @@ func appendTermHash(w []byte, kind byte, parts ...string) []byte {
 	return binary.BigEndian.AppendUint32(w, h.Sum32())
 }
 
-func (s *searchTermHashes) add(j *model.Job) {
+func (s *searchTermHashes) addJobTerms(j *model.Job) {
 	if j.CorrelationID != "" {
 		*s = appendTermHash(*s, termCorrelation, j.CorrelationID)
 	}
@@ -60,7 +60,7 @@ func (s searchTermHashes) columnValue() any {
 // against the filter.
 func termConditions(f *model.JobFilter) (where string, args []any) {
 	var w searchTermHashes
-	w.add(&model.Job{Spec: &model.Spec{CorrelationID: f.CorrelationID, Tags: f.Tags, Metadata: f.Metadata}})
+	w.addJobTerms(&model.Job{Spec: &model.Spec{CorrelationID: f.CorrelationID, Tags: f.Tags, Metadata: f.Metadata}})
 	for ; len(w) > 0; w = w[4:] {
 		where += " AND (words IS NULL OR instr(words, ?) > 0)"
 		args = append(args, []byte(w[:4]))
