@@ -160,11 +160,11 @@ func newLimitShowCmd(a *app) *cobra.Command {
 		Short:   "Show a limit and its current usage",
 		Example: `  orrery limit show stripe-api`,
 		Args:    requireArgCount(1, 1, "a limit key"),
-		RunE:    runEShowByName(a, (*client.Client).Limit, a.showLimit),
+		RunE:    runEShowByName(a, (*client.Client).Limit, a.printLimitDetails),
 	}
 }
 
-func (a *app) showLimit(l *api.Limit, now time.Time) error {
+func (a *app) printLimitDetails(l *api.Limit, now time.Time) error {
 	declared, running, waiting, next := l.Summary(), "", "", ""
 	if !l.Declared {
 		declared = "no; the limits are set by the jobs themselves or by a key pattern"

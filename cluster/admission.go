@@ -374,7 +374,7 @@ type commandFilter struct {
 	olderClusterSchema int
 	// machineIfDiskFull is nil unless the disk is treated as full. When the field is set, the
 	// filter accepts only commands on an allow-list. The filter uses this state machine to look up
-	// the bulk operation of a StepOperation command.
+	// the bulk operation of an AdvanceOperation command.
 	machineIfDiskFull Machine
 	// cleanupBytesUsed counts the bytes of the cleanup commands accepted while disk space is low.
 	// It is nil at other times. See chargeCleanupAllowance.

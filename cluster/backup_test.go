@@ -186,7 +186,7 @@ func TestRestore(t *testing.T) {
 		c.nodes[0] = n
 		n.awaitLeadership(t)
 		c.assertRestored(t, before, after)
-		if got := n.machine.appliedEntryCount.Load(); got != 1 { // only the Verify command from verifyReplicasEqual is expected
+		if got := n.machine.appliedEntryCount.Load(); got != 1 { // only the VerifyState command from verifyReplicasEqual is expected
 			t.Errorf("replayed %d entries, want 0", got-1)
 		}
 	})

@@ -43,7 +43,7 @@ func (n *Node) stateHashHandlers() map[string]Handler {
 	})}
 }
 
-// awaitVerifyIndex waits until this node has applied the Verify command at index.
+// awaitVerifyIndex waits until this node has applied the VerifyState command at index.
 func (n *Node) awaitVerifyIndex(ctx context.Context, index uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, verifyCatchUpTimeout)
 	defer cancel()

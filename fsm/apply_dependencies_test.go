@@ -208,7 +208,7 @@ func TestDependsOnInAtomicSubmit(t *testing.T) {
 
 // TestManyDependentsAreNotifiedInSteps creates more dependents than one log entry may notify, both
 // as a fan-out and as a chain. The dependents that exceed the limit must be notified by repeated
-// Release commands.
+// NotifyDependents commands.
 func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 	t.Parallel()
 	const n = 2*maxNotifyCostPerEntry + 7
@@ -247,7 +247,7 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 			t.Error("the job was deleted before all its dependents were notified")
 		}
 		if steps := rest(h); steps != 2 {
-			t.Errorf("got %d Release commands, want 2", steps)
+			t.Errorf("got %d NotifyDependents commands, want 2", steps)
 		}
 		if s := h.machine.Stats(); s.Jobs[job.Pending] != n || s.Jobs[job.Scheduled] != 0 {
 			t.Errorf("got job counts %v, want all dependents pending", s.Jobs)

@@ -38,11 +38,11 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	return nil
 }
 
-// confirmShorterLease applies a NarrowLease command, which lowers LongestLease to the current lease
+// confirmShorterLease applies a ConfirmShorterLease command, which lowers LongestLease to the current lease
 // setting. It ignores the command if the settings have changed since the command was proposed.
 //
 // After an operator shortens the lease setting, agents may still hold longer leases for a while.
-// The leader proposes NarrowLease once none of those leases remain.
+// The leader proposes ConfirmShorterLease once none of those leases remain.
 func (a *entryApplier) confirmShorterLease(c *command.ConfirmShorterLease) error {
 	old := a.tables.SettingsRow()
 	if old.Rev != c.SettingsRev || a.activeSettings.LongestLease == a.activeSettings.Lease {

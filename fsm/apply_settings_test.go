@@ -97,13 +97,13 @@ func TestLongestLease(t *testing.T) {
 	}
 	h.mustApply(&command.ConfirmShorterLease{SettingsRev: first})
 	if longest() != 15*job.Second {
-		t.Errorf("a stale NarrowLease changed the longest lease to %s", longest())
+		t.Errorf("a stale ConfirmShorterLease changed the longest lease to %s", longest())
 	}
 	rev, events := h.machine.Settings().Rev, len(allFeedEvents(t, h.machine))
 	h.mustApply(&command.ConfirmShorterLease{SettingsRev: rev})
 	h.reopen()
 	if longest() != 3*job.Second || h.machine.Settings().Rev != rev || len(allFeedEvents(t, h.machine)) != events {
-		t.Errorf("after NarrowLease: got longest lease %s and settings %+v, want 3s with the same revision", longest(), h.machine.Settings())
+		t.Errorf("after ConfirmShorterLease: got longest lease %s and settings %+v, want 3s with the same revision", longest(), h.machine.Settings())
 	}
 	h.setSetting("lease", int64(job.Minute))
 	if longest() != job.Minute {

@@ -442,7 +442,7 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 			}
 			h.mustApply(&command.ConfirmShorterLease{SettingsRev: before.Rev})
 			if s := h.machine.Settings().EffectiveSettings(); s.LongestLease != s.Lease {
-				t.Errorf("the longest lease is still %s after NarrowLease", s.LongestLease)
+				t.Errorf("the longest lease is still %s after ConfirmShorterLease", s.LongestLease)
 			}
 		})
 	}

@@ -134,7 +134,7 @@ func (m *Machine) flushIfOverBudget() error {
 	return m.flushNow(flushOptions{})
 }
 
-// flushAndVerify is called after an entry that contains a Migrate or Verify command. It flushes,
+// flushAndVerify is called after an entry that contains a Migrate or VerifyState command. It flushes,
 // and then starts the verification if one was requested. Migrate needs the flush because migrations
 // are executed as part of a flush. Verify needs the flush because only flushed rows are included in
 // the state hash.

@@ -299,7 +299,7 @@ func (a *logGenerator) randomCommand() command.Command {
 	}
 }
 
-// randomFinish returns a Finish command with a random outcome and next state.
+// randomFinish returns a FinishAttempt command with a random outcome and next state.
 func (a *logGenerator) randomFinish(id job.ID) command.Command {
 	c := &command.FinishAttempt{Job: id, Fence: a.randomFence(id)}
 	if a.oneIn(2) {

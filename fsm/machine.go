@@ -234,7 +234,7 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	}
 }
 
-// ClusterID returns the ID set by the Init command, or "" before the cluster is initialized.
+// ClusterID returns the ID set by the InitCluster command, or "" before the cluster is initialized.
 func (m *Machine) ClusterID() string { return *m.clusterID.Load() }
 
 // LastEntryTime returns the timestamp of the last applied entry, or zero if there is none. If a

@@ -160,7 +160,7 @@ func TestReplicasConverge(t *testing.T) {
 	}
 }
 
-// compareReplicas applies a Verify command to all machines and compares their hashes and query
+// compareReplicas applies a VerifyState command to all machines and compares their hashes and query
 // results.
 func compareReplicas(t *testing.T, harnesses ...*harness) {
 	t.Helper()

@@ -30,7 +30,7 @@ func TestStateHash(t *testing.T) {
 	c := newHarness(t, Config{})
 	c.replay(h.appliedEntries[:first])
 	if !bytes.Equal(c.stateHashAt(first), a) {
-		t.Error("the hash includes entries applied after the Verify command")
+		t.Error("the hash includes entries applied after the VerifyState command")
 	}
 	for _, index := range []uint64{1, second - 1} {
 		_, err := h.machine.WaitForStateHash(t.Context(), index)

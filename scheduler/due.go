@@ -18,7 +18,7 @@ import (
 const (
 	dueJobsPageSize        = 5000
 	maxJobsPerReadyCommand = 500
-	// maxBytesPerReadyCommand limits the size of the rows that one Ready command loads into memory.
+	// maxBytesPerReadyCommand limits the size of the rows that one MarkPending command loads into memory.
 	maxBytesPerReadyCommand = 2 << 20
 )
 
@@ -140,7 +140,7 @@ func (p *dueJobProcessor) flushStoreAndRun(ctx context.Context, act func(context
 	return act(ctx)
 }
 
-// markDueJobsReady proposes Ready commands for all due jobs. It returns the time at which the next
+// markDueJobsReady proposes MarkPending commands for all due jobs. It returns the time at which the next
 // job is due.
 func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error) {
 	for {
@@ -163,7 +163,7 @@ func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error
 	}
 }
 
-// nextReadyCommandJobCount returns how many jobs from the start of ids fit in one Ready command.
+// nextReadyCommandJobCount returns how many jobs from the start of ids fit in one MarkPending command.
 func (p *dueJobProcessor) nextReadyCommandJobCount(ids []job.ID) int {
 	size := 0
 	for i, id := range ids[:min(len(ids), maxJobsPerReadyCommand)] {
@@ -175,7 +175,7 @@ func (p *dueJobProcessor) nextReadyCommandJobCount(ids []job.ID) int {
 }
 
 // expireAndReleaseDependents expires the jobs whose start deadline has passed. It also proposes a
-// Release command for each finished job that still has dependents to release. It returns the time
+// NotifyDependents command for each finished job that still has dependents to release. It returns the time
 // of the next check.
 func (p *dueJobProcessor) expireAndReleaseDependents(ctx context.Context) (job.Time, error) {
 	for {

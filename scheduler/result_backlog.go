@@ -26,7 +26,7 @@ func wireResultBytes(res *wire.Result) int64 {
 	return int64(n)
 }
 
-// finishCommandBytes is like wireResultBytes, but measures the Finish command that records a
+// finishCommandBytes is like wireResultBytes, but measures the FinishAttempt command that records a
 // result.
 func finishCommandBytes(fin *command.FinishAttempt) int64 {
 	n := len(fin.Result) + len(fin.ResultBytes)

@@ -70,7 +70,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 	return op.finishAfterFailure(att, job.OutcomeFailed, failure, retryAfter)
 }
 
-// finishAfterFailure returns the Finish command for an attempt that its agent reported as failed or
+// finishAfterFailure returns the FinishAttempt command for an attempt that its agent reported as failed or
 // timed out.
 func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.FinishAttempt {
 	return op.decideRetry(att, outcome, failure, att.retryPolicy.Allows(failure), retryAfter)
@@ -87,7 +87,7 @@ func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outco
 	return op.decideRetry(att, outcome, failure, filter.Allows(failure), retryAfter)
 }
 
-// decideRetry returns the Finish command for an unsuccessful attempt. The first matching rule
+// decideRetry returns the FinishAttempt command for an unsuccessful attempt. The first matching rule
 // decides the job's next state:
 //   - If the job's retry filters exclude the failure, the job fails.
 //   - If the handler reported a permanent error or requested a retry delay, that is honored.
@@ -106,7 +106,7 @@ func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure 
 	return op.retryOrFail(att, outcome, failure, last, retryAfter)
 }
 
-// retryOrFail returns a Finish command that records the attempt as a failure. If the "last"
+// retryOrFail returns a FinishAttempt command that records the attempt as a failure. If the "last"
 // argument is true or the job has no attempts left, the job fails. Otherwise, the job is retried
 // after retryAfter. If retryAfter is zero, the job's own backoff is used.
 //
@@ -156,7 +156,7 @@ func (op *outcomePolicy) errorPolicyDelay(p *job.ErrorPolicy, att *attempt) job.
 // snoozeSchemaVersion is the first schema version in which every node supports snoozed attempts.
 const snoozeSchemaVersion = 6
 
-// finishAsSnoozed returns a Finish command that delays the job and does not count as a failure.
+// finishAsSnoozed returns a FinishAttempt command that delays the job and does not count as a failure.
 // Once a job has been snoozed maxSnoozes times, each further snooze does count as a failure. This
 // keeps a job from being delayed forever without anyone noticing.
 func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, failure *job.Failure, wait job.Duration) *command.FinishAttempt {
@@ -185,7 +185,7 @@ func (op *outcomePolicy) atStepLimit(att *attempt) bool {
 	return err == nil && row.Steps != nil && len(row.Steps.Done) >= job.MaxSteps
 }
 
-// finishForSuspendedStep returns the Finish command for an attempt that ended because a step is
+// finishForSuspendedStep returns the FinishAttempt command for an attempt that ended because a step is
 // sleeping or waiting for a signal. The attempt counts neither as a failure nor toward max_snoozes.
 func finishForSuspendedStep(att *attempt, res *wire.Result) *command.FinishAttempt {
 	fin := &command.FinishAttempt{

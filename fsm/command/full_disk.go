@@ -63,7 +63,7 @@ func allowNever(Command, Origin) bool { return false }
 
 func allowAlways(Command, Origin) bool { return true }
 
-// allowSmallResult accepts a Finish command with a small result or error, so that running jobs can
+// allowSmallResult accepts a FinishAttempt command with a small result or error, so that running jobs can
 // finish while the disk is full. No new jobs are dispatched during that time, so the number of such
 // commands is bounded.
 func allowSmallResult(c Command, _ Origin) bool {

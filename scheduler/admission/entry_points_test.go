@@ -78,7 +78,7 @@ func jobInputTypeNames() map[string]bool {
 	// List the types that the loop below cannot find. The loop looks for commands that contain job
 	// input. wire.Call is not a command, and the other three types get their input from a stored
 	// template or operation.
-	names := map[string]bool{"wire.Call": true, "command.Tick": true, "command.RunSchedule": true, "command.StepOperation": true}
+	names := map[string]bool{"wire.Call": true, "command.RecordTick": true, "command.TriggerSchedule": true, "command.AdvanceOperation": true}
 	for _, kind := range command.Kinds() {
 		if t := reflect.TypeOf(command.New(kind)).Elem(); carriesJobInput(t, map[reflect.Type]bool{}) {
 			names[t.String()] = true
@@ -86,10 +86,10 @@ func jobInputTypeNames() map[string]bool {
 	}
 	// The payload of a signal is not a job payload.
 	delete(names, "command.SignalJob")
-	delete(names, "command.TellRun")
-	// Finish and StartRun contain job input only through a nested AdvanceRun command. AdvanceRun is
+	delete(names, "command.SendRunMessage")
+	// FinishAttempt and StartRun contain job input only through a nested AdvanceRun command. AdvanceRun is
 	// already in the set, so they need no entries of their own.
-	delete(names, "command.Finish")
+	delete(names, "command.FinishAttempt")
 	delete(names, "command.StartRun")
 	return names
 }

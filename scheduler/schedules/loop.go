@@ -183,7 +183,7 @@ func (t *leaderTerm) isCancelling(ctx context.Context, id job.ID) bool {
 }
 
 // cancelJobOrRunCommand returns a command that cancels the job or workflow run whose ID is c.Job.
-// For a job, it returns c itself. For a run, it returns a TellRun command.
+// For a job, it returns c itself. For a run, it returns a SendRunMessage command.
 func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cancel) command.Command {
 	if _, err := t.machine.WorkflowRun(ctx, c.Job); err != nil {
 		return c

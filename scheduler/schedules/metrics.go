@@ -18,7 +18,7 @@ func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 	f := promauto.With(reg)
 	m := &metrics{
 		rejectedTicks: f.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_scheduler_rejected_ticks_total", Help: "Tick commands that were rejected, usually because the schedule or its jobs had changed. The leader then reevaluates those ticks.",
+			Name: "orrery_scheduler_rejected_ticks_total", Help: "Ticks that the state machine rejected, usually because the schedule or its jobs had changed. The leader then reevaluates those ticks.",
 		}),
 		tickLag: f.NewHistogram(prometheus.HistogramOpts{
 			Name: "orrery_scheduler_tick_lag_seconds", Help: "Delay between the time a tick should fire, including jitter, and the commit of its job. Caught-up ticks are excluded.",

@@ -67,14 +67,14 @@ func (h *Handler) dryRunSubmission(r *http.Request, response *rest.Response, bod
 	if result.DedupOutcome != 0 {
 		run.DedupOutcome = result.DedupOutcome
 	}
-	run.Reasons = append(run.Reasons, describeDeduplication(result.ExistingJob, result.DedupOutcome))
+	run.Reasons = append(run.Reasons, describeDryRunDeduplication(result.ExistingJob, result.DedupOutcome))
 	run.Suggestions = append(run.Suggestions, "GET /v1/jobs/"+result.ExistingJob.String()+"/explain explains the state of the existing job")
 	return run, nil
 }
 
-// describeDeduplication describes how a submission would be merged into the existing job with the
+// describeDryRunDeduplication describes how a submission would be merged into the existing job with the
 // given ID.
-func describeDeduplication(id job.ID, outcome job.DedupOutcome) string {
+func describeDryRunDeduplication(id job.ID, outcome job.DedupOutcome) string {
 	name := "job " + id.String()
 	switch outcome {
 	case job.DedupReturned:
