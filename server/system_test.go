@@ -21,7 +21,9 @@ func mountSmallDisk(ctx context.Context, t *testing.T, dir, size string) error {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	t.Cleanup(func() {
-		if out, err := exec.CommandContext(context.WithoutCancel(ctx), "umount", dir).CombinedOutput(); err != nil {
+		// Unmount lazily. A process that a parallel test is starting holds copies of this process's
+		// file descriptors until it calls exec, which keeps the mount busy.
+		if out, err := exec.CommandContext(context.WithoutCancel(ctx), "umount", "--lazy", dir).CombinedOutput(); err != nil {
 			t.Errorf("umount: %v: %s", err, out)
 		}
 	})

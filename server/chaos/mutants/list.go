@@ -27,7 +27,7 @@ var mutants = []mutant{
 			{"cluster/proposer/proposer.go", "		e.future = p.cfg.ApplyToRaft(data)\n", "		e.future = p.cfg.ApplyToRaft(data)\n		p.acknowledgeEarly(e)\n"},
 			// Acknowledge cancel and retry commands before they are committed. Leave submissions
 			// alone, because their results cannot be predicted.
-			{"cluster/proposer/proposer.go", "func (p *Proposer) encode(", `func (p *Proposer) acknowledgeEarly(e *inflightEntry) {
+			{"cluster/proposer/proposer.go", "func (p *Proposer) encodeEntry(", `func (p *Proposer) acknowledgeEarly(e *inflightEntry) {
 	results := make([]command.Result, len(e.items))
 	for i := range e.items {
 		switch c := e.items[i].Command.(type) {
@@ -45,7 +45,7 @@ var mutants = []mutant{
 	e.callParts = e.callParts[:0]
 }
 
-func (p *Proposer) encode(`},
+func (p *Proposer) encodeEntry(`},
 		},
 	},
 	{
@@ -224,7 +224,7 @@ func (p *Proposer) encode(`},
 				"scheduler/runs/definitions.go", "bytes.Equal(d.source, row.Source)\n}\n", `bytes.Equal(nil, nil)
 }
 
-func (d *Definitions) since(name model.Key) job.ID {
+func (d *DefinitionCache) since(name model.Key) job.ID {
 	if w := d.machine.Workflow(name); w != nil {
 		return w.CreatedAfterID
 	}
@@ -237,7 +237,7 @@ func (d *Definitions) since(name model.Key) job.ID {
 	{
 		name: "finally-loop", removedSafeguard: "a loop in finally never finishes",
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
-		sourceEdits: []sourceEdit{{"internal/workflow/attempts.go", "\tif m.Item > 0 {\n\t\tev.handleItemEnded", "\tif m.Item > 0 && !(s.inFinally && s.body() != nil) {\n\t\tev.handleItemEnded"}},
+		sourceEdits: []sourceEdit{{"internal/workflow/attempts.go", "\tif m.Item > 0 {\n\t\tev.handleItemEnded", "\tif m.Item > 0 && !(s.inFinally && s.loopBody() != nil) {\n\t\tev.handleItemEnded"}},
 	},
 	{
 		name: "loop-signal", removedSafeguard: "a signal does not reach a step inside a loop",
@@ -247,7 +247,7 @@ func (d *Definitions) since(name model.Key) job.ID {
 	{
 		name: "loop-cursor", removedSafeguard: "each repetition of a loop receives the same event",
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
-		sourceEdits: []sourceEdit{{"internal/workflow/attempts.go", "if s.body() != nil && m.EventCursor != nil {", "if s.body() != nil && m.EventCursor != nil && s.repeat == nil {"}},
+		sourceEdits: []sourceEdit{{"internal/workflow/attempts.go", "if s.loopBody() != nil && m.EventCursor != nil {", "if s.loopBody() != nil && m.EventCursor != nil && s.repeat == nil {"}},
 	},
 	{
 		name: "loop-approval", removedSafeguard: "an approval does not reach a step inside a loop",
@@ -257,7 +257,7 @@ func (d *Definitions) since(name model.Key) job.ID {
 	{
 		name: "last-repetition", removedSafeguard: "only the last repetition of a step is compensated",
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
-		sourceEdits: []sourceEdit{{"internal/workflow/compensation.go", "if !execution.Flags.Has(compensationFlags) {", "if !execution.Flags.Has(compensationFlags) || s.repeat != nil && n < lastExecutionNumber(ev.state(s)) {"}},
+		sourceEdits: []sourceEdit{{"internal/workflow/compensation.go", "if !execution.Flags.Has(compensationFlags) {", "if !execution.Flags.Has(compensationFlags) || s.repeat != nil && n < lastExecutionNumber(ev.stepState(s)) {"}},
 	},
 	{
 		name: "loop-output", removedSafeguard: "a group that ends in foreach returns the previous step's output",
