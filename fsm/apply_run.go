@@ -274,7 +274,7 @@ func isRedundantMessage(inbox []model.RunMessage, m *model.RunMessage) bool {
 				continue // a termination does more than a cancellation, and a user's pause outlasts the parent's
 			}
 			return true
-		case model.RunResume, model.RunRetry, model.RunCompensate, model.RunAdmit:
+		case model.RunResume, model.RunRetry, model.RunCompensate, model.RunRecover, model.RunAdmit:
 			return false
 		default:
 		}
@@ -288,7 +288,7 @@ func isRedundantMessage(inbox []model.RunMessage, m *model.RunMessage) bool {
 //   - A workflow run is admitted only once.
 //   - Redundant cancellations and pauses are dropped.
 func countsTowardInboxLimit(kind model.RunMessageKind) bool {
-	return kind == model.RunSignal || kind == model.RunVote || kind == model.RunResume || kind == model.RunRetry || kind == model.RunCompensate
+	return kind == model.RunSignal || kind == model.RunVote || kind == model.RunResume || kind == model.RunRetry || kind == model.RunCompensate || kind == model.RunRecover
 }
 
 // inboxFull reports whether another client message with a payload of size bytes would exceed the

@@ -110,12 +110,12 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 
 // retainWorkflowForRollback keeps a workflow from being deleted while a rollback may still need it.
 // r is a run that has finished. Its workflow is added to the RetainedWorkflows of the top-level run
-// in two cases: r is a child run with uncompensated work, or r is the top-level run and one of its
-// compensations failed. Loop iterations are skipped, because they use their parent's workflow.
+// in two cases: r is a child run with uncompensated work at any depth, or r is the top-level run and
+// a compensation failed. Loop iterations are skipped, because they use their parent's workflow.
 func (a *entryApplier) retainWorkflowForRollback(r *model.Run) error {
 	needed := r.HasFailedCompensation()
 	if r.Parent != nil {
-		needed = r.LoopStep == "" && r.Flags.Has(model.HasUncompensatedWork)
+		needed = r.LoopStep == "" && r.Flags.Has(model.HasUncompensatedWork|model.RollbackIncomplete)
 	}
 	if !needed {
 		return nil

@@ -267,22 +267,33 @@ type RunStatus struct {
 	Retries int `json:"retries,omitempty" msg:"rt,omitempty"`
 	// QueuedRetry is set while the run is pending because a retry is waiting for the concurrency key.
 	QueuedRetry *QueuedRetry `json:"-" msg:"qr,omitempty"`
-	// CompensationRequested is set if the parent run has asked this run to roll back. That happens
-	// when this run has already completed and the parent is compensating its own steps.
+	// CompensationRequested is set if the parent run has asked this finished run to roll back, or to
+	// repeat the compensations that failed.
 	CompensationRequested bool `json:"compensation_requested,omitempty" msg:"ud,omitempty"`
 	// OutcomeBeforeRollback and ErrorBeforeRollback save the run's original Outcome and Error when
-	// a compensation fails, because that failure overwrites both fields. The saved values are
-	// restored when the failed compensations are retried.
+	// a compensation fails at any depth, because that failure overwrites both fields. The saved
+	// values are restored when the failed compensations are retried.
 	OutcomeBeforeRollback job.RunState  `json:"-" msg:"bo,omitempty"`
 	ErrorBeforeRollback   *job.RunError `json:"-" msg:"be,omitempty"`
-	// FailedRollbacks lists child runs, at any depth, whose own rollback failed. It includes this
-	// run if it is such a child. A retry may have completed a listed rollback since; see
-	// Run.HasFailedRollback.
-	FailedRollbacks []job.ID `json:"-" msg:"fr,omitempty"`
+	// Recovery is set while a reopened run repeats the incomplete rollbacks of its child runs.
+	Recovery *RollbackRecovery `json:"-" msg:"rc,omitempty"`
 	// Seed holds the random bytes from which the uuid function derives its results. It is nil until
 	// the function is first called.
 	Seed []byte `json:"-" msg:"sd,omitempty"`
 }
+
+// RollbackRecovery is the progress of a pass over the child runs whose rollback is incomplete.
+type RollbackRecovery struct {
+	// Step and Item identify the execution that the pass visited last. Step is "" at the start.
+	Step string `msg:"s,omitempty"`
+	Item int64  `msg:"i,omitempty"`
+	// ThenRollBack is set if the run starts or continues its own rollback after the pass.
+	ThenRollBack bool `msg:"rb,omitempty"`
+}
+
+// RecoveryStepID is the ID of the step that waits for a child run during a RollbackRecovery. The
+// hyphen keeps it distinct from the ID of any compensation.
+const RecoveryStepID = job.CompensationPrefix + "child-runs"
 
 // QueuedRetry is a retry that is waiting for the run's concurrency key. The run's steps do not
 // change until the run is admitted.
@@ -352,6 +363,11 @@ type RunStep struct {
 	// finished. A rollback compensates the step with the highest CompensationOrder first.
 	CompensationCount int64 `json:"-" msg:"cc,omitempty"`
 	CompensationOrder int   `json:"-" msg:"co,omitempty"`
+	// IncompleteRollbacks is the number of the step's executions that have the flag
+	// RollbackIncomplete. IncompleteRollbackOrder is a sequence number that records when the latest
+	// of them finished.
+	IncompleteRollbacks     int64 `json:"-" msg:"ic,omitempty"`
+	IncompleteRollbackOrder int   `json:"-" msg:"io,omitempty"`
 	// LastExecution identifies the RunItem row that stores the step's latest execution. The value
 	// is the row's item number.
 	//
@@ -483,6 +499,9 @@ const (
 	Resumable
 	// SucceededEarly means that a succeed step ran. The output is that step's value.
 	SucceededEarly
+	// RollbackIncomplete means that a compensation failed in the run or in one of its descendants,
+	// and has not completed since.
+	RollbackIncomplete
 )
 
 // Has reports whether any of the given flags is set.
@@ -544,6 +563,9 @@ const (
 	// waiting for a signal. The run that holds the signals sends it back, after any signals that it
 	// has for the iteration.
 	RunSignalSync
+	// RunRecover asks a finished child run to repeat its failed compensations and those of its
+	// descendants. Unlike RunCompensate, it does not start a rollback.
+	RunRecover
 )
 
 // RunMessage is a message in a run's inbox, such as a step result, a signal or a command.
@@ -567,11 +589,10 @@ type RunMessage struct {
 	// Only steps without a job or child run need this field. For other steps, the ID of the job or
 	// child run identifies the attempt.
 	AttemptID int `msg:"ts,omitempty"`
-	// These fields are copied from the RunStatus of the finished child run.
-	FailedRollbacks []job.ID     `msg:"fr,omitempty"`
-	OutputOmitted   bool         `msg:"oo,omitempty"`
-	Flags           ResultFlags  `msg:"f,omitempty"`
-	EventCursor     *EventCursor `msg:"ec,omitempty"`
+	// OutputOmitted, Flags and EventCursor are copied from the RunStatus of the finished child run.
+	OutputOmitted bool         `msg:"oo,omitempty"`
+	Flags         ResultFlags  `msg:"f,omitempty"`
+	EventCursor   *EventCursor `msg:"ec,omitempty"`
 	// The meaning of Name, Payload, Text and Approve depends on Kind. For RunStepEnded, Payload is
 	// the step's output.
 	Name    string        `msg:"n,omitempty"`

@@ -603,6 +603,103 @@ func (z RetainedWorkflow) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z RollbackRecovery) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Step == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Item == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.ThenRollBack == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, z.Step)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "i"
+			o = append(o, 0xa1, 0x69)
+			o = msgp.AppendInt64(o, z.Item)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "rb"
+			o = append(o, 0xa2, 0x72, 0x62)
+			o = msgp.AppendBool(o, z.ThenRollBack)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *RollbackRecovery) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			z.Step, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Step")
+				return
+			}
+		case "i":
+			z.Item, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Item")
+				return
+			}
+		case "rb":
+			z.ThenRollBack, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ThenRollBack")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z RollbackRecovery) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 3 + msgp.BoolSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -1598,8 +1695,8 @@ func (z *RunItem) Msgsize() (s int) {
 func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(21)
-	var zb0001Mask uint32 /* 21 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.By == "" {
 		zb0001Len--
@@ -1629,53 +1726,49 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if len(z.FailedRollbacks) == 0 {
+	if z.OutputOmitted == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.OutputOmitted == false {
+	if z.Flags == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Flags == 0 {
+	if z.EventCursor == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.EventCursor == nil {
+	if z.Name == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Name == "" {
+	if len(z.Payload) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if len(z.Payload) == 0 {
+	if z.Text == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Text == "" {
+	if z.Approve == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Approve == false {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Error == nil {
+	if z.Terminate == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Terminate == false {
+	if z.JobSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.JobSteps == nil {
-		zb0001Len--
-		zb0001Mask |= 0x80000
-	}
 	if z.SpilledPayloadRow == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x100000
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1724,24 +1817,16 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.AttemptID)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
-			// string "fr"
-			o = append(o, 0xa2, 0x66, 0x72)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.FailedRollbacks)))
-			for za0001 := range z.FailedRollbacks {
-				o = msgp.AppendInt64(o, int64(z.FailedRollbacks[za0001]))
-			}
-		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "oo"
 			o = append(o, 0xa2, 0x6f, 0x6f)
 			o = msgp.AppendBool(o, z.OutputOmitted)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendUint8(o, uint8(z.Flags))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -1771,27 +1856,27 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			o = msgp.AppendString(o, z.Name)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendBytes(o, []byte(z.Payload))
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendString(o, z.Text)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "y"
 			o = append(o, 0xa1, 0x79)
 			o = msgp.AppendBool(o, z.Approve)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -1804,12 +1889,12 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "tm"
 			o = append(o, 0xa2, 0x74, 0x6d)
 			o = msgp.AppendBool(o, z.Terminate)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			if z.JobSteps == nil {
@@ -1822,7 +1907,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			o = msgp.AppendInt64(o, z.SpilledPayloadRow)
@@ -1923,29 +2008,6 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "AttemptID")
 				return
 			}
-		case "fr":
-			var zb0007 uint32
-			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "FailedRollbacks")
-				return
-			}
-			if cap(z.FailedRollbacks) >= int(zb0007) {
-				z.FailedRollbacks = (z.FailedRollbacks)[:zb0007]
-			} else {
-				z.FailedRollbacks = make([]job.ID, zb0007)
-			}
-			for za0001 := range z.FailedRollbacks {
-				{
-					var zb0008 int64
-					zb0008, bts, err = msgp.ReadInt64Bytes(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "FailedRollbacks", za0001)
-						return
-					}
-					z.FailedRollbacks[za0001] = job.ID(zb0008)
-				}
-			}
 		case "oo":
 			z.OutputOmitted, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -1954,13 +2016,13 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "f":
 			{
-				var zb0009 uint8
-				zb0009, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0007 uint8
+				zb0007, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Flags")
 					return
 				}
-				z.Flags = ResultFlags(zb0009)
+				z.Flags = ResultFlags(zb0007)
 			}
 		case "ec":
 			if msgp.IsNil(bts) {
@@ -1973,14 +2035,14 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.EventCursor == nil {
 					z.EventCursor = new(EventCursor)
 				}
-				var zb0010 uint32
-				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0008 uint32
+				zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "EventCursor")
 					return
 				}
-				for zb0010 > 0 {
-					zb0010--
+				for zb0008 > 0 {
+					zb0008--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "EventCursor")
@@ -2016,13 +2078,13 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "p":
 			{
-				var zb0011 []byte
-				zb0011, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Payload))
+				var zb0009 []byte
+				zb0009, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Payload))
 				if err != nil {
 					err = msgp.WrapError(err, "Payload")
 					return
 				}
-				z.Payload = job.JSON(zb0011)
+				z.Payload = job.JSON(zb0009)
 			}
 		case "t":
 			z.Text, bts, err = msgp.ReadStringBytes(bts)
@@ -2096,7 +2158,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunMessage) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.By) + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.ArrayHeaderSize + (len(z.FailedRollbacks) * (msgp.Int64Size)) + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3
+	s = 3 + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.By) + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {
@@ -2750,7 +2812,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if len(z.FailedRollbacks) == 0 {
+	if z.Recovery == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
@@ -2973,11 +3035,48 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
-			// string "fr"
-			o = append(o, 0xa2, 0x66, 0x72)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.FailedRollbacks)))
-			for za0002 := range z.FailedRollbacks {
-				o = msgp.AppendInt64(o, int64(z.FailedRollbacks[za0002]))
+			// string "rc"
+			o = append(o, 0xa2, 0x72, 0x63)
+			if z.Recovery == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0003Len := uint32(3)
+				var zb0003Mask uint8 /* 3 bits */
+				_ = zb0003Mask
+				if z.Recovery.Step == "" {
+					zb0003Len--
+					zb0003Mask |= 0x1
+				}
+				if z.Recovery.Item == 0 {
+					zb0003Len--
+					zb0003Mask |= 0x2
+				}
+				if z.Recovery.ThenRollBack == false {
+					zb0003Len--
+					zb0003Mask |= 0x4
+				}
+				// variable map header, size zb0003Len
+				o = append(o, 0x80|uint8(zb0003Len))
+
+				// skip if no fields are to be emitted
+				if zb0003Len != 0 {
+					if (zb0003Mask & 0x1) == 0 { // if not omitted
+						// string "s"
+						o = append(o, 0xa1, 0x73)
+						o = msgp.AppendString(o, z.Recovery.Step)
+					}
+					if (zb0003Mask & 0x2) == 0 { // if not omitted
+						// string "i"
+						o = append(o, 0xa1, 0x69)
+						o = msgp.AppendInt64(o, z.Recovery.Item)
+					}
+					if (zb0003Mask & 0x4) == 0 { // if not omitted
+						// string "rb"
+						o = append(o, 0xa2, 0x72, 0x62)
+						o = msgp.AppendBool(o, z.Recovery.ThenRollBack)
+					}
+				}
 			}
 		}
 		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
@@ -3335,27 +3434,56 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "fr":
-			var zb0018 uint32
-			zb0018, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "FailedRollbacks")
-				return
-			}
-			if cap(z.FailedRollbacks) >= int(zb0018) {
-				z.FailedRollbacks = (z.FailedRollbacks)[:zb0018]
+		case "rc":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Recovery = nil
 			} else {
-				z.FailedRollbacks = make([]job.ID, zb0018)
-			}
-			for za0002 := range z.FailedRollbacks {
-				{
-					var zb0019 int64
-					zb0019, bts, err = msgp.ReadInt64Bytes(bts)
+				if z.Recovery == nil {
+					z.Recovery = new(RollbackRecovery)
+				}
+				var zb0018 uint32
+				zb0018, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Recovery")
+					return
+				}
+				for zb0018 > 0 {
+					zb0018--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "FailedRollbacks", za0002)
+						err = msgp.WrapError(err, "Recovery")
 						return
 					}
-					z.FailedRollbacks[za0002] = job.ID(zb0019)
+					switch msgp.UnsafeString(field) {
+					case "s":
+						z.Recovery.Step, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Recovery", "Step")
+							return
+						}
+					case "i":
+						z.Recovery.Item, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Recovery", "Item")
+							return
+						}
+					case "rb":
+						z.Recovery.ThenRollBack, bts, err = msgp.ReadBoolBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Recovery", "ThenRollBack")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Recovery")
+							return
+						}
+					}
 				}
 			}
 		case "sd":
@@ -3406,7 +3534,13 @@ func (z *RunStatus) Msgsize() (s int) {
 	} else {
 		s += z.ErrorBeforeRollback.Msgsize()
 	}
-	s += 3 + msgp.ArrayHeaderSize + (len(z.FailedRollbacks) * (msgp.Int64Size)) + 3 + msgp.BytesPrefixSize + len(z.Seed)
+	s += 3
+	if z.Recovery == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.Recovery.Step) + 2 + msgp.Int64Size + 3 + msgp.BoolSize
+	}
+	s += 3 + msgp.BytesPrefixSize + len(z.Seed)
 	return
 }
 
@@ -3414,8 +3548,8 @@ func (z *RunStatus) Msgsize() (s int) {
 func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(36)
-	var zb0001Mask uint64 /* 36 bits */
+	zb0001Len := uint32(38)
+	var zb0001Mask uint64 /* 38 bits */
 	_ = zb0001Mask
 	if z.Job == 0 {
 		zb0001Len--
@@ -3497,61 +3631,69 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.LastExecution == 0 {
+	if z.IncompleteRollbacks == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.PacedUntil == 0 {
+	if z.IncompleteRollbackOrder == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Until == 0 {
+	if z.LastExecution == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if len(z.Output) == 0 {
+	if z.PacedUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Error == nil {
+	if z.Until == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.OutputOmitted == false {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Signal == "" {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Reason == "" {
+	if z.OutputOmitted == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Loop == nil {
+	if z.Signal == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.JobSteps == nil {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if len(z.Votes) == 0 {
+	if z.Loop == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.WaitStartLogIndex == 0 {
+	if z.JobSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.PostponedEventAt == 0 {
+	if len(z.Votes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.EventCursor == nil {
+	if z.WaitStartLogIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
+	}
+	if z.PostponedEventAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000000000
+	}
+	if z.EventCursor == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3673,26 +3815,36 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.CompensationOrder)
 		}
 		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+			// string "ic"
+			o = append(o, 0xa2, 0x69, 0x63)
+			o = msgp.AppendInt64(o, z.IncompleteRollbacks)
+		}
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "io"
+			o = append(o, 0xa2, 0x69, 0x6f)
+			o = msgp.AppendInt(o, z.IncompleteRollbackOrder)
+		}
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "le"
 			o = append(o, 0xa2, 0x6c, 0x65)
 			o = msgp.AppendInt64(o, z.LastExecution)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "pu"
 			o = append(o, 0xa2, 0x70, 0x75)
 			o = msgp.AppendInt64(o, int64(z.PacedUntil))
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Until))
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "ou"
 			o = append(o, 0xa2, 0x6f, 0x75)
 			o = msgp.AppendBytes(o, []byte(z.Output))
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -3705,22 +3857,22 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "oo"
 			o = append(o, 0xa2, 0x6f, 0x6f)
 			o = msgp.AppendBool(o, z.OutputOmitted)
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "sg"
 			o = append(o, 0xa2, 0x73, 0x67)
 			o = msgp.AppendString(o, z.Signal)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
 			if z.Loop == nil {
@@ -3733,7 +3885,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			if z.JobSteps == nil {
@@ -3746,7 +3898,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Votes)))
@@ -3758,17 +3910,17 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendUint64(o, z.WaitStartLogIndex)
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "pe"
 			o = append(o, 0xa2, 0x70, 0x65)
 			o = msgp.AppendInt64(o, int64(z.PostponedEventAt))
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -3999,6 +4151,18 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "CompensationOrder")
 				return
 			}
+		case "ic":
+			z.IncompleteRollbacks, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IncompleteRollbacks")
+				return
+			}
+		case "io":
+			z.IncompleteRollbackOrder, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IncompleteRollbackOrder")
+				return
+			}
 		case "le":
 			z.LastExecution, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -4205,7 +4369,7 @@ func (z *RunStep) Msgsize() (s int) {
 	} else {
 		s += z.CaughtError.Msgsize()
 	}
-	s += 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
+	s += 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {

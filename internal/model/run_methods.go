@@ -10,7 +10,7 @@ import (
 
 var runMessageKindNames = [...]string{
 	"", "step_ended", "signal", "vote", "pause", "resume", "cancel", "retry", "compensate", "event", "admit",
-	"drain", "await_signal", "abandon_signal",
+	"drain", "await_signal", "abandon_signal", "signal_sync", "recover",
 }
 
 // String returns the kind's name as used in events and logs.
@@ -30,13 +30,6 @@ func (r *Run) HasMessage(kind RunMessageKind) bool {
 // has been acknowledged, so the run no longer counts as finished.
 func (r *Run) HasUnprocessedRetry() bool {
 	return r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(RunRetry)
-}
-
-// HasFailedRollback reports whether r is a child run whose own rollback failed and has not completed
-// since. The result is false once the parent has requested a rollback of r, because the parent then
-// repeats the failed compensations and reports their result.
-func (r *Run) HasFailedRollback() bool {
-	return slices.Contains(r.FailedRollbacks, r.ID) && r.Flags.Has(HasUncompensatedWork) && !r.CompensationRequested
 }
 
 // ClientView returns the run as clients must see it. If r has an unprocessed or queued retry, the
@@ -81,10 +74,10 @@ func (r *Run) Step(id string) *RunStep {
 
 // IsSuperseded reports whether the child run r can be deleted before its parent. This is true if r
 // has finished and the parent's step has moved on to a later repetition or attempt. It is false if
-// a rollback may still need r, or if a rollback failed in r or in one of its descendants.
+// a rollback may still need r or a retry may resume it.
 func (r *Run) IsSuperseded(parent *Run) bool {
 	st := parent.Step(r.Parent.Step)
-	if st == nil || st.Run == r.ID || r.Parent.Item > 0 || !r.State.Ended() || len(r.Inbox) > 0 || len(r.FailedRollbacks) > 0 {
+	if st == nil || st.Run == r.ID || r.Parent.Item > 0 || !r.State.Ended() || len(r.Inbox) > 0 || st.ID == RecoveryStepID {
 		return false
 	}
 	return st.CompensationCount == 0 || !r.Flags.Has(HasUncompensatedWork)

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -51,14 +52,20 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 	if r.TransitionCount == 0 { // the run has no state in an older format, so it is safe to record the current version
 		s.StateVersion = StateVersion
 	}
-	reopens := func(m model.RunMessage) bool { return m.Kind == model.RunCompensate || m.Kind == model.RunRetry }
+	reopens := func(m model.RunMessage) bool {
+		return m.Kind == model.RunCompensate || m.Kind == model.RunRecover || m.Kind == model.RunRetry
+	}
 	if s.State.Ended() && !slices.ContainsFunc(r.Inbox[:messages], reopens) {
 		return t
 	}
 	s.State, s.Outcome, s.FinishedAt, s.Error = job.RunFailed, job.RunFailed, now, cause
 	s.NeedsLeader, s.WakeAt, s.Deadline, s.PausedAt, s.PausedBy, s.Signals, s.Output = false, 0, 0, 0, "", nil, nil
 	s.PausedByParent, s.PausedByUser, s.ResumeState, s.StopLevel, s.StopReason, s.Flags = false, false, 0, 0, "", s.Flags&^model.SucceededEarly
-	s.OutputOmitted, s.QueuedRetry, t.RunEnded = false, nil, true
+	s.OutputOmitted, s.QueuedRetry, s.Recovery, t.RunEnded = false, nil, nil, true
+	wasRollingBack := cmp.Or(r.ResumeState, r.State) == job.RunCompensating
+	if wasRollingBack || s.OutcomeBeforeRollback != 0 || slices.ContainsFunc(r.Steps, func(st model.RunStep) bool { return st.IncompleteRollbacks > 0 }) {
+		s.Flags |= model.RollbackIncomplete
+	}
 	for i := range r.Steps {
 		if !r.Steps[i].State.Ended() {
 			t.abortStep(r.Steps[i], w, now)

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"cmp"
+	"math"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -152,6 +153,8 @@ func (ev *evaluator) advanceMainSteps() {
 		return
 	}
 	switch {
+	case status.Outcome == job.RunFailed && list.hasFailedRollback():
+		status.Error = list.failure.Error
 	case status.Outcome != 0:
 	case list.stopped && list.exit == nil: // only a loop iteration gets here; any other stopped run already has an outcome
 		status.Outcome = job.RunCancelled
@@ -166,7 +169,9 @@ func (ev *evaluator) advanceMainSteps() {
 		status.EventCursor = ev.latestEventCursor(ev.def.mainSteps)
 	} else if status.Outcome != job.RunCompleted && ev.def.onFailure == compensateOnFailure {
 		status.State = job.RunCompensating
+		return
 	}
+	ev.reportIncompleteRollback()
 }
 
 // completeMainSteps computes the output of a run whose main steps have succeeded. exit is the step
@@ -218,7 +223,7 @@ func (ev *evaluator) advanceFinallySteps() {
 			status.Output, status.OutputOmitted = row.Output, row.OutputOmitted
 		}
 	}
-	ev.reportFailedRollbacks()
+	ev.reportIncompleteRollback()
 	ev.endRun(status.Outcome)
 }
 
@@ -228,7 +233,10 @@ func (ev *evaluator) endRun(state job.RunState) {
 	status.State, status.Outcome, status.FinishedAt, status.Deadline = state, state, ev.now, 0
 	status.PausedAt, status.PausedBy, status.StopLevel, status.StopReason = 0, "", 0, ""
 	status.PausedByParent, status.PausedByUser = false, false
-	status.Flags = status.Flags&^(model.HasUncompensatedWork|model.RolledBack) | ev.rollbackFlags()
+	status.Flags = status.Flags&^(model.HasUncompensatedWork|model.RolledBack|model.RollbackIncomplete) | ev.rollbackFlags()
+	if status.OutcomeBeforeRollback != 0 || ev.latestIncompleteRollback(math.MaxInt) != nil {
+		status.Flags |= model.RollbackIncomplete
+	}
 	// An unsuccessful run keeps its signals for a retry, and a loop iteration returns them.
 	if state == job.RunCompleted && !ev.def.isLoopBody() {
 		status.Signals = nil

@@ -15,6 +15,9 @@ const (
 	// not count as failed.
 	stoppedErrorKind = "stopped"
 	timeoutErrorKind = "timeout"
+	// rolledBackErrorKind replaces the error of a run that failed because of a child's incomplete
+	// rollback, once that rollback has completed.
+	rolledBackErrorKind = "rolled_back"
 )
 
 func stoppedError(s *step, reason string) *job.RunError {
@@ -118,6 +121,10 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	if st.Job != m.Job || st.Run != m.Run || m.AttemptID != 0 && m.AttemptID != st.AttemptID || st.Loop != nil {
 		return
 	}
+	if s == ev.def.recoveryStep {
+		ev.handleChildRecovered(m)
+		return
+	}
 	if s.runsOnLeader() && wasStopped(m.State, m.Error) { // nothing was sent, so there is no execution to record
 		ev.failStep(s, m.State, m.Error)
 		return
@@ -127,7 +134,9 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 		st.JobSteps = nil // JobSteps is only for display, so drop it to leave space in the run for outputs
 	}
 	result := ev.resultOf(s, m)
+	ev.countIncompleteRollback(s, result.Flags)
 	if s.compensatedStep != nil {
+		st.Flags = result.Flags
 		ev.endStep(s, result.State, result.Error)
 		return
 	}
@@ -158,6 +167,8 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 	}
 	result := model.RunItem{State: m.State, Job: m.Job, Child: m.Run, Flags: s.executionFlags(m)}
 	switch st := ev.stepState(s); {
+	case m.Flags.Has(model.RollbackIncomplete):
+		result.State, result.Error = job.StepFailed, errorFromMessage(s, m)
 	case m.State == job.StepCancelled && st.StopSent > 0:
 		result.Error = stoppedError(s, st.Reason)
 	case m.State == job.StepCancelled && m.Run != 0 && m.Error == nil:
@@ -187,6 +198,9 @@ func errorFromMessage(s *step, m *model.RunMessage) *job.RunError {
 	}
 	if m.Error != nil {
 		e = *m.Error
+	}
+	if e.Kind = unreservedKind(e.Kind); m.Flags.Has(model.RollbackIncomplete) {
+		e.Kind = model.CompensationFailedErrorKind
 	}
 	e.Step, e.Item = cmp.Or(e.Step, s.id), cmp.Or(e.Item, m.Item)
 	return &e
@@ -251,10 +265,10 @@ func (ev *evaluator) paceUnlimitedRepeat(st *model.RunStep) job.Duration {
 }
 
 // applyOwnTimeout takes the state and error of an unsuccessful attempt. If the step's own timeout
-// has expired, it replaces them with StepTimedOut and a timeout error. Otherwise, it returns them
-// unchanged.
+// has expired, it replaces them with StepTimedOut and a timeout error. Otherwise, or if a child's
+// rollback failed, it returns them unchanged.
 func applyOwnTimeout(s *step, st *model.RunStep, state job.RunStepState, e *job.RunError) (job.RunStepState, *job.RunError) {
-	if st.Stopping != job.StepTimedOut {
+	if st.Stopping != job.StepTimedOut || isFailedRollback(e) {
 		return state, e
 	}
 	return job.StepTimedOut, &job.RunError{Step: s.id, Kind: timeoutErrorKind, Message: s.timeoutMessage()}
@@ -270,12 +284,11 @@ func asFailure(e *job.RunError) *job.Failure {
 // fails the step.
 func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunError) {
 	st := ev.mutableStep(s)
-	rollbackFailed := e.Kind == model.CompensationFailedErrorKind // a new attempt would start on top of the uncompensated work
 	state, e = applyOwnTimeout(s, st, state, e)
 	if !wasStopped(state, e) {
 		st.ConsecutiveFailures++
 	}
-	if wasStopped(state, e) || rollbackFailed || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(e)) {
+	if wasStopped(state, e) || isFailedRollback(e) || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(e)) {
 		ev.failStep(s, state, e)
 		return
 	}
@@ -289,7 +302,7 @@ func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunErro
 func (ev *evaluator) failStep(s *step, state job.RunStepState, e *job.RunError) {
 	st := ev.mutableStep(s)
 	state, e = applyOwnTimeout(s, st, state, e)
-	if st.Catch == 0 && !wasStopped(state, e) {
+	if st.Catch == 0 && !wasStopped(state, e) && !isFailedRollback(e) {
 		e = truncateErrorTo(e, maxStepMessageBytes)
 		number, evalErr := ev.findCatch(s, e)
 		if number > 0 {

@@ -2,8 +2,7 @@ package workflow
 
 import (
 	"cmp"
-	"fmt"
-	"slices"
+	"math"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -21,7 +20,7 @@ const compensationFlags = model.NeedsCompensation | model.HasUncompensatedWork
 // executionFlags returns the result flags to store for one execution of the step s. It derives them
 // from m, the message that reports the execution's result.
 func (s *step) executionFlags(m *model.RunMessage) model.ResultFlags {
-	flags := m.Flags & model.SucceededEarly
+	flags := m.Flags & (model.SucceededEarly | model.RollbackIncomplete)
 	if m.Run != 0 && m.State != job.StepCompleted && !m.Flags.Has(model.RolledBack) {
 		flags |= model.Resumable
 	}
@@ -107,14 +106,15 @@ func (v *runView) rollbackFlags() (flags model.ResultFlags) {
 	return flags
 }
 
-// handleCompensate rolls back a finished child run at the request of its parent. A run with a
-// concurrency key becomes pending instead, and rolls back when it is admitted.
-func (ev *evaluator) handleCompensate() {
+// handleCompensate reopens a finished child run at the request of its parent. kind is RunCompensate
+// or RunRecover. A run with a concurrency key becomes pending, and continues when it is admitted.
+func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 	status := ev.status
 	if !status.State.Ended() {
 		return
 	}
 	status.CompensationRequested = true
+	status.Recovery = &model.RollbackRecovery{ThenRollBack: kind == model.RunCompensate || ev.hasStartedRollback()}
 	if status.Outcome == job.RunCompleted && !ev.def.isLoopBody() {
 		status.Outcome, status.Reason, status.Output = job.RunCancelled, "the parent run requested compensation", nil
 	}
@@ -125,8 +125,19 @@ func (ev *evaluator) handleCompensate() {
 	}
 }
 
-// advanceRollback compensates the steps one at a time, in reverse order of completion.
+// advanceRollback compensates the steps one at a time, in reverse order of completion. A reopened
+// run first repeats the incomplete rollbacks of its children.
 func (ev *evaluator) advanceRollback() {
+	if recovery := ev.status.Recovery; recovery != nil {
+		if !ev.advanceRecovery() {
+			return
+		}
+		if ev.status.Recovery = nil; !recovery.ThenRollBack {
+			ev.finishRollback()
+			return
+		}
+		ev.reopenFailedCompensations()
+	}
 	for s := ev.nextStepToCompensate(); s != nil; s = ev.nextStepToCompensate() {
 		u := s.compensation
 		if ev.stepState(u) == nil && ev.mayStart() {
@@ -176,6 +187,7 @@ func (ev *evaluator) startCompensation(s *step) {
 	}
 	sc := ev.scopeFor(s)
 	if sc.ownResult = ev.recordedExecution(s, 0); !sc.ownResult.Flags.Has(model.NeedsCompensation) {
+		ev.clearIncompleteRollback(s, 0, 0)
 		ev.reopenChild(u, 0, original.Run, model.RunCompensate)
 	} else if evalErr := u.handler.start(ev, u, sc, st); evalErr != nil {
 		ev.endStep(u, job.StepFailed, evalErr.runError(u, ""))
@@ -223,6 +235,11 @@ func (ev *evaluator) compensateItem(s *step, sc *evalScope) {
 	}
 	if !execution.Flags.Has(model.NeedsCompensation) {
 		l.Running++
+		if s.loop != nil {
+			ev.clearIncompleteRollback(s, n, 0)
+		} else if execution.Child == ev.stepState(s).Run {
+			ev.clearIncompleteRollback(s, 0, 0)
+		}
 		ev.reopenChild(u, n, execution.Child, model.RunCompensate)
 		return
 	}
@@ -235,84 +252,75 @@ func (ev *evaluator) compensateItem(s *step, sc *evalScope) {
 // compensationResult builds the result of the compensation step u, or of one of its items. The
 // message m reports how that step or item ended.
 func (ev *evaluator) compensationResult(u *step, m *model.RunMessage) model.RunItem {
-	succeeded := m.State == job.StepCompleted
+	succeeded, flags := m.State == job.StepCompleted, m.Flags&model.RollbackIncomplete
 	if m.Run != 0 && m.Run == ev.recordedExecution(u.compensatedStep, m.Item).Child {
-		succeeded = !m.Flags.Has(model.HasUncompensatedWork) // the child run rolled itself back; m.State is its original outcome, so only this flag shows whether the rollback succeeded
+		// The child run rolled itself back. m.State is its original outcome, so only its flags show
+		// whether the rollback succeeded. Repeating u reopens the child, so it needs no recovery.
+		succeeded, flags = !m.Flags.Has(model.HasUncompensatedWork|model.RollbackIncomplete), 0
 	}
 	if succeeded {
 		return model.RunItem{State: job.StepCompleted, Job: m.Job, Child: m.Run}
 	}
-	return model.RunItem{State: job.StepFailed, Job: m.Job, Child: m.Run, Error: errorFromMessage(u, m)}
+	return model.RunItem{State: job.StepFailed, Job: m.Job, Child: m.Run, Flags: flags, Error: errorFromMessage(u, m)}
 }
 
-// finishRollback ends the compensation phase. If any compensation failed, the run fails with an
-// error that lists the affected steps.
+// finishRollback ends the compensation phase.
 func (ev *evaluator) finishRollback() {
+	ev.status.State = job.RunFinishing
+	ev.reportIncompleteRollback()
+}
+
+// reportIncompleteRollback fails the run if a rollback is incomplete, in the run or in a descendant.
+// It saves the run's result, which is restored when the compensations are repeated.
+func (ev *evaluator) reportIncompleteRollback() {
 	status := ev.status
-	status.State = job.RunFinishing
+	if status.OutcomeBeforeRollback != 0 { // already reported
+		return
+	}
+	e, original := ev.incompleteRollbackError(), status.Error
+	if e == nil {
+		if isFailedRollback(original) {
+			status.Error = TruncateError(&job.RunError{
+				Step: original.Step, Item: original.Item, Kind: rolledBackErrorKind,
+				Message: "a child run's rollback failed at first, but has now completed; the earlier error was: " + original.Message,
+			})
+		}
+		return
+	}
+	if original != nil && !isFailedRollback(original) && !status.CompensationRequested && !strings.Contains(e.Message, originalErrorText) {
+		e.Message += originalErrorText + cmp.Or(original.Step, "the workflow") + ": " + original.Message
+	}
+	status.OutcomeBeforeRollback, status.ErrorBeforeRollback = status.Outcome, original
+	status.Outcome, status.Error = job.RunFailed, e
+}
+
+// Parts of the message of a compensation_failed error. They appear once, however deep the failure is.
+const (
+	compensationFailedText = "compensation failed for "
+	originalErrorText      = "; the run originally failed in "
+)
+
+// incompleteRollbackError returns an error that lists the steps whose compensation failed. If there
+// are none, it returns the error of a child whose rollback is incomplete, or nil.
+func (v *runView) incompleteRollbackError() *job.RunError {
 	var uncompensated []string
 	var cause *job.RunError
-	for _, u := range ev.def.steps {
-		if st := ev.stepState(u); u.compensatedStep != nil && st != nil && st.State.Unsuccessful() {
+	for _, u := range v.def.steps {
+		if st := v.stepState(u); u.compensatedStep != nil && st != nil && st.State.Unsuccessful() {
 			uncompensated, cause = append(uncompensated, u.compensatedStep.id), st.Error
 		}
 	}
-	if uncompensated == nil {
-		return
-	}
-	text := "compensation failed for " + strings.Join(uncompensated, ", ") + ": " + cause.Message
-	if e := status.Error; e != nil && !status.CompensationRequested {
-		text += "; the run originally failed in " + cmp.Or(e.Step, "the workflow") + ": " + e.Message
-	}
-	status.OutcomeBeforeRollback, status.ErrorBeforeRollback = status.Outcome, status.Error
-	status.Outcome, status.Error = job.RunFailed, &job.RunError{Step: cause.Step, Item: cause.Item, Kind: model.CompensationFailedErrorKind, Message: text}
-	if ev.run.Parent != nil && !status.CompensationRequested && !slices.Contains(status.FailedRollbacks, ev.run.ID) {
-		status.FailedRollbacks = append([]job.ID{ev.run.ID}, status.FailedRollbacks...)
-	}
-}
-
-// maxFailedRollbacks limits how many failed rollbacks of descendants a run tracks. The list is part
-// of the run's status, which every transition writes to the log.
-const maxFailedRollbacks = 100
-
-// addFailedRollbacks records the failed rollbacks that a finished child run has reported.
-func (ev *evaluator) addFailedRollbacks(runs []job.ID) {
-	for _, id := range runs {
-		if list := ev.status.FailedRollbacks; len(list) < maxFailedRollbacks && !slices.Contains(list, id) {
-			ev.status.FailedRollbacks = append(slices.Clip(list), id)
+	if cause == nil {
+		s := v.latestIncompleteRollback(math.MaxInt)
+		if s == nil {
+			return nil
 		}
+		uncompensated, cause = []string{s.id}, v.stepState(s).Error
 	}
-}
-
-// reportFailedRollbacks fails a top-level run that is about to end, if a descendant still has a
-// failed rollback. The steps cannot report such a failure reliably, because a race, a timeout, a
-// catch handler or an earlier error can replace the child's error.
-func (ev *evaluator) reportFailedRollbacks() {
-	status := ev.status
-	if ev.run.Parent != nil {
-		return
+	return &job.RunError{
+		Step: strings.TrimPrefix(cause.Step, job.CompensationPrefix), Item: cause.Item, Kind: model.CompensationFailedErrorKind,
+		Message: compensationFailedText + strings.Join(uncompensated, ", ") + ": " + strings.TrimPrefix(cause.Message, compensationFailedText),
 	}
-	var remaining []job.ID
-	for _, id := range status.FailedRollbacks {
-		if child, _ := ev.env.Run(id); child != nil && child.HasFailedRollback() {
-			remaining = append(remaining, id)
-		}
-	}
-	if status.FailedRollbacks = remaining; remaining == nil {
-		return
-	}
-	e := &job.RunError{
-		Kind:    model.CompensationFailedErrorKind,
-		Message: fmt.Sprintf("the rollback of child run %d failed; retry that run to repeat its failed compensations", remaining[0]),
-	}
-	if len(remaining) > 1 {
-		e.Message += fmt.Sprintf("; these child runs need a retry too: %v", remaining[1:])
-	}
-	if original := status.Error; original != nil {
-		e.Step, e.Item = original.Step, original.Item
-		e.Message += "; this run's earlier error was: " + original.Message
-	}
-	status.Outcome, status.Error, status.Output, status.OutputOmitted = job.RunFailed, TruncateError(e), nil, false
 }
 
 // hasStartedRollback reports whether the run has started to compensate any step.
@@ -325,17 +333,25 @@ func (v *runView) hasStartedRollback() bool {
 	return false
 }
 
-// reopenForRollback moves the run to the compensation phase, and prepares any unsuccessful
-// compensations to run again.
+// reopenForRollback moves the run to the compensation phase, and restores the result that it had
+// before a compensation failed.
 func (ev *evaluator) reopenForRollback() {
 	ev.reopenRun(job.RunCompensating)
 	if status := ev.status; status.OutcomeBeforeRollback != 0 {
 		status.Outcome, status.Error = status.OutcomeBeforeRollback, status.ErrorBeforeRollback
 		status.OutcomeBeforeRollback, status.ErrorBeforeRollback = 0, nil
 	}
+	if s := ev.def.recoveryStep; s != nil {
+		ev.clearStep(s) // an abort can leave the step behind
+	}
+}
+
+// reopenFailedCompensations prepares the unsuccessful compensations to run again.
+func (ev *evaluator) reopenFailedCompensations() {
 	for _, u := range ev.def.steps {
 		switch st := ev.stepState(u); {
 		case u.compensatedStep == nil || st == nil || !st.State.Unsuccessful():
+		case st.IncompleteRollbacks > 0: // the compensation is a workflow, and its own rollback must complete first
 		case st.Loop == nil:
 			ev.clearStep(u)
 		default:

@@ -13,7 +13,6 @@ import (
 func (ev *evaluator) handleMessage(m *model.RunMessage) {
 	switch m.Kind {
 	case model.RunStepEnded:
-		ev.addFailedRollbacks(m.FailedRollbacks)
 		ev.handleStepEnded(m)
 	case model.RunSignal:
 		ev.handleSignal(m)
@@ -37,8 +36,8 @@ func (ev *evaluator) handleMessage(m *model.RunMessage) {
 		ev.requestStop(model.StopDrain, m.Text)
 	case model.RunRetry:
 		ev.handleRetry(m)
-	case model.RunCompensate:
-		ev.handleCompensate()
+	case model.RunCompensate, model.RunRecover:
+		ev.handleCompensate(m.Kind)
 	case model.RunAdmit:
 		ev.startPendingRun()
 	}
@@ -107,7 +106,7 @@ func (ev *evaluator) forwardPause() {
 	}
 	hasChildren := slices.ContainsFunc(ev.def.steps, func(s *step) bool {
 		st := ev.stepState(s)
-		return st != nil && st.State == job.StepRunning && (s.startsRuns() || s.compensatedStep != nil)
+		return st != nil && st.State == job.StepRunning && (s.startsRuns() || s.compensatedStep != nil || s == ev.def.recoveryStep)
 	})
 	switch {
 	case !hasChildren:

@@ -26,8 +26,12 @@ type Definition struct {
 	// mainSteps and finallySteps each hold one list: the top-level "steps" or "finally". They are
 	// slices because advanceLists takes a slice of lists.
 	mainSteps, finallySteps []branch
-	// The steps field lists the steps of a run, followed by their compensation steps.
+	// The steps field lists the steps of a run, followed by their compensation steps and
+	// recoveryStep.
 	steps []*step
+	// recoveryStep waits for the child run that advanceRecovery has reopened. It is nil if no step
+	// runs a child workflow, and is not in stepsByID.
+	recoveryStep *step
 	// stepsByID indexes all steps of the workflow, including the steps in loop bodies.
 	stepsByID map[string]*step
 	// enclosingLoopStep is set if this definition is the body of a step with "foreach", "repeat" or

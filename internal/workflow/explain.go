@@ -45,6 +45,10 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 	case job.RunStopping:
 		addLine("The run %s. It starts no new steps and is waiting for its running steps to finish.", describeOutcome(cmp.Or(r.Outcome, job.RunCancelled)))
 	case job.RunCompensating:
+		if r.Recovery != nil {
+			addLine("The run is repeating the failed compensations of its child runs.")
+			break
+		}
 		addLine("The run %s, so it is compensating its completed steps in reverse order.", describeOutcome(r.Outcome))
 	case job.RunFinishing:
 		addLine("The main steps have finished, and the finally steps are running.")
@@ -56,7 +60,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 				addLine("Its retry was cancelled before it started%s.", describeActor("", r.Reason))
 			}
 		}
-		if (r.Parent == nil || r.HasFailedRollback()) && d.CheckRetry(r, new(model.RunMessage)) == nil {
+		if r.Parent == nil && d.CheckRetry(r, new(model.RunMessage)) == nil {
 			lines = append(lines, d.retryAdvice(r))
 		}
 		return lines
@@ -88,6 +92,9 @@ func isCleaningUp(r *model.Run) bool {
 
 // retryAdvice returns a sentence that explains how to retry the finished run r.
 func (d *Definition) retryAdvice(r *model.Run) string {
+	if r.Flags.Has(model.RollbackIncomplete) {
+		return fmt.Sprintf("A rollback is incomplete. To repeat the failed compensations, use `orrery run retry %d`.", r.ID)
+	}
 	if r.Error != nil {
 		if s := d.stepsByID[r.Error.Step]; s != nil && s.kind == "fail" {
 			return fmt.Sprintf("A plain retry would return to the fail step. To repeat an earlier step or a whole race, use `orrery run retry %d --from STEP`.", r.ID)
@@ -154,6 +161,9 @@ func formatStepPrefix(step string, item int64) string {
 // explainOpenStep returns a sentence that describes the status of an unfinished step.
 func (v *runView) explainOpenStep(s *step, st *model.RunStep) string {
 	name := formatStepPrefix(s.id, 0)
+	if s == v.def.recoveryStep && v.status.Recovery != nil {
+		name = formatStepPrefix(v.status.Recovery.Step, v.status.Recovery.Item)
+	}
 	if st.Outcome != 0 {
 		return fmt.Sprintf("%sits outcome is %s, and it is waiting for its finally steps, which cannot be cancelled.", name, st.Outcome)
 	}

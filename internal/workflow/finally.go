@@ -39,7 +39,7 @@ func (ev *evaluator) advanceStepFinally(s *step) {
 	}
 	st := ev.mutableStep(s)
 	st.State, st.FinishedAt, st.EndOrder = st.Outcome, ev.now, list.lastEndOrder
-	if list.failure != nil && st.State == job.StepCompleted {
+	if list.failure != nil && st.State == job.StepCompleted || list.hasFailedRollback() && !isFailedRollback(st.Error) {
 		st.State, st.Error = job.StepFailed, list.failure.Error
 		ev.decodedValues = nil // clear the cache, because expressions may not read the output of a step that has now failed
 	}

@@ -37,23 +37,24 @@ func (r stopRequest) escalateAfter(s *step, st *model.RunStep) stopRequest {
 	case st == nil:
 	case succeededEarly(st):
 		return r.atLeast(model.StopCancel, "a succeed step ended the run")
-	case s.hasFailed(st) && s.failureDrains():
+	case s.hasFailed(st) && s.failureDrains(st.Error):
 		return r.atLeast(model.StopDrain, "step "+s.id+" failed")
 	}
 	return r
 }
 
 // hasFailed reports whether s has failed in a way that also fails the list of steps that contains
-// s. A step that was stopped, or that has continueOnError set, does not count.
+// s. A step that was stopped does not count. Nor does a step that has continueOnError set, unless a
+// child's rollback failed.
 func (s *step) hasFailed(st *model.RunStep) bool {
-	return st.State.Unsuccessful() && !wasStopped(st.State, st.Error) && !s.continueOnError
+	return st.State.Unsuccessful() && !wasStopped(st.State, st.Error) && (!s.continueOnError || isFailedRollback(st.Error))
 }
 
-// failureDrains reports whether a failure of s drains the list of steps that contains s. Draining
+// failureDrains reports whether the failure e of s drains the list that contains s. Draining
 // starts no new steps and cancels waiting steps, but lets running work finish. If s is a loop, the
 // result also decides whether its running iterations are drained when it fails.
-func (s *step) failureDrains() bool {
-	return !s.inFinally && s.definition.root.onFailure != continueOnFailure
+func (s *step) failureDrains(e *job.RunError) bool {
+	return !s.inFinally && (s.definition.root.onFailure != continueOnFailure || isFailedRollback(e))
 }
 
 func succeededEarly(st *model.RunStep) bool {
@@ -66,12 +67,28 @@ type stepListSummary struct {
 	open bool
 	// stopped is set if a step was stopped or has not started.
 	stopped bool
-	// The failure field is the step that failed first. The exit field is the first step that ended
-	// the run early. Such a step is a succeed step, or contains one.
+	// The failure field is the step whose error the lists report; see takesPrecedence. The exit field
+	// is the first step that ended the run early. Such a step is a succeed step, or contains one.
 	failure *model.RunStep
 	exit    *step
 	// lastEndOrder is the EndOrder of the step that finished last.
 	lastEndOrder int
+}
+
+func (l stepListSummary) hasFailedRollback() bool {
+	return l.failure != nil && isFailedRollback(l.failure.Error)
+}
+
+// takesPrecedence reports whether the error of the failed step st is reported instead of the error of
+// other, which may be nil. A failed rollback comes first, and otherwise the earlier failure does.
+func takesPrecedence(st, other *model.RunStep) bool {
+	switch {
+	case other == nil:
+		return true
+	case isFailedRollback(st.Error) != isFailedRollback(other.Error):
+		return isFailedRollback(st.Error)
+	}
+	return st.EndOrder < other.EndOrder
 }
 
 // advanceLists advances one list of steps, or all the branches of a parallel step. If a step stops
@@ -109,7 +126,7 @@ func (v *runView) statusOf(lists []branch, stop stopRequest) (status stepListSum
 				status.open = true
 			case wasStopped(st.State, st.Error):
 				status.stopped = true
-			case s.hasFailed(st) && (status.failure == nil || st.EndOrder < status.failure.EndOrder):
+			case s.hasFailed(st) && takesPrecedence(st, status.failure):
 				status.failure = st
 			case succeededEarly(st) && (status.exit == nil || st.EndOrder < v.stepState(status.exit).EndOrder):
 				status.exit = s
@@ -258,6 +275,9 @@ func (ev *evaluator) advanceRace(s *step, stop stopRequest) {
 		status := ev.advanceLists(s.branches[i:i+1], lost)
 		// The winner decides the result, but the race stays open until every branch has stopped.
 		open, result.lastEndOrder = open || status.open, max(result.lastEndOrder, status.lastEndOrder)
+		if status.hasFailedRollback() && takesPrecedence(status.failure, result.failure) { // even a loser's failed rollback fails the race
+			result.failure = status.failure
+		}
 	}
 	if !open {
 		ev.endGroup(s, result, stop)
@@ -302,7 +322,7 @@ func (ev *evaluator) endGroup(s *step, status stepListSummary, stop stopRequest)
 	// outside cancellation interrupted the group, the group instead keeps the EndOrder that it has
 	// just been assigned. The group does not count as interrupted if its own failure or "succeed"
 	// step also stopped it.
-	stoppedItself := status.exit != nil || status.failure != nil && s.failureDrains()
+	stoppedItself := status.exit != nil || status.failure != nil && s.failureDrains(status.failure.Error)
 	interrupted := stop.level == model.StopCancel && status.stopped && !stoppedItself
 	if st.State.Ended() && status.lastEndOrder > 0 && !interrupted {
 		st.EndOrder = status.lastEndOrder

@@ -168,9 +168,10 @@ func (s *step) maxRunningItems(l *model.LoopProgress) int64 {
 	return s.loop.maxParallel
 }
 
-// tooManyFailures reports whether more items have failed than the step tolerates.
-func (s *step) tooManyFailures(l *model.LoopProgress) bool {
-	return l.Failed > s.loop.toleratedFailures.floorOf(l.Total)
+// loopHasFailed reports whether more items have failed than the step tolerates. An item's failed
+// rollback is never tolerated.
+func (s *step) loopHasFailed(st *model.RunStep) bool {
+	return st.Loop.Failed > s.loop.toleratedFailures.floorOf(st.Loop.Total) || isFailedRollback(st.Error)
 }
 
 // wantsMoreItems reports whether a loop should start more items. It returns false in these cases:
@@ -178,7 +179,7 @@ func (s *step) tooManyFailures(l *model.LoopProgress) bool {
 //   - An item ran a "succeed" step.
 //   - Too many items have failed, and the loop is not in a "finally" list.
 func (s *step) wantsMoreItems(st *model.RunStep) bool {
-	return st.Loop.UnstartedCount() > 0 && !st.Flags.Has(model.SucceededEarly) && (s.inFinally || !s.tooManyFailures(st.Loop))
+	return st.Loop.UnstartedCount() > 0 && !st.Flags.Has(model.SucceededEarly) && (s.inFinally || !s.loopHasFailed(st))
 }
 
 // advanceLoop starts items up to the step's concurrency limit. It ends the step once no items are
@@ -189,13 +190,13 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 	}
 	st := ev.stepState(s)
 	l, lastItemOrder := st.Loop, st.EndOrder
-	failed, exited := s.tooManyFailures(l), st.Flags.Has(model.SucceededEarly)
+	failed, exited := s.loopHasFailed(st), st.Flags.Has(model.SucceededEarly)
 	interrupted := stop.level == model.StopCancel && s.wantsMoreItems(st) // affects EndOrder, as in endGroup
 	switch {
 	case l.Running > 0:
 		if exited {
 			stop = stop.atLeast(model.StopCancel, "a succeed step ended the run")
-		} else if failed && s.failureDrains() {
+		} else if failed && s.failureDrains(st.Error) {
 			stop = stop.atLeast(model.StopDrain, "step "+s.id+" failed")
 		}
 		ev.stopWork(s, stop)
@@ -272,6 +273,7 @@ func (ev *evaluator) handleItemEnded(s *step, m *model.RunMessage) {
 		result.State = job.StepFailed
 	}
 	ev.countForCompensation(s, result.Flags)
+	ev.countIncompleteRollback(s, result.Flags)
 	if result.Flags.Has(model.SucceededEarly) && !st.Flags.Has(model.SucceededEarly) {
 		st.Flags |= model.SucceededEarly
 		ev.setOutput(s, result.Output, result.OutputOmitted)
@@ -294,6 +296,8 @@ func (ev *evaluator) endItem(s *step, n int64, result model.RunItem) {
 		st.Loop.Cancelled++
 	default:
 		st.Loop.Failed++
-		st.Error = cmp.Or(st.Error, truncateErrorTo(result.Error, maxStepMessageBytes))
+		if st.Error == nil || isFailedRollback(result.Error) && !isFailedRollback(st.Error) {
+			st.Error = truncateErrorTo(result.Error, maxStepMessageBytes)
+		}
 	}
 }

@@ -135,6 +135,10 @@ func (d *Definition) computeDerivedFields() {
 			d.hasCompensation = true
 		}
 	}
+	if slices.ContainsFunc(d.steps, (*step).runsWorkflows) {
+		d.recoveryStep = &step{id: model.RecoveryStepID, kind: "workflow", definition: d, indexInDefinition: len(d.steps)}
+		d.steps = append(d.steps, d.recoveryStep)
+	}
 }
 
 func (p *parser) readDefinition(n *yaml.Node) {

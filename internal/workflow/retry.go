@@ -26,6 +26,7 @@ func (ev *evaluator) handleRetry(m *model.RunMessage) {
 	}
 	// reopenForRetry can fail halfway, so try it on a copy first.
 	if ev.status.State != job.RunCompleted && newEvaluator(ev.def, ev.run, nil, ev.now, 0).reopenForRetry(m) == nil {
+		ev.status.CompensationRequested = false
 		if ev.run.ConcurrencyKey != "" {
 			ev.queueRetry(m)
 		} else {
@@ -62,7 +63,7 @@ func (ev *evaluator) dequeueRetry() *model.RunMessage {
 // failed compensation, which still needs attention and keeps child workflows from being deleted.
 func (ev *evaluator) cancelQueuedRetry(m *model.RunMessage) {
 	retry, status := ev.dequeueRetry(), ev.status
-	if retry == nil || status.Error != nil && status.Error.Kind == model.CompensationFailedErrorKind {
+	if retry == nil || isFailedRollback(status.Error) {
 		return
 	}
 	text := fmt.Sprintf("the retry of run %d was cancelled before it started%s", ev.run.ID, describeActor("", m.Text))
@@ -91,7 +92,7 @@ func (ev *evaluator) reopenRun(phase job.RunState) {
 }
 
 // reopenForRetry prepares the run's unsuccessful steps to execute again. If the run has started a
-// rollback, it reopens only the failed compensations.
+// rollback, or a child's rollback is incomplete, it reopens only the failed compensations.
 func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	status := ev.status
 	if e := status.Error; e != nil && e.Kind == model.TerminatedErrorKind && e.Step == "" {
@@ -100,11 +101,16 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	}
 	status.Retries++
 	changesInput := m.Payload != nil && !m.Payload.Equal(ev.effectiveInput())
-	if ev.hasStartedRollback() {
-		if ev.rollbackFlags() == model.RolledBack || changesInput || m.Step != "" {
-			return job.Errorf(job.Conflict, "compensated", "the run cannot be resumed, because its steps have been compensated").
-				WithHint("start a new run; if a compensation failed, retry the run without options to repeat that compensation")
-		}
+	hasOptions, incomplete := changesInput || m.Step != "", status.Flags.Has(model.RollbackIncomplete)
+	switch rolledBack := ev.hasStartedRollback(); {
+	case rolledBack && (hasOptions || !incomplete && ev.rollbackFlags() == model.RolledBack):
+		return job.Errorf(job.Conflict, "compensated", "the run cannot be resumed, because its steps have been compensated").
+			WithHint("start a new run; if a compensation failed, retry the run without options to repeat that compensation")
+	case incomplete && hasOptions:
+		return job.Errorf(job.Conflict, "rollback_incomplete", "the run cannot be resumed yet, because the rollback of a child run is incomplete").
+			WithHint("first retry the run without options to repeat the failed compensations")
+	case rolledBack || incomplete:
+		status.Recovery = &model.RollbackRecovery{ThenRollBack: rolledBack}
 		ev.reopenForRollback()
 		return nil
 	}

@@ -296,7 +296,7 @@ func (s *scriptRunner) printTransition(_ *workflow.Definition, before, after *mo
 		s.printf("  + run %s %s%s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Workflow, formatValueSuffix(" with", c.Input))
 	}
 	for _, r := range t.RunsToReopen {
-		s.printf("  + reopen run %d for %s to %s", r.Run, workflowtest.StartedStep{Step: r.Step, Item: r.Item}, map[model.RunMessageKind]string{model.RunCompensate: "compensate", model.RunRetry: "retry"}[r.MessageKind])
+		s.printf("  + reopen run %d for %s to %s", r.Run, workflowtest.StartedStep{Step: r.Step, Item: r.Item}, map[model.RunMessageKind]string{model.RunCompensate: "compensate", model.RunRecover: "recover", model.RunRetry: "retry"}[r.MessageKind])
 	}
 	for _, c := range t.Cancellations {
 		s.printf("  - %s %s: %s", map[model.RunMessageKind]string{model.RunCancel: "stop", model.RunDrain: "drain"}[c.MessageKind], c.Step, c.Reason)

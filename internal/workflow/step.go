@@ -198,5 +198,8 @@ func (d *Definition) ownStep(id string) *step {
 	if s := d.stepsByID[id]; s != nil && s.definition == d {
 		return s
 	}
+	if id == model.RecoveryStepID {
+		return d.recoveryStep
+	}
 	return nil
 }

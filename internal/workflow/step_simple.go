@@ -68,6 +68,7 @@ func (f *failingStep) start(ev *evaluator, s *step, sc *evalScope, _ *model.RunS
 			return evalErr
 		}
 	}
+	e.Kind = unreservedKind(e.Kind)
 	ev.failStep(s, job.StepFailed, e)
 	return nil
 }

@@ -99,7 +99,8 @@ type ChildRun struct {
 	Detached bool
 }
 
-// ReopenedRun is a finished child run to compensate (model.RunCompensate) or retry
+// ReopenedRun is a finished child run to compensate (model.RunCompensate), recover
+// (model.RunRecover) or retry
 // (model.RunRetry). When it finishes again, it sends its parent another result.
 type ReopenedRun struct {
 	Step        string

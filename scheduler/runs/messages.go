@@ -15,14 +15,16 @@ import (
 //
 // RouteMessage may modify m. For example, it applies default values to the new input of a retry.
 func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *model.RunMessage) (job.ID, error) {
-	if r.Parent != nil && m.Terminate {
-		return 0, d.childRunError(ctx, r, "terminated", "terminate run %d instead")
+	if m.Terminate {
+		if err := d.checkTermination(ctx, r); err != nil {
+			return 0, err
+		}
 	}
 	if r.LoopStep != "" && m.Kind != model.RunVote && m.Kind != model.RunCancel {
 		return 0, d.iterationError(ctx, r, m.Kind)
 	}
-	if r.Parent != nil && m.Kind == model.RunRetry && !r.HasFailedRollback() {
-		return 0, d.childRunError(ctx, r, "retried", "retry run %d instead, or start a new run of workflow "+r.Workflow)
+	if r.Parent != nil && m.Kind == model.RunRetry {
+		return 0, d.childRetryError(ctx, r)
 	}
 	if m.Kind != model.RunVote {
 		return r.ID, d.validateMessage(ctx, r, m)
@@ -55,18 +57,40 @@ func (d *DefinitionCache) iterationError(ctx context.Context, r *model.Run, kind
 		WithHint("send the request to run %d instead", owner.ID)
 }
 
-// childRunError returns the error for an attempt to retry or terminate the child run r directly.
-// In both cases, a rollback of the parent would miss some of the child's work. hintFormat takes the
-// ID of the top-level run.
-func (d *DefinitionCache) childRunError(ctx context.Context, r *model.Run, action, hintFormat string) (err error) {
+// childRetryError returns the error for an attempt to retry the child run r directly. A rollback of
+// the parent would miss the work of such a retry.
+func (d *DefinitionCache) childRetryError(ctx context.Context, r *model.Run) (err error) {
 	top := r
 	for top.Parent != nil {
 		if top, err = d.machine.WorkflowRun(ctx, top.Parent.Run); err != nil {
 			return err
 		}
 	}
-	return job.Errorf(job.Conflict, "run_is_child", "run %d cannot be %s directly, because it is part of run %d", r.ID, action, top.ID).
-		WithHint(hintFormat, top.ID)
+	return childRunError(r, top, "retried").WithHint("retry run %d instead, or start a new run of workflow %s", top.ID, r.Workflow)
+}
+
+// checkTermination returns an error if r has an unfinished parent, whose rollback would miss some of
+// r's work. A run can outlive its parent if the parent was aborted.
+func (d *DefinitionCache) checkTermination(ctx context.Context, r *model.Run) error {
+	top := r
+	for top.Parent != nil {
+		parent, err := d.machine.WorkflowRun(ctx, top.Parent.Run)
+		if err != nil {
+			return err
+		}
+		if parent.State.Ended() {
+			break
+		}
+		top = parent
+	}
+	if top == r {
+		return nil
+	}
+	return childRunError(r, top, "terminated").WithHint("terminate run %d instead", top.ID)
+}
+
+func childRunError(r, ancestor *model.Run, action string) *job.Error {
+	return job.Errorf(job.Conflict, "run_is_child", "run %d cannot be %s directly, because it is part of run %d", r.ID, action, ancestor.ID)
 }
 
 func wrongStateError(r *model.Run, problem, hint string) error {

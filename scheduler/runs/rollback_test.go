@@ -1,13 +1,15 @@
 package runs
 
 import (
-	"fmt"
+	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // startRunOf starts a run of the named workflow, and executes jobs until none is left.
@@ -98,39 +100,124 @@ func TestRollbacksOfSiblingsShareTheConcurrencyKey(t *testing.T) {
 	})
 }
 
-func TestFailedRollbackOfChildIsReportedAndCanBeRetried(t *testing.T) {
-	for name, steps := range map[string]string{
-		"lost race": "{mode: race, parallel: {a: [{id: child, workflow: inner}], b: [{job: other}, {job: other}]}}",
-		"ignored":   "{id: child, workflow: inner, on_error: continue, retry: {max_attempts: 2}}",
+// routeErrorCode returns the code with which the API rejects m, or "" if it accepts m.
+func (h *harness) routeErrorCode(id job.ID, m model.RunMessage) string {
+	h.t.Helper()
+	_, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &m)
+	if e, ok := errors.AsType[*job.Error](err); ok {
+		return e.Code
+	} else if err != nil {
+		h.t.Fatal(err)
+	}
+	return ""
+}
+
+func (h *harness) wantErrorKind(id job.ID, kind string) {
+	h.t.Helper()
+	e := h.getRun(id).Error
+	if e == nil || e.Kind != kind || strings.Contains(e.Step+e.Message, job.CompensationPrefix) || strings.Count(e.Message, "compensation failed") > 1 {
+		h.t.Fatalf("run %d has the error %+v, want the kind %s, no internal step IDs and no repetition", id, e, kind)
+	}
+}
+
+// startRunWithFailingChildRollback starts a run of "w". The workflow "inner" fails, and so does its
+// rollback. The workflows "wrapper" and "saga" run it as a child.
+func (h *harness) startRunWithFailingChildRollback() job.ID {
+	h.t.Helper()
+	h.setWorkflow("inner", "concurrency: {limit: 1}, on_failure: compensate, steps: [{job: install, compensate: {job: uninstall}}, {job: check}]")
+	h.setWorkflow("wrapper", "concurrency: {when_full: drop}, steps: [{workflow: inner}]")
+	h.setWorkflow("saga", "on_failure: compensate, steps: [{workflow: inner}]")
+	h.failingJobTypes["check"], h.failingJobTypes["uninstall"] = true, true
+	id := h.startRunOf("w", "{}")
+	h.wantErrorKind(id, "compensation_failed")
+	return id
+}
+
+func TestRetryCompletesRollbackOfChildBeforeResuming(t *testing.T) {
+	for name, fields := range map[string]string{
+		"handled":      "steps: [{id: a, workflow: inner, on_error: continue, retry: {max_attempts: 2}, catch: [{steps: [{job: handle}]}]}]",
+		"tolerated":    "steps: [{id: a, foreach: [1], tolerate: 1, steps: [{workflow: wrapper}]}]",
+		"nested sagas": "steps: [{id: a, workflow: saga}]",
+		"finally":      "steps: [{id: a, set: 1}], finally: [{workflow: inner}]",
 	} {
 		t.Run(name, func(t *testing.T) {
-			runTestInBothModes(t, "{workflow: w, steps: ["+steps+"]}", func(h *harness) {
-				last := map[string]string{"lost race": "{wait: never}", "ignored": "{fail: original}"}[name]
-				h.setWorkflow("inner", "concurrency: {limit: 1}, on_failure: compensate, steps: [{job: install, compensate: {job: uninstall}}, "+last+"]")
-				h.failingJobTypes["uninstall"] = true
-				parent := h.startRunOf("w", "{}")
-				child := h.getRun(parent).Step("child").Run
-				want := fmt.Sprintf("the rollback of child run %d failed", child)
-				h.executeJobsAndWantOutcome(parent, job.RunFailed, want)
-				h.retryRun(parent)
-				h.executeJobsAndWantOutcome(parent, job.RunFailed, want)
-
-				h.failingJobTypes["uninstall"] = false
-				routeRetry := func() error {
-					_, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(child), &model.RunMessage{Kind: model.RunRetry})
-					return err
+			runTestOnce(t, "{workflow: w, "+fields+"}", false, func(h *harness) {
+				id := h.startRunWithFailingChildRollback()
+				if code := h.routeErrorCode(id, model.RunMessage{Kind: model.RunRetry, Step: "a"}); code != "rollback_incomplete" {
+					h.t.Errorf("a retry from a step returned %q, want rollback_incomplete", code)
 				}
-				if err := routeRetry(); err != nil {
-					h.t.Fatal(err)
+				if child := h.getRun(id).Step("a").Run; child != 0 && h.routeErrorCode(child, model.RunMessage{Kind: model.RunRetry}) != "run_is_child" {
+					h.t.Error("the child can be retried directly")
 				}
-				h.retryRun(child)
+				h.retryRun(id)
 				h.executeJobsAndWant("[uninstall ]")
-				if routeRetry() == nil {
-					h.t.Error("the child accepts a retry after its rollback has completed")
-				}
-				h.retryRun(parent)
-				h.executeJobsAndWantOutcome(parent, job.RunCompleted, "")
+				h.wantErrorKind(id, "compensation_failed")
+
+				clear(h.failingJobTypes)
+				h.retryRun(id)
+				h.executeJobsAndWant("[uninstall ]")
+				h.wantErrorKind(id, "rolled_back")
+
+				h.retryRun(id)
+				h.executeJobsAndWant("[install  check ]")
+				h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 			})
 		})
 	}
+}
+
+func TestWorkflowCanBeDeletedAfterRollbackOfChildCompletes(t *testing.T) {
+	runTestOnce(t, "{workflow: w, on_failure: compensate, steps: [{workflow: saga}]}", false, func(h *harness) {
+		id := h.startRunWithFailingChildRollback()
+		clear(h.failingJobTypes)
+		h.retryRun(id)
+		h.executeJobsAndWant("[uninstall ]")
+		h.wantErrorKind(id, "rolled_back")
+		if names := h.getRun(id).UndeletableWorkflows(); names != nil {
+			h.t.Errorf("the run still retains %v", names)
+		}
+	})
+}
+
+func TestCompensationWorkflowDoesNotRestartOverItsFailedRollback(t *testing.T) {
+	for name, loop := range map[string]string{"plain": "", "loop": "foreach: [1], "} {
+		t.Run(name, func(t *testing.T) {
+			source := "{workflow: w, on_failure: compensate, steps: [{" + loop + "job: one, compensate: {workflow: inner}}, {fail: original}]}"
+			runTestOnce(t, source, false, func(h *harness) {
+				id := h.startRunWithFailingChildRollback()
+				h.retryRun(id)
+				h.executeJobsAndWant("[uninstall ]")
+				clear(h.failingJobTypes)
+				h.retryRun(id)
+				h.executeJobsAndWant("[uninstall  install  check ]")
+				h.executeJobsAndWantOutcome(id, job.RunFailed, "original")
+				h.wantErrorKind(id, "fail")
+			})
+		})
+	}
+}
+
+func TestStepCannotClaimThatCompensationFailed(t *testing.T) {
+	runTestOnce(t, "{workflow: w, steps: [{fail: {kind: compensation_failed}, on_error: continue}]}", false, func(h *harness) {
+		h.executeJobsAndWantOutcome(h.startRunOf("w", "{}"), job.RunCompleted, "")
+	})
+}
+
+func TestChildOfAbortedRunCanBeTerminated(t *testing.T) {
+	runTestOnce(t, "{workflow: w, steps: [{id: child, workflow: inner}]}", false, func(h *harness) {
+		h.setWorkflow("inner", "steps: [{wait: first}], finally: [{delay: 1h}]")
+		parent := h.getRun(h.startRunOf("w", "{}"))
+		child, terminate := parent.Step("child").Run, model.RunMessage{Kind: model.RunCancel, Terminate: true}
+		abort := workflow.Abort(parent, h.definitions.readOnlyEnv(h.t.Context(), parent), &job.RunError{Kind: "internal"})
+		h.MustApply(&command.AdvanceRun{
+			Run: parent.ID, ExpectedTransitionCount: parent.TransitionCount, Transition: abort.RunTransition,
+			MessagesToRuns: []command.MessageToRun{{Run: child, Message: model.RunMessage{Kind: model.RunCancel}}},
+		})
+		h.executeJobsAndWantOutcome(child, job.RunFinishing, "")
+		if code := h.routeErrorCode(child, terminate); code != "" {
+			h.t.Fatalf("the termination was rejected with %s", code)
+		}
+		h.MustApply(&command.SendRunMessage{Run: child, Message: terminate})
+		h.executeJobsAndWantOutcome(child, job.RunCancelled, "terminated")
+	})
 }

@@ -70,7 +70,7 @@ func TestItemThatFailsInTheFirstTransitionIsKept(t *testing.T) {
 
 func TestCompensationOfADeletedWorkflowFails(t *testing.T) {
 	// A terminated run does not prevent the test from deleting the workflow "other".
-	runTestInBothModes(t, "{workflow: w, steps: [{id: a, workflow: middle, on_error: continue}, {wait: never}]}", func(h *harness) {
+	runTestInBothModes(t, "{workflow: w, steps: [{id: a, workflow: middle}], finally: [{delay: 1h}]}", func(h *harness) {
 		h.setWorkflow("middle", "on_failure: compensate, steps: [{workflow: other}, {job: two}]")
 		h.setWorkflow("other", "steps: [{job: one, compensate: {job: undo}}]")
 		h.failingJobTypes["two"], h.failingJobTypes["undo"] = true, true

@@ -58,7 +58,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Description: "Ends the run and its child runs immediately as cancelled, and requests cancellation of their jobs. " +
 				"The remaining compensations and finally steps do not run, and the run cannot be retried. " +
 				"Children that were started with `wait: false` continue. If the run finishes before the request is processed, it keeps its result. " +
-				"Returns 409 (run_is_child) if the run has a parent. Terminate the top-level run instead.",
+				"Returns 409 (run_is_child) if the run has an unfinished parent. Terminate the top-level run instead.",
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
 			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
 			CurlExample: `$ORRERY/v1/runs/42/terminate --json '{"reason":"cleanup is stuck"}'`,
@@ -69,7 +69,9 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Summary: "Retry a run",
 			Description: "Resumes the run from the point of failure. Completed steps and loop items keep their results and do not run again, " +
 				"unless you set the `from` field to restart at or before a completed step. If the run has been rolled back, a retry repeats only the compensations that failed. " +
-				"Returns 409 (run_is_child) if the run has a parent, unless the run's own rollback failed. Retry the top-level run instead. " +
+				"Returns 409 (run_is_child) if the run has a parent. Retry the top-level run instead. " +
+				"If the rollback of a child run is incomplete, a retry repeats only the failed compensations, at any depth, and the run ends again. " +
+				"Until they have completed, a request with `from` or a new input returns 409 (rollback_incomplete). " +
 				"The run is pending until the retry starts, for example while its concurrency key is full. " +
 				"If the workflow's concurrency policy drops the retry, the run ends as cancelled, and its reason field explains why. " +
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +

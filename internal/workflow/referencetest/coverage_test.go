@@ -88,3 +88,18 @@ func TestGeneratorNestsEveryConstructInEveryOther(t *testing.T) {
 		}
 	}
 }
+
+func TestGeneratorMakesRollbacksOfChildrenFail(t *testing.T) {
+	counts := map[string]int{}
+	for n := range uint64(300) {
+		for situation := range runProgram(Generate(4*n+3), nil).failedRollbackIn {
+			counts[situation]++
+		}
+	}
+	for _, situation := range []string{"retry", "timeout", "lost race", "repeat", "tolerate", "catch", "on_error", "finally"} {
+		if counts[situation] < 2 {
+			t.Errorf("a child's rollback fails under %q in only %d programs", situation, counts[situation])
+		}
+	}
+	t.Log(counts)
+}

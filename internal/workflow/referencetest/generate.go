@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 )
 
 // NestingDepth is the nesting depth of every generated program. The deepest step has this many enclosing
@@ -15,7 +14,11 @@ const NestingDepth = 4
 // Generate returns the random program for a seed.
 func Generate(seed uint64) *Program {
 	g := newGenerator(seed)
+	g.failingRollbacks = seed%4 == 3
 	p := g.program(seed)
+	if g.failingRollbacks {
+		p.CompensationFailPercent = pick(g, 30, 50, 70)
+	}
 	if p.Commands = g.commands(p.Workflow); g.chance(15) {
 		g.addTermination(p)
 	}
@@ -62,6 +65,9 @@ type generator struct {
 	// eventPrefix starts the program's event types. It is empty if the program uses no events.
 	// Events are concentrated in some of the programs, where waits and emit steps often interact.
 	eventPrefix string
+	// failingRollbacks is set for the programs that concentrate on child workflows whose rollback
+	// fails. Such a failure is rare otherwise.
+	failingRollbacks bool
 }
 
 func newGenerator(seed uint64) *generator {
@@ -128,7 +134,14 @@ func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 	cleanup.deepen, cleanup.inFinally = at.deepen && g.chance(12), true
 	at.deepen = at.deepen && !cleanup.deepen
 	w.Steps = g.stepList(w, at)
-	if !at.inChild && w.OnFailure == "compensate" && g.chance(40) {
+	rollsBack := g.failingRollbacks && at.inChild && w.OnFailure == "compensate"
+	if rollsBack {
+		first := &Step{ID: g.name(g.stepPrefix), Kind: "job"}
+		first.Value = g.value(first.ID, at)
+		g.compensation(first, at)
+		w.Steps = append([]*Step{first}, w.Steps...)
+	}
+	if (!at.inChild || rollsBack) && w.OnFailure == "compensate" && g.chance(40) {
 		// Add a step that fails after all other steps, so that the rollback has as much as possible
 		// to compensate.
 		last := &Step{ID: g.name(g.stepPrefix), Kind: "fail", ErrorKind: "late"}
@@ -238,12 +251,16 @@ func (g *generator) condition(at stepContext) *Expr {
 	return pick(g, choices...)
 }
 
-// commands generates the commands to send to a run. They come in up to three phases. A phase ends
+// commands generates the commands to send to a run. They come in several phases. A phase ends
 // by cancelling the run, in case the run is still waiting. The next phase starts by retrying the
 // run.
 func (g *generator) commands(w *Workflow) (all []Command) {
 	steps := allSteps(w.Steps, w.Finally)
-	for n := range int64(pick(g, 1, 2, 2, 3)) {
+	phases := pick[int64](g, 1, 2, 2, 3)
+	if g.failingRollbacks {
+		phases += 2 // a run resumes only after a retry has completed the rollbacks
+	}
+	for n := range phases {
 		add := func(at int64, kind, name, value string) {
 			all = append(all, Command{At: n*runRetryInterval + at, Kind: kind, Name: name, Value: value})
 		}
@@ -289,7 +306,7 @@ func (g *generator) commands(w *Workflow) (all []Command) {
 // in the program's trace. If the program has compensations, the event is usually one of them.
 func (g *generator) addTermination(p *Program) {
 	events := Interpret(p)
-	if rollback := slices.DeleteFunc(slices.Clone(events), func(e Event) bool { return !strings.HasPrefix(e.Text, `["undo`) }); len(rollback) > 0 && g.chance(70) {
+	if rollback := slices.DeleteFunc(slices.Clone(events), func(e Event) bool { return !isCompensation(e.Text) }); len(rollback) > 0 && g.chance(70) {
 		events = rollback
 	}
 	at := max(1, pick(g, events...).At+pick(g, 0, g.duration(1), g.duration(1), g.duration(10)))

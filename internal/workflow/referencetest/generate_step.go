@@ -51,6 +51,9 @@ func (g *generator) kind(at stepContext) string {
 		}
 		if at.depth < NestingDepth && (at.deepen || g.chance(10)) {
 			kind = pick(g, containerKinds...)
+			if g.failingRollbacks && g.chance(30) {
+				kind = pick(g, "workflow", "workflow", "race")
+			}
 		}
 		switch {
 		case kind == "succeed" && (at.inFinally || g.untimed && at.concurrent || g.chance(40)):

@@ -46,8 +46,8 @@ func (at execContext) foreach(s *Step, rec *stepRecord) result {
 				ended++
 			}
 			if at.noteExit(r); r.failed() {
-				firstErr = cmp.Or(firstErr, r.err)
-				if failures++; failures > s.Foreach.Tolerate {
+				firstErr = firstError(firstErr, r.err)
+				if failures++; failures > s.Foreach.Tolerate || isFailedRollback(r.err) {
 					at.fail(firstErr)
 				}
 			}
@@ -103,7 +103,7 @@ func (at execContext) runWithRetries(s *Step, rec *stepRecord) result {
 		x := rec.current()
 		at.cursor = at.maxExecutionFeedPosition(rec.executions[:len(rec.executions)-1])
 		r := at.runWithTimeout(s, func(at execContext) result { return at.execute(s, rec, x) })
-		if !r.failed() || x.invalidOutput != nil || x.failed() && x.err.Kind == rollbackFailed.err.Kind || !s.Retry.allows(n, r.err) {
+		if !r.failed() || x.invalidOutput != nil || isFailedRollback(r.err) || !s.Retry.allows(n, r.err) {
 			return r
 		}
 		if !at.sleep(s.Retry.Delay) || !at.mayStart() {

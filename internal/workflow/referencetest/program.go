@@ -8,6 +8,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // Program is a test case: a workflow, the commands sent to one run of it, and the settings that
@@ -19,6 +20,8 @@ type Program struct {
 	// Seed and FailPercent determine the results of jobs and calls. See [Program.SimulateOutcome].
 	Seed        uint64
 	FailPercent int
+	// CompensationFailPercent replaces FailPercent for compensations, if it is higher.
+	CompensationFailPercent int
 }
 
 // InitialInput is the value of input.p with which every program starts.
@@ -209,11 +212,13 @@ func (p *Program) SimulateOutcome(payload string, n int) Outcome {
 	sum := sha256.Sum256(fmt.Append(nil, p.Seed, payload, n))
 	draw := func(i, limit int) int { return int(binary.BigEndian.Uint32(sum[4*i:]) % uint32(limit)) }
 	o := Outcome{Duration: int64(1 + draw(0, 10_000)), Output: fmt.Sprintf("%x", sum[30:])}
-	if draw(1, 100) < p.FailPercent {
+	if n := draw(1, 100); n < p.FailPercent || n < p.CompensationFailPercent && isCompensation(payload) {
 		o.Error = new(workErrors[draw(2, len(workErrors))])
 	}
 	return o
 }
+
+func isCompensation(payload string) bool { return strings.HasPrefix(payload, `["undo`) }
 
 // CanonicalJSON returns JSON text with sorted keys and without spaces. Empty text counts as null.
 // Events are reduced to their type and data, because their IDs and timestamps vary.

@@ -10,11 +10,14 @@ func (r *run) reopen(c Command) bool {
 	if r.terminated || r.result.state == completed {
 		return false
 	}
-	if cmp.Or(c.Value, r.input) != r.input && (r.rollbackStarted || r.workflow.hasFixedInput()) {
+	if cmp.Or(c.Value, r.input) != r.input && r.workflow.hasFixedInput() {
 		return false
 	}
+	if isFailedRollback(r.result.err) {
+		return c.Name == "" && cmp.Or(c.Value, r.input) == r.input
+	}
 	if r.rollbackStarted {
-		return !r.rolledBack && c.Name == ""
+		return false
 	}
 	if c.Name != "" && !r.rewind(c.Name) {
 		return false
@@ -29,13 +32,9 @@ func (w *Workflow) hasFixedInput() bool {
 	return slices.ContainsFunc(allSteps(w.Steps, w.Finally), func(s *Step) bool { return s.Kind == "approval" || s.Child != nil })
 }
 
-// reset prepares the workflow run for a retry. If a rollback has started, the next call to the
-// execute method continues the rollback. Otherwise, that call resumes the main steps.
+// reset prepares the run for a retry that resumes its main steps.
 func (r *run) reset() {
-	r.scope = &cancelScope{}
-	if !r.rollbackStarted {
-		r.decided = result{}
-	}
+	r.scope, r.decided, r.cleanupFailure = &cancelScope{}, result{}, result{}
 }
 
 // rewind discards the results of a step and of the steps that follow it. It returns false, and

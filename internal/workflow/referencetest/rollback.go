@@ -79,10 +79,13 @@ func (r *stepRecord) rollBack() bool {
 
 func (x *execution) rollBack(s *Step) bool {
 	if !x.ownCompensation(s) {
+		x.incomplete = false // from now on, the result of this rollback counts
+		frames := []*frame{x.nestedFrame()}
 		if x.child != nil {
-			x.child.rolledBackByParent = true
+			frames = append(frames, x.child.finallyFrame)
 		}
-		return x.nestedFrame().rollBack()
+		recoverChildren(true, frames...)
+		return x.nestedFrame().rollBack() && !hasIncompleteChild(frames...)
 	}
 	at := x.at
 	if at.output = x.output; x.invalidOutput != nil {
@@ -91,8 +94,37 @@ func (x *execution) rollBack(s *Step) bool {
 	return at.runJobOrCall(s, s.Compensate.With, func() bool { return false }).state == completed
 }
 
-// hasFailedRollback reports whether the child run's own rollback failed, and its parent has not
-// taken over the failed compensations.
-func (r *run) hasFailedRollback() bool {
-	return r.rollbackStarted && !r.rolledBack && !r.rolledBackByParent
+// stepsWithIncompleteChild returns the steps that have an incomplete rollback, latest first.
+func stepsWithIncompleteChild(frames ...*frame) (records []*stepRecord) {
+	for _, f := range frames {
+		for _, r := range f.records {
+			if slices.ContainsFunc(r.executions, func(x *execution) bool { return x.incomplete }) {
+				records = append(records, r)
+			}
+		}
+	}
+	slices.SortFunc(records, func(a, b *stepRecord) int { return b.incompleteOrder - a.incompleteOrder })
+	return records
+}
+
+func hasIncompleteChild(frames ...*frame) bool { return stepsWithIncompleteChild(frames...) != nil }
+
+// recoverChildren repeats the incomplete rollbacks in the frames, one at a time. If a rollback of the
+// frames follows, it skips the executions that this rollback reaches.
+func recoverChildren(beforeRollback bool, frames ...*frame) {
+	for _, r := range stepsWithIncompleteChild(frames...) {
+		for _, x := range slices.Backward(r.executions) {
+			if !x.incomplete || beforeRollback && !r.inFinally && !x.ownCompensation(r.step) && x.nestedFrame().compensable() {
+				continue
+			}
+			x.at.awaitResume()
+			if x.child != nil {
+				x.child.repeatFailedCompensations()
+				x.incomplete = isFailedRollback(x.child.result.err)
+			} else {
+				recoverChildren(false, x.body)
+				x.incomplete = hasIncompleteChild(x.body)
+			}
+		}
+	}
 }

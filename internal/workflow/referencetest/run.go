@@ -39,6 +39,17 @@ var stoppedResult = result{state: cancelled, err: &Error{Kind: "stopped"}}
 
 var rollbackFailed = result{state: failed, err: &Error{Kind: "compensation_failed"}}
 
+// isFailedRollback reports whether err reports an incomplete rollback, which nothing can handle.
+func isFailedRollback(err *Error) bool { return err == rollbackFailed.err }
+
+// firstError returns the error to report if next occurs after earlier, which may be nil.
+func firstError(earlier, next *Error) *Error {
+	if earlier == nil || isFailedRollback(next) {
+		return next
+	}
+	return earlier
+}
+
 func (r result) stopped() bool { return r.err == stoppedResult.err }
 
 func (r result) failed() bool {
@@ -56,8 +67,9 @@ type interpreter struct {
 	// endedExecutions counts the executions that have ended. The count is used to set
 	// execution.order.
 	endedExecutions int
-	// children holds the child runs at every depth.
-	children []*run
+	// failedRollbackIn holds the situations in which a child's rollback has failed, such as "timeout".
+	// A test uses it to check the generator.
+	failedRollbackIn map[string]bool
 	// terminated is set once the top-level run has been terminated.
 	terminated bool
 }
@@ -75,6 +87,10 @@ type run struct {
 	workflow *Workflow
 	input    string
 	frame    *frame
+	// finallyFrame holds the workflow's finally steps. cleanupFailure is their result if they failed
+	// a run that had completed.
+	finallyFrame   *frame
+	cleanupFailure result
 	// scope contains the run's main steps.
 	scope *cancelScope
 	// The "decided" field holds the result of the main steps. Its state is "" until those steps
@@ -87,9 +103,7 @@ type run struct {
 	// parent rolls the run back. rolledBack is set if all compensations of the run's own rollback
 	// have succeeded.
 	rollbackStarted, rolledBack bool
-	// rolledBackByParent is set once the parent's rollback has reached this run.
-	rolledBackByParent bool
-	signals            []Command
+	signals                     []Command
 	// feedAtStart is the length of the feed when the run first started.
 	feedAtStart int
 	// waiting holds the wait and approval steps, longest waiting first.
@@ -106,7 +120,12 @@ type waiter struct {
 // several are ready at once. The second result lists the times at which that happened. At those
 // times, a different order could change the trace.
 func interpret(p *Program, o taskOrder) (Trace, []int64) {
-	in := &interpreter{program: p, performed: make(map[string]int)}
+	in := runProgram(p, o)
+	return in.trace.Sorted(), in.ties
+}
+
+func runProgram(p *Program, o taskOrder) *interpreter {
+	in := &interpreter{program: p, performed: make(map[string]int), failedRollbackIn: make(map[string]bool)}
 	in.order = o
 	r := in.newRun(p.Workflow, InitialInput)
 	in.spawn(func() {
@@ -126,7 +145,14 @@ func interpret(p *Program, o taskOrder) (Trace, []int64) {
 		}
 	})
 	in.runTasks()
-	return in.trace.Sorted(), in.ties
+	return in
+}
+
+// noteFailedRollback records the situation if it applies and r reports a failed rollback.
+func (in *interpreter) noteFailedRollback(r result, situation string, applies bool) {
+	if applies && isFailedRollback(r.err) {
+		in.failedRollbackIn[situation] = true
+	}
 }
 
 func (in *interpreter) newRun(w *Workflow, input string) *run {
@@ -137,9 +163,6 @@ func (in *interpreter) newRun(w *Workflow, input string) *run {
 func (r *run) start() (finished func() bool) {
 	return r.spawn(func() {
 		r.execute()
-		if slices.ContainsFunc(r.children, (*run).hasFailedRollback) {
-			r.result = rollbackFailed
-		}
 		err := cmp.Or(r.result.err, &Error{})
 		r.recordEvent(RunEnded(r.result.state, err.Kind, encode(r.result.output)))
 	})
@@ -186,30 +209,51 @@ func (r *run) cancelMainSteps(with result) {
 	r.scope.stop = cancel
 }
 
-// execute runs the main steps, the rollback and the finally steps. When a run is retried after its
-// rollback has started, execute only continues the rollback.
+// execute runs the main steps, the rollback and the finally steps. When a run is retried while a
+// rollback is incomplete, execute only repeats the failed compensations.
 func (r *run) execute() {
-	at := execContext{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure, cursor: r.feedAtStart}
-	if r.decided.state == "" {
-		r.mainSteps(at)
+	defer r.awaitResume()
+	if isFailedRollback(r.result.err) {
+		r.repeatFailedCompensations()
+		return
 	}
+	at := execContext{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure, cursor: r.feedAtStart}
+	r.mainSteps(at)
 	r.result = r.decided
 	at.scope = &cancelScope{} // use a new scope, so that a stop request does not interrupt the rollback or the finally steps
-	onlyCompensations := r.rollbackStarted
 	if r.result.state != completed && r.workflow.OnFailure == "compensate" && r.frame.compensable() {
 		r.rollbackStarted = true
-		if r.rolledBack = r.frame.rollBack(); !r.rolledBack {
-			r.result = rollbackFailed
-		}
+		r.rolledBack = r.frame.rollBack()
 	}
-	if !onlyCompensations {
-		at.cursor = at.maxStepFeedPosition(r.workflow.Steps)
-		at.frame, at.onFailure = &frame{parent: r.frame}, "finally"
-		if cleanup := at.runSteps(r.workflow.Finally); cleanup.failed() && r.result.state == completed {
-			r.result = cleanup
-		}
+	r.finallyFrame = &frame{parent: r.frame}
+	r.updateResult()
+	at.cursor = at.maxStepFeedPosition(r.workflow.Steps)
+	at.frame, at.onFailure = r.finallyFrame, "finally"
+	if cleanup := at.runSteps(r.workflow.Finally); cleanup.failed() && r.result.state == completed {
+		r.cleanupFailure = cleanup
 	}
-	r.awaitResume()
+	r.updateResult()
+}
+
+// repeatFailedCompensations repeats the failed compensations of the finished run and its descendants.
+func (r *run) repeatFailedCompensations() {
+	recoverChildren(r.rollbackStarted, r.frame, r.finallyFrame)
+	if r.rollbackStarted && !r.rolledBack {
+		r.rolledBack = r.frame.rollBack()
+	}
+	r.updateResult()
+}
+
+// updateResult derives the run's result from its steps and from the state of the rollbacks.
+func (r *run) updateResult() {
+	if r.result = r.decided; r.cleanupFailure.failed() {
+		r.result = r.cleanupFailure
+	}
+	if r.rollbackStarted && !r.rolledBack || hasIncompleteChild(r.frame, r.finallyFrame) {
+		r.result = rollbackFailed
+	} else if isFailedRollback(r.result.err) {
+		r.result = result{state: failed, err: &Error{Kind: "rolled_back"}}
+	}
 }
 
 func (r *run) awaitResume() { r.await(func() bool { return !r.paused }) }
@@ -238,7 +282,6 @@ func (at execContext) runChildWorkflow(s *Step, x *execution) result {
 	isNew := x.child == nil || x.child.rolledBack
 	if isNew {
 		x.child = at.newRun(s.Child, s.Value.eval(at).(string))
-		at.children = append(at.children, x.child)
 	} else {
 		x.child.reset()
 	}
@@ -251,12 +294,7 @@ func (at execContext) runChildWorkflow(s *Step, x *execution) result {
 		x.child.cancelMainSteps(stoppedResult)
 	})()
 	x.child.execute()
-	if at.yield(); x.child.result.stopped() && !at.scope.cancelled() {
-		// The child run was cancelled before this step was retried, and it has just finished
-		// rolling back. The step itself is no longer being cancelled, so it treats the child's
-		// cancellation as a failure.
-		return failure(cancelled, "cancelled", s)
-	}
+	at.yield()
 	return x.child.result
 }
 

@@ -49,10 +49,11 @@ func (at execContext) withChildScope() execContext {
 }
 
 // fail records a failure in the current scope. If on_failure is "stop" or "compensate", it also
-// drains the scope, so that no new steps start there.
+// drains the scope, so that no new steps start there. A failed rollback also drains it under
+// "continue".
 func (at execContext) fail(err *Error) {
-	at.scope.err = cmp.Or(at.scope.err, err)
-	if at.onFailure == "stop" || at.onFailure == "compensate" {
+	at.scope.err = firstError(at.scope.err, err)
+	if at.onFailure == "stop" || at.onFailure == "compensate" || at.onFailure == "continue" && isFailedRollback(err) {
 		at.scope.stop = max(at.scope.stop, drain)
 	}
 }
@@ -102,6 +103,8 @@ type stepRecord struct {
 	// repetitions counts the completed repetitions, and limit is the count at which the step fails.
 	repetitions, limit int
 	executions         []*execution
+	// incompleteOrder is the order field of the latest execution that ended with a failed rollback.
+	incompleteOrder int
 	// cursor is the feed position from which the steps that need this step continue.
 	cursor int
 }
@@ -121,6 +124,8 @@ type execution struct {
 	// The order field numbers executions in the order in which they completed.
 	order       int
 	compensated bool
+	// incomplete is set while a rollback in the execution's child run or body is incomplete.
+	incomplete bool
 	// cursor is the feed position that the execution reached.
 	cursor int
 }
@@ -200,8 +205,8 @@ func (at execContext) runSteps(steps []*Step) result {
 				broken[s.ID] = true
 			default:
 				rec.result = at.stepAndFinally(s, rec)
-				rec.final = !rec.stopped() && (!rec.failed() || s.Continue)
-				if broken[s.ID] = rec.failed() && !s.Continue; broken[s.ID] {
+				broken[s.ID] = rec.failed() && (!s.Continue || isFailedRollback(rec.err))
+				if rec.final = !rec.stopped() && !broken[s.ID]; broken[s.ID] {
 					at.fail(rec.err)
 				}
 				at.noteExit(rec.result)
@@ -247,7 +252,7 @@ func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 	}
 	rec.result, rec.beforeFinally = r, r
 	at.scope, at.onFailure, at.cursor = &cancelScope{}, "finally", rec.cursor
-	if cleanup := at.runSteps(s.Finally); cleanup.failed() && r.state == completed {
+	if cleanup := at.runSteps(s.Finally); cleanup.failed() && (r.state == completed || isFailedRollback(cleanup.err)) {
 		return cleanup
 	}
 	return r
@@ -261,7 +266,13 @@ func (at execContext) runStep(s *Step, rec *stepRecord) result {
 			return result{state: skipped}
 		}
 		r := at.loop(s, rec)
-		if rec.cursor = at.maxExecutionFeedPosition(rec.executions); !r.failed() {
+		at.noteFailedRollback(r, "retry", s.Retry != nil)
+		at.noteFailedRollback(r, "repeat", s.Repeat != nil)
+		at.noteFailedRollback(r, "tolerate", s.Foreach != nil && s.Foreach.Tolerate > 0)
+		at.noteFailedRollback(r, "catch", s.Catch != nil)
+		at.noteFailedRollback(r, "on_error", s.Continue)
+		at.noteFailedRollback(r, "finally", rec.inFinally)
+		if rec.cursor = at.maxExecutionFeedPosition(rec.executions); !r.failed() || isFailedRollback(r.err) {
 			return r
 		}
 		at.caught = r.err
@@ -301,7 +312,8 @@ func (at execContext) runWithTimeout(s *Step, body func(execContext) result) res
 	due := at.timeout(s.Timeout)
 	defer at.callWhen(func() bool { return due() && !at.scope.cancelled() }, func() { at.scope.stop = cancel })()
 	r := body(at)
-	if at.scope.stop == cancel && r.state != completed {
+	at.noteFailedRollback(r, "timeout", at.scope.stop == cancel)
+	if at.scope.stop == cancel && r.state != completed && !isFailedRollback(r.err) {
 		return failure(timedOut, "timeout", s)
 	}
 	return r
@@ -320,6 +332,9 @@ func (at execContext) execute(s *Step, rec *stepRecord, x *execution) result {
 	}
 	at.endedExecutions++
 	x.order = at.endedExecutions
+	if x.incomplete = isFailedRollback(x.err) && (x.child != nil || x.body != nil); x.incomplete {
+		rec.incompleteOrder = x.order
+	}
 	return x.result
 }
 
@@ -412,6 +427,9 @@ func (at execContext) race(s *Step, x *execution) result {
 		tasks = append(tasks, at.spawn(func() {
 			r := at.withChildScope().runSteps(branch)
 			if r.stopped() || !winner.stopped() {
+				if at.noteFailedRollback(r, "lost race", true); isFailedRollback(r.err) {
+					winner = r
+				}
 				return
 			}
 			counted = s.Lists[i : i+1]

@@ -1,0 +1,143 @@
+package workflow
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// A child run whose rollback is incomplete fails its step with an error that nothing can handle, so
+// the failure reaches the top-level run. Each execution on the way has the flag RollbackIncomplete.
+//
+// A retry of the top-level run follows these flags down and repeats the failed compensations. This
+// is called recovery. It resumes no steps.
+
+// isFailedRollback reports whether e, which may be nil, reports an incomplete rollback.
+func isFailedRollback(e *job.RunError) bool {
+	return e != nil && e.Kind == model.CompensationFailedErrorKind
+}
+
+// unreservedKind returns the error kind to record for a kind that a job or a fail step has chosen.
+// Only the engine may report an incomplete rollback.
+func unreservedKind(kind string) string {
+	if kind == model.CompensationFailedErrorKind {
+		return job.StepFailed.String()
+	}
+	return kind
+}
+
+// runsWorkflows reports whether s waits for a child workflow, directly or in its loop body.
+func (s *step) runsWorkflows() bool {
+	if body := s.loopBody(); body != nil {
+		return body.recoveryStep != nil
+	}
+	return s.startsRuns()
+}
+
+// countIncompleteRollback counts an execution of s that ended with the given flags.
+func (ev *evaluator) countIncompleteRollback(s *step, flags model.ResultFlags) {
+	if flags.Has(model.RollbackIncomplete) {
+		st := ev.mutableStep(s)
+		st.IncompleteRollbacks, st.IncompleteRollbackOrder = st.IncompleteRollbacks+1, ev.nextSequence()
+	}
+}
+
+// clearIncompleteRollback removes the flag RollbackIncomplete, and the flags in also, from item n of
+// s. Zero means the latest execution of a step that is not a loop. The caller has either seen the
+// rollback complete, or passes the child to a compensation step, which then reports the result.
+func (ev *evaluator) clearIncompleteRollback(s *step, n int64, also model.ResultFlags) {
+	execution := *ev.recordedExecution(s, n)
+	if !execution.Flags.Has(model.RollbackIncomplete) {
+		return
+	}
+	execution.Flags &^= model.RollbackIncomplete | also
+	st := ev.mutableStep(s)
+	if st.IncompleteRollbacks--; n > 0 {
+		ev.putItem(s.id, n, execution)
+	} else {
+		st.Flags = execution.Flags
+	}
+}
+
+// latestIncompleteRollback returns the step with an incomplete rollback that has the highest
+// IncompleteRollbackOrder below the given one, or nil.
+func (v *runView) latestIncompleteRollback(below int) (latest *step) {
+	order := 0
+	for _, s := range v.def.steps {
+		if st := v.stepState(s); st != nil && st.IncompleteRollbacks > 0 && order < st.IncompleteRollbackOrder && st.IncompleteRollbackOrder < below {
+			latest, order = s, st.IncompleteRollbackOrder
+		}
+	}
+	return latest
+}
+
+// advanceRecovery reopens the children whose rollback is incomplete, one at a time and latest first.
+// It reports whether it has finished with all of them.
+func (ev *evaluator) advanceRecovery() bool {
+	waiter := ev.def.recoveryStep
+	if waiter == nil {
+		return true
+	}
+	for ev.stepState(waiter) == nil {
+		next := *ev.status.Recovery
+		s := ev.nextExecutionToRecover(&next)
+		if s == nil {
+			return true
+		}
+		if !ev.mayStart() {
+			break
+		}
+		ev.status.Recovery = &next
+		execution := ev.recordedExecution(s, next.Item)
+		leftToRollback := next.ThenRollBack && execution.Flags.Has(model.HasUncompensatedWork)
+		if execution.Flags.Has(model.RollbackIncomplete) && !leftToRollback {
+			st := ev.mutableStep(waiter)
+			st.State, st.StartedAt, st.IsCleanup = job.StepRunning, ev.now, true
+			ev.reopenChild(waiter, 0, execution.Child, model.RunRecover)
+		}
+	}
+	return false
+}
+
+// nextExecutionToRecover moves at to the next execution whose rollback may be incomplete. It returns
+// the execution's step, or nil if none is left.
+func (v *runView) nextExecutionToRecover(at *model.RollbackRecovery) *step {
+	below := math.MaxInt
+	if at.Step != "" {
+		s := v.def.ownStep(at.Step)
+		if at.Item > 1 && v.stepState(s).IncompleteRollbacks > 0 {
+			at.Item--
+			return s
+		}
+		below = v.stepState(s).IncompleteRollbackOrder
+	}
+	s := v.latestIncompleteRollback(below)
+	switch {
+	case s == nil:
+	case s.loop == nil:
+		at.Step, at.Item = s.id, 0
+	case s.compensatedStep != nil:
+		at.Step, at.Item = s.id, lastExecutionNumber(v.stepState(s.compensatedStep))
+	default:
+		at.Step, at.Item = s.id, lastExecutionNumber(v.stepState(s))
+	}
+	return s
+}
+
+// handleChildRecovered handles the result of the child run that advanceRecovery has reopened.
+func (ev *evaluator) handleChildRecovered(m *model.RunMessage) {
+	ev.clearStep(ev.def.recoveryStep)
+	s, n := ev.def.ownStep(ev.status.Recovery.Step), ev.status.Recovery.Item
+	switch {
+	case m.Flags.Has(model.RollbackIncomplete):
+		e := errorFromMessage(s, m)
+		e.Item = cmp.Or(e.Item, n)
+		ev.mutableStep(s).Error = truncateErrorTo(e, maxStepMessageBytes)
+	case m.Flags.Has(model.RolledBack): // a later retry must start a new child
+		ev.clearIncompleteRollback(s, n, model.Resumable)
+	default:
+		ev.clearIncompleteRollback(s, n, 0)
+	}
+}
