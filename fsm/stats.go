@@ -1,7 +1,5 @@
 package fsm
 
-import ()
-
 // Stats summarizes the state of a Machine, for monitoring.
 type Stats struct {
 	// Jobs holds the number of jobs, indexed by job.State.

@@ -39,7 +39,8 @@ const (
 	cancel
 )
 
-func (s *cancelScope) stopped() bool   { return s != nil && (s.stop >= drain || s.parent.stopped()) }
+func (s *cancelScope) stopped() bool { return s != nil && (s.stop >= drain || s.parent.stopped()) }
+
 func (s *cancelScope) cancelled() bool { return s != nil && (s.stop == cancel || s.parent.cancelled()) }
 
 // withChildScope returns a copy of the position with a new scope, which is nested in the current scope.
