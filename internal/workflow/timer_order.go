@@ -13,23 +13,38 @@ import (
 // The competing steps can be in the same run, in its ancestors or in their descendants.
 //
 // The rule cannot deadlock, because a timer or event waits only for strictly earlier timers, and for
-// work that depends on no timer. It cannot hold a timer forever either. A run that was created after
-// the deadline is ignored, and every other run has a finite number of steps.
+// work that depends on no timer. Other runs cannot hold a timer for long either. A run that was
+// created after the deadline is ignored, and AsyncEventEnv.MayHold ends the wait for the rest.
 //
 // In this file, a timer is identified by its step, and nil means the run's timeout.
 
-// maxOrderedRuns limits the child runs that one transition reads in order to apply the rule. Any
-// further child runs are ignored.
-const maxOrderedRuns = 1000
+// One transition reads at most maxOrderedRuns other runs in order to apply the rule, and stops once
+// it has read maxOrderedBytes. It ignores any further runs. Each run may have to be loaded from disk,
+// and is read a few times, so both limits must stay small.
+const (
+	maxOrderedRuns  = 100
+	maxOrderedBytes = 4 << 20
+)
 
 // orderProgress is the part of an evaluator's state that orders timers and events.
 type orderProgress struct {
 	// committed is a view of the run before this transition, or nil until it is needed.
-	committed *runView
-	runsRead  int
+	committed           *runView
+	runsRead, bytesRead int
+	// inputs caches the inputs of runs by run ID, and ownerInputs those of their owners. An owner's
+	// inbox can hold a message from each of its iterations, so it must not be read for each of them.
+	inputs, ownerInputs map[job.ID]*runInputs
 	// cancelledStep is a step whose work was cancelled although the run has no record of requesting
 	// that. An earlier leader may have fired a timer that stops the step, so such a timer is not held.
 	cancelledStep *step
+}
+
+// runsLeft returns how many more runs the transition may read.
+func (o *orderProgress) runsLeft() int64 {
+	if o.bytesRead >= maxOrderedBytes {
+		return 0
+	}
+	return int64(maxOrderedRuns - o.runsRead)
 }
 
 // timerCanStop reports whether a timer can stop step s. That is true of the run's timeout, the
@@ -85,6 +100,8 @@ type orderCheck struct {
 	at job.Time
 	// forTimer is set for a timer. An event does not wait for other events, signals or votes.
 	forTimer bool
+	// readsOtherRuns is set if other runs can hold the timer or event.
+	readsOtherRuns bool
 }
 
 // isHeld reports whether anything must precede the timer or event of step s.
@@ -97,21 +114,31 @@ func (c *orderCheck) isHeld(s *step) bool {
 	// transition consumes therefore still holds the timer, and the steps that follow it start first.
 	if ev.order.committed == nil {
 		ev.order.committed = newRunView(ev.def, ev.run, ev.env)
+		ev.order.inputs, ev.order.ownerInputs = make(map[job.ID]*runInputs), make(map[job.ID]*runInputs)
 	}
+	env, isAsync := ev.env.(AsyncEventEnv) // without lag, different runs need no ordering
+	c.readsOtherRuns = isAsync && env.MayHold(c.at)
 	v := ev.order.committed
 	held, _ := c.searchChildren(v, s, nil)
 	return c.hasPendingInput(v, s) || held || c.isHeldByAncestor(v, s)
 }
 
-// isHeldByAncestor continues the search for step s of v in the enclosing runs.
+// isHeldByAncestor continues the search for step s of v in the enclosing runs. It stops at a
+// loop with many iterations, because each of them would repeat the same search.
 func (c *orderCheck) isHeldByAncestor(v *runView, s *step) bool {
+	iterations := int64(1)
 	for v.run.Parent != nil && (s == nil || !s.isCleanup()) {
 		ref := v.run.Parent
-		if v = v.otherRun(ref.Run); v == nil || v.status.State.Ended() {
+		if v = c.otherRun(v, ref.Run); v == nil || v.status.State.Ended() {
 			return false
 		}
 		if s = v.def.ownStep(ref.Step); s == nil {
 			return false
+		}
+		if st := v.stepState(s); st != nil && st.Loop != nil {
+			if iterations *= max(1, st.Loop.Running); iterations > maxOrderedRuns {
+				return false
+			}
 		}
 		var held bool
 		held, v = c.searchChildren(v, s, s) // the other items of a loop are not rivals
@@ -129,23 +156,23 @@ func (c *orderCheck) isHeldByAncestor(v *runView, s *step) bool {
 // Runs advance concurrently, so a result can move from a child to v during the search. The second
 // result is a view of v from after the search.
 func (c *orderCheck) searchChildren(v *runView, s, except *step) (found bool, current *runView) {
-	if _, isAsync := v.env.(AsyncEventEnv); !isAsync {
+	if !c.readsOtherRuns {
 		return false, v
 	}
 	searched, order := false, &c.ev.order
 	for _, other := range v.def.steps {
 		st := v.stepState(other)
 		mayHaveChildren := st != nil && st.State == job.StepRunning && (other.startsRuns() || other.compensatedStep != nil)
-		if !mayHaveChildren || other == except || !competes(s, other) || order.runsRead >= maxOrderedRuns {
+		if !mayHaveChildren || other == except || !competes(s, other) || order.runsLeft() == 0 {
+			continue
+		}
+		if st.Loop != nil && st.Loop.Running > order.runsLeft() { // even listing the items is costly
 			continue
 		}
 		searched = true
 		v.eachChildID(other, func(id job.ID) bool {
-			if order.runsRead < maxOrderedRuns {
-				order.runsRead++
-				found = c.isUnsettled(v.otherRun(id)) || found // continue, so that all waits are checked concurrently
-			}
-			return order.runsRead < maxOrderedRuns
+			found = c.isUnsettled(c.otherRun(v, id)) || found // continue, so that all waits are checked concurrently
+			return order.runsLeft() > 0
 		})
 	}
 	if searched {
@@ -206,31 +233,88 @@ func (c *orderCheck) hasPendingInput(v *runView, s *step) (found bool) {
 // hasPendingMessage reports whether a signal or vote that was committed in time is on its way to
 // the waiting step st of v.
 func (c *orderCheck) hasPendingMessage(v *runView, st *model.RunStep) bool {
-	hasSignal := func(r *model.Run) bool {
-		return slices.ContainsFunc(r.Signals, func(s job.Signal) bool { return s.Name == st.Signal && s.At <= c.at }) ||
-			slices.ContainsFunc(r.Inbox, func(m model.RunMessage) bool {
-				return m.Kind == model.RunSignal && m.Name == st.Signal && m.At <= c.at
-			})
-	}
-	if st.Signal != "" && v.def.isLoopBody() && !v.ownerIsGone() && hasSignal(v.rootView().run) {
-		return true
+	order := &c.ev.order
+	if _, isAsync := v.env.(AsyncEventEnv); v.def.isLoopBody() && (c.readsOtherRuns || !isAsync) {
+		if owner := order.inputsOfOwner(v.env, v.run.Parent.Run); owner != nil && owner.has(inputKey{signal: st.Signal}, c.at) {
+			return true
+		}
 	}
 	// Read the run after its owner, which may just have passed the signal on. v may also have only
 	// the first part of a large inbox.
-	r, _ := v.env.Run(v.run.ID)
-	if r == nil {
+	own, ok := order.inputs[v.run.ID]
+	if !ok {
+		if r, _ := v.env.Run(v.run.ID); r != nil {
+			own = newRunInputs(r)
+		}
+		order.inputs[v.run.ID] = own
+	}
+	if own == nil {
 		return false
 	}
-	current := r.Step(st.ID)
-	return current == nil || current.State != job.StepWaiting || hasSignal(r) ||
-		slices.ContainsFunc(r.Inbox, func(m model.RunMessage) bool { return m.Kind == model.RunVote && m.Step == st.ID && m.At <= c.at })
+	current := own.run.Step(st.ID)
+	return current == nil || current.State != job.StepWaiting || own.has(inputKey{signal: st.Signal}, c.at) || own.has(inputKey{votedStep: st.ID}, c.at)
 }
 
-// otherRun returns a view of any run. It returns nil if the run is unavailable, or if v's Env is
-// not an AsyncEventEnv. Without lag, different runs need no ordering.
-func (v *runView) otherRun(id job.ID) *runView {
-	if env, isAsync := v.env.(AsyncEventEnv); isAsync {
+// inputKey identifies either the signals with one name or the votes for one step.
+type inputKey struct{ signal, votedStep string }
+
+// runInputs indexes the signals and votes that a run has yet to use.
+type runInputs struct {
+	run      *model.Run
+	earliest map[inputKey]job.Time
+}
+
+func newRunInputs(r *model.Run) *runInputs {
+	in := &runInputs{run: r, earliest: make(map[inputKey]job.Time)}
+	add := func(key inputKey, at job.Time) {
+		if !in.has(key, at) {
+			in.earliest[key] = at
+		}
+	}
+	for i := range r.Signals {
+		add(inputKey{signal: r.Signals[i].Name}, r.Signals[i].At)
+	}
+	for i := range r.Inbox {
+		if m := &r.Inbox[i]; m.Kind == model.RunSignal {
+			add(inputKey{signal: m.Name}, m.At)
+		} else if m.Kind == model.RunVote {
+			add(inputKey{votedStep: m.Step}, m.At)
+		}
+	}
+	return in
+}
+
+// has reports whether an input was committed by the given time.
+func (in *runInputs) has(key inputKey, by job.Time) bool {
+	at, ok := in.earliest[key]
+	return ok && at <= by
+}
+
+// inputsOfOwner returns the inputs of the run that owns the iterations of the given run. It returns
+// nil if the owner has finished or was deleted.
+func (o *orderProgress) inputsOfOwner(env Env, id job.ID) *runInputs {
+	in, ok := o.ownerInputs[id]
+	if !ok {
+		switch r, w := env.Run(id); {
+		case r == nil:
+		case r.LoopStep != "":
+			in = o.inputsOfOwner(w, r.Parent.Run)
+		case !r.State.Ended():
+			in = newRunInputs(r)
+		}
+		o.ownerInputs[id] = in
+	}
+	return in
+}
+
+// otherRun returns a view of a parent or child of v. It returns nil if the run is unavailable, or if
+// the check may not read it.
+func (c *orderCheck) otherRun(v *runView, id job.ID) *runView {
+	order := &c.ev.order
+	if env, isAsync := v.env.(AsyncEventEnv); isAsync && c.readsOtherRuns && order.runsLeft() > 0 {
+		order.runsRead++
 		if d, r, w := env.RunWithDefinition(id); r != nil {
+			order.bytesRead += r.Msgsize()
 			return newRunView(d, r, w)
 		}
 	}

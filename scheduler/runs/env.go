@@ -3,6 +3,7 @@ package runs
 import (
 	"context"
 	"crypto/rand"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
@@ -49,6 +50,15 @@ func (e *runEnv) MayTimeOut(st *model.RunStep, deadline job.Time) bool {
 		e.term.requestActionSync(e.run.Namespace, e.run.ID)
 	}
 	return ok
+}
+
+// maxHoldTime limits how long other runs can hold a timer or event. It counts from the deadline or
+// the event, or from the start of the term if that is later.
+const maxHoldTime = job.Minute
+
+// MayHold implements workflow.AsyncEventEnv.
+func (e *runEnv) MayHold(at job.Time) bool {
+	return e.now.Sub(at) < maxHoldTime || time.Since(e.term.startedAt) < maxHoldTime.Duration()
 }
 
 // RunWithDefinition implements workflow.AsyncEventEnv.

@@ -105,6 +105,7 @@ func New(cfg Config) *Service {
 // leaderTerm holds the service's in-memory state for one leadership term.
 type leaderTerm struct {
 	*Service
+	startedAt           time.Time
 	log                 *slog.Logger
 	shards              [numShards]*runShard
 	wakeups             *wakeupQueue
@@ -129,7 +130,7 @@ const numShards = 4
 
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &leaderTerm{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config), eventWaits: newWaitRegistry(s.Machine.Feed().LastEvent())}
+	t := &leaderTerm{Service: s, startedAt: time.Now(), log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config), eventWaits: newWaitRegistry(s.Machine.Feed().LastEvent())}
 	// Subscribe to the feed before reading any rows, so that no change is missed in between.
 	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {

@@ -228,6 +228,7 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	if s.background.skip(id) {
 		return nil, nil //nolint:nilnil // the run returns with the worker's result
 	}
+	start := time.Now()
 	if !c.isCurrent(r) {
 		c = t.compute(ctx, r, level, budget.WithLimit(maxShardValidationCost))
 	}
@@ -237,7 +238,7 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	}
 	x, err = c.transition, c.err
 	if x == nil && err == nil {
-		t.pollHeldRun(r, now)
+		t.pollHeldRun(s, r, now, time.Since(start))
 		if s.takeActionSync(id) {
 			err = t.syncCommittedRun(ctx, r, now)
 		}

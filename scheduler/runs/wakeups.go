@@ -30,6 +30,10 @@ const (
 	// overdue by that much.
 	fastPollInterval = 20 * job.Millisecond
 	slowPollInterval = job.Second
+	// The intervals grow, up to about maxPollBackoff, while the polls of a namespace take more than
+	// one part in pollTimeDivisor of a shard's time.
+	pollTimeDivisor = 10
+	maxPollBackoff  = 10 * time.Second
 )
 
 // wakeupQueue holds the runs that are due to wake up within wakeupLookahead.
@@ -100,12 +104,23 @@ func (t *leaderTerm) enqueueRunAfterDelay(namespace string, id job.ID) {
 // such a run is waiting for the event matcher or for another run. Polling writes nothing to the log.
 //
 // The wake-up time is a multiple of the interval, so that repeated calls lead to a single poll.
-func (t *leaderTerm) pollHeldRun(r *model.Run, now job.Time) {
-	interval := job.Time(slowPollInterval)
-	if now.Sub(r.WakeAt) < slowPollInterval {
-		interval = job.Time(fastPollInterval)
-	}
+func (t *leaderTerm) pollHeldRun(s *runShard, r *model.Run, now job.Time, cost time.Duration) {
+	interval := job.Time(s.pollInterval(r, now, cost))
 	t.wakeups.schedule(now-now%interval+interval, now, r.Namespace, r.ID)
+}
+
+// pollInterval records the time that a poll of r took, and returns the interval for the next poll.
+func (s *runShard) pollInterval(r *model.Run, now job.Time, cost time.Duration) job.Duration {
+	backoff := min(max(0, time.Until(s.pollsPaidAt[r.Namespace]))+cost*pollTimeDivisor, maxPollBackoff)
+	s.pollsPaidAt[r.Namespace] = time.Now().Add(backoff)
+	interval := slowPollInterval
+	if now.Sub(r.WakeAt) < slowPollInterval {
+		interval = fastPollInterval
+	}
+	for interval.Duration() < backoff {
+		interval *= 2
+	}
+	return interval
 }
 
 // wakeupLoop enqueues each run when its wake-up time arrives.
