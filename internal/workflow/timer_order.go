@@ -26,6 +26,10 @@ const (
 	maxOrderedBytes = 4 << 20
 )
 
+// maxOrderedMessages limits the search for signals in an owner's inbox. Each iteration of a loop
+// repeats that search, and may also have a message in the inbox.
+const maxOrderedMessages = 1000
+
 // orderProgress is the part of an evaluator's state that orders timers and events.
 type orderProgress struct {
 	// committed is a view of the run before this transition, or nil until it is needed.
@@ -244,7 +248,7 @@ func (c *orderCheck) hasPendingMessage(v *runView, st *model.RunStep) bool {
 	own, ok := order.inputs[v.run.ID]
 	if !ok {
 		if r, _ := v.env.Run(v.run.ID); r != nil {
-			own = newRunInputs(r)
+			own = newRunInputs(r, r.Inbox)
 		}
 		order.inputs[v.run.ID] = own
 	}
@@ -264,7 +268,7 @@ type runInputs struct {
 	earliest map[inputKey]job.Time
 }
 
-func newRunInputs(r *model.Run) *runInputs {
+func newRunInputs(r *model.Run, inbox []model.RunMessage) *runInputs {
 	in := &runInputs{run: r, earliest: make(map[inputKey]job.Time)}
 	add := func(key inputKey, at job.Time) {
 		if !in.has(key, at) {
@@ -274,8 +278,8 @@ func newRunInputs(r *model.Run) *runInputs {
 	for i := range r.Signals {
 		add(inputKey{signal: r.Signals[i].Name}, r.Signals[i].At)
 	}
-	for i := range r.Inbox {
-		if m := &r.Inbox[i]; m.Kind == model.RunSignal {
+	for i := range inbox {
+		if m := &inbox[i]; m.Kind == model.RunSignal {
 			add(inputKey{signal: m.Name}, m.At)
 		} else if m.Kind == model.RunVote {
 			add(inputKey{votedStep: m.Step}, m.At)
@@ -300,7 +304,7 @@ func (o *orderProgress) inputsOfOwner(env Env, id job.ID) *runInputs {
 		case r.LoopStep != "":
 			in = o.inputsOfOwner(w, r.Parent.Run)
 		case !r.State.Ended():
-			in = newRunInputs(r)
+			in = newRunInputs(r, r.Inbox[:min(len(r.Inbox), maxOrderedMessages)])
 		}
 		o.ownerInputs[id] = in
 	}
