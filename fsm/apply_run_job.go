@@ -105,5 +105,5 @@ func stepEventDetail(m *model.RunMessage) string {
 //   - A later retry of the run would execute the step yet again.
 func errCannotRetryStepJob(j *model.Job) error {
 	return reject(job.Errorf(job.Conflict, "job_owned_by_run", "job %d cannot be retried on its own because it executed step %s of run %d", j.ID, j.RunStep.Step, j.RunStep.Run).
-		WithHint("retry the step with `orrery run retry %d`", j.RunStep.Run))
+		WithHint("retry the step with `orrery run retry %d`; if that run was terminated, start a new run instead", j.RunStep.Run))
 }

@@ -175,6 +175,7 @@ func TestEdgeCases(t *testing.T) {
 
 		"timestamp(0).formatTime('1 %H', '+02:00')":                             `"1 02"`,
 		"parseTime('v1 2027', 'v1 %Y')":                                         "error: parseTime() cannot use the literal text",
+		"timestamp('2027-10-31T00:30:00Z').addDate(0, 0, 0, 'Europe/Berlin')":   `"2027-10-31T00:30:00Z"`,
 		"timestamp(0).addDate(9000, 0, 0)":                                      "error: the year 10970 is out of range",
 		"timestamp('2018-11-04T12:00:00Z').startOf('day', 'America/Sao_Paulo')": `"2018-11-04T03:00:00Z"`,
 		"[1, 1].transformMapEntry(i, v, {'a': v})":                              `error: transformMapEntry() produced the key "a" twice`,

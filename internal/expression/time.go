@@ -146,6 +146,9 @@ func celAddDate(c call) ref.Val {
 		}
 		amounts[i] = int(n)
 	}
+	if amounts == [3]int{} {
+		return c.args[0] // the time of day can be ambiguous when daylight saving time ends
+	}
 	t := c.args[0].(types.Timestamp).In(zone)
 	// Day 0 of a month is the last day of the month before it.
 	last := time.Date(t.Year()+amounts[0], t.Month()+time.Month(amounts[1])+1, 0, 0, 0, 0, 0, time.UTC)

@@ -103,7 +103,7 @@ func TestUnsignedHeadersDoNotAffectDeduplication(t *testing.T) {
 			t.Errorf("repetition %d has the key %s, want %s", i, pair[1], pair[0])
 		}
 	}
-	const other = `{"id":"evt_2"}`
+	const other = `{"id":"evt_2","ID":"evt_1"}` // field names are case-sensitive
 	signature := hex.EncodeToString(sign([]byte(secret), timestamp+".", []byte(other)))
 	if key(Stripe, secret, other, headers("Stripe-Signature", "t="+timestamp+",v1="+signature)) == stripe {
 		t.Error("two Stripe events have the same key")

@@ -34,8 +34,10 @@ func TestEmptyComputedSelectorFailsStep(t *testing.T) {
 func TestEmptyComputedConcurrencyKeyIsRejected(t *testing.T) {
 	t.Parallel()
 	d := mustParse(t, `{workflow: w, concurrency: {key: "${{ input.env }}"}, steps: [{job: t}]}`)
-	if key, err := d.ConcurrencyKey(job.JSON(`{"env":""}`), nil); err == nil || !strings.Contains(err.Message, "is empty") {
-		t.Errorf("got key %q and error %+v, want an empty key error", key, err)
+	for _, input := range []string{`{"env":""}`, `{"env":null}`} {
+		if key, err := d.ConcurrencyKey(job.JSON(input), nil); err == nil || !strings.Contains(err.Message, "is empty") {
+			t.Errorf("%s: got key %q and error %+v, want an empty key error", input, key, err)
+		}
 	}
 }
 

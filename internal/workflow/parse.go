@@ -334,8 +334,8 @@ func (d *Definition) ConcurrencyKey(input job.JSON, b *budget.Budget) (string, *
 	text, evalErr := d.concurrencyKeyTemplate.renderText(&evalScope{runView: v})
 	switch {
 	case evalErr != nil:
-	case text == "": // a run with an empty key would have no limit
-		evalErr = evalErrorf("the key is empty; correct the input, or add a constant prefix to the key")
+	case text == "", text == "null": // a run with an empty key would have no limit
+		evalErr = evalErrorf("the key is empty or null; correct the input, or change the key's expression")
 	case len(text) > job.MaxKeyBytes:
 		evalErr = evalErrorf("the key is %d bytes long; the limit is %d", len(text), job.MaxKeyBytes)
 	}

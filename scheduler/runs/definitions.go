@@ -215,7 +215,7 @@ func (d *DefinitionCache) NewRunSpecWithin(ctx context.Context, namespace, name 
 	}
 	var failed *job.RunError
 	if spec.ConcurrencyKey, failed = def.ConcurrencyKey(spec.Input, b); failed != nil {
-		return nil, job.Errorf(job.Invalid, "invalid_key", "cannot compute the run's concurrency key: %s", failed.Message)
+		return nil, job.Errorf(job.Invalid, "invalid_key", "%s", failed.Message)
 	}
 	return spec, nil
 }
