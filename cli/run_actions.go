@@ -29,7 +29,7 @@ func (a *app) newRunActionCmds() []*cobra.Command {
 			_, err := c.CancelRun(ctx, id, reason)
 			return err
 		}),
-		a.newRunActionCmd("terminate ID...", "End runs immediately, without compensations or finally steps", "is being terminated", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
+		a.newRunActionCmd("terminate ID...", "End runs without running compensations or finally steps", "is being terminated", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
 			r, err := c.TerminateRun(ctx, id, reason)
 			if err == nil && r.State.Ended() && (r.Error == nil || r.Error.Kind != model.TerminatedErrorKind || r.Error.Step != "") {
 				return exit.Failuref(fmt.Sprintf("see its result with `orrery run show %d`", id), "run %d was not terminated, because it had already finished with state %s", id, r.State)

@@ -85,7 +85,7 @@ func (c *Client) CancelRun(ctx context.Context, id job.ID, reason string) (*api.
 	return c.runAction(ctx, id, "cancel", api.ReasonRequest{Reason: reason})
 }
 
-// TerminateRun ends a top-level run and its child runs immediately, and cancels their jobs. Unlike
+// TerminateRun ends a top-level run and its child runs, and cancels their jobs. Unlike
 // [Client.CancelRun], it skips the remaining compensations and finally steps. The run ends as
 // cancelled and cannot be retried.
 func (c *Client) TerminateRun(ctx context.Context, id job.ID, reason string) (*api.Run, error) {
