@@ -123,7 +123,7 @@ func (c *orderCheck) isHeld(s *step) bool {
 	env, isAsync := ev.env.(AsyncEventEnv) // without lag, different runs need no ordering
 	c.readsOtherRuns = isAsync && env.MayHold(c.at)
 	v := ev.order.committed
-	held, _ := c.searchChildren(v, s, nil)
+	held, _ := c.searchChildren(v, s, nil, 1)
 	return c.hasPendingInput(v, s) || held || c.isHeldByAncestor(v, s)
 }
 
@@ -145,7 +145,7 @@ func (c *orderCheck) isHeldByAncestor(v *runView, s *step) bool {
 			}
 		}
 		var held bool
-		held, v = c.searchChildren(v, s, s) // the other items of a loop are not rivals
+		held, v = c.searchChildren(v, s, s, 1) // the other items of a loop are not rivals
 		isCancelling := v.stepState(s) != nil && v.stepState(s).StopSent == model.StopCancel
 		if c.hasPendingInput(v, s) || held || isCancelling || v.status.SignalSync != 0 || c.hasEarlierTimer(v, s) {
 			return true
@@ -157,9 +157,13 @@ func (c *orderCheck) isHeldByAncestor(v *runView, s *step) bool {
 // searchChildren reports whether a step of v that competes with s has a child run in which
 // something must happen first. It ignores the step "except", which may be nil.
 //
+// iterations is the number of active iterations of the loops that the search has entered, multiplied
+// together. The search skips the runs that isHeldByAncestor would not hold. They keep starting new
+// work after the deadline, so waiting for them might never end.
+//
 // Runs advance concurrently, so a result can move from a child to v during the search. The second
 // result is a view of v from after the search.
-func (c *orderCheck) searchChildren(v *runView, s, except *step) (found bool, current *runView) {
+func (c *orderCheck) searchChildren(v *runView, s, except *step, iterations int64) (found bool, current *runView) {
 	if !c.readsOtherRuns {
 		return false, v
 	}
@@ -170,12 +174,16 @@ func (c *orderCheck) searchChildren(v *runView, s, except *step) (found bool, cu
 		if !mayHaveChildren || other == except || !competes(s, other) || order.runsLeft() == 0 {
 			continue
 		}
-		if st.Loop != nil && st.Loop.Running > order.runsLeft() { // even listing the items is costly
+		children := int64(1)
+		if st.Loop != nil {
+			children = max(1, st.Loop.Running)
+		}
+		if children > order.runsLeft() || iterations*children > maxOrderedRuns { // even listing the items is costly
 			continue
 		}
 		searched = true
 		v.eachChildID(other, func(id job.ID) bool {
-			found = c.isUnsettled(c.otherRun(v, id)) || found // continue, so that all waits are checked concurrently
+			found = c.isUnsettled(c.otherRun(v, id), iterations*children) || found // continue, so that all waits are checked concurrently
 			return order.runsLeft() > 0
 		})
 	}
@@ -189,14 +197,14 @@ func (c *orderCheck) searchChildren(v *runView, s, except *step) (found bool, cu
 
 // isUnsettled reports whether something must happen first in a child run or its descendants. The
 // parent has not received the child's result. child may be nil.
-func (c *orderCheck) isUnsettled(child *runView) bool {
+func (c *orderCheck) isUnsettled(child *runView, iterations int64) bool {
 	if child == nil || child.run.CreatedAt > c.at {
 		return false
 	}
 	if child.run.TransitionCount == 0 { // its first steps may be waits whose input is already committed
 		return c.forTimer && child.status.State == job.RunRunning
 	}
-	held, child := c.searchChildren(child, nil, nil)
+	held, child := c.searchChildren(child, nil, nil, iterations)
 	return child.status.State.Ended() || c.hasPendingInput(child, nil) || held || child.status.SignalSync != 0 || c.hasEarlierTimer(child, nil)
 }
 

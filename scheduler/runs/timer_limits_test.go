@@ -46,7 +46,7 @@ func TestOrderingReadsFewRuns(t *testing.T) {
 	}{
 		"small loop":                 {loop(1, race(timer, loop(20, "{wait: go}"))), 22},
 		"large loop":                 {race(timer, loop(101, "{wait: go}")), 0},
-		"nested loops":               {race(timer, loop(11, loop(11, "{delay: 1h}"))), 101},
+		"nested loops":               {race(timer, loop(11, loop(11, "{delay: 1h}"))), 12},
 		"large runs":                 {race(timer, loop(30, `{set: "`+strings.Repeat("x", 200<<10)+`"}, {delay: 1h}`)), 22},
 		"timers in large loop":       {race(loop(101, timer), loop(5, "{wait: go}")), 1},
 		"timers in nested loops":     {race(loop(11, loop(11, timer)), loop(5, "{wait: go}")), 2},
