@@ -77,3 +77,11 @@ func TestRepeatedWebhookDeliveryReturnsTheRunAfterTheWorkflowChanged(t *testing.
 	}
 	deliver("2").wantProblem(http.StatusBadRequest, "invalid_webhook")
 }
+
+func TestIdempotencyKeysOfTriggersAreReserved(t *testing.T) {
+	t.Parallel()
+	a := newWebhookAPI(t, "webhook: {name: hook}")
+	for _, key := range []string{"webhook/hook/1", "trigger/w/t/7.0"} {
+		a.post("/v1/workflows/w/runs", `{}`, "Idempotency-Key", key).wantProblem(http.StatusBadRequest, "invalid_value")
+	}
+}

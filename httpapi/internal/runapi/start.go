@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -83,6 +84,10 @@ func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name str
 	}
 	if len(c.IdempotencyKey) > job.MaxKeyBytes {
 		return nil, rest.InvalidField("invalid_value", parent+"/idempotency_key", "is too long; the limit is "+strconv.Itoa(job.MaxKeyBytes)+" bytes")
+	}
+	if strings.HasPrefix(c.IdempotencyKey, "webhook/") || strings.HasPrefix(c.IdempotencyKey, "trigger/") {
+		// A client could otherwise take the key of a future delivery or event, and so block its run.
+		return nil, rest.InvalidField("invalid_value", parent+"/idempotency_key", `cannot start with "webhook/" or "trigger/", which are reserved for runs that triggers start`)
 	}
 	if c.IdempotencyKey != "" {
 		hash := sha256.Sum256(append([]byte(name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
