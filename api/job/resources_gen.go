@@ -638,8 +638,8 @@ type RunStatus struct {
 	Signals []Signal `json:"signals,omitempty"`
 	// Retries is the number of times that the run was retried from the point of failure.
 	Retries int `json:"retries,omitempty"`
-	// CompensationRequested is set if the parent run has asked this run to roll back. That happens
-	// when this run has already completed and the parent is compensating its own steps.
+	// CompensationRequested is set if the parent run has asked this finished run to roll back, or to
+	// repeat the compensations that failed.
 	CompensationRequested bool `json:"compensation_requested,omitempty"`
 }
 
