@@ -73,6 +73,9 @@ func (s *scriptScanner) scanCommands(nested bool) {
 			words = s.scanRedirection(words)
 		case c == ' ', c == '\t':
 			s.take(1)
+		case c == '(' && emptyParensPattern.MatchString(s.rest): // the body of a function follows
+			s.take(strings.IndexByte(s.rest, ')') + 1)
+			endCommand(false)
 		case c == '(':
 			s.take(1)
 			s.scanCommands(true)
@@ -94,16 +97,16 @@ func (s *scriptScanner) scanCommands(nested bool) {
 	}
 }
 
-// scanRedirection consumes a redirection operator and returns the updated words of the command. A
-// redirection may precede the command's name, as in "2>/dev/null eval". Its descriptor and target
-// are then dropped, so that neither is mistaken for the name.
+// scanRedirection consumes a redirection operator and returns the updated words of the command. It
+// drops the descriptor and the target, so that neither is mistaken for the command's name or an
+// argument. It keeps an input file that follows the name, because "sh <file" runs that file.
 func (s *scriptScanner) scanRedirection(words []string) []string {
-	s.take(len(redirectionPattern.FindString(s.rest)))
+	isInput := s.take(len(redirectionPattern.FindString(s.rest)))[0] == '<'
 	before := words
 	if n := len(words); n > 0 && strings.Trim(words[n-1], "0123456789") == "" {
 		before = words[:n-1]
 	}
-	if slices.ContainsFunc(before, func(word string) bool { return !precedesCommandName(word) }) {
+	if isInput && slices.ContainsFunc(before, func(word string) bool { return !precedesCommandName(word) }) {
 		return words
 	}
 	s.scanWord()
@@ -233,6 +236,8 @@ var (
 	arithmeticTests = []string{"-eq", "-ne", "-lt", "-le", "-gt", "-ge"}
 	// commandPrefixes are words that can precede the name of a command.
 	commandPrefixes = []string{"!", "{", "if", "then", "elif", "else", "while", "until", "do", "builtin", "command", "coproc", "-p", "--"}
+	// emptyParensPattern matches the parentheses after the name of a function.
+	emptyParensPattern = regexp.MustCompile(`^\([ \t]*\)`)
 	// redirectionPattern matches a redirection operator and the blanks after it.
 	redirectionPattern = regexp.MustCompile(`^(?:&>>?|>[>&|]?|<[>&]?)[ \t]*`)
 	// subscriptPattern matches the start of an assignment to an array element. If the subscript
@@ -275,6 +280,9 @@ func (s *scriptScanner) rejectVariableNames(words []string) {
 // arguments as code. Using quote() does not make such an argument safe, because the shell removes
 // the quotes before the command sees it.
 func (s *scriptScanner) checkScriptCommand(words, piped []string) {
+	if i := slices.Index(words, "{"); i >= 2 && words[i-2] == "function" {
+		words = words[i:]
+	}
 	for len(words) > 0 && precedesCommandName(words[0]) {
 		s.rejectCodeAssignments(words[:1])
 		s.reject(subscriptPattern.FindString(words[0]))
