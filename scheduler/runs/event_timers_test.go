@@ -124,13 +124,13 @@ func runNestedTimerTest(t *testing.T, wait, wantJob string, f func(h *harness, i
 }
 
 func TestCommitTimeDecidesAcrossRuns(t *testing.T) {
-	for want, emitAfter := range map[string]time.Duration{"in_time": 0, "expired": 35 * time.Second} {
+	for want, emitAfter := range map[string]time.Duration{"in_time": 0, "expired": 31 * time.Second} {
 		t.Run(want, func(t *testing.T) {
 			runNestedTimerTest(t, waitForPaid, want, func(h *harness, _ job.ID) {
 				catchUp := h.stallMatchers()
 				time.Sleep(emitAfter)
 				h.emitEvent("order.paid", "1")
-				time.Sleep(40*time.Second - emitAfter)
+				time.Sleep(33*time.Second - emitAfter) // past the deadline, but within maxHoldTime
 				catchUp()
 			})
 		})
@@ -146,9 +146,9 @@ func TestLoserInAnotherRunStartsNoStep(t *testing.T) {
 		emitAfter time.Duration
 	}{
 		"delay after event":        {race(loop(waitForPaid), loop(loop("{delay: 1m}, "+forbidden))), 50 * time.Second},
-		"event after delay":        {race(loop(loop(waitForPaid+", "+forbidden)), loop("{delay: 1m}")), 70 * time.Second},
-		"event after loop timeout": {"{timeout: 1m, foreach: [1], steps: [" + loop(waitForPaid+", "+forbidden) + "]}", 70 * time.Second},
-		"delay after delay":        {"{mode: race, parallel: {a: [" + waitForPaid + "], b: [{delay: 70s}, " + forbidden + "], c: [" + loop("{delay: 1m}") + "]}}", 80 * time.Second},
+		"event after delay":        {race(loop(loop(waitForPaid+", "+forbidden)), loop("{delay: 1m}")), 61 * time.Second},
+		"event after loop timeout": {"{timeout: 1m, foreach: [1], steps: [" + loop(waitForPaid+", "+forbidden) + "]}", 61 * time.Second},
+		"delay after delay":        {"{mode: race, parallel: {a: [" + waitForPaid + "], b: [{delay: 61s}, " + forbidden + "], c: [" + loop("{delay: 1m}") + "]}}", 62 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runTestInBothModes(t, "{workflow: w, steps: ["+tc.step+"]}", func(h *harness) {
@@ -157,7 +157,7 @@ func TestLoserInAnotherRunStartsNoStep(t *testing.T) {
 				catchUp := h.stallMatchers()
 				time.Sleep(tc.emitAfter)
 				h.emitEvent("order.paid", "1")
-				time.Sleep(90*time.Second - tc.emitAfter)
+				time.Sleep(63*time.Second - tc.emitAfter)
 				catchUp()
 				time.Sleep(10 * time.Second)
 				if state, started := h.getRun(id).State, h.findRunWithStep(id, "forbidden") != nil; !state.Ended() || started {

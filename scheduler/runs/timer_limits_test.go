@@ -86,11 +86,11 @@ func TestOtherRunHoldsTimerForLimitedTime(t *testing.T) {
 		id := h.startRun("{}")
 		synctest.Wait()
 		defer h.stallMatchers()()
-		time.Sleep(time.Minute + 55*time.Second)
+		time.Sleep(time.Minute + 4*time.Second)
 		if state := h.getRun(id).State; state != job.RunRunning {
 			h.t.Errorf("the run is %s, want its timer to be held", state)
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(3 * time.Second)
 		if state := h.getRun(id).State; state != job.RunFailed {
 			h.t.Errorf("the run is %s, want failed", state)
 		}
