@@ -62,6 +62,7 @@ func TestShellExpressionsWithQuote(t *testing.T) {
 		"echo ${a:-@Q}", "echo $((@Q))", "echo $'@Q'", "eval echo @Q", "ssh host echo @Q", "sudo sh -c @Q", "sh <<< @Q",
 		"echo @Q | sh", "time eval echo @Q", "time -p eval @Q", "2>/dev/null eval @Q", "A=1 >log 2>&1 eval @Q", "&>> log sh -c @Q",
 		"f() { eval @Q; }; f", "function f { ssh host echo @Q; }", "sh 2>&1 -c @Q", "sh -c 2>/dev/null @Q",
+		"for i do ssh host echo @Q; done", "for ((i=0;i<1;i++)) { eval @Q; }", "case a in (a) eval @Q;; esac",
 		`sh -c "echo $(basename @Q)"`, `ssh host "echo $(echo @Q)"`, `eval "$(echo @Q)"`,
 		"BASH_ENV=@Q bash a.sh", "export BASH_ENV=@Q",
 		"let n=@Q", "a[@Q]=1", "a[1 + @Q]=1", "a=([@Q]=1)", "a[@Q]+=1", "printf -v @Q %s a", "printf -v@Q a", "unset @Q",
@@ -73,7 +74,7 @@ func TestShellExpressionsWithQuote(t *testing.T) {
 	}
 	for _, script := range []string{
 		"A=${{ quote(string(input.n)) }} ls",
-		"f() { ls @Q; }; f", "time ls @Q", "2>/dev/null ls @Q >@Q", "diff <(ls @Q) a", "yq eval @Q a.yaml", "n=$(wc -l @Q)",
+		"f() { ls @Q; }; f", "for i in @Q; do ls; done", "case a in a) ls @Q;; esac", "time ls @Q", "2>/dev/null ls @Q >@Q", "diff <(ls @Q) a", "yq eval @Q a.yaml", "n=$(wc -l @Q)",
 		"a[0]=@Q", "curl -d a[@Q]=1", "printf -v a %s @Q", "local -r a=@Q", "[ -f @Q ]", "grep -v @Q", "ls \\\n  @Q &&\\\nls @Q",
 		"echo @Q | cat; sh", `echo "it's" a#b --ref=@Q`, `echo "$(basename @Q)"`, "# it's\nA=@Q ls ${B} $((1+2)) @Q", "cat <<E\n'\nE\necho @Q",
 	} {

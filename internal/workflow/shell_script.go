@@ -276,13 +276,31 @@ func (s *scriptScanner) rejectVariableNames(words []string) {
 	}
 }
 
+// skipCompoundHeader removes the header of a function, loop or case statement if the first command
+// of its body follows without a separator, as in "for i do eval".
+func skipCompoundHeader(words []string) []string {
+	start := slices.IndexFunc(words, func(word string) bool { return !precedesCommandName(word) })
+	if start < 0 {
+		return words
+	}
+	switch rest := words[start:]; rest[0] {
+	case "function", "for", "select":
+		if i := slices.IndexFunc(rest, func(word string) bool { return word == "{" || word == "do" }); i >= 0 {
+			return rest[i:]
+		}
+	case "case": // case WORD in (PATTERN) COMMAND
+		if len(rest) > 3 {
+			return rest[3:]
+		}
+	}
+	return words
+}
+
 // checkScriptCommand checks one command of a script. Some commands, such as eval, run their
 // arguments as code. Using quote() does not make such an argument safe, because the shell removes
 // the quotes before the command sees it.
 func (s *scriptScanner) checkScriptCommand(words, piped []string) {
-	if i := slices.Index(words, "{"); i >= 2 && words[i-2] == "function" {
-		words = words[i:]
-	}
+	words = skipCompoundHeader(words)
 	for len(words) > 0 && precedesCommandName(words[0]) {
 		s.rejectCodeAssignments(words[:1])
 		s.reject(subscriptPattern.FindString(words[0]))
