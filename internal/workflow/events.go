@@ -27,8 +27,8 @@ type AsyncEventEnv interface {
 	// called after the timer's deadline has passed. It returns true only if it is certain that no
 	// event matched up to the deadline.
 	MayTimeOut(st *model.RunStep, deadline job.Time) bool
-	// MayHold reports whether other runs may still hold a timer with the given deadline, or an event
-	// with the given time. It must return false eventually.
+	// MayHold reports whether work in other runs may still hold a timer with the given deadline, or
+	// an event with the given time. It must return false eventually.
 	MayHold(at job.Time) bool
 	// RunWithDefinition is like Run, but also returns the definition that the run executes. It
 	// returns nil if the run or its definition no longer exists.

@@ -104,8 +104,9 @@ type orderCheck struct {
 	at job.Time
 	// forTimer is set for a timer. An event does not wait for other events, signals or votes.
 	forTimer bool
-	// readsOtherRuns is set if other runs can hold the timer or event.
-	readsOtherRuns bool
+	// waitsForOtherRuns is set if work in other runs can still hold the timer or event. An earlier timer
+	// of an ancestor holds it regardless.
+	waitsForOtherRuns bool
 }
 
 // isHeld reports whether anything must precede the timer or event of step s.
@@ -121,7 +122,7 @@ func (c *orderCheck) isHeld(s *step) bool {
 		ev.order.inputs, ev.order.ownerInputs = make(map[job.ID]*runInputs), make(map[job.ID]*runInputs)
 	}
 	env, isAsync := ev.env.(AsyncEventEnv) // without lag, different runs need no ordering
-	c.readsOtherRuns = isAsync && env.MayHold(c.at)
+	c.waitsForOtherRuns = isAsync && env.MayHold(c.at)
 	v := ev.order.committed
 	held, _ := c.searchChildren(v, s, nil, 1)
 	return c.hasPendingInput(v, s) || held || c.isHeldByAncestor(v, s)
@@ -144,10 +145,16 @@ func (c *orderCheck) isHeldByAncestor(v *runView, s *step) bool {
 				return false
 			}
 		}
+		if c.hasEarlierTimer(v, s) { // without a time limit, because that timer waits only for earlier work
+			return true
+		}
+		if !c.waitsForOtherRuns {
+			continue
+		}
 		var held bool
 		held, v = c.searchChildren(v, s, s, 1) // the other items of a loop are not rivals
 		isCancelling := v.stepState(s) != nil && v.stepState(s).StopSent == model.StopCancel
-		if c.hasPendingInput(v, s) || held || isCancelling || v.status.SignalSync != 0 || c.hasEarlierTimer(v, s) {
+		if c.hasPendingInput(v, s) || held || isCancelling || v.status.SignalSync != 0 {
 			return true
 		}
 	}
@@ -164,7 +171,7 @@ func (c *orderCheck) isHeldByAncestor(v *runView, s *step) bool {
 // Runs advance concurrently, so a result can move from a child to v during the search. The second
 // result is a view of v from after the search.
 func (c *orderCheck) searchChildren(v *runView, s, except *step, iterations int64) (found bool, current *runView) {
-	if !c.readsOtherRuns {
+	if !c.waitsForOtherRuns {
 		return false, v
 	}
 	searched, order := false, &c.ev.order
@@ -246,7 +253,7 @@ func (c *orderCheck) hasPendingInput(v *runView, s *step) (found bool) {
 // the waiting step st of v.
 func (c *orderCheck) hasPendingMessage(v *runView, st *model.RunStep) bool {
 	order := &c.ev.order
-	if _, isAsync := v.env.(AsyncEventEnv); v.def.isLoopBody() && (c.readsOtherRuns || !isAsync) {
+	if _, isAsync := v.env.(AsyncEventEnv); v.def.isLoopBody() && (c.waitsForOtherRuns || !isAsync) {
 		if owner := order.inputsOfOwner(v.env, v.run.Parent.Run); owner != nil && owner.has(inputKey{signal: st.Signal}, c.at) {
 			return true
 		}
@@ -323,7 +330,7 @@ func (o *orderProgress) inputsOfOwner(env Env, id job.ID) *runInputs {
 // the check may not read it.
 func (c *orderCheck) otherRun(v *runView, id job.ID) *runView {
 	order := &c.ev.order
-	if env, isAsync := v.env.(AsyncEventEnv); isAsync && c.readsOtherRuns && order.runsLeft() > 0 {
+	if env, isAsync := v.env.(AsyncEventEnv); isAsync && order.runsLeft() > 0 {
 		order.runsRead++
 		if d, r, w := env.RunWithDefinition(id); r != nil {
 			order.bytesRead += r.Msgsize()

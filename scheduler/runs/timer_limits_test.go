@@ -118,3 +118,20 @@ func TestCostlyPollsSlowDown(t *testing.T) {
 		}
 	})
 }
+
+// A run's own event wait can hold its timeout for longer than maxHoldTime. The later timers of its
+// children must still wait for that timeout.
+func TestChildWaitsForHeldTimeout(t *testing.T) {
+	const work = "{foreach: [1], steps: [{delay: 61s}, {id: forbidden, set: 1}]}"
+	runTestOnce(t, "{workflow: w, steps: [{timeout: 1m, mode: race, parallel: {a: ["+waitForPaid+"], b: ["+work+"]}}]}", false, func(h *harness) {
+		id := h.startRun("{}")
+		synctest.Wait()
+		catchUp := h.stallMatchers()
+		time.Sleep(3 * time.Minute)
+		catchUp()
+		time.Sleep(10 * time.Second)
+		if state, started := h.getRun(id).State, h.findRunWithStep(id, "forbidden") != nil; state != job.RunFailed || started {
+			h.t.Errorf("the run is %s, and the step after the delay started = %t; want failed and false", state, started)
+		}
+	})
+}
