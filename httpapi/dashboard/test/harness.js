@@ -2,7 +2,7 @@
 
 import { execFileSync, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -74,7 +74,14 @@ export async function startCluster() {
   const addresses = nodes.map((n) => n.url).join(",");
   return {
     nodes,
-    tokenFile,
+    /**
+     * Replaces the token file atomically, because concurrent tests start agents that read it.
+     * @param {string} text
+     */
+    setTokens: (text) => {
+      writeFileSync(tokenFile + ".new", text, { mode: 0o600 });
+      renameSync(tokenFile + ".new", tokenFile);
+    },
     /**
      * Starts an agent and returns a function that kills it.
      * @param {string[]} args

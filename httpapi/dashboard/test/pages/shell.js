@@ -1,7 +1,6 @@
 // Tests of the application shell: sign-in, permissions, namespaces and the change stream.
 
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
 import { token, until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
@@ -9,7 +8,7 @@ import { token, until } from "../harness.js";
 /** @param {Tools} t */
 export async function sign_in_sign_out_and_revocation({ page, context, url, cluster, expectText }) {
   const guest = "guest-" + token;
-  writeFileSync(cluster.tokenFile, `ann: ${token}\nbob: ${guest}\n`);
+  cluster.setTokens(`ann: ${token}\nbob: ${guest}\n`);
   await context.clearCookies();
   await page.goto(url);
   const field = page.getByLabel("Token");
@@ -30,7 +29,7 @@ export async function sign_in_sign_out_and_revocation({ page, context, url, clus
   await page.goto(url + "/#/queues"); // this page does not poll, so only its change stream can detect that the token is revoked
   await signIn(guest);
   await expectText("No queues yet");
-  writeFileSync(cluster.tokenFile, `ann: ${token}\n`);
+  cluster.setTokens(`ann: ${token}\n`);
   await field.waitFor();
 }
 
