@@ -125,17 +125,21 @@ func TestCancellationDoesNotBlockCompensationOrRetry(t *testing.T) {
 // assigned to an agent.
 func TestAssignedJobIsNotDispatchedAfterAnAncestorStops(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{foreach: [1], steps: [{delay: 1m}, {job: a}]}]}", false, func(h *harness) {
-		var id job.ID
+		started := make(chan job.ID, 1)
 		h.restartWith(func(c *Config) {
 			c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 				if x, ok := items[0].Command.(*command.AdvanceRun); ok && len(x.JobsToSubmit) > 0 {
 					x.JobsToSubmit[0].Assign = &command.Assignment{Agent: "a"}
-					h.sendRunMessage(id, model.RunCancel, "")
+					for id := range started { // cancels the run once
+						h.sendRunMessage(id, model.RunCancel, "")
+					}
 				}
 				return h.Propose(ctx, items...)
 			}
 		})
-		id = h.startRun("{}")
+		id := h.startRun("{}")
+		started <- id
+		close(started)
 		time.Sleep(time.Minute)
 		h.wantStateSoon(id, job.RunCancelled) // a dispatched job would keep the run in the stopping state
 	})
