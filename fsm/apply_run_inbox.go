@@ -1,0 +1,125 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// appendToInbox appends a message to the inbox of a run. It does nothing if the run was deleted.
+func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string) error {
+	old, err := a.findRun(id)
+	if err != nil || old == nil || isRedundantMessage(old.Inbox, m) {
+		return err
+	}
+	next := new(*old)
+	m.At = cmp.Or(m.At, a.now) // a signal forwarded from another run keeps its original timestamp
+	if m.Kind == model.RunStepEnded && shouldSpillOutput(len(m.Payload), len(old.Inbox)) {
+		m = a.spillOutput(old, *m)
+	}
+	if m.Kind == model.RunStepEnded && len(old.Inbox) >= minInboxLengthToShorten {
+		m = trimRunMessage(*m)
+	}
+	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, and none reads past its own length
+	next.NoteInboxMessage(m)
+	a.tables.Runs.PutGrown(id, next, record.InboxMessageSize(m)) // Put would scan the whole inbox for each message
+	a.events.emitRun(job.RunNotified, next, text)
+	return nil
+}
+
+// trimRunMessage returns a copy of m with a truncated error message and without the summary of the
+// job's durable steps. The summary is safe to omit because it is used only for display.
+func trimRunMessage(m model.RunMessage) *model.RunMessage {
+	m.JobSteps = nil
+	if m.Error != nil {
+		m.Error = new(*m.Error)
+		m.Error.Message = record.TruncateEventDetail(m.Error.Message)
+	}
+	return &m
+}
+
+// isRedundantMessage reports whether a new cancel or pause message would only repeat a message that
+// is already in the inbox. It returns false for all other kinds.
+//
+// A repeat is not redundant if the run may have resumed in between. For example, a new pause is
+// redundant if the inbox holds [pause], but not if it holds [pause, resume].
+func isRedundantMessage(inbox []model.RunMessage, m *model.RunMessage) bool {
+	if m.Kind != model.RunCancel && m.Kind != model.RunPause {
+		return false
+	}
+	for i := range slices.Backward(inbox) {
+		switch inbox[i].Kind {
+		case m.Kind:
+			if m.Terminate && !inbox[i].Terminate || m.Kind == model.RunPause && m.Run != inbox[i].Run {
+				continue // a termination does more than a cancellation, and a user's pause outlasts the parent's
+			}
+			return true
+		case model.RunResume, model.RunRetry, model.RunCompensate, model.RunRecover, model.RunAdmit:
+			return false
+		default:
+		}
+	}
+	return false
+}
+
+// countsTowardInboxLimit reports whether a kind of message counts toward maxInboxMessages. The
+// remaining kinds cannot flood the inbox:
+//   - A step finishes only once.
+//   - A workflow run is admitted only once.
+//   - Redundant cancellations and pauses are dropped.
+func countsTowardInboxLimit(kind model.RunMessageKind) bool {
+	return kind == model.RunSignal || kind == model.RunVote || kind == model.RunResume || kind == model.RunRetry || kind == model.RunCompensate || kind == model.RunRecover
+}
+
+// inboxFull reports whether another client message with a payload of size bytes would exceed the
+// inbox's limits.
+func inboxFull(inbox []model.RunMessage, size int) bool {
+	n := 0
+	for i := range inbox {
+		if countsTowardInboxLimit(inbox[i].Kind) {
+			n, size = n+1, size+len(inbox[i].Payload)
+		}
+	}
+	return n >= maxInboxMessages || n > 0 && size > job.MaxRunSignalBytes
+}
+
+// spillOutput moves m's payload to a separate row and returns a message that refers to that row.
+func (a *entryApplier) spillOutput(run *model.Run, m model.RunMessage) *model.RunMessage {
+	m.SpilledPayloadRow = 1
+	for i := len(run.Inbox) - 1; i >= 0 && m.SpilledPayloadRow == 1; i-- {
+		m.SpilledPayloadRow = run.Inbox[i].SpilledPayloadRow + 1
+	}
+	ref := model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow)
+	a.tables.RunItems.Put(ref, &model.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
+	m.Payload = nil
+	return &m
+}
+
+// sendRunMessage appends a client message, such as a signal or cancellation, to a run's inbox.
+func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Result) error {
+	old, err := a.requireRun(c.Run)
+	if err != nil {
+		return err
+	}
+	if c.Message.Kind == model.RunResume && c.Message.Run == 0 { // a user sent it, not the parent
+		if err := a.checkParentNotPaused(old); err != nil {
+			return err
+		}
+	}
+	if c.Message.Kind == model.RunRetry && c.Message.Payload != nil && (!old.ClientView().State.Ended() || old.State == job.RunCompleted) {
+		return reject(job.Errorf(job.Conflict, "wrong_state", "another request has already retried run %d, so the new input was not applied", old.ID).
+			WithHint("cancel the run and retry it again, or start a new run"))
+	}
+	if countsTowardInboxLimit(c.Message.Kind) && inboxFull(old.Inbox, len(c.Message.Payload)) {
+		return reject(job.Errorf(job.Overloaded, "run_busy", "run %d has too many unprocessed messages", old.ID).
+			WithHint("try again shortly"))
+	}
+	m := c.Message
+	m.By, m.At = a.actor, a.now
+	r.Job = old.ID
+	return a.appendToInbox(old.ID, &m, m.Kind.String())
+}
