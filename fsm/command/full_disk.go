@@ -23,7 +23,7 @@ const (
 type Origin struct {
 	// FromLeaderService is true if a leader service generated the command, and false if a client sent it.
 	FromLeaderService bool
-	// BulkAction applies to a AdvanceOperation command. It is the action that the command's bulk
+	// BulkAction applies to an AdvanceOperation command. It is the action that the command's bulk
 	// operation performs.
 	BulkAction job.BulkAction
 }

@@ -13,8 +13,9 @@ import (
 // The competing steps can be in the same run, in its ancestors or in their descendants.
 //
 // The rule cannot deadlock, because a timer or event waits only for strictly earlier timers, and for
-// work that depends on no timer. Other runs cannot hold a timer for long either. A run that was
-// created after the deadline is ignored, and AsyncEventEnv.MayHold ends the wait for the rest.
+// work that depends on no timer. The wait for work in other runs ends when AsyncEventEnv.MayHold
+// returns false. Two waits have no time limit: for the event matcher to check the run's own waits,
+// and for an ancestor's earlier timer.
 //
 // In this file, a timer is identified by its step, and nil means the run's timeout.
 
@@ -77,8 +78,8 @@ func (s *step) isInRivalBranchOf(other *step) bool {
 	return s != nil && s.stage() == workStage && s.branchIndex != other.branchIndex
 }
 
-// competes reports whether one of two steps of a run can stop the other. If a is nil, it stands for
-// the whole run.
+// competes reports whether one of two steps of a run can stop the other. A nil a means the whole
+// run.
 func competes(a, b *step) bool {
 	return timerCanStop(a, b) || a != nil && timerCanStop(b, a)
 }
@@ -249,7 +250,7 @@ func (c *orderCheck) hasPendingInput(v *runView, s *step) (found bool) {
 	return found
 }
 
-// hasPendingMessage reports whether a signal or vote that was committed in time is on its way to
+// hasPendingMessage reports whether a signal or vote that was committed in time has yet to reach
 // the waiting step st of v.
 func (c *orderCheck) hasPendingMessage(v *runView, st *model.RunStep) bool {
 	order := &c.ev.order
