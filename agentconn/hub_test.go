@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -442,4 +444,47 @@ func TestShutdownSendsCloseFrame(t *testing.T) {
 		t.Errorf("connection ended with %v, want status GoingAway", err)
 	}
 	<-f.hubStopped
+}
+
+// revokedListener accepts connections whose token is revoked once the flag is set. Their writes
+// then fail, but their reads still block, so that the session's writer notices first.
+type revokedListener struct {
+	net.Listener
+	revoked *atomic.Bool
+}
+
+func (l revokedListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return revokedConn{c, l.revoked}, err
+}
+
+type revokedConn struct {
+	net.Conn
+	revoked *atomic.Bool
+}
+
+func (c revokedConn) TokenRevoked() bool { return c.revoked.Load() }
+
+func (c revokedConn) Write(b []byte) (int, error) {
+	if c.TokenRevoked() {
+		return 0, net.ErrClosed
+	}
+	return c.Conn.Write(b)
+}
+
+func TestFailedWriteReportsRevokedToken(t *testing.T) {
+	t.Parallel()
+	hf, revoked := newHubFixture(t), new(atomic.Bool)
+	srv := httptest.NewUnstartedServer(hf.hub)
+	srv.Listener = revokedListener{srv.Listener, revoked}
+	srv.Start()
+	t.Cleanup(srv.Close)
+	hf.url = srv.URL
+
+	_, env := hf.connect(t, wire.JSON, "a")
+	revoked.Store(true)
+	hf.deliverToSession(env, wire.Message{Welcome: &wire.Welcome{}})
+	if code := hf.leader.waitSessionDown(t); code != "token_revoked" {
+		t.Errorf("the session closed with the code %q, want token_revoked", code)
+	}
 }

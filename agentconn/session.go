@@ -14,7 +14,6 @@ import (
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -313,11 +312,18 @@ func (s *session) closeReasonForReadError(err error) *closeReason {
 		return protocolViolationReason("hello_timeout", "the agent did not send a hello within "+s.hub.cfg.HelloTimeout.String(), websocket.StatusPolicyViolation, false)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return protocolViolationReason("heartbeat_timeout", "timed out waiting for a heartbeat from the agent", websocket.StatusPolicyViolation, false)
-	case errors.Is(err, token.ErrRevoked):
-		return &closeReason{code: "token_revoked", reason: "the agent's token was revoked", skipCloseHandshake: true}
 	default:
-		return &closeReason{code: "lost", reason: "the connection was lost", skipCloseHandshake: true}
+		return s.closeReasonForLostConnection()
 	}
+}
+
+// closeReasonForLostConnection describes a connection that failed during a read or write. Either
+// can fail first, and the WebSocket library does not pass the first error on to the other.
+func (s *session) closeReasonForLostConnection() *closeReason {
+	if c, ok := s.socket.Conn.(interface{ TokenRevoked() bool }); ok && c.TokenRevoked() {
+		return &closeReason{code: "token_revoked", reason: "the agent's token was revoked", skipCloseHandshake: true}
+	}
+	return &closeReason{code: "lost", reason: "the connection was lost", skipCloseHandshake: true}
 }
 
 // cleanUp runs after the reader has stopped. It waits for the writer, closes the session at the

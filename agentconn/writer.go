@@ -184,11 +184,11 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeR
 		return true
 	}
 	if err := s.writeAsFrames(ctx, msgs); err != nil {
-		code, reason := "lost", "the connection was lost"
+		reason := s.closeReasonForLostConnection()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			code, reason = "slow_agent", "the agent is reading too slowly"
+			reason.code, reason.reason = "slow_agent", "the agent is reading too slowly"
 		}
-		s.beginClose(closeReason{code: code, reason: reason, skipCloseHandshake: true})
+		s.beginClose(*reason)
 		_ = s.socket.SetDeadline(time.Unix(1, 0)) // unblock the reader explicitly, because beginClose does nothing if the session was already closing
 		return true
 	}

@@ -100,15 +100,9 @@ type revocableConn struct {
 	stopRevocationWatch func() bool
 }
 
-// Read implements net.Conn. It returns token.ErrRevoked if the connection was closed because its
-// token was revoked.
-func (c *revocableConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if err != nil && c.tokenCtx.Err() != nil {
-		err = context.Cause(c.tokenCtx)
-	}
-	return n, err
-}
+// TokenRevoked reports whether the connection's token has been revoked. Agent sessions use it to
+// report why a read or write failed.
+func (c *revocableConn) TokenRevoked() bool { return c.tokenCtx.Err() != nil }
 
 // Close implements net.Conn.
 func (c *revocableConn) Close() error {
