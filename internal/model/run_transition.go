@@ -38,7 +38,7 @@ func ApplyTransition(r *Run, t *RunTransition) *Run {
 	if len(t.ChangedSteps) == 0 {
 		return next
 	}
-	next.Steps = slices.Grow(slices.Clone(r.Steps), len(t.ChangedSteps))
+	next.Steps = append(make([]RunStep, 0, len(r.Steps)+len(t.ChangedSteps)), r.Steps...)
 	find := next.StepFinder(len(t.ChangedSteps)) // find stays valid in the loop below, because the appends do not reallocate next.Steps and the loop never looks up an appended step
 	for i := range t.ChangedSteps {
 		if old := find(t.ChangedSteps[i].ID); old != nil {

@@ -16,7 +16,7 @@ import (
 var errNeedsStorage = errors.New("transition needs data that is not in memory")
 
 // These constants set the work budget of one call to Service.PrepareEntry: about 1 ms, plus 20 µs per
-// command. The budget is small because Prepare blocks all other proposals.
+// command. The budget is small because PrepareEntry blocks all other proposals.
 //
 // All workflow transitions in the log entry share the budget. A transition that does not fit is
 // computed later, by its run's shard.
@@ -25,7 +25,7 @@ const (
 	prepareCostPerItem = 200
 )
 
-// preparedTransition is a transition that Prepare attached to the command that causes it.
+// preparedTransition is a transition that PrepareEntry attached to the command that causes it.
 type preparedTransition struct {
 	itemIndex  int
 	transition *transition
@@ -35,7 +35,7 @@ type preparedTransition struct {
 // PrepareEntry is called by the proposer just before the proposer encodes a log entry. The proposer must
 // call the returned function once, with the outcome of the entry.
 //
-// Prepare looks for commands that start a workflow run or finish the job of a step. It computes the
+// It looks for commands that start a workflow run or finish the job of a step. It computes the
 // run's next transition and attaches the transition to the command. The transition then needs no
 // log entry of its own, which saves one fsync round per step.
 //
@@ -49,6 +49,7 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 		return func([]command.Result, error) {}
 	}
 	var prepared []preparedTransition
+	preparedRuns := make(map[job.ID]bool)
 	b := budget.WithLimit(prepareBaseCost + prepareCostPerItem*len(items))
 	size := 0
 	for i := range items {
@@ -63,10 +64,10 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 			}
 		case *command.FinishAttempt:
 			if c.NextTransition = nil; size < maxPreparedTransitionBytes {
-				x = t.transitionAfterJob(c, prepared, b)
+				x = t.transitionAfterJob(c, preparedRuns, b)
 			}
 			if x != nil {
-				c.NextTransition = x.command
+				c.NextTransition, preparedRuns[x.runBefore.ID] = x.command, true
 			}
 		}
 		if x != nil {
@@ -104,7 +105,7 @@ func (t *leaderTerm) firstTransition(namespace string, spec *model.RunSpec, b *b
 // transitionAfterJob computes in advance the transition that a workflow run makes when the command
 // c finishes one of the run's jobs. It returns nil if c causes no transition. It also returns nil
 // if the transition cannot be computed from memory now. The run's shard then computes it later.
-func (t *leaderTerm) transitionAfterJob(c *command.FinishAttempt, prepared []preparedTransition, b *budget.Budget) *transition {
+func (t *leaderTerm) transitionAfterJob(c *command.FinishAttempt, preparedRuns map[job.ID]bool, b *budget.Budget) *transition {
 	if !c.NextState.Terminal() {
 		return nil
 	}
@@ -112,10 +113,8 @@ func (t *leaderTerm) transitionAfterJob(c *command.FinishAttempt, prepared []pre
 	if j == nil || j.RunStep == nil || j.RunStep.Item > 0 /* items are not in memory */ || j.Fence != c.Fence || j.CancelRequested {
 		return nil
 	}
-	for _, p := range prepared {
-		if p.transition.runBefore.ID == j.RunStep.Run {
-			return nil // a log entry holds at most one transition per run
-		}
+	if preparedRuns[j.RunStep.Run] {
+		return nil // a log entry holds at most one transition per run
 	}
 	row := t.Machine.RunInMemory(j.RunStep.Run)
 	if row == nil || len(row.Inbox) > 0 {

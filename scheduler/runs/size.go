@@ -118,12 +118,15 @@ func (t *leaderTerm) maxStartsPerTransition(r *model.Run) int {
 	return workflow.MaxStartsPerTransition
 }
 
-// withInboxPrefix returns a copy of r whose inbox holds only as many messages as fit into one
+// withInboxPrefix returns r, or a copy of r, whose inbox holds only as many messages as fit into one
 // transition. It also loads any message payloads that are stored in separate rows.
 //
 // A pending or finished run keeps its whole inbox. Such a run may need a RunAdmit message before it
 // can start, and that message could be at the end of the inbox.
 func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.Run, error) {
+	if len(r.Inbox) == 0 || len(r.Inbox) == 1 && r.Inbox[0].SpilledPayloadRow == 0 {
+		return r, nil // the usual case needs no copy
+	}
 	keepAll := r.State == job.RunPending || r.State.Ended()
 	prefix, size := *r, 0
 	prefix.Inbox = slices.Clone(r.Inbox)
