@@ -237,6 +237,8 @@ type RunStatus struct {
 	// count toward delays and timeouts.
 	PausedAt job.Time `json:"paused_at,omitempty,omitzero" msg:"pa,omitempty"`
 	PausedBy string   `json:"paused_by,omitempty" msg:"pb,omitempty"`
+	// ResumedAt is when the latest pause ended, or zero if no pause has ended.
+	ResumedAt job.Time `json:"-" msg:"ra,omitempty"`
 	// PausedByParent is set while the run is paused because its parent is.
 	PausedByParent bool `json:"-" msg:"pp,omitempty"`
 	// PausedByUser is set while a user has paused this run itself. That pause outlasts the parent's.

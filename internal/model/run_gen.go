@@ -2689,8 +2689,8 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(33)
-	var zb0001Mask uint64 /* 33 bits */
+	zb0001Len := uint32(34)
+	var zb0001Mask uint64 /* 34 bits */
 	_ = zb0001Mask
 	if z.StateVersion == 0 {
 		zb0001Len--
@@ -2744,81 +2744,85 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.PausedByParent == false {
+	if z.ResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.PausedByUser == false {
+	if z.PausedByParent == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.ResumeState == 0 {
+	if z.PausedByUser == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.StopLevel == 0 {
+	if z.ResumeState == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.StopReason == "" {
+	if z.StopLevel == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Reason == "" {
+	if z.StopReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.LastSequence == 0 {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.NeedsLeader == false {
+	if z.LastSequence == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if len(z.Signals) == 0 {
+	if z.NeedsLeader == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.LastSignalAt == 0 {
+	if len(z.Signals) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.SignalSync == 0 {
+	if z.LastSignalAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if len(z.Input) == 0 {
+	if z.SignalSync == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Retries == 0 {
+	if len(z.Input) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.QueuedRetry == nil {
+	if z.Retries == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.CompensationRequested == false {
+	if z.QueuedRetry == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.OutcomeBeforeRollback == 0 {
+	if z.CompensationRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.ErrorBeforeRollback == nil {
+	if z.OutcomeBeforeRollback == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.Recovery == nil {
+	if z.ErrorBeforeRollback == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if len(z.Seed) == 0 {
+	if z.Recovery == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
+	}
+	if len(z.Seed) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2927,46 +2931,51 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.PausedBy)
 		}
 		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "ra"
+			o = append(o, 0xa2, 0x72, 0x61)
+			o = msgp.AppendInt64(o, int64(z.ResumedAt))
+		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "pp"
 			o = append(o, 0xa2, 0x70, 0x70)
 			o = msgp.AppendBool(o, z.PausedByParent)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "pu"
 			o = append(o, 0xa2, 0x70, 0x75)
 			o = msgp.AppendBool(o, z.PausedByUser)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "rs"
 			o = append(o, 0xa2, 0x72, 0x73)
 			o = msgp.AppendUint8(o, uint8(z.ResumeState))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			o = msgp.AppendUint8(o, uint8(z.StopLevel))
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "sr"
 			o = append(o, 0xa2, 0x73, 0x72)
 			o = msgp.AppendString(o, z.StopReason)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "en"
 			o = append(o, 0xa2, 0x65, 0x6e)
 			o = msgp.AppendInt(o, z.LastSequence)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "ac"
 			o = append(o, 0xa2, 0x61, 0x63)
 			o = msgp.AppendBool(o, z.NeedsLeader)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "sg"
 			o = append(o, 0xa2, 0x73, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
@@ -2978,27 +2987,27 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "ls"
 			o = append(o, 0xa2, 0x6c, 0x73)
 			o = msgp.AppendInt64(o, int64(z.LastSignalAt))
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "sy"
 			o = append(o, 0xa2, 0x73, 0x79)
 			o = msgp.AppendInt(o, z.SignalSync)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "ip"
 			o = append(o, 0xa2, 0x69, 0x70)
 			o = msgp.AppendBytes(o, []byte(z.Input))
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendInt(o, z.Retries)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRetry == nil {
@@ -3011,17 +3020,17 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "ud"
 			o = append(o, 0xa2, 0x75, 0x64)
 			o = msgp.AppendBool(o, z.CompensationRequested)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.OutcomeBeforeRollback))
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "be"
 			o = append(o, 0xa2, 0x62, 0x65)
 			if z.ErrorBeforeRollback == nil {
@@ -3034,7 +3043,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "rc"
 			o = append(o, 0xa2, 0x72, 0x63)
 			if z.Recovery == nil {
@@ -3079,7 +3088,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -3277,6 +3286,16 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "PausedBy")
 				return
 			}
+		case "ra":
+			{
+				var zb0012 int64
+				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "ResumedAt")
+					return
+				}
+				z.ResumedAt = job.Time(zb0012)
+			}
 		case "pp":
 			z.PausedByParent, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -3291,23 +3310,23 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "rs":
 			{
-				var zb0012 uint8
-				zb0012, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0013 uint8
+				zb0013, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "ResumeState")
 					return
 				}
-				z.ResumeState = job.RunState(zb0012)
+				z.ResumeState = job.RunState(zb0013)
 			}
 		case "sl":
 			{
-				var zb0013 uint8
-				zb0013, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0014 uint8
+				zb0014, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "StopLevel")
 					return
 				}
-				z.StopLevel = StopLevel(zb0013)
+				z.StopLevel = StopLevel(zb0014)
 			}
 		case "sr":
 			z.StopReason, bts, err = msgp.ReadStringBytes(bts)
@@ -3334,16 +3353,16 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "sg":
-			var zb0014 uint32
-			zb0014, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0015 uint32
+			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Signals")
 				return
 			}
-			if cap(z.Signals) >= int(zb0014) {
-				z.Signals = (z.Signals)[:zb0014]
+			if cap(z.Signals) >= int(zb0015) {
+				z.Signals = (z.Signals)[:zb0015]
 			} else {
-				z.Signals = make([]job.Signal, zb0014)
+				z.Signals = make([]job.Signal, zb0015)
 			}
 			for za0001 := range z.Signals {
 				bts, err = z.Signals[za0001].UnmarshalMsg(bts)
@@ -3354,13 +3373,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ls":
 			{
-				var zb0015 int64
-				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0016 int64
+				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastSignalAt")
 					return
 				}
-				z.LastSignalAt = job.Time(zb0015)
+				z.LastSignalAt = job.Time(zb0016)
 			}
 		case "sy":
 			z.SignalSync, bts, err = msgp.ReadIntBytes(bts)
@@ -3370,13 +3389,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ip":
 			{
-				var zb0016 []byte
-				zb0016, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
+				var zb0017 []byte
+				zb0017, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
 				if err != nil {
 					err = msgp.WrapError(err, "Input")
 					return
 				}
-				z.Input = job.JSON(zb0016)
+				z.Input = job.JSON(zb0017)
 			}
 		case "rt":
 			z.Retries, bts, err = msgp.ReadIntBytes(bts)
@@ -3409,13 +3428,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "bo":
 			{
-				var zb0017 uint8
-				zb0017, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0018 uint8
+				zb0018, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "OutcomeBeforeRollback")
 					return
 				}
-				z.OutcomeBeforeRollback = job.RunState(zb0017)
+				z.OutcomeBeforeRollback = job.RunState(zb0018)
 			}
 		case "be":
 			if msgp.IsNil(bts) {
@@ -3445,14 +3464,14 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Recovery == nil {
 					z.Recovery = new(RollbackRecovery)
 				}
-				var zb0018 uint32
-				zb0018, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0019 uint32
+				zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Recovery")
 					return
 				}
-				for zb0018 > 0 {
-					zb0018--
+				for zb0019 > 0 {
+					zb0019--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Recovery")
@@ -3518,7 +3537,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.StopReason) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.StopReason) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Signals {
 		s += z.Signals[za0001].Msgsize()
 	}

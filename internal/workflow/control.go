@@ -87,7 +87,7 @@ func (ev *evaluator) resume() {
 	status := ev.status
 	length := ev.now.Sub(status.PausedAt)
 	status.Deadline, status.PausedAt, status.PausedBy = status.Deadline.Add(length), 0, ""
-	status.PausedByParent, status.PausedByUser = false, false
+	status.PausedByParent, status.PausedByUser, status.ResumedAt = false, false, ev.now
 	if status.StopLevel == 0 && status.Outcome != job.RunCancelled { // keep Reason if it describes a cancellation
 		status.Reason = ""
 	}

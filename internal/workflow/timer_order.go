@@ -90,7 +90,8 @@ func (ev *evaluator) isTimerHeld(timer *step, deadline job.Time) bool {
 	if cancelled != nil && timerCanStop(timer, cancelled) && (timer == nil || !timer.waitsForEvent()) {
 		return false
 	}
-	return (&orderCheck{ev: ev, at: deadline, forTimer: true}).isHeld(timer)
+	// An "until" time can pass during a pause. The steps that the pause held back must run first.
+	return ev.run.PausedAt != 0 || (&orderCheck{ev: ev, at: deadline, forTimer: true}).isHeld(timer)
 }
 
 // isEventHeld reports whether the step s must not receive an event with the given time yet.
@@ -116,15 +117,18 @@ func (c *orderCheck) isHeld(s *step) bool {
 	if s != nil && c.hasEarlierTimer(ev.runView, s) {
 		return true
 	}
-	// Inputs and child runs are checked in the committed state. An input or result that this
-	// transition consumes therefore still holds the timer, and the steps that follow it start first.
+	// The rest is checked in the committed state. An input, result or earlier timer that this
+	// transition handles therefore still holds the timer, and the steps that follow it start first.
 	if ev.order.committed == nil {
 		ev.order.committed = newRunView(ev.def, ev.run, ev.env)
 		ev.order.inputs, ev.order.ownerInputs = make(map[job.ID]*runInputs), make(map[job.ID]*runInputs)
 	}
 	env, isAsync := ev.env.(AsyncEventEnv) // without lag, different runs need no ordering
-	c.waitsForOtherRuns = isAsync && env.MayHold(c.at)
+	c.waitsForOtherRuns = isAsync && env.MayHold(max(c.at, ev.status.ResumedAt))
 	v := ev.order.committed
+	if c.forTimer && s != nil && c.hasEarlierTimer(v, s) {
+		return true
+	}
 	held, _ := c.searchChildren(v, s, nil, 1)
 	return c.hasPendingInput(v, s) || held || c.isHeldByAncestor(v, s)
 }
@@ -191,8 +195,10 @@ func (c *orderCheck) searchChildren(v *runView, s, except *step, iterations int6
 		}
 		searched = true
 		v.eachChildID(other, func(id job.ID) bool {
-			found = c.isUnsettled(c.otherRun(v, id), iterations*children) || found // continue, so that all waits are checked concurrently
-			return order.runsLeft() > 0
+			child := c.otherRun(v, id)
+			awaitsResume := child != nil && child.status.PausedByParent && !v.isPaused()
+			found = c.isUnsettled(child, iterations*children) || awaitsResume || found
+			return order.runsLeft() > 0 // continue after a match, so that all waits are checked concurrently
 		})
 	}
 	if searched {

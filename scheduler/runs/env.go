@@ -53,8 +53,8 @@ func (e *runEnv) MayTimeOut(st *model.RunStep, deadline job.Time) bool {
 }
 
 // maxHoldTime limits how long other runs can hold a timer or event. It counts from the deadline or
-// the event, or from the start of the term if that is later. It must stay short, because busy runs
-// can always have something in progress, and they keep working while a timeout is held.
+// the event, or from the start of the term or the end of a pause if that is later. It must stay short,
+// because busy runs can always have something in progress, and they keep working while a timeout is held.
 const maxHoldTime = 5 * job.Second
 
 // MayHold implements workflow.AsyncEventEnv.

@@ -396,3 +396,44 @@ func TestPostponedEventBlocksNoOtherMessage(t *testing.T) {
 		h.wantCompleted(id)
 	})
 }
+
+// An "until" time that passes during a pause must not beat the work that the pause held back.
+func TestUntilThatPassesDuringPause(t *testing.T) {
+	until := func(d string) string { return `{until: "${{ run.started_at + duration('` + d + `') }}"}` }
+	withUntil := strings.NewReplacer("{delay: 1m}", until("1m"))
+	for name, winner := range map[string]string{"event": waitForPaid + ", {set: 0}", "earlier until": until("50s")} {
+		shapes, children := nestedTimerShapes(winner)
+		for shape, source := range shapes {
+			if !strings.Contains(source, "race") { // a timeout stops during a pause
+				continue
+			}
+			t.Run(name+"/"+shape, func(t *testing.T) {
+				runTestOnce(t, "{workflow: w, steps: [{log: replaced}]}", true, func(h *harness) {
+					for name, child := range children {
+						h.setWorkflow(name, withUntil.Replace(child))
+					}
+					h.setWorkflow("w", withUntil.Replace(source))
+					id := h.startRun("{}")
+					time.Sleep(30 * time.Second)
+					h.sendRunMessage(id, model.RunPause, "")
+					time.Sleep(time.Second)
+					h.emitEvent("order.paid", "1")
+					time.Sleep(time.Minute)
+					h.sendRunMessage(id, model.RunResume, "")
+					time.Sleep(10 * time.Second)
+					if jobs := h.executePendingJobs(); len(jobs) != 1 || jobs[0].Type != "in_time" {
+						h.t.Errorf("%d jobs were submitted, want only in_time; the steps are %+v", len(jobs), h.getRun(id).Steps)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestOverdueTimersFireInOrder(t *testing.T) {
+	runNestedTimerTest(t, "{delay: 50s}", "in_time", func(h *harness, _ job.ID) {
+		h.stopTerm()
+		time.Sleep(time.Minute)
+		h.startTerm()
+	})
+}

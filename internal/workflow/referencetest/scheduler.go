@@ -44,6 +44,9 @@ type task struct {
 type timer struct {
 	left     int64
 	pausable bool
+	// isUntil is set for the timer of an "until" step. If that timer runs out during a pause, it is
+	// overdue until the pause has ended and no task is ready.
+	isUntil, overdue bool
 }
 
 func always() bool { return true }
@@ -115,10 +118,15 @@ func (s *scheduler) callWhen(trigger func() bool, action func()) (stop func()) {
 // after returns a function that reports whether the given time has passed. A pausable timer stops
 // while the run is paused.
 func (s *scheduler) after(ms int64, pausable bool) (due func() bool) {
-	t := &timer{ms, pausable}
-	s.timers = append(s.timers, t)
-	return func() bool { return t.left <= 0 }
+	return s.startTimer(&timer{left: ms, pausable: pausable})
 }
+
+func (s *scheduler) startTimer(t *timer) (due func() bool) {
+	s.timers = append(s.timers, t)
+	return t.isDue
+}
+
+func (t *timer) isDue() bool { return t.left <= 0 && !t.overdue }
 
 // timeout starts a timer that can be paused, and returns a function that reports whether the timer
 // has expired. If ms is zero, the timer never expires.
@@ -174,10 +182,10 @@ func (s *scheduler) randomPriority() float64 {
 	return s.random.Float64()
 }
 
-// advance moves the clock to the next timer.
+// advance releases the earliest overdue timers. If it cannot, it moves the clock to the next timer.
 func (s *scheduler) advance() {
-	s.timers = slices.DeleteFunc(s.timers, func(t *timer) bool { return t.left <= 0 })
-	running := slices.DeleteFunc(slices.Clone(s.timers), func(t *timer) bool { return t.pausable && s.paused })
+	s.timers = slices.DeleteFunc(s.timers, (*timer).isDue)
+	running := slices.DeleteFunc(slices.Clone(s.timers), func(t *timer) bool { return (t.pausable || t.overdue) && s.paused })
 	if len(running) == 0 {
 		panic("the program never finishes")
 	}
@@ -185,8 +193,17 @@ func (s *scheduler) advance() {
 	for _, t := range running {
 		step = min(step, t.left)
 	}
-	for _, t := range running {
-		t.left -= step
+	if step <= 0 {
+		for _, t := range running {
+			t.overdue = t.overdue && t.left > step
+		}
+		return
+	}
+	for _, t := range s.timers {
+		if !t.pausable || !s.paused {
+			t.left -= step
+			t.overdue = t.isUntil && s.paused && t.left <= 0
+		}
 	}
 	s.now, s.random = s.now+step, nil
 	for _, t := range s.tasks {

@@ -375,7 +375,7 @@ func (at execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
 			return stoppedResult
 		}
 	case "until":
-		due := at.after(s.Delay, false)
+		due := at.startTimer(&timer{left: s.Delay, isUntil: true})
 		if at.await(func() bool { return due() && !at.paused || at.scope.stopped() }); !due() || at.paused {
 			return stoppedResult
 		}
