@@ -31,6 +31,72 @@ func TestEmptyComputedSelectorFailsStep(t *testing.T) {
 	}
 }
 
+// runWithValue runs a workflow with the given fields, in which @ is an expression that returns value.
+func runWithValue(t *testing.T, fields, value string) *job.RunError {
+	t.Helper()
+	s := &workflowtest.Simulator{}
+	id := s.Start(mustParse(t, "{workflow: w, "+strings.ReplaceAll(fields, "@", `"${{ input.s }}"`)+"}"), job.JSON(`{"s":`+value+`}`))
+	s.RunEvents(2)
+	return s.StoredRun(id).Error
+}
+
+func TestEmptyComputedFieldFailsStep(t *testing.T) {
+	t.Parallel()
+	for fields, values := range map[string][]string{
+		`steps: [{job: t, queue: @}]`:                          {`""`, `null`},
+		`defaults: {queue: @}, steps: [{job: t}]`:              {`""`, `null`},
+		`steps: [{job: t, placement: @}]`:                      {`""`, `null`},
+		`steps: [{job: t, fairness_key: @}]`:                   {`""`, `null`},
+		`steps: [{job: t, fairness_key_from: @}]`:              {`""`, `null`},
+		`steps: [{job: t, priority: @}]`:                       {`null`},
+		`steps: [{job: t, timeout: @}]`:                        {`null`},
+		`steps: [{job: t, delay: @}]`:                          {`null`},
+		`steps: [{job: t, expires_in: @}]`:                     {`null`},
+		`steps: [{job: t, retry: {max_attempts: @}}]`:          {`null`},
+		`steps: [{job: t, retry: {on: @}}]`:                    {`[]`, `null`},
+		`steps: [{job: t, rate: @}]`:                           {`null`},
+		`steps: [{job: t, concurrency: @}]`:                    {`null`, `[{"key":"k","limit":null}]`},
+		`steps: [{job: t, concurrency: [{key: k, limit: @}]}]`: {`null`},
+		`steps: [{call: @}]`:                                   {`""`, `null`},
+		`steps: [{wait: {signal: @}}]`:                         {`null`},
+		`steps: [{emit: {type: a.b, subject: @}}]`:             {`""`, `null`},
+		`steps: [{fail: {kind: @}}]`:                           {`""`, `null`},
+	} {
+		for _, value := range values {
+			if e := runWithValue(t, fields, value); e == nil || e.Kind != "expression" || !strings.Contains(e.Message, "is empty or null") {
+				t.Errorf("%s with %s: got error %+v, want an empty value failure", fields, value, e)
+			}
+		}
+	}
+}
+
+func TestEmptyComputedValueIsNotADefault(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{`job: @`, `delay: @`, `until: @`, `notify: @`, `emit: {type: @}`, `job: t, if: @`, `job: t, foreach: @`, `job: t, concurrency: [{key: @}]`} {
+		for _, value := range []string{`""`, `null`} {
+			if runWithValue(t, "steps: [{"+step+"}]", value) == nil {
+				t.Errorf("%s with %s: the step did not fail", step, value)
+			}
+		}
+	}
+}
+
+func TestComputedDataMayBeEmpty(t *testing.T) {
+	t.Parallel()
+	for step, value := range map[string]string{
+		`job: t, queue: "${{ 'q' }}", with: @`: `null`,
+		`job: t, correlation_id: @`:            `""`,
+		`job: t, metadata: {a: @}`:             `""`,
+		`job: t, tags: @`:                      `null`,
+		`job: t, concurrency: @`:               `[]`,
+		`job: t, delay: @`:                     `"0s"`,
+	} {
+		if e := runWithValue(t, "steps: [{"+step+"}]", value); e != nil {
+			t.Errorf("%s with %s: got error %+v", step, value, e)
+		}
+	}
+}
+
 func TestEmptyComputedConcurrencyKeyIsRejected(t *testing.T) {
 	t.Parallel()
 	d := mustParse(t, `{workflow: w, concurrency: {key: "${{ input.env }}"}, steps: [{job: t}]}`)
@@ -46,6 +112,8 @@ func TestEmptyRestrictionsAreInvalid(t *testing.T) {
 	for source, want := range map[string]string{
 		`{workflow: w, concurrency: {key: ""}, steps: [{job: t}]}`: "key is empty",
 		`{workflow: w, steps: [{approval: {by: []}}]}`:             "no approvers",
+		`{workflow: w, steps: [{approval: {roles: []}}]}`:          "no approvers",
+		`{workflow: w, steps: [{approval: {by: {}}}]}`:             "no approvers",
 	} {
 		_, problems := workflow.Parse([]byte(source), workflow.ParseOptions{})
 		if len(problems) != 1 || !strings.Contains(problems[0].Message, want) {

@@ -36,7 +36,7 @@ func (s *callStep) start(_ *evaluator, _ *step, sc *evalScope, _ *model.RunStep)
 func (s *callStep) buildCall(sc *evalScope) (*Call, *evalError) {
 	c := &Call{Timeout: s.timeout}
 	var evalErr *evalError
-	if c.Type, evalErr = s.handlerType.renderText(sc); evalErr != nil {
+	if c.Type, evalErr = s.handlerType.renderName(sc, "the handler type"); evalErr != nil {
 		return nil, evalErr
 	}
 	if s.payload != nil {

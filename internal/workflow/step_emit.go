@@ -16,7 +16,7 @@ func (a *emitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunSte
 		return evalErr
 	}
 	if a.subject != nil {
-		if e.Subject, evalErr = a.subject.renderText(sc); evalErr != nil {
+		if e.Subject, evalErr = a.subject.renderName(sc, "the event's subject"); evalErr != nil {
 			return evalErr
 		}
 	}

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -26,8 +27,8 @@ type jobStep struct {
 	// job and parses the result with parseSubmission.
 	dynamicSubmission *template
 	parseSubmission   func(raw []byte) (*model.Template, []job.FieldError)
-	// computesRequires is set if the "requires" field contains an expression.
-	computesRequires bool
+	// computedOptions lists the job fields that contain an expression, except for dataFields.
+	computedOptions []string
 }
 
 func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
@@ -46,8 +47,8 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 		if tmpl, fieldErrs = j.parseSubmission(raw); len(fieldErrs) > 0 {
 			return evalErrorf("cannot submit the job: %s %s", strings.TrimPrefix(fieldErrs[0].Pointer, "/"), fieldErrs[0].Detail)
 		}
-		if j.computesRequires && isEmptySelector(tmpl.Requires) {
-			return emptySelectorError("requires")
+		if evalErr := j.checkComputedOptions(raw); evalErr != nil {
+			return evalErr
 		}
 	case j.payload != nil:
 		raw, evalErr := j.payload.render(sc)
@@ -66,6 +67,49 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 	}
 	e.submitJob(s, sc, tmpl)
 	return nil
+}
+
+// dataFields are the job fields that do not affect where, when or how often a job runs.
+var dataFields = []string{"payload_bytes", "tags", "metadata", "correlation_id", "traceparent"}
+
+// checkComputedOptions returns an error if a computed option of a valid submission is empty or null.
+// The option would select its default, so a missing input could change the queue or remove a limit.
+func (j *jobStep) checkComputedOptions(submission job.JSON) (evalErr *evalError) {
+	eachJSONField(submission, func(name []byte, value job.JSON) {
+		if evalErr != nil || !slices.Contains(j.computedOptions, string(name)) {
+			return
+		}
+		if field := findEmptyOption(string(name), value); field == "requires" {
+			evalErr = emptySelectorError(field)
+		} else if field != "" {
+			evalErr = emptyValueError(field)
+		}
+	})
+	return evalErr
+}
+
+// findEmptyOption returns the path of the first empty value in a job option, or "". An empty list
+// counts only in retry.on, where it would match every error.
+func findEmptyOption(path string, value job.JSON) (found string) {
+	switch jsonKind(value) {
+	case '{':
+		eachJSONField(value, func(name []byte, v job.JSON) { found = cmp.Or(found, findEmptyOption(path+"."+string(name), v)) })
+	case '[':
+		list, _ := indexJSONArray(value)
+		if len(list.elementOffsets) == 0 && path == "retry.on" {
+			return path
+		}
+		for i := range list.elementOffsets {
+			found = cmp.Or(found, findEmptyOption(path, list.elementAt(i)))
+		}
+	case '"':
+		if text, _ := decodeJSONString(value); strings.TrimSpace(text) == "" {
+			return path
+		}
+	case 'n':
+		return path
+	}
+	return found
 }
 
 // payloadDependentFields are job fields whose values may be derived from the payload. The payload
@@ -187,8 +231,8 @@ func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
 			fixed.Content = append(fixed.Content, n.Content[i], n.Content[i+1])
 		case n.Content[i].Value == "type":
 			fixed.Content = append(fixed.Content, n.Content[i], &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "computed"})
-		case n.Content[i].Value == "requires":
-			s.computesRequires = true
+		case !slices.Contains(dataFields, n.Content[i].Value):
+			s.computedOptions = append(s.computedOptions, n.Content[i].Value)
 		}
 	}
 	raw, ok := p.readJSON(&fixed, path)
@@ -275,14 +319,11 @@ func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *templa
 // expression must not produce one: a missing input would otherwise target the whole fleet.
 func renderSelector(t *template, sc *evalScope) (string, *evalError) {
 	text, evalErr := t.renderText(sc)
-	if _, constant := t.constantValue(); evalErr == nil && !constant && isEmptySelector(text) {
+	if _, constant := t.constantValue(); evalErr == nil && !constant && isEmptyText(text) {
 		return "", emptySelectorError("agents")
 	}
 	return text, evalErr
 }
-
-// isEmptySelector reports whether a rendered selector is blank or a JSON null.
-func isEmptySelector(text string) bool { return strings.TrimSpace(text) == "" || text == "null" }
 
 func emptySelectorError(field string) *evalError {
 	return evalErrorf("the selector in %s is empty; correct the value, or use id=* to match every agent", field)

@@ -56,7 +56,7 @@ type failingStep struct{ kind, message *template }
 func (f *failingStep) start(ev *evaluator, s *step, sc *evalScope, _ *model.RunStep) (evalErr *evalError) {
 	e := &job.RunError{Step: s.id, Kind: "fail"}
 	if f.kind != nil {
-		if e.Kind, evalErr = f.kind.renderText(sc); evalErr != nil {
+		if e.Kind, evalErr = f.kind.renderName(sc, "the error kind"); evalErr != nil {
 			return evalErr
 		}
 		if problem := job.ValidateErrorPattern(e.Kind); problem != "" {

@@ -103,7 +103,7 @@ func (w *waitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunSte
 		st.Reason = "waiting for the event " + strings.Join(w.event.Types, " or ")
 		return nil
 	}
-	name, evalErr := w.signal.renderText(sc)
+	name, evalErr := w.signal.renderName(sc, "the signal name")
 	if evalErr != nil {
 		return evalErr
 	}
@@ -215,9 +215,12 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 		p.requireTimeoutInFinally(s, v, path, 0)
 		return a
 	}
-	names := func(v *yaml.Node, path string) (all []string) {
+	names := func(field string, v *yaml.Node, path string) (all []string) {
 		if v.Kind == yaml.ScalarNode {
 			return []string{p.readString(v, path)}
+		}
+		if len(v.Content) == 0 && !p.options.AlreadyStored {
+			p.errorf(v, path, "%q lists no approvers; add one, or remove the field if you do not need this restriction", field)
 		}
 		for _, x := range v.Content {
 			all = append(all, p.readString(x, path))
@@ -227,11 +230,9 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 	p.forEachField(v, path, "approval", []string{"by", "roles", "count", "form", "message", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "by":
-			if a.By = names(v, path); v.Kind == yaml.SequenceNode && len(v.Content) == 0 && !p.options.AlreadyStored {
-				p.errorf(v, path, `"by" lists no approvers; add one, or remove the field to let anyone approve`)
-			}
+			a.By = names(name, v, path)
 		case "roles":
-			a.Roles = names(v, path)
+			a.Roles = names(name, v, path)
 		case "count":
 			a.Count = p.readInt(v, path, 100)
 		case "form":

@@ -124,6 +124,23 @@ func (t *template) renderText(sc *evalScope) (string, *evalError) {
 	return string(raw), nil
 }
 
+// renderName is like renderText, but returns an error if an expression makes the result blank or
+// null. The error refers to the result as what.
+func (t *template) renderName(sc *evalScope, what string) (string, *evalError) {
+	text, evalErr := t.renderText(sc)
+	if _, constant := t.constantValue(); evalErr == nil && !constant && isEmptyText(text) {
+		return "", emptyValueError(what)
+	}
+	return text, evalErr
+}
+
+// isEmptyText reports whether a result of renderText is blank or a JSON null.
+func isEmptyText(text string) bool { return strings.TrimSpace(text) == "" || text == "null" }
+
+func emptyValueError(what string) *evalError {
+	return evalErrorf("%s is empty or null; correct the value, or give the expression a fallback value", what)
+}
+
 // readTemplate parses a YAML value that may contain expressions.
 func (p *parser) readTemplate(n *yaml.Node, at exprContext, path string) *template {
 	b := templateBuilder{parser: p, context: at}
