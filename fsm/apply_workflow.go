@@ -98,7 +98,7 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	}
 	if n := old.RetainingRunCount; n > 0 {
 		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "%s may still need the definition of workflow %s for a rollback", textutil.FormatCount(n, "run"), c.Name).
-			WithHint("retry or delete the runs of this workflow and its parent workflows that failed with compensation_failed; wait for the other runs of its parent workflows to finish, or cancel them"))
+			WithHint("retry or delete the runs of this workflow and its parent workflows whose rollback is incomplete, such as those that failed with compensation_failed; wait for the other runs of its parent workflows to finish, or cancel them"))
 	}
 	for v := old.Version; v > 0; v = old.VersionBefore(v) {
 		a.tables.WorkflowVersions.Remove(model.WorkflowVersionKey(old.Key(), v))

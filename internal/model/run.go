@@ -110,9 +110,13 @@ const CompensationFailedErrorKind = "compensation_failed"
 // TerminatedErrorKind is the error kind of a run that was terminated. The error names no step.
 const TerminatedErrorKind = "terminated"
 
-// HasFailedCompensation reports whether the run's error is a failed compensation.
+// HasFailedCompensation reports whether the run has a compensation that a retry would repeat. The
+// compensation either failed, or was interrupted because the leader aborted the run.
 func (r *Run) HasFailedCompensation() bool {
-	return r.Error != nil && r.Error.Kind == CompensationFailedErrorKind
+	if r.Error == nil || r.Error.Kind == TerminatedErrorKind {
+		return false
+	}
+	return r.Error.Kind == CompensationFailedErrorKind || r.Flags.Has(RollbackIncomplete)
 }
 
 // UndeletableWorkflows returns the workflows that must not be deleted, because r may need them for

@@ -45,6 +45,11 @@ func Terminate(r *model.Run, w Env) *Transition {
 	return t
 }
 
+// isTermination reports whether e, which may be nil, is the error of a terminated run.
+func isTermination(e *job.RunError) bool {
+	return e != nil && e.Kind == model.TerminatedErrorKind && e.Step == ""
+}
+
 // abort implements Abort. It considers and consumes only the given number of messages.
 func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 	t := &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: messages, Status: r.RunStatus}}
@@ -58,12 +63,14 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 	if s.State.Ended() && !slices.ContainsFunc(r.Inbox[:messages], reopens) {
 		return t
 	}
+	if cmp.Or(r.ResumeState, r.State) == job.RunCompensating { // a retry completes the rollback, and restores this result
+		s.OutcomeBeforeRollback, s.ErrorBeforeRollback = s.Outcome, s.Error
+	}
 	s.State, s.Outcome, s.FinishedAt, s.Error = job.RunFailed, job.RunFailed, now, cause
 	s.NeedsLeader, s.WakeAt, s.Deadline, s.PausedAt, s.PausedBy, s.Signals, s.Output = false, 0, 0, 0, "", nil, nil
 	s.PausedByParent, s.PausedByUser, s.ResumeState, s.StopLevel, s.StopReason, s.Flags = false, false, 0, 0, "", s.Flags&^model.SucceededEarly
 	s.OutputOmitted, s.QueuedRetry, s.Recovery, t.RunEnded = false, nil, nil, true
-	wasRollingBack := cmp.Or(r.ResumeState, r.State) == job.RunCompensating
-	if wasRollingBack || s.OutcomeBeforeRollback != 0 || slices.ContainsFunc(r.Steps, func(st model.RunStep) bool { return st.IncompleteRollbacks > 0 }) {
+	if s.OutcomeBeforeRollback != 0 || slices.ContainsFunc(r.Steps, func(st model.RunStep) bool { return st.IncompleteRollbacks > 0 }) {
 		s.Flags |= model.RollbackIncomplete
 	}
 	for i := range r.Steps {
@@ -75,7 +82,8 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 }
 
 // abortStep adds the cancellation of an unfinished step to t. It also cancels the jobs and child
-// runs that the step started.
+// runs that the step started. The run never processes the results of those children, so a retry must
+// resume them. A new child could otherwise start although the old one's rollback is incomplete.
 func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 	const reason = "the run was aborted"
 	cancel := func(id, child job.ID) {
@@ -84,6 +92,9 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 		}
 	}
 	stopped := &job.RunError{Step: step.ID, Kind: "stopped", Message: reason}
+	if step.State == job.StepRunning && step.Run != 0 && !step.InHandler() {
+		step.Flags |= model.Resumable
+	}
 	t.Status.LastSequence++
 	step.State, step.FinishedAt, step.EndOrder, step.Error = job.StepCancelled, now, t.Status.LastSequence, stopped
 	step.Stopping, step.StopSent, step.Until, step.PostponedEventAt, step.Reason, step.Votes, step.JobSteps = 0, 0, 0, 0, "", nil, nil
@@ -95,6 +106,9 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 			cancel(running.Job, running.Child)
 			item := *running
 			item.State, item.FinishedAt, item.Error = job.StepCancelled, now, stopped
+			if item.Child != 0 {
+				item.Flags |= model.Resumable
+			}
 			t.ChangedItems = append(t.ChangedItems, item)
 			return true
 		})

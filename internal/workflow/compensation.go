@@ -21,7 +21,7 @@ const compensationFlags = model.NeedsCompensation | model.HasUncompensatedWork
 // from m, the message that reports the execution's result.
 func (s *step) executionFlags(m *model.RunMessage) model.ResultFlags {
 	flags := m.Flags & (model.SucceededEarly | model.RollbackIncomplete)
-	if m.Run != 0 && m.State != job.StepCompleted && !m.Flags.Has(model.RolledBack) {
+	if m.Run != 0 && m.State != job.StepCompleted && !m.Flags.Has(model.RolledBack) && !isTermination(m.Error) {
 		flags |= model.Resumable
 	}
 	started := m.Job != 0 || m.Run != 0 || m.AttemptID != 0

@@ -95,7 +95,7 @@ func (ev *evaluator) reopenRun(phase job.RunState) {
 // rollback, or a child's rollback is incomplete, it reopens only the failed compensations.
 func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	status := ev.status
-	if e := status.Error; e != nil && e.Kind == model.TerminatedErrorKind && e.Step == "" {
+	if isTermination(status.Error) {
 		return job.Errorf(job.Conflict, "terminated", "run %d cannot be retried, because it was terminated without recording the results of its running steps", ev.run.ID).
 			WithHint("start a new run")
 	}

@@ -219,5 +219,12 @@ func TestChildOfAbortedRunCanBeTerminated(t *testing.T) {
 		}
 		h.MustApply(&command.SendRunMessage{Run: child, Message: terminate})
 		h.executeJobsAndWantOutcome(child, job.RunCancelled, "terminated")
+
+		// The first retry receives the child's result, and the second one replaces the child.
+		h.setWorkflow("inner", "steps: [{job: one}]")
+		h.retryRun(parent.ID)
+		h.executeJobsAndWantOutcome(parent.ID, job.RunFailed, "terminated")
+		h.retryRun(parent.ID)
+		h.executeJobsAndWantOutcome(parent.ID, job.RunCompleted, "")
 	})
 }
