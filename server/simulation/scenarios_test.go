@@ -123,6 +123,27 @@ var scenarios = []weightedGenerator{
 		g.delete("/v1/workflows/outer")
 		g.delete("/v1/workflows/inner")
 	}},
+	{1, func(g *opBuilder) { // the rollbacks of two child runs fail; retries complete them and then resume the top-level run
+		gate := jsonObject{"workflow": "gate"}
+		g.put("/v1/workflows/gate", g.workflowWithMarkerStep("gate", jsonObject{"fail": "planned failure"}))
+		g.put("/v1/workflows/saga", withFields(g.workflowWithMarkerStep("saga", jsonObject{"job": "work", "compensate": gate}, gate), jsonObject{"on_failure": "compensate"}))
+		loop := jsonObject{"foreach": "${{ input.items }}", "steps": []any{jsonObject{"workflow": "saga", "on_error": "continue"}}}
+		g.put("/v1/workflows/recovery", g.workflowWithMarkerStep("recovery", loop, jsonObject{"wait": jsonObject{"signal": "go", "timeout": "5s"}}))
+		g.post("/v1/workflows/recovery/runs", nil)
+		g.sleep(time.Second)
+		g.post("/v1/runs/@run:0/retry", nil) // the compensations fail again
+		g.sleep(time.Second)
+		g.put("/v1/workflows/gate", g.workflowWithMarkerStep("gate"))
+		g.post("/v1/runs/@run:0/retry", nil)
+		g.sleep(time.Second)
+		g.post("/v1/runs/@run:0/retry", jsonObject{"from": "stamp"}) // "from" is rejected while a rollback is incomplete
+		g.sleep(time.Second)
+		g.post("/v1/runs/@run:0/signals/go", jsonObject{}) // the run must have reached its last step
+		g.sleep(time.Second)
+		g.delete("/v1/workflows/recovery")
+		g.delete("/v1/workflows/saga")
+		g.delete("/v1/workflows/gate")
+	}},
 	{1, func(g *opBuilder) { // an agent and its twin
 		const path = "/v1/agents/" + jsonAgent
 		g.patch(path, jsonObject{"server_labels": jsonObject{"gpu": "yes"}})
