@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -107,7 +108,7 @@ func (a *app) newRunRenderer() func(r *api.Run) error {
 				if l := s.Loop; l != nil && s.State == job.StepRunning {
 					text += fmt.Sprintf(" (%d%%)", 100*(l.Completed+l.Failed+l.Cancelled)/max(1, l.Total))
 				}
-				printIfChanged(s.ID, text)
+				printIfChanged(model.StepLabel(s.ID), text)
 			}
 			for _, w := range r.Waiting {
 				if r.Step(w.Step) == nil {

@@ -61,7 +61,7 @@ func checkStepJobEdit(j *model.Job, c *job.JobChange) error {
 		}
 		field = "queue"
 	}
-	return reject(job.Errorf(job.Conflict, "job_owned_by_run", "cannot change the %s of job %d because it executes step %s of run %d", field, j.ID, j.RunStep.Step, j.RunStep.Run).
+	return reject(job.Errorf(job.Conflict, "job_owned_by_run", "cannot change the %s of job %d because it executes %s of run %d", field, j.ID, model.DescribeStep(j.RunStep.Step), j.RunStep.Run).
 		WithHint("you can change only the priority and start time of a job that executes a step; for other changes, cancel the run and start a new run"))
 }
 

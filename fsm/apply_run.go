@@ -438,7 +438,7 @@ func transitionEventDetail(steps []model.RunStep, r *model.Run) string {
 		if b.Len() > record.MaxEventDetailBytes {
 			break
 		}
-		b.WriteString(steps[i].ID)
+		b.WriteString(model.StepLabel(steps[i].ID))
 		b.WriteByte(' ')
 		b.WriteString(steps[i].State.String())
 	}

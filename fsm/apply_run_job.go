@@ -95,7 +95,7 @@ func stepEventDetail(m *model.RunMessage) string {
 	if m.Item > 0 {
 		return fmt.Sprintf("item %d of %s %s", m.Item, m.Step, m.State)
 	}
-	return m.Step + " " + m.State.String()
+	return model.StepLabel(m.Step) + " " + m.State.String()
 }
 
 // errCannotRetryStepJob rejects a retry of a job that executed a workflow step. The step's workflow
@@ -104,6 +104,6 @@ func stepEventDetail(m *model.RunMessage) string {
 //   - The run could not compensate for the retried work.
 //   - A later retry of the run would execute the step yet again.
 func errCannotRetryStepJob(j *model.Job) error {
-	return reject(job.Errorf(job.Conflict, "job_owned_by_run", "job %d cannot be retried on its own because it executed step %s of run %d", j.ID, j.RunStep.Step, j.RunStep.Run).
+	return reject(job.Errorf(job.Conflict, "job_owned_by_run", "job %d cannot be retried on its own because it executed %s of run %d", j.ID, model.DescribeStep(j.RunStep.Step), j.RunStep.Run).
 		WithHint("retry the step with `orrery run retry %d`; if that run was terminated, start a new run instead", j.RunStep.Run))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 )
@@ -70,6 +71,27 @@ func (r *Run) Step(id string) *RunStep {
 		}
 	}
 	return nil
+}
+
+// StepLabel returns the text that stands for a step in a list of steps and their states. It is the
+// step's ID, except for RecoveryStepID, which users do not know.
+func StepLabel(id string) string {
+	if id == RecoveryStepID {
+		return "child run rollback"
+	}
+	return id
+}
+
+// DescribeStep returns a phrase that refers to a step in a sentence, such as "step a" or "the
+// compensation of step a".
+func DescribeStep(id string) string {
+	if id == RecoveryStepID {
+		return "the rollback of a child run"
+	}
+	if compensated, ok := strings.CutPrefix(id, job.CompensationPrefix); ok {
+		return "the compensation of step " + compensated
+	}
+	return "step " + id
 }
 
 // IsSuperseded reports whether the child run r can be deleted before its parent. This is true if r

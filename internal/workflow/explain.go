@@ -149,13 +149,17 @@ func describeOutcome(outcome job.RunState) string {
 }
 
 func formatStepPrefix(step string, item int64) string {
+	noun := "Step"
+	if compensated, ok := strings.CutPrefix(step, job.CompensationPrefix); ok {
+		noun, step = "Compensation of step", compensated
+	}
 	switch {
 	case step == "":
 		return ""
 	case item > 0:
-		return fmt.Sprintf("Step %q, item %d: ", step, item)
+		return fmt.Sprintf("%s %q, item %d: ", noun, step, item)
 	}
-	return fmt.Sprintf("Step %q: ", step)
+	return fmt.Sprintf("%s %q: ", noun, step)
 }
 
 // explainOpenStep returns a sentence that describes the status of an unfinished step.

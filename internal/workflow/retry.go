@@ -3,6 +3,7 @@ package workflow
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -260,7 +261,9 @@ func (ev *evaluator) stepToRewindTo(id string) (*step, *job.Error) {
 	case s == nil || s.compensatedStep != nil:
 		var ids []string
 		for i := range ev.run.Steps {
-			ids = append(ids, ev.run.Steps[i].ID)
+			if known := ev.run.Steps[i].ID; !strings.HasPrefix(known, job.CompensationPrefix) {
+				ids = append(ids, known)
+			}
 		}
 		return nil, invalid("the workflow has no such step" + textutil.DidYouMean(id, ids))
 	case s.inFinally:

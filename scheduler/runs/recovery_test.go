@@ -3,6 +3,7 @@ package runs
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -150,5 +151,32 @@ func TestRecoverySurvivesLeaderChanges(t *testing.T) {
 		h.retryRun(id)
 		h.executeJobsWithLeaderChanges("[install  check  install  check ]")
 		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+	})
+}
+
+func TestMessagesDoNotShowInternalStepIDs(t *testing.T) {
+	runTestOnce(t, "{workflow: w, steps: [{id: a, workflow: inner}]}", false, func(h *harness) {
+		id := h.startRunWithFailingChildRollback()
+		child := h.getRun(id).Step("a").Run
+		h.retryRun(id)
+		synctest.Wait()
+		for _, run := range []job.ID{id, child} {
+			lines, err := h.definitions.ExplainRun(h.t.Context(), h.getRun(run))
+			if text := strings.Join(lines, " "); err != nil || strings.Contains(text, job.CompensationPrefix) {
+				h.t.Errorf("the explanation of run %d is %q (error %v), want no internal step IDs", run, text, err)
+			}
+		}
+		h.executeJobsAndWant("[uninstall ]")
+		events, err := h.Machine.Feed().SubscribeTypes(job.EventID{}, job.RunAdvanced, job.RunNotified).Next(h.t.Context())
+		if err != nil {
+			h.t.Fatal(err)
+		}
+		var details []string
+		for _, e := range events {
+			details = append(details, e.Detail)
+		}
+		if text := strings.Join(details, "; "); strings.Contains(text, model.RecoveryStepID) || !strings.Contains(text, "child run rollback running") {
+			h.t.Errorf("the event details are %q, want a readable label for the recovery step", text)
+		}
 	})
 }

@@ -37,11 +37,26 @@ export default function Run({ params, query }) {
  * @param {Api<"Run">} run
  */
 function defaultStepId(run) {
-  const open = run.steps.filter((/** @type {any} */ s) => !s.finished_at);
+  const steps = run.steps.filter((/** @type {any} */ s) => s.id !== RECOVERY_STEP_ID);
+  const open = steps.filter((/** @type {any} */ s) => !s.finished_at);
   const waits = open.find((/** @type {any} */ s) => s.state === "waiting");
   const first =
-    run.error?.step || run.waiting?.[0]?.step || (waits ?? open.at(-1) ?? run.steps.at(-1))?.id || run.graph?.[0]?.id;
+    run.error?.step || run.waiting?.[0]?.step || (waits ?? open.at(-1) ?? steps.at(-1))?.id || run.graph?.[0]?.id;
   return first?.replace(/^~/, "");
+}
+
+/** The ID of the internal step that waits while a child run repeats its failed compensations. */
+const RECOVERY_STEP_ID = "~child-runs";
+
+/**
+ * A link to the step that a child run belongs to.
+ * @param {{parent: {run: number, step: string}}} props
+ */
+function ParentLink({ parent }) {
+  if (parent.step === RECOVERY_STEP_ID) return html`<a href=${link(["runs", parent.run])}>run ${parent.run}</a>`;
+  const step = parent.step.replace(/^~/, "");
+  const label = step === parent.step ? step : `compensation of ${step}`;
+  return html`<a href=${link(["runs", parent.run], { step })}>run ${parent.run}, ${label}</a>`;
 }
 
 /** @param {{run: Api<"Run">, step?: string, reload: () => void}} props */
@@ -96,12 +111,7 @@ function RunDetails({ run, step, reload }) {
             ],
             ["Duration", html`<${Elapsed} from=${run.started_at} to=${run.finished_at} />`],
             run.deadline && open && ["Times out", html`<${Time} at=${run.deadline} ago />`],
-            run.parent && [
-              "Parent",
-              html`<a href=${link(["runs", run.parent.run], { step: run.parent.step })}
-                >run ${run.parent.run}, ${run.parent.step}</a
-              >`,
-            ],
+            run.parent && ["Parent", html`<${ParentLink} parent=${run.parent} />`],
             run.cause?.kind && ["Started by", `${run.cause.kind} ${run.cause.name ?? ""}`],
             run.tick && ["Tick", html`<${Time} at=${run.tick} />`],
             run.concurrency_key && ["Concurrency key", run.concurrency_key],
