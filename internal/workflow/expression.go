@@ -30,9 +30,9 @@ type expression struct {
 	pathRoot     *variable
 	pathSegments []pathSegment
 	program      *celProgram
-	// inCommand is set if checkCommandValue must check the result. continuesWord is set if the
-	// result is inserted into a string, in the middle of what a shell would read as one word.
-	inCommand, continuesWord bool
+	// inCommand is set if checkCommandValue must check the result. mustBeOneWord is set if a
+	// script uses the result in a position where it needs exactly one shell word.
+	inCommand, mustBeOneWord bool
 }
 
 // celProgram is a CEL expression. Expressions with the same text share a celProgram, because

@@ -8,6 +8,10 @@ import (
 	"strings"
 )
 
+// placeholderDelimiter delimits the placeholder of an expression in the text that injectionChecker analyzes. A
+// placeholder is placeholderDelimiter, the decimal index of the expression, and placeholderDelimiter again.
+const placeholderDelimiter = "\x00"
+
 // maxCommandDepth limits how deeply injectionChecker follows scripts inside scripts.
 const maxCommandDepth = 16
 
@@ -15,22 +19,29 @@ const maxCommandDepth = 16
 // that it analyzes, each expression has been replaced by a placeholder; see placeholderDelimiter.
 type injectionChecker struct {
 	stdin string
+	// stdinFile is the path of the file that a script has redirected stdin to, if any.
+	stdinFile string
 	// files holds the contents of the input files by base name, because the command may run in any
 	// directory. Files that share a base name are joined.
 	files map[string]string
+	// inputHasExpressions is set if stdin or a file contains a placeholder.
+	inputHasExpressions bool
 	// These callbacks identify an expression by its index:
 	//   - quoted reports whether the expression is a call to quote().
 	//   - report records that the expression is unsafe.
+	//   - requireOneWord records that the expression must not quote an empty or a longer list.
 	//
 	// The spend callback subtracts a cost from the parser's budget.
-	quoted func(index int) bool
-	report func(index int)
-	spend  func(cost int)
+	quoted                 func(index int) bool
+	report, requireOneWord func(index int)
+	spend                  func(cost int)
 	// quotesRemoved is set while checking a command inside a script. Such a command receives its
 	// arguments without the protection of quote(), because the script's shell has already removed
 	// the quotes.
 	quotesRemoved bool
-	depth         int
+	// depth counts the enclosing scripts, and nodeDepth the enclosing syntax nodes in all of them.
+	// A node's cost grows with nodeDepth, so the budget also limits the stack.
+	depth, nodeDepth int
 }
 
 // placeholderIndexes returns the indexes of the expressions in text.
@@ -71,18 +82,94 @@ func (c *injectionChecker) rejectCodeAssignments(words []string) {
 	}
 }
 
-// checkScript checks a script for a POSIX shell.
-func (c *injectionChecker) checkScript(script string) {
-	c.spend(1 + len(script)/4)
-	s := scriptScanner{injectionChecker: c, rest: script}
-	s.scanCommands(false)
-	// A shell removes line continuations before it reads tokens, so one can split a name such as
-	// eval or an operator such as $((. The first scan is still needed, because a comment ends at
-	// the newline even after a backslash.
-	if joined := strings.ReplaceAll(script, "\\\n", ""); joined != script {
-		s = scriptScanner{injectionChecker: c, rest: joined}
-		s.scanCommands(false)
+// withInput returns a checker for a command whose stdin may also include the given text.
+func (c *injectionChecker) withInput(text string) *injectionChecker {
+	c.spend(4 + len(c.stdin)/16)
+	inner := *c
+	inner.stdin += text
+	inner.inputHasExpressions = c.inputHasExpressions || text != ""
+	return &inner
+}
+
+var (
+	// evaluatingBuiltins are shell builtins that evaluate their arguments as code, arithmetic or
+	// variable names. Bash runs the command in a name such as a[$(id)].
+	evaluatingBuiltins = strings.Fields("eval trap let alias unset read mapfile readarray getopts compgen complete bind fc")
+	// declarationBuiltins are shell builtins whose arguments are assignments.
+	declarationBuiltins = strings.Fields("declare typeset local export readonly")
+	// commandPrefixes are words that can precede the name of a command. An empty word stands for
+	// an expansion, such as $SUDO, which may produce no word.
+	commandPrefixes = []string{"builtin", "command", "noglob", "-p", "--", ""}
+	// descriptorPattern matches an array element that names a file descriptor, as in {a[i]}>file.
+	descriptorPattern = regexp.MustCompile(`^\{\w+\[`)
+)
+
+// checkScriptCommand checks one command of a script. Some commands, such as eval, run their
+// arguments as code. Using quote() does not make such an argument safe, because the shell removes
+// the quotes before the command sees it.
+func (c *injectionChecker) checkScriptCommand(words []string) {
+	c.spend(4 * len(words))
+	start := slices.IndexFunc(words, func(word string) bool { return !slices.Contains(commandPrefixes, word) })
+	if start < 0 {
+		return
 	}
+	name, args := words[start], words[start+1:]
+	if !slices.Contains(words[:start], "") {
+		c.reject(name)
+	}
+	inner := *c
+	inner.quotesRemoved = true
+	switch {
+	case slices.Contains(evaluatingBuiltins, name), strings.Contains(name, "{"): // braces can expand to any name
+		c.reject(args...)
+	case (name == "." || name == "source") && len(args) > 0:
+		inner.checkScriptOperand(args, true)
+	case strings.HasPrefix(name, "-"): // an option of time, which the parser reads as a keyword
+		inner.checkCommand(append([]string{"time"}, args...))
+	default:
+		c.rejectVariableNames(name, args)
+		inner.checkCommand(words[start:])
+	}
+}
+
+// rejectVariableNames rejects expressions in the arguments that a shell may read as variable names.
+func (c *injectionChecker) rejectVariableNames(name string, args []string) {
+	previous, evaluatesValues := "", false
+	for i, arg := range args {
+		isOption := strings.HasPrefix(arg, "-")
+		switch {
+		case descriptorPattern.MatchString(arg):
+			c.reject(arg)
+		case slices.Contains(declarationBuiltins, name):
+			// The options declare an integer, a reference or an array.
+			if evaluatesValues = evaluatesValues || isOption && strings.ContainsAny(arg, "inaA"); !evaluatesValues {
+				arg, _, _ = strings.Cut(arg, "=")
+			}
+			c.reject(arg)
+		case name == "test", name == "[":
+			if previous == "-v" || strings.HasPrefix(previous, placeholderDelimiter) { // the value could be "-v"
+				c.reject(arg)
+			}
+		case name == "printf", name == "wait": // printf -v NAME and wait -p NAME
+			mayBeOption := isOption || strings.HasPrefix(arg, placeholderDelimiter)
+			if i == 0 && mayBeOption && len(args) > 1 || i == 1 && previous == "-v" || name == "wait" && i > 0 {
+				c.reject(arg)
+			}
+		}
+		previous = arg
+	}
+}
+
+// argumentCountMatters reports whether one of the next few arguments of a script's command could
+// be code or an option that introduces code. If so, a quoted list at this position could put its
+// own elements there. An empty list could move a later argument there.
+func (c *injectionChecker) argumentCountMatters(words []string) (matters bool) {
+	const value = placeholderDelimiter + "-1" + placeholderDelimiter
+	probe := injectionChecker{
+		report: func(index int) { matters = matters || index < 0 }, requireOneWord: func(int) {}, spend: c.spend, quotesRemoved: true,
+	}
+	probe.checkScriptCommand(slices.Concat(words, []string{"-" + value, "-" + value, value, value}))
+	return matters
 }
 
 // programPattern extracts a program's name from a name such as python3.12 or cmd.exe.
@@ -194,7 +281,7 @@ func (c *injectionChecker) checkEntrypoint(name string, rest []string) {
 func (c *injectionChecker) checkExecutable(file string) {
 	first, _, _ := strings.Cut(file, "\n")
 	isShell := func(word string) bool { return slices.Contains(posixShells, programName(word)) }
-	if c.depth <= maxCommandDepth && slices.ContainsFunc(strings.Fields(first), isShell) {
+	if slices.ContainsFunc(strings.Fields(first), isShell) {
 		c.checkSource(file, true)
 		return
 	}
@@ -208,7 +295,7 @@ func (c *injectionChecker) checkSource(code string, posix bool) {
 		return
 	}
 	inner := *c
-	inner.stdin = "" // the script may itself have come from stdin; clear stdin so that the check does not recurse
+	inner.stdin, inner.stdinFile = "", "" // the script may itself have come from stdin; clear stdin so that the check does not recurse
 	inner.checkScript(code)
 }
 
@@ -217,10 +304,12 @@ func (c *injectionChecker) checkSource(code string, posix bool) {
 func (c *injectionChecker) checkScriptOperand(operands []string, posix bool) {
 	if len(operands) == 0 || operands[0] == "-" || operands[0] == "/dev/stdin" {
 		c.checkSource(c.stdin, posix)
-	} else {
+		operands = []string{c.stdinFile}
+	}
+	if file, ok := c.files[path.Base(operands[0])]; ok {
 		inner := *c
 		inner.quotesRemoved = false // the calling script does not process the file's contents
-		inner.checkSource(c.files[path.Base(operands[0])], posix)
+		inner.checkSource(file, posix)
 	}
 }
 

@@ -42,7 +42,7 @@ func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 	for pair := range slices.Chunk(with.Content, 2) {
 		isCommand = isCommand || strings.EqualFold(pair[0].Value, "argv")
 	}
-	if isCommand && !p.options.AlreadyStored {
+	if isCommand {
 		p.commandPayloads = append(p.commandPayloads, commandPayload{with, joinPath(path, "with")})
 	}
 	return isCommand
@@ -51,19 +51,17 @@ func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 // checkCommandValue checks, at run time, a value that an expression inserts into a shell command.
 // It covers two cases that checkShellExpressions cannot rule out from types alone:
 //   - A value that was declared as a number or bool is really a string, list or object.
-//   - quote() produces several words inside a single shell word, as in NAME='a' 'b'.
+//   - quote() produces no word or several words where the script needs one, as in NAME='a' 'b'.
 func (e *expression) checkCommandValue(v job.JSON) *evalError {
 	kind := jsonKind(v)
 	if isNumberOrBool(e.resultType) && (kind == '"' || kind == '[' || kind == '{') {
 		return evalErrorf("%s must be %s to be used in a command, but is %s; correct the value or its declared type",
 			e.shortText(), describeCELType(e.resultType), jsonTypeName(v))
 	}
-	if e.continuesWord && e.program != nil && e.program.isQuoteCall {
-		// If the quoted value is a list, the command becomes NAME='a' 'b', and the shell runs b as
-		// a program.
-		if text, _ := decodeJSONString(v); strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'") > 2 {
-			return evalErrorf("%s quotes a list as several words, but is part of a single word, as in NAME=VALUE; "+
-				"put a space before it, or combine the list with join()", e.shortText())
+	if e.mustBeOneWord && e.program != nil && e.program.isQuoteCall {
+		if text, _ := decodeJSONString(v); strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'") != 2 {
+			return evalErrorf("%s quotes a list as several words or none, but the script needs exactly one word there; "+
+				"pass a string, or combine the list with join()", e.shortText())
 		}
 	}
 	return nil
@@ -71,25 +69,32 @@ func (e *expression) checkCommandValue(v job.JSON) *evalError {
 
 func isNumberOrBool(t *cel.Type) bool { return isNumberType(t) || t.Kind() == types.BoolKind }
 
-// endsInsideWord reports whether p ends in the middle of a shell word, so that any text appended to
-// p would become part of that word.
-func (p textPiece) endsInsideWord() bool {
-	last := len(p.text) - 1
-	return p.isExpression || strings.IndexByte(" \t\n;&|(", p.text[last]) < 0 || strings.HasSuffix(p.text[:last], `\`)
-}
-
 // checkShellExpressions reports an error for each expression whose value a shell or an interpreter
 // would execute as code. Call it after compileExpressions, because it needs the result type of each
-// expression.
+// expression. It also sets mustBeOneWord, which is all that it does for a stored definition.
 func (p *parser) checkShellExpressions() {
 	resultTypes := make(map[string]*cel.Type)
 	for _, e := range p.pendingExpressions {
 		resultTypes[e.text] = e.resultType
 	}
+	oneWord := make(map[expressionPosition]bool)
 	for _, payload := range p.commandPayloads {
-		m := payloadMarker{parser: p, resultTypes: resultTypes}
+		m := payloadMarker{parser: p, resultTypes: resultTypes, oneWord: oneWord}
 		m.check(payload)
 	}
+	for _, e := range p.pendingExpressions {
+		e.mustBeOneWord = oneWord[e.position()]
+	}
+}
+
+// expressionPosition identifies an expression in the definition, even if its YAML node was copied.
+type expressionPosition struct {
+	line, column, offset int
+	text                 string
+}
+
+func (e *pendingExpression) position() expressionPosition {
+	return expressionPosition{e.node.Line, e.node.Column, e.offsetInScalar, e.text}
 }
 
 // payloadMarker prepares a job's payload for injectionChecker. It replaces the expressions in the
@@ -99,11 +104,14 @@ type payloadMarker struct {
 	resultTypes map[string]*cel.Type
 	// expressions holds the expression of each placeholder.
 	expressions []*pendingExpression
+	// oneWord collects the expressions that must produce exactly one word.
+	oneWord map[expressionPosition]bool
 }
 
 func (m *payloadMarker) check(payload commandPayload) {
 	c := injectionChecker{
-		files: make(map[string]string), quoted: m.isQuoteCall, report: m.report, spend: m.parser.spendOrAbort,
+		files: make(map[string]string), quoted: m.isQuoteCall, report: m.report, requireOneWord: m.requireOneWord,
+		spend: m.parser.spendOrAbort,
 	}
 	var argv, code []string
 	for pair := range slices.Chunk(payload.node.Content, 2) {
@@ -137,6 +145,10 @@ func (m *payloadMarker) check(payload commandPayload) {
 		}
 	}
 	if len(argv) > 0 && len(m.expressions) > 0 {
+		c.inputHasExpressions = strings.Contains(c.stdin, placeholderDelimiter)
+		for _, content := range c.files {
+			c.inputHasExpressions = c.inputHasExpressions || strings.Contains(content, placeholderDelimiter)
+		}
 		c.reject(code...)
 		c.checkCommand(argv)
 	}
@@ -172,12 +184,19 @@ func (m *payloadMarker) isQuoteCall(index int) bool {
 	return program != nil && program.isQuoteCall
 }
 
+func (m *payloadMarker) requireOneWord(index int) {
+	m.oneWord[m.expressions[index].position()] = true
+}
+
 func (m *payloadMarker) report(index int) {
+	if m.parser.options.AlreadyStored {
+		return
+	}
 	e := m.expressions[index]
 	m.parser.errorAt(e, 0, 0, "the value of %s would be executed as part of a script, which allows command injection; "+
 		`pass it in env and read the variable, as in "$NAME" (ssh, sudo and containers do not forward env); `+
-		"in a POSIX shell script or the arguments of ssh, you can also use quote() outside "+
-		"quotes, backticks, comments, here-documents, arithmetic, variable names and nested scripts; "+
+		"in a valid POSIX shell script or the arguments of ssh, you can also use quote() as an argument or a variable's value, outside "+
+		"quotes, backticks, comments, here-documents, arithmetic and nested scripts; "+
 		"if you trust the value, set %s: true on the step",
 		e.shortText(), allowShellField)
 }

@@ -1,337 +1,394 @@
 package workflow
 
 import (
+	"cmp"
+	"maps"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
 )
 
-// placeholderDelimiter delimits the placeholder of an expression in the text that injectionChecker analyzes. A
-// placeholder is placeholderDelimiter, the decimal index of the expression, and placeholderDelimiter again.
-const placeholderDelimiter = "\x00"
-
-// scriptScanner finds the places in a POSIX shell script where an expression is unsafe. In some of
-// these places, even the single quotes that quote() adds do not protect the value.
+// shellScript finds the positions in a shell script where the single quotes that quote() adds
+// protect a value. An expression in any other position is rejected.
 //
-// The scanner is not a complete parser. After a construct that it cannot parse, it rejects every
-// remaining expression in the script.
-type scriptScanner struct {
-	*injectionChecker
-	rest string
-	// heredocs are the here-documents whose bodies start after the next newline.
-	heredocs []heredoc
-}
-
-type heredoc struct {
-	delimiter string
-	stripTabs bool
-}
-
-// take consumes and returns the next n bytes, or the rest of the script if n is out of range.
-func (s *scriptScanner) take(n int) string {
-	if n < 0 || n > len(s.rest) {
-		n = len(s.rest)
-	}
-	text := s.rest[:n]
-	s.rest = s.rest[n:]
-	return text
-}
-
-func (s *scriptScanner) at(prefix string) bool { return strings.HasPrefix(s.rest, prefix) }
-
-func (s *scriptScanner) giveUp() { s.reject(s.take(-1)) }
-
-// scanCommands scans to the end of the script. If the "nested" argument is true, it stops after the
-// closing parenthesis instead.
-func (s *scriptScanner) scanCommands(nested bool) {
-	if s.depth++; s.depth > maxCommandDepth {
-		s.giveUp()
-	}
-	var words, piped []string // piped holds the words of the earlier commands in the pipeline
-	endCommand := func(pipe bool) {
-		s.checkScriptCommand(words, piped)
-		if piped = append(piped, words...); !pipe {
-			piped = nil
-		}
-		words = nil
-	}
-	defer func() { endCommand(false); s.depth-- }()
-	for s.rest != "" {
-		switch c := s.rest[0]; {
-		case c == '#':
-			s.reject(s.take(strings.IndexByte(s.rest, '\n')))
-		case s.at("\\\n"):
-			s.take(2)
-		case s.at("(("):
-			s.skipExpansion("))")
-		case s.at("<<<"):
-			words = append(words, s.take(3))
-		case s.at("<<"):
-			s.scanHeredocOperator()
-		case c == '<', c == '>', s.at("&>"):
-			words = s.scanRedirection(words)
-		case c == ' ', c == '\t':
-			s.take(1)
-		case c == '(' && emptyParensPattern.MatchString(s.rest): // the body of a function follows
-			s.take(strings.IndexByte(s.rest, ')') + 1)
-			endCommand(false)
-		case c == '(':
-			s.take(1)
-			s.scanCommands(true)
-		case strings.IndexByte(";&|)\n", c) >= 0:
-			s.take(1)
-			endCommand(c == '|')
-			if c == ')' && nested {
-				return
-			}
-			if c == '\n' {
-				s.skipHeredocBodies()
-			}
-		default:
-			words = append(words, s.scanWord())
-			if nested && words[len(words)-1] == "case" { // case patterns have unbalanced parentheses
-				s.giveUp()
-			}
-		}
-	}
-}
-
-// scanRedirection consumes a redirection operator and returns the updated words of the command. It
-// drops the descriptor and the target, so that neither is mistaken for the command's name or an
-// argument. It keeps an input file that follows the name, because "sh <file" runs that file.
-func (s *scriptScanner) scanRedirection(words []string) []string {
-	isInput := s.take(len(redirectionPattern.FindString(s.rest)))[0] == '<'
-	before := words
-	if n := len(words); n > 0 && strings.Trim(words[n-1], "0123456789") == "" {
-		before = words[:n-1]
-	}
-	if isInput && slices.ContainsFunc(before, func(word string) bool { return !precedesCommandName(word) }) {
-		return words
-	}
-	s.scanWord()
-	return before
-}
-
-// precedesCommandName reports whether word is a keyword or an assignment, which a command's name
-// can follow.
-func precedesCommandName(word string) bool {
-	return slices.Contains(commandPrefixes, word) || strings.Contains(word, "=")
-}
-
-// scanWord consumes one word and returns it without quotes. A command substitution is replaced by
-// the placeholders that it contains, because its output may include their values.
-func (s *scriptScanner) scanWord() string {
-	var word strings.Builder
-	inDoubleQuotes := false
-	for s.rest != "" && (inDoubleQuotes || strings.IndexByte(" \t\n;&|()<>", s.rest[0]) < 0) {
-		switch {
-		case s.at(placeholderDelimiter):
-			placeholder := s.take(strings.Index(s.rest[1:], placeholderDelimiter) + 2)
-			if inDoubleQuotes {
-				s.reject(placeholder)
-			}
-			s.rejectUnlessQuoted(placeholder)
-			word.WriteString(placeholder)
-		case s.at(`\` + placeholderDelimiter), s.at("$" + placeholderDelimiter), s.at("$["):
-			s.giveUp()
-		case s.at(`\`):
-			word.WriteString(s.take(2)[1:])
-		case s.at(`"`):
-			s.take(1)
-			inDoubleQuotes = !inDoubleQuotes
-		case s.at("`"):
-			s.skipEscapedUntil(1, '`')
-		case s.at("$(("):
-			s.skipExpansion("))")
-		case s.at("${"):
-			s.skipExpansion("}")
-		case s.at("$("):
-			s.take(2)
-			start := s.rest
-			s.scanCommands(true)
-			for _, index := range placeholderIndexes(start[:len(start)-len(s.rest)]) {
-				word.WriteString(placeholderDelimiter + strconv.Itoa(index) + placeholderDelimiter)
-			}
-		case s.at("$'") && !inDoubleQuotes:
-			if strings.Contains(s.skipEscapedUntil(2, '\''), `\'`) { // shells disagree on whether \' ends a $'...' string
-				s.giveUp()
-			}
-		case s.at("'") && !inDoubleQuotes:
-			s.take(1)
-			text := s.take(strings.IndexByte(s.rest, '\''))
-			s.take(1)
-			s.reject(text)
-			word.WriteString(text)
-		default:
-			word.WriteString(s.take(1))
-		}
-	}
-	return word.String()
-}
-
-// skipEscapedUntil consumes a delimited string and returns it, including both delimiters. It
-// reports an error for any workflow expression inside the string. The first argument is the length
-// of the opening delimiter. The string ends at the first closing delimiter that is not escaped with
-// a backslash.
-func (s *scriptScanner) skipEscapedUntil(opening int, closing byte) string {
-	i := opening
-	for ; i < len(s.rest) && s.rest[i] != closing; i++ {
-		if s.rest[i] == '\\' {
-			i++
-		}
-	}
-	text := s.take(i + 1)
-	s.reject(text)
-	return text
-}
-
-// skipExpansion consumes a parameter expansion or an arithmetic expression.
-func (s *scriptScanner) skipExpansion(closing string) {
-	end := strings.Index(s.rest, closing)
-	if end < 0 {
-		s.giveUp()
-		return
-	}
-	text := s.take(end + len(closing))
-	s.reject(text)
-	unbalanced := func(left, right string) bool { return strings.Count(text, left) != strings.Count(text, right) }
-	if unbalanced("(", ")") || unbalanced("{", "}") || strings.ContainsAny(text, "'\"`\\") {
-		s.giveUp()
-	}
-}
-
-func (s *scriptScanner) scanHeredocOperator() {
-	s.take(2)
-	stripTabs := s.at("-")
-	s.rest = strings.TrimLeft(strings.TrimPrefix(s.rest, "-"), " \t")
-	delimiter := s.scanWord()
-	s.reject(delimiter)
-	s.heredocs = append(s.heredocs, heredoc{delimiter, stripTabs})
-}
-
-func (s *scriptScanner) skipHeredocBodies() {
-	for _, h := range s.heredocs {
-		for continued := false; s.rest != ""; {
-			line := s.take(strings.IndexByte(s.rest, '\n'))
-			s.take(1)
-			s.reject(line)
-			if h.stripTabs {
-				line = strings.TrimLeft(line, "\t")
-			}
-			if line == h.delimiter && !continued {
-				break
-			}
-			continued = strings.HasSuffix(line, `\`)
-		}
-	}
-	s.heredocs = nil
+// The script is parsed as Bash, but sh may be another shell. If shells disagree about where a
+// construct ends, every expression after its start is rejected.
+type shellScript struct {
+	// source is the script with single quotes around each placeholder, as quote() would add them.
+	// The parser skips placeholderDelimiter, but counts it in offsets.
+	source string
+	// safe holds the offset of the opening quote of each placeholder in an allowed position.
+	safe map[int]bool
+	// ambiguousFrom is the offset of the first construct that shells read in different ways.
+	ambiguousFrom int
 }
 
 var (
-	// evaluatingBuiltins are shell builtins that evaluate their arguments as code or arithmetic.
-	evaluatingBuiltins = []string{"eval", "trap", "let", "alias"}
-	// arithmeticTests are the comparison operators that evaluate their operands inside [[ ]]. This
-	// also runs any command substitutions in the operands.
-	arithmeticTests = []string{"-eq", "-ne", "-lt", "-le", "-gt", "-ge"}
-	// commandPrefixes are words that can precede the name of a command.
-	commandPrefixes = []string{"!", "{", "if", "then", "elif", "else", "while", "until", "do", "builtin", "command", "coproc", "-p", "--"}
-	// emptyParensPattern matches the parentheses after the name of a function.
-	emptyParensPattern = regexp.MustCompile(`^\([ \t]*\)`)
-	// redirectionPattern matches a redirection operator and the blanks after it.
-	redirectionPattern = regexp.MustCompile(`^(?:&>>?|>[>&|]?|<[>&]?)[ \t]*`)
-	// subscriptPattern matches the start of an assignment to an array element. If the subscript
-	// contains a space, the word ends before the closing bracket.
-	subscriptPattern = regexp.MustCompile(`(?s)^\w*\[.*\]\+?=|^\w+\[[^\]]*$`)
+	placeholderPattern = regexp.MustCompile(placeholderDelimiter + `-?\d+` + placeholderDelimiter)
+	// ambiguousText matches a carriage return, which the parser reads as a blank, and a line
+	// continuation that splits a token or follows a backslash.
+	ambiguousText = regexp.MustCompile(`\r|[^\s&|;,"']\\\n\S|[&|]\\\n[<>\\]|\\\\\n`)
+	// nestedQuoting matches the quoting whose meaning inside an expansion depends on the shell.
+	nestedQuoting = regexp.MustCompile("['`\\\\]")
+	// processSubstitution matches <( and >(, which Bash parses even inside ${...}.
+	processSubstitution = regexp.MustCompile(`[<>]\(`)
+	// heredocOrComment matches text that starts a here-document or a comment in a shell that does
+	// not know the construct around it. For example, dash reads ((1<<2)) as two subshells.
+	heredocOrComment = regexp.MustCompile(`<<|[\s;&|()<>]#`)
+	// unescapedQuote matches a quote that the parser has taken for an ordinary character.
+	unescapedQuote = regexp.MustCompile("(?:^|[^\\\\])(?:\\\\\\\\)*['\"`]")
+	// escapePattern matches a backslash and the character that it escapes.
+	escapePattern = regexp.MustCompile(`(?s)\\(.)`)
 )
 
-// rejectVariableNames rejects expressions in the arguments that a builtin reads as variable names.
-// Bash evaluates the subscript in a name such as a[$(id)].
-func (s *scriptScanner) rejectVariableNames(words []string) {
-	name, args := words[0], words[1:]
-	switch {
-	case name == "unset":
-		s.reject(args...)
-	case name == "declare", name == "typeset", name == "local":
-		evaluatesValues := false
-		for _, arg := range args {
-			if strings.HasPrefix(arg, "-") && strings.ContainsAny(arg, "inaA") { // an integer, a reference or an array
-				evaluatesValues = true
-			}
-			if !evaluatesValues {
-				arg, _, _ = strings.Cut(arg, "=")
-			}
-			s.reject(arg)
+// checkScript checks a script for a POSIX shell.
+func (c *injectionChecker) checkScript(script string) {
+	// A script without expressions matters only if it can run stdin or a file that has some.
+	if !strings.Contains(script, placeholderDelimiter) && !c.inputHasExpressions {
+		return
+	}
+	c.spend(scriptCost(script))
+	s := shellScript{source: placeholderPattern.ReplaceAllString(script, "'$0'"), safe: make(map[int]bool)}
+	file, err := syntax.NewParser().Parse(strings.NewReader(s.source), "")
+	if err != nil || c.depth >= maxCommandDepth {
+		c.reject(script, c.stdin)
+		c.reject(slices.Sorted(maps.Values(c.files))...)
+		return
+	}
+	s.ambiguousFrom = len(s.source)
+	if at := ambiguousText.FindStringIndex(s.source); at != nil {
+		s.ambiguousFrom = at[0]
+	}
+	inner := *c
+	inner.depth++
+	s.walk(&inner, file)
+	for _, at := range placeholderPattern.FindAllStringIndex(s.source, -1) {
+		if placeholder := s.source[at[0]:at[1]]; s.safe[at[0]-1] && at[0] < s.ambiguousFrom {
+			c.rejectUnlessQuoted(placeholder)
+		} else {
+			c.reject(placeholder)
 		}
-	case name == "printf" && len(args) > 1 && args[0] == "-v":
-		s.reject(args[1])
-	case name == "printf" && len(args) > 0 && strings.HasPrefix(args[0], "-v"):
-		s.reject(args[0])
-	case name == "test", name == "[", name == "[[", name == "-v": // -v starts a command after && or || inside [[ ]]
-		for i, word := range words[1:] {
-			if words[i] == "-v" {
-				s.reject(word)
+	}
+}
+
+// scriptCost estimates the cost of parsing a script, without parsing it. The parser stops at 10,000
+// levels of nesting, which normally take up to 16 MiB of stack. A bracket in arithmetic takes four
+// times as much, so the quadratic term keeps the number of brackets below 2,300.
+func scriptCost(script string) int {
+	brackets := min(strings.Count(script, "(")+strings.Count(script, "["), 10_000)
+	return 100 + 16*len(script) + brackets*brackets
+}
+
+// walk checks a node and its descendants. The checker describes the node's standard input.
+func (s *shellScript) walk(outer *injectionChecker, root syntax.Node) {
+	c := new(*outer)
+	syntax.Walk(root, func(node syntax.Node) bool {
+		if node == nil { // the end of a node's children
+			c.nodeDepth--
+			return false
+		}
+		c.nodeDepth++
+		c.spend(c.nodeDepth / 8)
+		s.noteAmbiguity(c, node)
+		switch n := node.(type) {
+		case *syntax.File, *syntax.Block, *syntax.Subshell, *syntax.IfClause, *syntax.WhileClause, *syntax.ForClause,
+			*syntax.FuncDecl, *syntax.TimeClause, *syntax.CallExpr, *syntax.DeclClause, *syntax.ArrayExpr, *syntax.ProcSubst,
+			*syntax.Word, *syntax.Lit, *syntax.SglQuoted, *syntax.DblQuoted, *syntax.UnaryTest, *syntax.BinaryTest, *syntax.ParenTest:
+			// These nodes may contain an allowed position.
+		case *syntax.Stmt:
+			s.checkStatement(c, n)
+			c.nodeDepth--
+			return false
+		case *syntax.BinaryCmd:
+			if n.Op == syntax.Pipe || n.Op == syntax.PipeAll {
+				s.walk(c, n.X)
+				s.walk(c.withInput(s.placeholdersIn(c, n.X)), n.Y)
+				c.nodeDepth--
+				return false
+			}
+		case *syntax.Assign:
+			c.reject(s.placeholdersIn(c, n.Index))
+			if !n.Naked {
+				c.rejectCodeAssignments([]string{s.assignmentText(c, n)})
+				s.allowOneWord(c, n.Value)
+			}
+		case *syntax.ArrayElem:
+			c.reject(s.placeholdersIn(c, n.Index))
+			s.allowWords(c, n.Value)
+		case *syntax.WordIter:
+			s.allowWords(c, n.Items...)
+		case *syntax.CaseClause:
+			s.allowOneWord(c, n.Word)
+		case *syntax.CaseItem:
+			s.allowOneWord(c, n.Patterns...)
+		case *syntax.TestClause:
+			s.checkTest(c, n.X, !strings.Contains(s.text(c, n), "\n"))
+		case *syntax.Redirect:
+			// Bash expands the word after >& twice.
+			if n.Op == syntax.Hdoc || n.Op == syntax.DashHdoc || n.Op == syntax.DplOut {
+				c.reject(s.placeholdersIn(c, n))
+			}
+			s.allowOneWord(c, n.Word)
+		case *syntax.CmdSubst:
+			if n.Backquotes || n.TempFile || n.ReplyVar {
+				c.reject(s.placeholdersIn(c, n))
+			}
+		default:
+			c.reject(s.placeholdersIn(c, n))
+		}
+		return true
+	})
+}
+
+// checkStatement checks a command and its redirections.
+func (s *shellScript) checkStatement(c *injectionChecker, stmt *syntax.Stmt) {
+	for _, r := range stmt.Redirs {
+		s.walk(c, r)
+		switch r.Op {
+		case syntax.WordHdoc:
+			c = c.withInput(s.placeholdersIn(c, r.Word))
+		case syntax.RdrIn, syntax.RdrInOut:
+			if _, ok := r.Word.Parts[0].(*syntax.ProcSubst); ok {
+				c = c.withInput(s.placeholdersIn(c, r.Word))
+			} else {
+				c = c.withInput("")
+				c.stdinFile = s.wordText(c, r.Word.Parts)
+			}
+		}
+	}
+	switch cmd := stmt.Cmd.(type) {
+	case nil:
+		return
+	case *syntax.CallExpr:
+		s.checkCall(c, cmd.Args)
+		for _, r := range stmt.Redirs {
+			if r.Op == syntax.RdrAll || r.Op == syntax.AppAll { // dash ends the command at the & of &>
+				c.spend(len(cmd.Args))
+				if i := slices.IndexFunc(cmd.Args, func(w *syntax.Word) bool { return w.Pos().After(r.OpPos) }); i > 0 {
+					s.checkCall(c, cmd.Args[i:])
+				}
+			}
+		}
+	case *syntax.DeclClause:
+		words := []string{cmd.Variant.Value}
+		for _, arg := range cmd.Args {
+			words = append(words, s.assignmentText(c, arg))
+			s.allowOneWord(c, arg.Value)
+		}
+		c.checkScriptCommand(words)
+	}
+	s.walk(c, stmt.Cmd)
+}
+
+// checkCall checks the name and the arguments of a simple command.
+func (s *shellScript) checkCall(c *injectionChecker, args []*syntax.Word) {
+	var words []string
+	for i, arg := range args {
+		c.spend(8)
+		word := s.wordText(c, arg.Parts)
+		if i == 0 && word == "alias" { // an alias can change how the rest of the script is read
+			s.ambiguousFrom = min(s.ambiguousFrom, int(args[len(args)-1].End().Offset()))
+		}
+		if !c.quotesRemoved && s.placeholder(arg.Parts[0]) != "" && c.argumentCountMatters(words) {
+			s.allowOneWord(c, arg)
+		} else {
+			s.allowWords(c, arg)
+		}
+		if _, ok := arg.Parts[0].(*syntax.ParamExp); ok && len(arg.Parts) == 1 && strings.Contains(word, " ") { // as in ${RUN:-ssh host}
+			words = append(words, strings.Fields(word)...)
+		} else {
+			words = append(words, word)
+		}
+	}
+	c.checkScriptCommand(words)
+}
+
+// checkTest allows the operands of [[ ]] that Bash does not evaluate. Dash reads [[ as a command
+// name, and starts another command after &&, || or a newline. The isFirst argument is true if none
+// of them can precede expr.
+func (s *shellScript) checkTest(c *injectionChecker, expr syntax.TestExpr, isFirst bool) {
+	var operands []*syntax.Word
+	switch n := expr.(type) {
+	case *syntax.Word:
+		operands = append(operands, n)
+	case *syntax.ParenTest:
+		s.checkTest(c, n.X, false)
+	case *syntax.UnaryTest:
+		if n.Op == syntax.TsVarSet || n.Op == syntax.TsRefVar {
+			c.reject(s.placeholdersIn(c, n))
+		}
+		s.checkTest(c, n.X, isFirst || n.Op != syntax.TsNot && n.OpPos.Line() == n.X.Pos().Line())
+	case *syntax.BinaryTest:
+		x, _ := n.X.(*syntax.Word)
+		y, _ := n.Y.(*syntax.Word)
+		switch n.Op {
+		case syntax.AndTest, syntax.OrTest:
+			s.checkTest(c, n.X, isFirst)
+			s.checkTest(c, n.Y, false)
+		case syntax.TsReMatch:
+			c.reject(s.placeholdersIn(c, n.Y))
+			s.checkTest(c, n.X, isFirst)
+		case syntax.TsMatch, syntax.TsMatchShort, syntax.TsNoMatch, syntax.TsNewer, syntax.TsOlder, syntax.TsDevIno:
+			if x != nil && y != nil && n.OpPos.Line() == y.Pos().Line() {
+				operands = append(operands, x, y)
+				break
+			}
+			fallthrough
+		default:
+			c.reject(s.placeholdersIn(c, n))
+		}
+	}
+	s.allowOneWord(c, operands...)
+	if !isFirst {
+		s.checkCall(c, operands)
+	}
+}
+
+// allowWords allows the expressions that are unquoted parts of the words. An expression that is a
+// whole word may quote a list of any length.
+func (s *shellScript) allowWords(c *injectionChecker, words ...*syntax.Word) {
+	for _, word := range words {
+		if word != nil && len(word.Parts) == 1 && s.placeholder(word.Parts[0]) != "" {
+			s.safe[int(word.Pos().Offset())] = true
+		} else {
+			s.allowOneWord(c, word)
+		}
+	}
+}
+
+// allowOneWord is like allowWords, but each expression must produce exactly one word at run time.
+func (s *shellScript) allowOneWord(c *injectionChecker, words ...*syntax.Word) {
+	for _, word := range words {
+		if word == nil {
+			continue
+		}
+		for _, part := range word.Parts {
+			for _, index := range placeholderIndexes(s.placeholder(part)) {
+				s.safe[int(part.Pos().Offset())] = true
+				c.requireOneWord(index)
 			}
 		}
 	}
 }
 
-// skipCompoundHeader removes the header of a function, loop or case statement if the first command
-// of its body follows without a separator, as in "for i do eval".
-func skipCompoundHeader(words []string) []string {
-	start := slices.IndexFunc(words, func(word string) bool { return !precedesCommandName(word) })
-	if start < 0 {
-		return words
-	}
-	switch rest := words[start:]; rest[0] {
-	case "function", "for", "select":
-		if i := slices.IndexFunc(rest, func(word string) bool { return word == "{" || word == "do" }); i >= 0 {
-			return rest[i:]
+// noteAmbiguity updates ambiguousFrom if a shell might end the node elsewhere than the parser did.
+func (s *shellScript) noteAmbiguity(c *injectionChecker, node syntax.Node) {
+	matches := func(pattern *regexp.Regexp) bool { return pattern.MatchString(s.text(c, node)) }
+	ambiguous := false
+	switch n := node.(type) {
+	case *syntax.SglQuoted:
+		ambiguous = n.Dollar && strings.Contains(n.Value, `\'`)
+	case *syntax.CmdSubst:
+		ambiguous = n.Backquotes && strings.Count(s.text(c, n), "`") != 2 || n.TempFile || n.ReplyVar
+	case *syntax.ParamExp:
+		text := s.text(c, n)
+		ambiguous = matches(nestedQuoting) || matches(processSubstitution) || strings.Count(text, "{") != strings.Count(text, "}")
+	case *syntax.ArithmExp:
+		ambiguous = matches(nestedQuoting) || n.Bracket && matches(heredocOrComment)
+	case *syntax.ArithmCmd, *syntax.CStyleLoop:
+		ambiguous = matches(nestedQuoting) || matches(heredocOrComment)
+	case *syntax.ExtGlob:
+		ambiguous = matches(nestedQuoting) || matches(unescapedQuote) || matches(heredocOrComment)
+	case *syntax.TestClause, *syntax.LetClause:
+		ambiguous = matches(heredocOrComment)
+	case *syntax.BinaryTest:
+		if y, ok := n.Y.(*syntax.Word); ok {
+			ambiguous = slices.ContainsFunc(y.Parts, func(part syntax.WordPart) bool {
+				lit, ok := part.(*syntax.Lit)
+				return ok && unescapedQuote.MatchString(lit.Value)
+			})
 		}
-	case "case": // case WORD in (PATTERN) COMMAND
-		if len(rest) > 3 {
-			return rest[3:]
-		}
+	case *syntax.Assign:
+		ambiguous = n.Index != nil && matches(heredocOrComment)
+	case *syntax.Redirect:
+		ambiguous = (n.Op == syntax.Hdoc || n.Op == syntax.DashHdoc) && s.isAmbiguousHeredoc(c, n)
 	}
-	return words
+	if ambiguous {
+		s.ambiguousFrom = min(s.ambiguousFrom, int(node.Pos().Offset()))
+	}
 }
 
-// checkScriptCommand checks one command of a script. Some commands, such as eval, run their
-// arguments as code. Using quote() does not make such an argument safe, because the shell removes
-// the quotes before the command sees it.
-func (s *scriptScanner) checkScriptCommand(words, piped []string) {
-	words = skipCompoundHeader(words)
-	for len(words) > 0 && precedesCommandName(words[0]) {
-		s.rejectCodeAssignments(words[:1])
-		s.reject(subscriptPattern.FindString(words[0]))
-		words = words[1:]
+// isAmbiguousHeredoc reports whether a shell might end a here-document at another line. Bash looks
+// for the delimiter before it parses the body, and also accepts a delimiter that ")" follows.
+func (s *shellScript) isAmbiguousHeredoc(c *injectionChecker, r *syntax.Redirect) bool {
+	if !r.ClosePos.IsValid() || strings.ContainsAny(s.text(c, r.Word), "$`\n") {
+		return true
 	}
-	if len(words) == 0 {
-		return
+	delimiter := s.wordText(c, r.Word.Parts)
+	body := s.source[r.Word.End().Offset():r.ClosePos.Offset()]
+	c.spend(len(body) / 4)
+	for line := range strings.Lines(body + strings.ReplaceAll(body, "\\\n", "")) {
+		if rest, ok := strings.CutPrefix(strings.TrimLeft(line, "\t"), delimiter); ok && (rest == "\n" || strings.Contains(rest, ")")) {
+			return true
+		}
 	}
-	if words[0] == "time" && s.depth < maxCommandDepth { // a keyword in Bash, but a program with options elsewhere
-		s.depth++
-		s.checkScriptCommand(words[1:], piped)
-		s.depth--
+	return strings.HasSuffix(strings.TrimRight(body, "\t"), "\\\n") // a continued line cannot be the delimiter
+}
+
+// text returns the source of a node.
+func (s *shellScript) text(c *injectionChecker, node syntax.Node) string {
+	end := min(int(node.End().Offset()), len(s.source))
+	text := s.source[min(int(node.Pos().Offset()), end):end]
+	c.spend(1 + len(text))
+	return text
+}
+
+// placeholder returns the placeholder that the node consists of, or "" if it is another node.
+func (s *shellScript) placeholder(node syntax.Node) string {
+	if n, ok := node.(*syntax.SglQuoted); ok && !n.Dollar {
+		if p := placeholderDelimiter + n.Value + placeholderDelimiter; strings.HasPrefix(s.source[n.Left.Offset():], "'"+p) {
+			return p
+		}
 	}
-	s.rejectVariableNames(words)
-	isArithmetic := slices.ContainsFunc(words, func(w string) bool { return slices.Contains(arithmeticTests, w) })
-	if slices.Contains(evaluatingBuiltins, words[0]) || isArithmetic && words[0] != "[" && words[0] != "test" || subscriptPattern.MatchString(words[0]) {
-		s.reject(words...)
-		return
+	return ""
+}
+
+// placeholdersIn returns the placeholders in a node, which may be nil. It omits those that the
+// shell would not read as quoted strings, because they are never allowed.
+func (s *shellScript) placeholdersIn(c *injectionChecker, root syntax.Node) string {
+	var all strings.Builder
+	if root != nil {
+		for node := range syntax.Preorder(root) {
+			c.spend(3)
+			all.WriteString(s.placeholder(node))
+		}
 	}
-	inner := *s.injectionChecker
-	inner.quotesRemoved = true
-	if len(piped) > 0 {
-		inner.stdin = strings.Join(piped, " ")
-		s.spend(len(inner.stdin) / 16)
+	return all.String()
+}
+
+// wordText returns a word without its quotes. An expansion is replaced by the placeholders that it
+// contains, because its result may include their values.
+func (s *shellScript) wordText(c *injectionChecker, parts []syntax.WordPart) string {
+	var text strings.Builder
+	for _, part := range parts {
+		switch n := part.(type) {
+		case *syntax.Lit:
+			text.WriteString(escapePattern.ReplaceAllString(n.Value, "$1"))
+		case *syntax.SglQuoted:
+			text.WriteString(cmp.Or(s.placeholder(n), n.Value))
+		case *syntax.DblQuoted:
+			text.WriteString(s.wordText(c, n.Parts))
+		case *syntax.ParamExp:
+			if e := n.Exp; e != nil && e.Word != nil && (e.Op == syntax.DefaultUnset || e.Op == syntax.DefaultUnsetOrNull) {
+				text.WriteString(s.wordText(c, e.Word.Parts)) // assume the default value, as in ${SHELL:-sh}
+			}
+		default:
+			text.WriteString(s.placeholdersIn(c, n))
+		}
 	}
-	if i := slices.Index(words, "<<<"); i >= 0 {
-		words, inner.stdin = words[:i], strings.Join(words[i+1:], " ")
+	return text.String()
+}
+
+// assignmentText returns an assignment as NAME=VALUE, or another argument of a builtin such as
+// declare. It omits subscripts and arrays.
+func (s *shellScript) assignmentText(c *injectionChecker, a *syntax.Assign) (text string) {
+	if a.Name != nil {
+		text = a.Name.Value + "="
 	}
-	if len(words) > 1 && (words[0] == "." || words[0] == "source") {
-		inner.checkScriptOperand(words[1:], true)
-		return
+	if a.Value != nil {
+		text += s.wordText(c, a.Value.Parts)
 	}
-	inner.checkCommand(words)
+	return text
 }

@@ -223,12 +223,11 @@ func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 		return
 	}
 	b.pendingJSON = append(b.pendingJSON, '"')
-	for i, p := range pieces {
+	for _, p := range pieces {
 		if !p.isExpression {
 			q := appendQuoted(nil, p.text)
 			b.pendingJSON = append(b.pendingJSON, q[1:len(q)-1]...)
 		} else if e := b.parser.readExpression(n, p, b.context, path, nil, ""); e != nil {
-			e.continuesWord = i > 0 && pieces[i-1].endsInsideWord()
 			b.appendExpression(e, true)
 		}
 	}
