@@ -16,7 +16,11 @@ import (
 // retry or compensation request, the run is marked as failed, because its parent may be waiting for
 // a response to that request.
 func Abort(r *model.Run, w Env, cause *job.RunError) *Transition {
-	return abort(r, w, len(r.Inbox), cause)
+	t := abort(r, w, len(r.Inbox), cause)
+	if r.PausedAt != 0 { // a child cannot process its cancellation while its parent's pause applies
+		t.MessageForChildRuns = model.RunResume
+	}
+	return t
 }
 
 // Terminate returns a transition that ends r as cancelled, or nil if r's inbox holds no termination

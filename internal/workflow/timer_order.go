@@ -114,7 +114,7 @@ type orderCheck struct {
 // isHeld reports whether anything must precede the timer or event of step s.
 func (c *orderCheck) isHeld(s *step) bool {
 	ev := c.ev
-	if s != nil && c.hasEarlierTimer(ev.runView, s) {
+	if c.hasEarlierTimer(ev.runView, s) {
 		return true
 	}
 	// The rest is checked in the committed state. An input, result or earlier timer that this
@@ -126,7 +126,7 @@ func (c *orderCheck) isHeld(s *step) bool {
 	env, isAsync := ev.env.(AsyncEventEnv) // without lag, different runs need no ordering
 	c.waitsForOtherRuns = isAsync && env.MayHold(max(c.at, ev.status.ResumedAt))
 	v := ev.order.committed
-	if c.forTimer && s != nil && c.hasEarlierTimer(v, s) {
+	if c.forTimer && c.hasEarlierTimer(v, s) {
 		return true
 	}
 	held, _ := c.searchChildren(v, s, nil, 1)

@@ -68,13 +68,10 @@ func (t *leaderTerm) buildAbortTransition(ctx context.Context, r *model.Run, cau
 
 // wrapAbort builds the command that commits an abort or a termination of e.run.
 func (t *leaderTerm) wrapAbort(e *runEnv, change *workflow.Transition) (*transition, error) {
-	if e.firstErr != nil {
-		return nil, e.firstErr
-	}
 	r := e.run
 	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: change.RunTransition}
-	for i := range change.Cancellations {
-		t.addCancellation(c, &change.Cancellations[i], e)
+	if t.addControlMessages(c, change, e); e.firstErr != nil {
+		return nil, e.firstErr
 	}
 	return &transition{runBefore: r, runAfter: model.ApplyTransition(r, &c.Transition), command: c, isAbort: true}, nil
 }

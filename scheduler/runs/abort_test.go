@@ -194,3 +194,18 @@ func TestRunAbortedBeforeItsFirstTransitionCanBeRetried(t *testing.T) {
 		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
+
+func TestAbortOfPausedRunEndsItsChildren(t *testing.T) {
+	runTestOnce(t, "{workflow: w, steps: [{workflow: child}]}", false, func(h *harness) {
+		h.setWorkflow("child", "steps: [{id: inner, wait: go}]")
+		id := h.startRun("{}")
+		synctest.Wait()
+		child := h.findRunWithStep(id, "inner").ID
+		h.sendRunMessage(id, model.RunPause, "")
+		h.wantStateSoon(child, job.RunPaused)
+		h.abortTransition(1)
+		h.sendRunMessage(id, model.RunPause, "")
+		h.wantStateSoon(id, job.RunFailed)
+		h.wantStateSoon(child, job.RunCancelled)
+	})
+}

@@ -437,3 +437,14 @@ func TestOverdueTimersFireInOrder(t *testing.T) {
 		h.startTerm()
 	})
 }
+
+func TestEarlierStepTimerFiresBeforeRunTimeout(t *testing.T) {
+	runTestInBothModes(t, "{workflow: w, timeout: 1m, steps: [{delay: 50s}, {set: 1}]}", func(h *harness) {
+		id := h.startRun("{}")
+		synctest.Wait()
+		h.stopTerm()
+		time.Sleep(2 * time.Minute)
+		h.startTerm()
+		h.wantStateSoon(id, job.RunCompleted)
+	})
+}

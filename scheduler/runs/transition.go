@@ -397,19 +397,26 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 	for i := range change.Messages {
 		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: change.Messages[i].Run, Message: change.Messages[i].Message})
 	}
+	t.addControlMessages(c, change, env)
+	return env.firstErr
+}
+
+// addControlMessages adds the transition's cancellations to c, and its pause or resume message for
+// child runs.
+func (t *leaderTerm) addControlMessages(c *command.AdvanceRun, change *workflow.Transition, env *runEnv) {
 	for i := range change.Cancellations {
 		t.addCancellation(c, &change.Cancellations[i], env)
 	}
-	if change.MessageForChildRuns != 0 {
-		reason := "" // do not pass on the user's reason, because every descendant would store a copy
-		if change.MessageForChildRuns == model.RunPause {
-			reason = fmt.Sprintf("run %d was paused", r.ID)
-		}
-		for _, id := range env.runningChildRunIDs() {
-			c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: id, Message: model.RunMessage{Kind: change.MessageForChildRuns, Run: r.ID, Text: reason}})
-		}
+	if change.MessageForChildRuns == 0 {
+		return
 	}
-	return env.firstErr
+	reason := "" // do not pass on the user's reason, because every descendant would store a copy
+	if change.MessageForChildRuns == model.RunPause {
+		reason = fmt.Sprintf("run %d was paused", c.Run)
+	}
+	for _, id := range env.runningChildRunIDs() {
+		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: id, Message: model.RunMessage{Kind: change.MessageForChildRuns, Run: c.Run, Text: reason}})
+	}
 }
 
 // addCancellation adds the cancellation of a step's job or child run to c. For a loop, it cancels
