@@ -51,19 +51,19 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 	var prepared []preparedTransition
 	preparedRuns := make(map[job.ID]bool)
 	b := budget.WithLimit(prepareBaseCost + prepareCostPerItem*len(items))
-	size := 0
+	size, maxSize := 0, maxPreparedTransitionBytes+preparedBytesPerItem*len(items)
 	for i := range items {
 		var x *transition
 		switch c := items[i].Command.(type) {
 		case *command.StartRun:
-			if c.FirstTransition = nil; size < maxPreparedTransitionBytes {
+			if c.FirstTransition = nil; size < maxSize {
 				x = t.firstTransition(items[i].Namespace, &c.Spec, b)
 			}
 			if x != nil {
 				c.FirstTransition = x.command
 			}
 		case *command.FinishAttempt:
-			if c.NextTransition = nil; size < maxPreparedTransitionBytes {
+			if c.NextTransition = nil; size < maxSize {
 				x = t.transitionAfterJob(c, preparedRuns, b)
 			}
 			if x != nil {

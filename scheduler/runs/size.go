@@ -26,9 +26,12 @@ const (
 	maxStartBytesPerTransition = 4 << 20
 	maxInboxBytesPerTransition = 4 << 20
 	// maxPreparedTransitionBytes limits the size of the transitions that Service.PrepareEntry adds to a
-	// log entry. Prepare runs after the proposer has checked the entry's size, so it must not add
-	// much.
+	// log entry. PrepareEntry runs after the proposer has checked the entry's size, so it must not
+	// add much.
 	maxPreparedTransitionBytes = 1 << 20
+	// preparedBytesPerItem raises that limit for each command in the entry. Msgsize counts omitted
+	// fields, so it estimates even the smallest transition at about this size.
+	preparedBytesPerItem = 1 << 10
 	// maxBatchBytes is the size at which a shard proposes the transitions that it has computed.
 	maxBatchBytes = 1 << 20
 	// maxBatchRunRowBytes limits the total row size of the workflow runs in one batch of
