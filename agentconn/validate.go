@@ -3,6 +3,7 @@ package agentconn
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -120,14 +121,24 @@ func (s *session) markDraining() {
 }
 
 // describeDurableStepError describes the problem with a step message, or returns "" if it is valid.
-// It replaces a missing result with null.
+// It leaves exactly one of the fields Wait, Error and Result set.
 func describeDurableStepError(m *wire.Step) string {
-	if len(m.Result) == 0 {
+	switch {
+	case m.Wait != nil:
+		m.Result, m.Error = nil, nil
+		m.Wait.TimeoutMillis = min(max(m.Wait.TimeoutMillis, 0), int64(job.MaxDuration))
+	case m.Error != nil:
+		m.Result, m.Error.Stack = nil, ""
+		sanitizeFailure(m.Error)
+	case len(m.Result) == 0:
 		m.Result = job.JSON("null") // decoding turns a JSON null into an empty value; restore the null
 	}
 	switch {
 	case model.ValidateStepName(m.Name) != "":
 		return "step.name " + model.ValidateStepName(m.Name)
+	case m.Wait != nil && m.Wait.Signal != "" && job.ValidateName(m.Wait.Signal) != "":
+		return "step.wait.signal " + job.ValidateName(m.Wait.Signal)
+	case m.Result == nil:
 	case len(m.Result) > job.MaxStepsSize:
 		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepsSize)
 	case !m.Result.Valid() || m.Result.Depth() > job.MaxJSONDepth:
@@ -161,9 +172,9 @@ func (s *session) recordTwinVersion(version uint64) {
 // sanitizeResult normalizes a result in place, and converts an invalid result to a permanent
 // failure. It returns the error kind of that failure, or "" if the result was valid.
 func sanitizeResult(r *wire.Result) string {
-	if w := r.StepWait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || model.ValidateStepName(w.Step) != "" || w.Signal != "" && job.ValidateName(w.Signal) != "") {
-		replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid wait field; if this field is set, the outcome must be snoozed, and the step and signal names must be valid")
-		r.StepWait = nil
+	isInvalidName := func(name string) bool { return model.ValidateStepName(name) != "" }
+	if len(r.Waits) > 0 && (r.Outcome != job.OutcomeSnoozed.String() || len(r.Waits) > job.MaxSteps || slices.ContainsFunc(r.Waits, isInvalidName)) {
+		replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid waits field; the field requires the outcome snoozed, and may list at most %d step names", job.MaxSteps)
 		return errorKindResultInvalid
 	}
 	r.LastLogSeq, r.SnoozeMillis = min(max(r.LastLogSeq, 0), maxLogSeq), min(max(r.SnoozeMillis, 0), int64(job.MaxDuration))
@@ -193,23 +204,27 @@ func sanitizeResult(r *wire.Result) string {
 	if r.Error == nil && r.Outcome == job.OutcomeFailed.String() {
 		r.Error = &wire.Failure{Kind: "error", Message: "the agent reported a failure without an error message"}
 	}
-	if f := r.Error; f != nil {
-		if f.Kind == "" {
-			f.Kind = "error"
-		}
-		f.Kind = sanitizeText(f.Kind, maxErrorKindBytes)
-		f.Message = sanitizeText(f.Message, maxErrorMessageBytes)
-		f.Stack = sanitizeText(f.Stack, maxStackBytes)
-		f.RetryAfterMillis = min(max(f.RetryAfterMillis, 0), int64(job.MaxDuration))
+	if r.Error != nil {
+		sanitizeFailure(r.Error)
 	}
 	return ""
+}
+
+func sanitizeFailure(f *wire.Failure) {
+	if f.Kind == "" {
+		f.Kind = "error"
+	}
+	f.Kind = sanitizeText(f.Kind, maxErrorKindBytes)
+	f.Message = sanitizeText(f.Message, maxErrorMessageBytes)
+	f.Stack = sanitizeText(f.Stack, maxStackBytes)
+	f.RetryAfterMillis = min(max(f.RetryAfterMillis, 0), int64(job.MaxDuration))
 }
 
 // replaceWithPermanentFailure turns r into a failure that is not retried, because a retry would
 // probably produce the same invalid result.
 func replaceWithPermanentFailure(r *wire.Result, kind, format string, args ...any) {
 	r.Outcome = job.OutcomeFailed.String()
-	r.Result, r.ResultBytes = nil, nil
+	r.Result, r.ResultBytes, r.Waits = nil, nil, nil
 	r.Error = &wire.Failure{Kind: kind, Message: fmt.Sprintf(format, args...), Permanent: true}
 }
 

@@ -114,8 +114,8 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 	switch {
 	case j.Paused != nil:
 		return "paused " + pauseText(j.Paused.At, j.Paused.By, j.Paused.Until, j.Paused.Reason, now)
-	case j.State == job.Scheduled && j.Steps.Waiting():
-		return stepWaitText(j.Steps, now)
+	case j.State == job.Scheduled && j.Steps.IsSuspended():
+		return suspensionText(j.Steps, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		return dependencyText(j)
 	case j.State == job.Scheduled && j.Error != nil:

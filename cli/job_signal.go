@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -44,13 +45,20 @@ receives it. If no step is waiting yet, the signal is stored until a step waits 
 	return cmd
 }
 
-// stepWaitText describes what a job is waiting for between two durable steps: either the end of a
-// sleep or a signal. It returns "" if the job is not waiting.
-func stepWaitText(s *job.Steps, now time.Time) string {
-	if !s.Waiting() {
+// suspensionText describes the first wait of a suspended job, and counts the others.
+func suspensionText(s *job.Steps, now time.Time) string {
+	switch len(s.Waits) {
+	case 0:
 		return ""
+	case 1:
+		return stepWaitText(s.Waits[0], now)
 	}
-	w, text := s.Wait, "sleeping"
+	return fmt.Sprintf("%s, and %d more", stepWaitText(s.Waits[0], now), len(s.Waits)-1)
+}
+
+// stepWaitText describes what a step is waiting for: either the end of a sleep or a signal.
+func stepWaitText(w job.StepWait, now time.Time) string {
+	text := "sleeping"
 	if w.Signal != "" {
 		text = "waiting for signal " + w.Signal
 	}
@@ -60,7 +68,7 @@ func stepWaitText(s *job.Steps, now time.Time) string {
 	return text
 }
 
-// showDurableSteps prints a job's completed durable steps and its unconsumed signals.
+// showDurableSteps prints a job's finished durable steps, its pending waits and its unconsumed signals.
 func (a *app) showDurableSteps(s *job.Steps, now time.Time) error {
 	if s == nil {
 		return nil
@@ -69,13 +77,21 @@ func (a *app) showDurableSteps(s *job.Steps, now time.Time) error {
 		a.out.Printf("\n")
 		t := a.out.NewTable("STEP", "FINISHED", "RESULT")
 		for _, x := range s.Done {
-			t.AddRow(x.Name, output.FormatAge(x.At, now), output.CollapseAndTruncate(string(x.Result), 60))
+			outcome := string(x.Result)
+			if x.Error != nil {
+				outcome = "failed: " + cmp.Or(x.Error.Message, x.Error.Kind)
+			}
+			t.AddRow(x.Name, output.FormatAge(x.At, now), output.CollapseAndTruncate(outcome, 60))
 		}
 		if err := t.Flush(); err != nil {
 			return err
 		}
 	}
-	var names []string
+	var waits, names []string
+	for _, w := range s.Waits {
+		waits = append(waits, output.CollapseAndTruncate(w.Step, job.MaxNameBytes)+": "+stepWaitText(w, now))
+	}
+	a.out.PrintSection("unfinished steps", strings.Join(waits, "\n"))
 	for _, x := range s.Signals {
 		names = append(names, fmt.Sprintf("%s, %s", x.Name, output.FormatAge(x.At, now)))
 	}

@@ -87,8 +87,8 @@ func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
 	for i := range s.Done {
 		lines = append(lines, stepStateSymbols[job.StepCompleted]+" "+s.Done[i].Name)
 	}
-	if s.Wait != nil {
-		lines = append(lines, stepStateSymbols[job.StepWaiting]+" "+stepWaitText(s, now))
+	for _, w := range s.Waits {
+		lines = append(lines, stepStateSymbols[job.StepWaiting]+" "+stepWaitText(w, now))
 	}
 	return lines
 }

@@ -22,7 +22,7 @@ func TestDrawGraphWithDurableSteps(t *testing.T) {
 			if _, err := agent.Step(ctx, "charge", func(context.Context) (int, error) { return 7, nil }); err != nil {
 				return "", err
 			}
-			_, err := agent.WaitFor(ctx, "go")
+			_, err := agent.WaitFor(ctx, "approval", "go")
 			return "", err
 		})
 	})

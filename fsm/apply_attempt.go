@@ -86,7 +86,7 @@ func (a *entryApplier) openAttempt(j *model.Job, to *command.Assignment) {
 	j.Agent = to.Agent
 	j.StartedAt = a.now
 	j.Progress = nil
-	a.endStepWait(j)
+	endSuspension(j)
 	for _, m := range to.RateCharges {
 		a.chargeRate(m)
 	}
@@ -217,7 +217,7 @@ func (a *entryApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last.Error = c.Error
 	last.OutputBytes = c.OutputBytes
 	shortenOldErrors(j.Attempts)
-	if c.Outcome != job.OutcomeSnoozed || c.StepWait == nil {
+	if c.Outcome != job.OutcomeSnoozed || len(c.Waits) == 0 {
 		incrementOutcomeCounter(j, c.Outcome)
 	}
 }
@@ -260,15 +260,15 @@ func incrementOutcomeCounter(j *model.Job, o job.Outcome) {
 
 // setNextReadyTime sets the time at which a job becomes ready for its next attempt. The first
 // matching rule applies:
-//   - If c.StepWait is set, the job waits for that step's timer or signal.
+//   - If c.Waits is set, the job waits for the timers or signals of those steps.
 //   - If c.RunAt is set, the job becomes ready at that time.
 //   - If the attempt was revoked or lost, the job was not at fault. It keeps its ready time, and
 //     therefore its position in the queue.
 //   - Otherwise the job is ready now.
 func (a *entryApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt) {
 	switch {
-	case c.StepWait != nil:
-		a.startStepWait(j, c.StepWait)
+	case len(c.Waits) > 0:
+		a.suspendJob(j, c.Waits)
 	case c.RunAt != 0:
 		j.ReadyAt = c.RunAt
 	case c.Outcome == job.OutcomeRevoked || c.Outcome == job.OutcomeLost:

@@ -150,7 +150,7 @@ func (a *entryApplier) resetForRetry(old *model.Job) (*model.Job, error) {
 	return j, a.linkDependencies(j, old.WaitingFor, true)
 }
 
-// promoteJob makes a scheduled job pending immediately.
+// promoteJob makes a scheduled job pending immediately. It ends the sleeps and waits of a suspended job.
 func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
 	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
@@ -164,6 +164,7 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
 	}
 	j := new(*old)
 	j.State, j.ReadyAt = job.Pending, a.now
+	a.endWaitsEarly(j)
 	a.storeJob(old, j)
 	a.events.emitJob(job.JobPromoted, j)
 	r.Job = j.ID

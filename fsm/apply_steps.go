@@ -8,20 +8,42 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// saveDurableStep stores the result of a durable step. Like saveCheckpoint, it emits no event and
-// keeps the job's revision.
+// A sleep or wait ends only when a running attempt asks about it, or when the job is promoted. The
+// deadline is stored with the wait. A job can therefore be dispatched early, for example after a
+// retry or an edit, without shortening a sleep. A wait that the handler has abandoned consumes no
+// signal.
+
+// saveDurableStep stores the outcome of a durable step, or starts or ends a wait. Like
+// saveCheckpoint, it emits no event and keeps the job's revision.
 func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
 	steps := model.CopyDurableSteps(old)
-	if steps.HasFinished(c.Name) {
+	if steps.Finished(c.Name) != nil {
 		return nil // duplicate
 	}
-	steps.Done = append(steps.Done, job.Step{Name: c.Name, Result: c.Result, At: a.now})
-	if err := checkDurableStepLimits(steps); err != nil {
-		return err
+	wait, isPending := steps.PendingWait(c.Name)
+	steps.Waits = withoutWait(steps.Waits, c.Name)
+	if c.IsWait {
+		wait.Step, wait.Signal = c.Name, c.Signal
+		if !isPending && (c.Timeout > 0 || c.Signal == "") {
+			// The clock is truncated to milliseconds, so add one. Otherwise, a sleep could end early.
+			wait.Until = a.leaderClock.Add(c.Timeout + min(c.Timeout, 1))
+		}
+		if model.IsWaitOver(steps, wait, a.leaderClock) {
+			a.endWait(steps, wait)
+		} else {
+			steps.Waits = append(steps.Waits, wait)
+		}
+	} else {
+		steps.Done = append(steps.Done, job.Step{Name: c.Name, Result: c.Result, Error: c.Error, At: a.now})
+	}
+	if !isPending || !c.IsWait { // a wait that was accepted must be able to end
+		if err := checkDurableStepLimits(steps); err != nil {
+			return err
+		}
 	}
 	j := new(*old)
 	j.Steps = steps
@@ -29,15 +51,41 @@ func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
 	return nil
 }
 
-func checkDurableStepLimits(s *job.Steps) error {
-	if len(s.Done) <= job.MaxSteps && len(s.Signals) <= job.MaxSignals && model.DurableStepsSize(s) <= job.MaxStepsSize {
-		return nil
+// withoutWait returns a copy of waits without the named wait. Like a list that was decoded from disk,
+// the copy is nil if it is empty.
+func withoutWait(waits []job.StepWait, name string) (rest []job.StepWait) {
+	for _, w := range waits {
+		if w.Step != name {
+			rest = append(rest, w)
+		}
 	}
-	return reject(job.Errorf(job.TooLarge, "too_many_steps", "a job can have at most %d steps and %d pending signals, with a total size of %d KiB", job.MaxSteps, job.MaxSignals, job.MaxStepsSize>>10))
+	return rest
 }
 
-// signalJob delivers a signal to a job. If the job is waiting for that signal, the waiting step
-// completes and the job becomes due. Otherwise the signal is stored for later.
+// endWait records the outcome of a wait, and consumes its signal if there is one. The caller removes
+// the wait from steps.Waits.
+func (a *entryApplier) endWait(steps *job.Steps, w job.StepWait) {
+	done := job.Step{Name: w.Step, At: a.now}
+	if i := model.SignalForWait(steps, w, a.leaderClock); i >= 0 {
+		done.Result = steps.Signals[i].Payload
+		steps.Signals = slices.Concat(steps.Signals[:i], steps.Signals[i+1:]) // nil when empty
+	} else if w.Signal != "" {
+		done.Error = &job.Failure{Kind: "timeout", Message: "no signal was received"}
+	}
+	steps.Done = append(steps.Done, done)
+}
+
+func checkDurableStepLimits(s *job.Steps) error {
+	switch size := model.DurableStepsSize(s); {
+	case len(s.Done)+len(s.Waits) > job.MaxSteps:
+		return reject(job.Errorf(job.TooLarge, "too_many_steps", "a job can have at most %d steps, including sleeps and waits", job.MaxSteps))
+	case size > job.MaxStepsSize:
+		return reject(job.Errorf(job.TooLarge, "too_many_steps", "the job's step results and stored signals would total %d bytes, but the limit is %d", size, job.MaxStepsSize))
+	}
+	return nil
+}
+
+// signalJob stores a signal. If the job is suspended and waits for that signal, the job becomes due.
 func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error {
 	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
@@ -48,12 +96,16 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error 
 	}
 	j := new(*old)
 	j.Steps = model.CopyDurableSteps(old)
+	if unclaimedSignalCount(j.Steps, c.Name) > job.MaxSignals {
+		return reject(job.Errorf(job.TooLarge, "too_many_steps", "job %d already has %d signals that it is not waiting for, which is the limit", old.ID, job.MaxSignals))
+	}
 	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.now, By: a.actor})
 	if err := checkDurableStepLimits(j.Steps); err != nil {
 		return err
 	}
-	if old.State == job.Scheduled {
-		a.consumeSignal(j)
+	isAwaited := slices.ContainsFunc(j.Steps.Waits, func(w job.StepWait) bool { return w.Signal == c.Name })
+	if isAwaited && j.Steps.Suspended && j.State == job.Scheduled && (j.ReadyAt == 0 || j.ReadyAt > a.leaderClock) {
+		j.ReadyAt = a.leaderClock
 	}
 	a.storeJob(old, j)
 	a.events.emitJob(job.JobSignaled, j).Detail = c.Name
@@ -61,39 +113,62 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error 
 	return nil
 }
 
-// consumeSignal completes the step that j is waiting on, if that step waits for a signal that has
-// already arrived. It modifies j and j.Steps in place, so the caller must pass copies that have not
-// been stored yet.
-func (a *entryApplier) consumeSignal(j *model.Job) {
-	if !j.Steps.Waiting() || j.Steps.Wait.Signal == "" {
-		return
+// unclaimedSignalCount returns how many signals no pending wait would consume, if a signal with the
+// given name were added to s.
+func unclaimedSignalCount(s *job.Steps, added string) int {
+	counts, n := map[string]int{added: 1}, 1+len(s.Signals)
+	for i := range s.Signals {
+		counts[s.Signals[i].Name]++
 	}
-	i := slices.IndexFunc(j.Steps.Signals, func(s job.Signal) bool { return s.Name == j.Steps.Wait.Signal })
-	if i < 0 {
-		return
+	for _, w := range s.Waits {
+		if counts[w.Signal] > 0 {
+			counts[w.Signal]--
+			n--
+		}
 	}
-	j.Steps.Done = append(j.Steps.Done, job.Step{Name: j.Steps.Wait.Step, Result: j.Steps.Signals[i].Payload, At: a.now})
-	j.Steps.Signals = slices.Concat(j.Steps.Signals[:i], j.Steps.Signals[i+1:]) // nil when empty, to match a row decoded from disk
-	j.Steps.Wait = nil
-	j.ReadyAt = a.now
+	return n
 }
 
-// startStepWait suspends a job between attempts until a step's timer expires or its signal arrives.
-func (a *entryApplier) startStepWait(j *model.Job, w *job.StepWait) {
-	j.Steps = model.CopyDurableSteps(j)
-	j.Steps.Wait = w
-	j.ReadyAt = w.Until
-	a.consumeSignal(j) // the signal may have arrived before the wait began
+// suspendJob makes j, which has not been stored yet, wait until the first of the named waits can end.
+// It discards the job's other waits, which the handler has abandoned.
+func (a *entryApplier) suspendJob(j *model.Job, names []string) {
+	steps, isNamed := model.CopyDurableSteps(j), make(map[string]bool, len(names))
+	for _, name := range names {
+		isNamed[name] = true
+	}
+	waits, canEnd := steps.Waits, false
+	j.Steps, j.ReadyAt, steps.Waits = steps, 0, nil
+	for _, w := range waits {
+		if !isNamed[w.Step] {
+			continue
+		}
+		steps.Waits, canEnd = append(steps.Waits, w), canEnd || model.IsWaitOver(steps, w, a.leaderClock)
+		if w.Until != 0 && (j.ReadyAt == 0 || w.Until < j.ReadyAt) {
+			j.ReadyAt = w.Until
+		}
+	}
+	steps.Suspended = len(steps.Waits) > 0
+	if canEnd || len(steps.Waits) < len(isNamed) { // a wait may have ended while the handler was returning
+		j.ReadyAt = a.leaderClock
+	}
 }
 
-// endStepWait marks the durable step that j is waiting on, if any, as done. It is called when j is
-// dispatched. At that point the wait is over, because the step's timer has expired or the job was
-// promoted.
-func (a *entryApplier) endStepWait(j *model.Job) {
-	if !j.Steps.Waiting() {
+// endSuspension records that j, which has not been stored yet, is no longer suspended.
+func endSuspension(j *model.Job) {
+	if j.Steps.IsSuspended() {
+		j.Steps = model.CopyDurableSteps(j)
+		j.Steps.Suspended = false
+	}
+}
+
+// endWaitsEarly ends all sleeps and waits of a suspended job, which has not been stored yet.
+func (a *entryApplier) endWaitsEarly(j *model.Job) {
+	if !j.Steps.IsSuspended() {
 		return
 	}
-	j.Steps = model.CopyDurableSteps(j)
-	j.Steps.Done = append(j.Steps.Done, job.Step{Name: j.Steps.Wait.Step, At: a.now})
-	j.Steps.Wait = nil
+	endSuspension(j)
+	for _, w := range j.Steps.Waits {
+		a.endWait(j.Steps, w)
+	}
+	j.Steps.Waits = nil
 }

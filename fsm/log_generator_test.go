@@ -262,6 +262,9 @@ func (a *logGenerator) randomCommand() command.Command {
 			return &command.SaveCheckpoint{Job: id, Fence: a.randomFence(id), Seq: 1 + a.rng.Int64N(3), Data: make([]byte, a.rng.IntN(2000))}
 		}
 		if a.oneIn(3) {
+			if a.oneIn(2) {
+				return &command.SaveStep{Job: id, Fence: a.randomFence(id), Name: a.randomKey(), IsWait: true, Signal: a.randomKey(), Timeout: job.Duration(a.rng.IntN(3))}
+			}
 			return &command.SaveStep{Job: id, Fence: a.randomFence(id), Name: a.randomKey(), Result: a.randomPayload()}
 		}
 		if a.oneIn(2) {

@@ -156,18 +156,6 @@ func (t *leaderTerm) removeAttempt(att *attempt) {
 	t.attempts.releaseConstraints(att) // do this last, so that the agent is available when jobs are unblocked
 }
 
-// completedStepsToWire returns the job's completed steps, which the next attempt can skip.
-func completedStepsToWire(row *model.Job) []wire.CompletedStep {
-	if row.Steps == nil {
-		return nil
-	}
-	done := make([]wire.CompletedStep, len(row.Steps.Done))
-	for i, s := range row.Steps.Done {
-		done[i] = wire.CompletedStep{Name: s.Name, Result: s.Result}
-	}
-	return done
-}
-
 // sendDispatch sends the attempt to its agent. The agent must be connected and must have been sent
 // its welcome.
 func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duration, fx *deferredEffects) {

@@ -1,15 +1,18 @@
 package scheduler
 
 import (
+	"context"
 	"log/slog"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
 // reportProposer proposes the reports that agents send while they work. A report contains log lines
-// (logs.go), a checkpoint, a step, a twin update (twins.go) or schedule ticks (local_schedules.go).
+// (logs.go), a checkpoint, a step (steps.go), a twin update (twins.go) or schedule ticks (local_schedules.go).
 //
 // reportProposer also limits the memory used by uncommitted reports. If a report does not fit, it
 // is dropped, and the agent resends it later.
@@ -17,9 +20,15 @@ type reportProposer struct {
 	usedBytes, maxBytes int
 
 	attempts               *attemptTable
-	store                  interface{ WriteAmplificationBytes(it *command.Item) int }
+	store                  reportStore
 	log                    *slog.Logger
 	droppedLogLinesCounter prometheus.Counter
+}
+
+// reportStore is the part of the state machine that reportProposer reads.
+type reportStore interface {
+	Job(ctx context.Context, id job.ID) (*model.Job, error)
+	WriteAmplificationBytes(it *command.Item) int
 }
 
 // fits reports whether a report of the given size, in bytes, fits within the memory limit for
@@ -46,25 +55,5 @@ func (buf *reportProposer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *de
 			ack.RejectionReason = r.Err.Message
 		}
 		fx.sendToAgent(a, wire.Message{CheckpointAck: &ack})
-	})
-}
-
-// handleStep proposes a completed step and acknowledges it. A duplicate has no effect.
-func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffects) {
-	att, size := buf.attempts.findOwnedByAgent(a, m.Job, m.Fence), len(m.Result)
-	if att == nil || att.phase.finishingOrFinished() || !buf.fits(size) {
-		return
-	}
-	buf.usedBytes += size
-	fx.queueProposal(&command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result}, func(r command.Result, err error, fx *deferredEffects) {
-		buf.usedBytes -= size
-		if err != nil {
-			return
-		}
-		ack := wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name}
-		if r.Err != nil {
-			ack.RejectionReason = r.Err.Message
-		}
-		fx.sendToAgent(a, wire.Message{StepAck: &ack})
 	})
 }

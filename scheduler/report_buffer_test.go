@@ -15,8 +15,8 @@ func TestReportBufferDropsReportsUntilSpaceIsCommitted(t *testing.T) {
 	m := newTestMatcher()
 	tb, a := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1)
 	att := tb.add(a, testJob(1, model.Spec{}))
-	buf := &reportProposer{maxBytes: 10, attempts: tb}
-	step := &wire.Step{Job: att.jobID, Fence: att.fence, Name: "s", Result: job.JSON(`"1234"`)}
+	buf := &reportProposer{maxBytes: 1500, attempts: tb}
+	step := &wire.Step{Job: att.jobID, Fence: att.fence, Name: "s", Result: make(job.JSON, 1000)}
 
 	var fx deferredEffects
 	buf.handleStep(a, step, &fx)

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 
@@ -22,7 +21,6 @@ type outcomePolicy struct {
 
 // outcomeStore is the part of the state machine that outcomePolicy reads.
 type outcomeStore interface {
-	Job(ctx context.Context, id job.ID) (*model.Job, error)
 	Type(key model.Key) *model.Type
 	SchemaVersion() int
 }
@@ -49,12 +47,8 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 		// retryOrFail cancels the job. If not, the attempt counts as failed.
 		return op.finishAfterInterruption(att, job.OutcomeFailed, failure, retryAfter)
 	case job.OutcomeSnoozed.String():
-		if res.StepWait != nil && !op.atStepLimit(att) {
-			return finishForSuspendedStep(att, res)
-		}
-		if res.StepWait != nil {
-			failure = &job.Failure{Kind: "too_many_steps", Message: fmt.Sprintf("the job reached the limit of %d steps, including sleeps and waits", job.MaxSteps), Permanent: true}
-			return op.finishAfterFailure(att, job.OutcomeFailed, failure, 0)
+		if len(res.Waits) > 0 {
+			return finishAsSuspended(att, res.Waits)
 		}
 		if failure == nil {
 			failure = &job.Failure{Kind: "snoozed", Message: "the handler snoozed the job"}
@@ -174,29 +168,6 @@ func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, fail
 		NextState: job.Scheduled, RunAt: wallNow().Add(wait),
 	}
 	if att.cancelRequested {
-		return asCancelled(fin)
-	}
-	return fin
-}
-
-// atStepLimit reports whether a job has the maximum number of steps. A wait counts as a step.
-func (op *outcomePolicy) atStepLimit(att *attempt) bool {
-	row, err := op.store.Job(context.Background(), att.jobID) // an active job is usually cached, so this rarely reads from disk
-	return err == nil && row.Steps != nil && len(row.Steps.Done) >= job.MaxSteps
-}
-
-// finishForSuspendedStep returns the FinishAttempt command for an attempt that ended because a step is
-// sleeping or waiting for a signal. The attempt counts neither as a failure nor toward max_snoozes.
-func finishForSuspendedStep(att *attempt, res *wire.Result) *command.FinishAttempt {
-	fin := &command.FinishAttempt{
-		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled,
-		StepWait: &job.StepWait{Step: res.StepWait.Step, Signal: res.StepWait.Signal},
-	}
-	if res.SnoozeMillis > 0 || res.StepWait.Signal == "" {
-		fin.StepWait.Until = wallNow().Add(job.Duration(res.SnoozeMillis))
-	}
-	if att.cancelRequested {
-		fin.StepWait = nil
 		return asCancelled(fin)
 	}
 	return fin

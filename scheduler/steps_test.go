@@ -1,8 +1,8 @@
 package scheduler
 
 import (
-	"fmt"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -10,21 +10,34 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// TestWaitBeyondStepLimitFails checks that each sleep or wait in a handler counts as a step for the
-// step limit. Otherwise, a handler that sleeps in a loop would grow its job's row without bound.
-func TestWaitBeyondStepLimitFails(t *testing.T) {
+func TestPollingAWaitWritesNothing(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
 		a := h.connectAgent("x", 1)
 		id := h.submitJob(model.Spec{MaxAttempts: 5})
 		d := a.acceptOnlyDispatch()
-		for i := range job.MaxSteps {
-			h.mustApply(&command.SaveStep{Job: id, Fence: d.Fence, Name: fmt.Sprint("step ", i), Result: job.JSON("1")})
+		proposed := 0
+		h.setProposeHook(func(items []command.Item) error {
+			for _, it := range items {
+				if it.Command.Kind() == command.KindSaveStep {
+					proposed++
+				}
+			}
+			return nil
+		})
+		poll := func() {
+			a.sendMessages(wire.Message{Step: &wire.Step{Job: id, Fence: d.Fence, Name: "w", Wait: &wire.StepWait{Signal: "go"}}})
+			h.advanceClock(100 * time.Millisecond)
 		}
-		a.releaseAttempt(d.Job)
-		a.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", SnoozeMillis: 60_000, StepWait: &wire.StepWait{Step: "sleep 1"}}})
-		if j := h.wantJobState(id, job.Failed); j.Error == nil || j.Error.Kind != "too_many_steps" {
-			t.Errorf("got error %+v, want too_many_steps", j.Error)
+		for range 5 {
+			poll()
+		}
+		h.mustApply(&command.SignalJob{Job: id, Name: "go", Payload: job.JSON("1")})
+		for range 5 {
+			poll()
+		}
+		if steps := h.getJob(id).Steps; proposed != 2 || steps.Finished("w") == nil {
+			t.Errorf("got %d proposals and steps %+v; want one proposal to start the wait and one to end it", proposed, steps)
 		}
 	})
 }

@@ -48,11 +48,11 @@ func runChildStepAgent(ctx context.Context) error {
 			sum += n
 			switch i {
 			case 10:
-				if err := agent.Sleep(ctx, 1100*time.Millisecond); err != nil {
+				if err := agent.Sleep(ctx, "pause", 1100*time.Millisecond); err != nil {
 					return 0, err
 				}
 			case 20:
-				if _, err := agent.WaitFor(ctx, "go"); err != nil {
+				if _, err := agent.WaitFor(ctx, "approval", "go"); err != nil {
 					return 0, err
 				}
 			}

@@ -9,12 +9,12 @@ import "slices"
 
 // Limits on a job's durable steps.
 const (
-	// MaxSteps is the maximum number of steps in a job. MaxStepsSize is the maximum combined size,
-	// in bytes, of the step results and the job's buffered signals.
+	// MaxSteps is the maximum number of steps, sleeps and waits in a job. MaxStepsSize is the maximum
+	// combined size, in bytes, of the step results and the job's buffered signals.
 	MaxSteps     = 1000
 	MaxStepsSize = 256 << 10
-	// MaxSignals is the maximum number of buffered signals per job. A signal is buffered until a
-	// step consumes it.
+	// MaxSignals is the maximum number of buffered signals per job, not counting those that
+	// the job is waiting for. A signal is buffered until a step consumes it.
 	MaxSignals = 100
 )
 
@@ -23,8 +23,11 @@ type Steps struct {
 	// Done lists the finished steps in the order in which they finished. When the job completes,
 	// the step results are discarded.
 	Done []Step `json:"done,omitempty" msg:"d,omitempty"`
-	// Wait is the step that the job is waiting on between attempts, or nil.
-	Wait *StepWait `json:"wait,omitempty" msg:"w,omitempty"`
+	// Waits lists the sleeps and waits that have started and not yet ended.
+	Waits []StepWait `json:"waits,omitempty" msg:"ws,omitempty"`
+	// Suspended is true from the time an attempt ends because of Waits until the next attempt
+	// begins. A suspended job does not occupy an agent.
+	Suspended bool `json:"suspended,omitempty" msg:"su,omitempty"`
 	// Signals are the buffered signals that no step has consumed yet, oldest first.
 	Signals []Signal `json:"signals,omitempty" msg:"s,omitempty"`
 }
@@ -33,14 +36,16 @@ type Steps struct {
 // running the step again.
 type Step struct {
 	Name string `json:"name" msg:"n"`
-	// Result is the step's return value. For a step that waited for a signal, nil means that no
-	// signal arrived.
+	// Result is the step's return value, or the payload of the signal that it waited for. It is nil
+	// for a sleep and for a step that failed.
 	Result JSON `json:"result,omitempty" msg:"r,omitempty"`
-	At     Time `json:"at" msg:"a"`
+	// Error is set if the handler recorded the step's failure. For a wait that received no signal,
+	// the error's kind is "timeout".
+	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
+	At    Time     `json:"at" msg:"a"`
 }
 
-// StepWait is a step that waits for a signal or a given time. The job does not occupy an agent
-// while it waits.
+// StepWait is a step that waits for a signal or a given time.
 type StepWait struct {
 	Step string `json:"step" msg:"n"`
 	// Signal is the name of the awaited signal, or "" if the step only sleeps.
@@ -57,11 +62,21 @@ type Signal struct {
 	By      string `json:"by,omitempty" msg:"b,omitempty"`
 }
 
-// HasFinished reports whether the named step has finished.
-func (s *Steps) HasFinished(name string) bool {
-	return slices.ContainsFunc(s.Done, func(step Step) bool { return step.Name == name })
+// Finished returns the finished step with the given name, or nil.
+func (s *Steps) Finished(name string) *Step {
+	if i := slices.IndexFunc(s.Done, func(step Step) bool { return step.Name == name }); i >= 0 {
+		return &s.Done[i]
+	}
+	return nil
 }
 
-// Waiting reports whether the job has a step that is waiting for a signal or for a given time. s
-// may be nil.
-func (s *Steps) Waiting() bool { return s != nil && s.Wait != nil }
+// PendingWait returns the unfinished sleep or wait with the given step name, if there is one.
+func (s *Steps) PendingWait(name string) (StepWait, bool) {
+	if i := slices.IndexFunc(s.Waits, func(w StepWait) bool { return w.Step == name }); i >= 0 {
+		return s.Waits[i], true
+	}
+	return StepWait{}, false
+}
+
+// IsSuspended returns s.Suspended, or false if s is nil.
+func (s *Steps) IsSuspended() bool { return s != nil && s.Suspended }

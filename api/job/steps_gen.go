@@ -112,12 +112,16 @@ func (z *Signal) Msgsize() (s int) {
 func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if len(z.Result) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -131,6 +135,19 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendBytes(o, []byte(z.Result))
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			if z.Error == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Error.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
 		}
 		// string "a"
 		o = append(o, 0xa1, 0x61)
@@ -173,6 +190,23 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Result = JSON(zb0002)
 			}
+		case "e":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Error = nil
+			} else {
+				if z.Error == nil {
+					z.Error = new(Failure)
+				}
+				bts, err = z.Error.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
 		case "a":
 			{
 				var zb0003 int64
@@ -197,7 +231,13 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Step) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 2
+	if z.Error == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Error.Msgsize()
+	}
+	s += 2 + msgp.Int64Size
 	return
 }
 
@@ -300,20 +340,24 @@ func (z StepWait) Msgsize() (s int) {
 func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if len(z.Done) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Wait == nil {
+	if len(z.Waits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if len(z.Signals) == 0 {
+	if z.Suspended == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if len(z.Signals) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -333,26 +377,30 @@ func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "w"
-			o = append(o, 0xa1, 0x77)
-			if z.Wait == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Wait.MarshalMsg(o)
+			// string "ws"
+			o = append(o, 0xa2, 0x77, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
+			for za0002 := range z.Waits {
+				o, err = z.Waits[za0002].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Wait")
+					err = msgp.WrapError(err, "Waits", za0002)
 					return
 				}
 			}
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "su"
+			o = append(o, 0xa2, 0x73, 0x75)
+			o = msgp.AppendBool(o, z.Suspended)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
-			for za0002 := range z.Signals {
-				o, err = z.Signals[za0002].MarshalMsg(o)
+			for za0003 := range z.Signals {
+				o, err = z.Signals[za0003].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Signals", za0002)
+					err = msgp.WrapError(err, "Signals", za0003)
 					return
 				}
 			}
@@ -398,39 +446,47 @@ func (z *Steps) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "w":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Wait = nil
+		case "ws":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Waits")
+				return
+			}
+			if cap(z.Waits) >= int(zb0003) {
+				z.Waits = (z.Waits)[:zb0003]
 			} else {
-				if z.Wait == nil {
-					z.Wait = new(StepWait)
-				}
-				bts, err = z.Wait.UnmarshalMsg(bts)
+				z.Waits = make([]StepWait, zb0003)
+			}
+			for za0002 := range z.Waits {
+				bts, err = z.Waits[za0002].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Wait")
+					err = msgp.WrapError(err, "Waits", za0002)
 					return
 				}
 			}
+		case "su":
+			z.Suspended, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Suspended")
+				return
+			}
 		case "s":
-			var zb0003 uint32
-			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Signals")
 				return
 			}
-			if cap(z.Signals) >= int(zb0003) {
-				z.Signals = (z.Signals)[:zb0003]
+			if cap(z.Signals) >= int(zb0004) {
+				z.Signals = (z.Signals)[:zb0004]
 			} else {
-				z.Signals = make([]Signal, zb0003)
+				z.Signals = make([]Signal, zb0004)
 			}
-			for za0002 := range z.Signals {
-				bts, err = z.Signals[za0002].UnmarshalMsg(bts)
+			for za0003 := range z.Signals {
+				bts, err = z.Signals[za0003].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Signals", za0002)
+					err = msgp.WrapError(err, "Signals", za0003)
 					return
 				}
 			}
@@ -452,15 +508,13 @@ func (z *Steps) Msgsize() (s int) {
 	for za0001 := range z.Done {
 		s += z.Done[za0001].Msgsize()
 	}
-	s += 2
-	if z.Wait == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Wait.Msgsize()
+	s += 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.Waits {
+		s += z.Waits[za0002].Msgsize()
 	}
-	s += 2 + msgp.ArrayHeaderSize
-	for za0002 := range z.Signals {
-		s += z.Signals[za0002].Msgsize()
+	s += 3 + msgp.BoolSize + 2 + msgp.ArrayHeaderSize
+	for za0003 := range z.Signals {
+		s += z.Signals[za0003].Msgsize()
 	}
 	return
 }

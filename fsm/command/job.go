@@ -204,9 +204,9 @@ type FinishAttempt struct {
 	// ErrorPattern is the error message with its variable parts removed. It is used to group jobs
 	// in the dead-letter queue.
 	ErrorPattern string `msg:"pt,omitempty"`
-	// StepWait is set if the job was snoozed because one of its durable steps is waiting for a
-	// signal or a timer. NextState is then Scheduled, and RunAt is zero.
-	StepWait *job.StepWait `msg:"w,omitempty"`
+	// Waits names the job's pending sleeps and waits if the attempt ended with a suspension.
+	// NextState is then Scheduled, and RunAt is zero.
+	Waits []string `msg:"ws,omitempty"`
 	// NextTransition, if not nil, advances the job's workflow run in the same log entry. The leader
 	// computed it on the assumption that this job's result is the only message in the run's inbox.
 	// If the inbox has other messages, or the run has advanced in the meantime, NextTransition is
@@ -222,7 +222,7 @@ func (f *FinishAttempt) Unassign() { f.NextTransition = nil }
 
 // MinSchemaVersion implements Versioned.
 func (f *FinishAttempt) MinSchemaVersion() int {
-	return max(schemaVersionIf(f.Outcome == job.OutcomeSnoozed, schema.VersionTypesBatchesLimits), schemaVersionIf(f.StepWait != nil, schema.VersionDurableSteps))
+	return max(schemaVersionIf(f.Outcome == job.OutcomeSnoozed, schema.VersionTypesBatchesLimits), schemaVersionIf(len(f.Waits) > 0, schema.VersionDurableSteps))
 }
 
 // Cancel cancels a waiting job. If the job is active, it requests cancellation instead.

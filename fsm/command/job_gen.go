@@ -860,7 +860,7 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.StepWait == nil {
+	if len(z.Waits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -929,16 +929,14 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.ErrorPattern)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
-			// string "w"
-			o = append(o, 0xa1, 0x77)
-			if z.StepWait == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.StepWait.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "StepWait")
-					return
-				}
+			// string "ws"
+			o = append(o, 0xa2, 0x77, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
+			if uint32(len(z.Waits)) > zbb7e218elimitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0001 := range z.Waits {
+				o = msgp.AppendString(o, z.Waits[za0001])
 			}
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
@@ -1114,20 +1112,26 @@ func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ErrorPattern")
 				return
 			}
-		case "w":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.StepWait = nil
+		case "ws":
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Waits")
+				return
+			}
+			if zb0010 > zbb7e218elimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Waits) >= int(zb0010) {
+				z.Waits = (z.Waits)[:zb0010]
 			} else {
-				if z.StepWait == nil {
-					z.StepWait = new(job.StepWait)
-				}
-				bts, err = z.StepWait.UnmarshalMsg(bts)
+				z.Waits = make([]string, zb0010)
+			}
+			for za0001 := range z.Waits {
+				z.Waits[za0001], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "StepWait")
+					err = msgp.WrapError(err, "Waits", za0001)
 					return
 				}
 			}
@@ -1168,11 +1172,9 @@ func (z *FinishAttempt) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 2
-	if z.StepWait == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.StepWait.Msgsize()
+	s += 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.Waits {
+		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}
 	s += 3
 	if z.NextTransition == nil {

@@ -5,16 +5,24 @@ package command
 //msgp:replace job.ID with:int64
 //msgp:replace job.Fence with:uint64
 //msgp:replace job.JSON with:[]byte
+//msgp:replace job.Duration with:int64
 
 import "github.com/orrery-io/orrery/api/job"
 
-// SaveStep stores the result of a durable step of the current attempt. A step that has already
+// SaveStep stores the outcome of a durable step of the current attempt. A step that has already
 // finished is left unchanged.
 type SaveStep struct {
-	Job    job.ID    `msg:"j"`
-	Fence  job.Fence `msg:"f"`
-	Name   string    `msg:"n"`
-	Result job.JSON  `msg:"r"`
+	Job    job.ID       `msg:"j"`
+	Fence  job.Fence    `msg:"f"`
+	Name   string       `msg:"n"`
+	Result job.JSON     `msg:"r,omitempty"`
+	Error  *job.Failure `msg:"e,omitempty"`
+	// IsWait is set if the step sleeps, or waits for Signal. The first command for such a step stores
+	// its deadline. The step finishes with the first command that finds the wait over. With a signal,
+	// a Timeout of zero means no deadline.
+	IsWait  bool         `msg:"w,omitempty"`
+	Signal  string       `msg:"s,omitempty"`
+	Timeout job.Duration `msg:"t,omitempty"`
 }
 
 // Kind implements Command.

@@ -63,7 +63,7 @@ func jobAnomaly(j *model.Job) string {
 		return "has collected payloads, but is not waiting to collect more"
 	case len(j.Attempts) > job.MaxAttemptsKept || len(j.EventIndexes) > job.MaxEventIndexes:
 		return "has more history than is normally kept"
-	case j.State == job.Scheduled && j.ReadyAt == 0 && len(j.WaitingFor) == 0 && !j.Steps.Waiting():
+	case j.State == job.Scheduled && j.ReadyAt == 0 && len(j.WaitingFor) == 0 && !j.Steps.IsSuspended():
 		return "is scheduled but has no start time or dependency"
 	case j.Paused != nil && (j.State != job.Scheduled || !allTimesInRange(j.Paused.At, j.Paused.Until)):
 		return "has an invalid pause"

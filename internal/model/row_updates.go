@@ -28,53 +28,6 @@ func SetRelations(j *Job, r Relations) {
 	}
 }
 
-// CopyDurableSteps returns a copy of a job's steps. The caller may append to the copy's lists
-// without affecting the job.
-func CopyDurableSteps(j *Job) *job.Steps {
-	if j.Steps == nil {
-		return new(job.Steps)
-	}
-	s := *j.Steps
-	s.Done, s.Signals = slices.Clip(s.Done), slices.Clip(s.Signals)
-	return &s
-}
-
-// StepsWithoutResults returns a copy of the steps without their results and signals, or nil if
-// there are no steps.
-func StepsWithoutResults(s *job.Steps) *job.Steps {
-	if s == nil || len(s.Done) == 0 && s.Wait == nil {
-		return nil
-	}
-	shown := &job.Steps{Done: slices.Clone(s.Done), Wait: s.Wait}
-	for i := range shown.Done {
-		shown.Done[i].Result = nil
-	}
-	return shown
-}
-
-const (
-	// maxStepSummaryBytes is the maximum size of a result of SummarizeSteps. A run stores a summary
-	// for each of its jobs.
-	maxStepSummaryBytes = 4 << 10
-	// stepOverheadBytes is the approximate size of a step in JSON, apart from its name and result.
-	stepOverheadBytes = 48
-)
-
-// SummarizeSteps returns a copy of the most recent steps without their results and signals. It
-// keeps as many steps as fit in maxStepSummaryBytes, which is typically about 70.
-func SummarizeSteps(s *job.Steps) *job.Steps {
-	if s == nil {
-		return nil
-	}
-	from := len(s.Done)
-	for size := 0; from > 0; from-- {
-		if size += stepOverheadBytes + len(s.Done[from-1].Name); size > maxStepSummaryBytes {
-			break
-		}
-	}
-	return StepsWithoutResults(&job.Steps{Done: s.Done[from:], Wait: s.Wait})
-}
-
 // CopyAgentOperatorSettings copies an agent's server labels, cordon and pending stop between two
 // versions of the agent's row. The first argument is the destination, and the second is the source.
 func CopyAgentOperatorSettings(a *Agent, by *Agent) {

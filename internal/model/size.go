@@ -51,7 +51,7 @@ func JobHistorySize(j *Job) int {
 		n += len(j.Paused.Reason)
 	}
 	if j.Steps != nil {
-		n += 200 + 80*(len(j.Steps.Done)+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
+		n += 200 + 80*(len(j.Steps.Done)+len(j.Steps.Waits)+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
 	}
 	if j.Collected != nil {
 		n += j.Collected.Bytes + 24*len(j.Collected.Payloads)
@@ -102,27 +102,4 @@ func BufferedSignalBytes(s *RunStatus) (n int) {
 		n += len(s.Signals[i].Payload)
 	}
 	return n
-}
-
-// DurableStepsSize returns the size in bytes of the names, results and signal payloads in s, which
-// may be nil.
-func DurableStepsSize(s *job.Steps) (n int) {
-	if s == nil {
-		return 0
-	}
-	for i := range s.Done {
-		n += len(s.Done[i].Name) + len(s.Done[i].Result)
-	}
-	for i := range s.Signals {
-		n += len(s.Signals[i].Name) + len(s.Signals[i].Payload)
-	}
-	return n
-}
-
-// stepSummarySize returns the size in bytes of a result of SummarizeSteps.
-func stepSummarySize(s *job.Steps) int {
-	if s == nil {
-		return 0
-	}
-	return DurableStepsSize(s) + stepOverheadBytes*len(s.Done)
 }

@@ -11,3 +11,11 @@ func (f *Failure) Public() *job.Failure {
 	}
 	return public
 }
+
+// FailureOf converts a stored failure to its protocol form. It returns nil if f is nil.
+func FailureOf(f *job.Failure) *Failure {
+	if f == nil {
+		return nil
+	}
+	return &Failure{Kind: f.Kind, Message: f.Message, Stack: f.Stack, ExitCode: f.ExitCode, Permanent: f.Permanent, HTTPStatus: f.HTTPStatus}
+}

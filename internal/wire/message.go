@@ -272,20 +272,34 @@ type CheckpointAck struct {
 	RejectionReason string    `json:"reason,omitempty" msg:"reason,omitempty"`
 }
 
-// CompletedStep is a durable step and its result. Result is empty for a sleep step, and for a step
-// that timed out while waiting for a signal.
+// CompletedStep is a durable step and its recorded outcome. Error is set if the step failed, or if it
+// waited for a signal and received none. An empty Result means null.
 type CompletedStep struct {
 	Name   string   `json:"name" msg:"name"`
 	Result job.JSON `json:"result,omitempty" msg:"result,omitempty"`
+	Error  *Failure `json:"error,omitempty" msg:"error,omitempty"`
 }
 
-// Step saves the result of a durable step, so that later attempts do not repeat the step. The agent
-// resends this message until a StepAck arrives.
+// Step records the outcome of a durable step, so that later attempts do not repeat the step. If Wait
+// is set, it instead starts a sleep or wait, or asks whether that has ended. The agent resends this
+// message until a StepAck arrives.
 type Step struct {
-	Job    job.ID    `json:"job" msg:"job"`
-	Fence  job.Fence `json:"fence" msg:"fence"`
-	Name   string    `json:"name" msg:"name"`
-	Result job.JSON  `json:"result" msg:"result"`
+	Job   job.ID    `json:"job" msg:"job"`
+	Fence job.Fence `json:"fence" msg:"fence"`
+	Name  string    `json:"name" msg:"name"`
+	// Wait takes precedence over Error, and Error over Result.
+	Result job.JSON  `json:"result,omitempty" msg:"result,omitempty"`
+	Error  *Failure  `json:"error,omitempty" msg:"error,omitempty"`
+	Wait   *StepWait `json:"wait,omitempty" msg:"wait,omitempty"`
+}
+
+// StepWait describes a sleep or a wait for a signal.
+type StepWait struct {
+	// Signal is the name of the signal to wait for. If it is empty, the step only sleeps.
+	Signal string `json:"signal,omitempty" msg:"signal,omitempty"`
+	// TimeoutMillis is the length of the sleep, or the longest time to wait for the signal. With a
+	// signal, zero means no limit. It counts from the first Step message with this name.
+	TimeoutMillis int64 `json:"timeout_ms,omitempty" msg:"timeout_ms,omitempty"`
 }
 
 // StepAck is the response to a Step. If RejectionReason is set, the step was permanently rejected.
@@ -295,14 +309,13 @@ type StepAck struct {
 	Fence           job.Fence `json:"fence" msg:"fence"`
 	Name            string    `json:"name" msg:"name"`
 	RejectionReason string    `json:"reason,omitempty" msg:"reason,omitempty"`
-}
-
-// StepWait describes a durable step that suspends the job between two attempts.
-type StepWait struct {
-	// Step is the name of the waiting step.
-	Step string `json:"step" msg:"step"`
-	// Signal is the name of the signal to wait for. If it is empty, the step only sleeps.
-	Signal string `json:"signal,omitempty" msg:"signal,omitempty"`
+	// Pending is set if the step is a wait that has not ended. RemainingMillis is then the time until
+	// its deadline, or zero if it has none.
+	Pending         bool  `json:"pending,omitempty" msg:"pending,omitempty"`
+	RemainingMillis int64 `json:"remaining_ms,omitempty" msg:"remaining_ms,omitempty"`
+	// Result and Error are the outcome of a wait that has ended, as in CompletedStep.
+	Result job.JSON `json:"result,omitempty" msg:"result,omitempty"`
+	Error  *Failure `json:"error,omitempty" msg:"error,omitempty"`
 }
 
 // Call asks the agent to run its handler for the given Type while a client waits for the result.
@@ -431,9 +444,9 @@ type Result struct {
 	Error       *Failure `json:"error,omitempty" msg:"error,omitempty"`
 	// SnoozeMillis is how long a snoozed job waits for its next attempt.
 	SnoozeMillis int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
-	// StepWait is set if the job is suspended because a durable step is sleeping or waiting for a
-	// signal. In that case SnoozeMillis is the longest time to wait, and zero means no limit.
-	StepWait *StepWait `json:"wait,omitempty" msg:"wait,omitempty"`
+	// Waits suspends a snoozed job until one of the named sleeps or waits can end. SnoozeMillis is then
+	// ignored.
+	Waits []string `json:"waits,omitempty" msg:"waits,omitempty"`
 	// LastLogSeq is the Seq of the attempt's last log line. The leader does not record the result
 	// until it has that line. Zero means that there is no line to wait for.
 	LastLogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`

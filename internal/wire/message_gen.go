@@ -1181,12 +1181,16 @@ func (z *Chunk) Msgsize() (s int) {
 func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
 	if z.Result == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1200,6 +1204,19 @@ func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "result"
 			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
 			o = msgp.AppendBytes(o, []byte(z.Result))
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "error"
+			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
+			if z.Error == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Error.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
 		}
 	}
 	return
@@ -1239,6 +1256,23 @@ func (z *CompletedStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Result = job.JSON(zb0002)
 			}
+		case "error":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Error = nil
+			} else {
+				if z.Error == nil {
+					z.Error = new(Failure)
+				}
+				bts, err = z.Error.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1253,7 +1287,12 @@ func (z *CompletedStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *CompletedStep) Msgsize() (s int) {
-	s = 1 + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result))
+	s = 1 + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
+	if z.Error == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Error.Msgsize()
+	}
 	return
 }
 
@@ -1568,27 +1607,10 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa5, 0x73, 0x74, 0x65, 0x70, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.CompletedSteps)))
 			for za0004 := range z.CompletedSteps {
-				// check for omitted fields
-				zb0002Len := uint32(2)
-				var zb0002Mask uint8 /* 2 bits */
-				_ = zb0002Mask
-				if z.CompletedSteps[za0004].Result == nil {
-					zb0002Len--
-					zb0002Mask |= 0x2
-				}
-				// variable map header, size zb0002Len
-				o = append(o, 0x80|uint8(zb0002Len))
-
-				// skip if no fields are to be emitted
-				if zb0002Len != 0 {
-					// string "name"
-					o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
-					o = msgp.AppendString(o, z.CompletedSteps[za0004].Name)
-					if (zb0002Mask & 0x2) == 0 { // if not omitted
-						// string "result"
-						o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
-						o = msgp.AppendBytes(o, []byte(z.CompletedSteps[za0004].Result))
-					}
+				o, err = z.CompletedSteps[za0004].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "CompletedSteps", za0004)
+					return
 				}
 			}
 		}
@@ -1825,43 +1847,10 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.CompletedSteps = make([]CompletedStep, zb0009)
 			}
 			for za0004 := range z.CompletedSteps {
-				var zb0010 uint32
-				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+				bts, err = z.CompletedSteps[za0004].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "CompletedSteps", za0004)
 					return
-				}
-				for zb0010 > 0 {
-					zb0010--
-					field, bts, err = msgp.ReadMapKeyZC(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "CompletedSteps", za0004)
-						return
-					}
-					switch msgp.UnsafeString(field) {
-					case "name":
-						z.CompletedSteps[za0004].Name, bts, err = msgp.ReadStringBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "CompletedSteps", za0004, "Name")
-							return
-						}
-					case "result":
-						{
-							var zb0011 []byte
-							zb0011, bts, err = msgp.ReadBytesBytes(bts, []byte(z.CompletedSteps[za0004].Result))
-							if err != nil {
-								err = msgp.WrapError(err, "CompletedSteps", za0004, "Result")
-								return
-							}
-							z.CompletedSteps[za0004].Result = job.JSON(zb0011)
-						}
-					default:
-						bts, err = msgp.Skip(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "CompletedSteps", za0004)
-							return
-						}
-					}
 				}
 			}
 		case "dispatch_seq":
@@ -1897,7 +1886,7 @@ func (z *Dispatch) Msgsize() (s int) {
 	}
 	s += 15 + msgp.StringPrefixSize + len(z.CorrelationID) + 12 + msgp.StringPrefixSize + len(z.Traceparent) + 9 + msgp.StringPrefixSize + len(z.Schedule) + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.IntSize + 16 + msgp.Int64Size + 11 + msgp.BytesPrefixSize + len(z.Checkpoint) + 6 + msgp.ArrayHeaderSize
 	for za0004 := range z.CompletedSteps {
-		s += 1 + 5 + msgp.StringPrefixSize + len(z.CompletedSteps[za0004].Name) + 7 + msgp.BytesPrefixSize + len([]byte(z.CompletedSteps[za0004].Result))
+		s += z.CompletedSteps[za0004].Msgsize()
 	}
 	s += 13 + msgp.Uint64Size
 	return
@@ -6080,7 +6069,7 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.StepWait == nil {
+	if z.Waits == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
@@ -6135,33 +6124,11 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.SnoozeMillis)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "wait"
-			o = append(o, 0xa4, 0x77, 0x61, 0x69, 0x74)
-			if z.StepWait == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				// check for omitted fields
-				zb0002Len := uint32(2)
-				var zb0002Mask uint8 /* 2 bits */
-				_ = zb0002Mask
-				if z.StepWait.Signal == "" {
-					zb0002Len--
-					zb0002Mask |= 0x2
-				}
-				// variable map header, size zb0002Len
-				o = append(o, 0x80|uint8(zb0002Len))
-
-				// skip if no fields are to be emitted
-				if zb0002Len != 0 {
-					// string "step"
-					o = append(o, 0xa4, 0x73, 0x74, 0x65, 0x70)
-					o = msgp.AppendString(o, z.StepWait.Step)
-					if (zb0002Mask & 0x2) == 0 { // if not omitted
-						// string "signal"
-						o = append(o, 0xa6, 0x73, 0x69, 0x67, 0x6e, 0x61, 0x6c)
-						o = msgp.AppendString(o, z.StepWait.Signal)
-					}
-				}
+			// string "waits"
+			o = append(o, 0xa5, 0x77, 0x61, 0x69, 0x74, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
+			for za0001 := range z.Waits {
+				o = msgp.AppendString(o, z.Waits[za0001])
 			}
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
@@ -6261,50 +6228,23 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "SnoozeMillis")
 				return
 			}
-		case "wait":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.StepWait = nil
+		case "waits":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Waits")
+				return
+			}
+			if cap(z.Waits) >= int(zb0005) {
+				z.Waits = (z.Waits)[:zb0005]
 			} else {
-				if z.StepWait == nil {
-					z.StepWait = new(StepWait)
-				}
-				var zb0005 uint32
-				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+				z.Waits = make([]string, zb0005)
+			}
+			for za0001 := range z.Waits {
+				z.Waits[za0001], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "StepWait")
+					err = msgp.WrapError(err, "Waits", za0001)
 					return
-				}
-				for zb0005 > 0 {
-					zb0005--
-					field, bts, err = msgp.ReadMapKeyZC(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "StepWait")
-						return
-					}
-					switch msgp.UnsafeString(field) {
-					case "step":
-						z.StepWait.Step, bts, err = msgp.ReadStringBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "StepWait", "Step")
-							return
-						}
-					case "signal":
-						z.StepWait.Signal, bts, err = msgp.ReadStringBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "StepWait", "Signal")
-							return
-						}
-					default:
-						bts, err = msgp.Skip(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "StepWait")
-							return
-						}
-					}
 				}
 			}
 		case "log_seq":
@@ -6339,11 +6279,9 @@ func (z *Result) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 10 + msgp.Int64Size + 5
-	if z.StepWait == nil {
-		s += msgp.NilSize
-	} else {
-		s += 1 + 5 + msgp.StringPrefixSize + len(z.StepWait.Step) + 7 + msgp.StringPrefixSize + len(z.StepWait.Signal)
+	s += 10 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
+	for za0001 := range z.Waits {
+		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}
 	s += 8 + msgp.Int64Size + 12 + msgp.Int64Size
 	return
@@ -6454,19 +6392,91 @@ func (z *ResultAck) Msgsize() (s int) {
 // MarshalMsg implements msgp.Marshaler
 func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 4
-	// string "job"
-	o = append(o, 0x84, 0xa3, 0x6a, 0x6f, 0x62)
-	o = msgp.AppendInt64(o, int64(z.Job))
-	// string "fence"
-	o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-	o = msgp.AppendUint64(o, uint64(z.Fence))
-	// string "name"
-	o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
-	o = msgp.AppendString(o, z.Name)
-	// string "result"
-	o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
-	o = msgp.AppendBytes(o, []byte(z.Result))
+	// check for omitted fields
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
+	_ = zb0001Mask
+	if z.Result == nil {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.Wait == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "job"
+		o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
+		o = msgp.AppendInt64(o, int64(z.Job))
+		// string "fence"
+		o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
+		o = msgp.AppendUint64(o, uint64(z.Fence))
+		// string "name"
+		o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
+		o = msgp.AppendString(o, z.Name)
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "result"
+			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
+			o = msgp.AppendBytes(o, []byte(z.Result))
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "error"
+			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
+			if z.Error == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Error.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "wait"
+			o = append(o, 0xa4, 0x77, 0x61, 0x69, 0x74)
+			if z.Wait == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0002Len := uint32(2)
+				var zb0002Mask uint8 /* 2 bits */
+				_ = zb0002Mask
+				if z.Wait.Signal == "" {
+					zb0002Len--
+					zb0002Mask |= 0x1
+				}
+				if z.Wait.TimeoutMillis == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x2
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					if (zb0002Mask & 0x1) == 0 { // if not omitted
+						// string "signal"
+						o = append(o, 0xa6, 0x73, 0x69, 0x67, 0x6e, 0x61, 0x6c)
+						o = msgp.AppendString(o, z.Wait.Signal)
+					}
+					if (zb0002Mask & 0x2) == 0 { // if not omitted
+						// string "timeout_ms"
+						o = append(o, 0xaa, 0x74, 0x69, 0x6d, 0x65, 0x6f, 0x75, 0x74, 0x5f, 0x6d, 0x73)
+						o = msgp.AppendInt64(o, z.Wait.TimeoutMillis)
+					}
+				}
+			}
+		}
+	}
 	return
 }
 
@@ -6524,6 +6534,69 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Result = job.JSON(zb0004)
 			}
+		case "error":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Error = nil
+			} else {
+				if z.Error == nil {
+					z.Error = new(Failure)
+				}
+				bts, err = z.Error.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
+		case "wait":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Wait = nil
+			} else {
+				if z.Wait == nil {
+					z.Wait = new(StepWait)
+				}
+				var zb0005 uint32
+				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Wait")
+					return
+				}
+				for zb0005 > 0 {
+					zb0005--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Wait")
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "signal":
+						z.Wait.Signal, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Wait", "Signal")
+							return
+						}
+					case "timeout_ms":
+						z.Wait.TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Wait", "TimeoutMillis")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Wait")
+							return
+						}
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -6538,7 +6611,18 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Step) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result))
+	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
+	if z.Error == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Error.Msgsize()
+	}
+	s += 5
+	if z.Wait == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 7 + msgp.StringPrefixSize + len(z.Wait.Signal) + 11 + msgp.Int64Size
+	}
 	return
 }
 
@@ -6546,12 +6630,28 @@ func (z *Step) Msgsize() (s int) {
 func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.RejectionReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.Pending == false {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.RemainingMillis == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if z.Result == nil {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -6571,6 +6671,34 @@ func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "reason"
 			o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
 			o = msgp.AppendString(o, z.RejectionReason)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "pending"
+			o = append(o, 0xa7, 0x70, 0x65, 0x6e, 0x64, 0x69, 0x6e, 0x67)
+			o = msgp.AppendBool(o, z.Pending)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "remaining_ms"
+			o = append(o, 0xac, 0x72, 0x65, 0x6d, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, z.RemainingMillis)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "result"
+			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
+			o = msgp.AppendBytes(o, []byte(z.Result))
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "error"
+			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
+			if z.Error == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Error.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
 		}
 	}
 	return
@@ -6626,6 +6754,45 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "RejectionReason")
 				return
 			}
+		case "pending":
+			z.Pending, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Pending")
+				return
+			}
+		case "remaining_ms":
+			z.RemainingMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RemainingMillis")
+				return
+			}
+		case "result":
+			{
+				var zb0004 []byte
+				zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
+				if err != nil {
+					err = msgp.WrapError(err, "Result")
+					return
+				}
+				z.Result = job.JSON(zb0004)
+			}
+		case "error":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Error = nil
+			} else {
+				if z.Error == nil {
+					z.Error = new(Failure)
+				}
+				bts, err = z.Error.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -6640,7 +6807,12 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StepAck) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.StringPrefixSize + len(z.RejectionReason)
+	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.StringPrefixSize + len(z.RejectionReason) + 8 + msgp.BoolSize + 13 + msgp.Int64Size + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
+	if z.Error == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Error.Msgsize()
+	}
 	return
 }
 
@@ -6653,6 +6825,10 @@ func (z StepWait) MarshalMsg(b []byte) (o []byte, err error) {
 	_ = zb0001Mask
 	if z.Signal == "" {
 		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.TimeoutMillis == 0 {
+		zb0001Len--
 		zb0001Mask |= 0x2
 	}
 	// variable map header, size zb0001Len
@@ -6660,13 +6836,15 @@ func (z StepWait) MarshalMsg(b []byte) (o []byte, err error) {
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
-		// string "step"
-		o = append(o, 0xa4, 0x73, 0x74, 0x65, 0x70)
-		o = msgp.AppendString(o, z.Step)
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "signal"
 			o = append(o, 0xa6, 0x73, 0x69, 0x67, 0x6e, 0x61, 0x6c)
 			o = msgp.AppendString(o, z.Signal)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "timeout_ms"
+			o = append(o, 0xaa, 0x74, 0x69, 0x6d, 0x65, 0x6f, 0x75, 0x74, 0x5f, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, z.TimeoutMillis)
 		}
 	}
 	return
@@ -6690,16 +6868,16 @@ func (z *StepWait) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			return
 		}
 		switch msgp.UnsafeString(field) {
-		case "step":
-			z.Step, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Step")
-				return
-			}
 		case "signal":
 			z.Signal, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Signal")
+				return
+			}
+		case "timeout_ms":
+			z.TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "TimeoutMillis")
 				return
 			}
 		default:
@@ -6716,7 +6894,7 @@ func (z *StepWait) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z StepWait) Msgsize() (s int) {
-	s = 1 + 5 + msgp.StringPrefixSize + len(z.Step) + 7 + msgp.StringPrefixSize + len(z.Signal)
+	s = 1 + 7 + msgp.StringPrefixSize + len(z.Signal) + 11 + msgp.Int64Size
 	return
 }
 

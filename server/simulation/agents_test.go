@@ -113,6 +113,9 @@ func (e *episode) newAgent(name string, client *http.Client) *agent.Agent {
 	for _, typ := range types {
 		agent.Handle(a, typ, runJobScript)
 	}
+	if e.addHandlers != nil {
+		e.addHandlers(a)
+	}
 	if name == jsonAgent {
 		agent.HandleTwin(a, func(_ context.Context, desired job.JSON) (job.JSON, error) { return desired, nil })
 	}
@@ -157,9 +160,9 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 	case "step": // the step's result is null if OutputBytes is 0
 		result, err = agent.Step(ctx, "first", func(context.Context) ([]string, error) { return slices.Collect(strings.Lines(text)), nil })
 	case "sleep":
-		err = agent.Sleep(ctx, 3*time.Second)
+		err = agent.Sleep(ctx, "pause", 3*time.Second)
 	case "signal":
-		result, err = agent.WaitFor(ctx, "go")
+		result, err = agent.WaitFor(ctx, "approval", "go")
 	case "bytes":
 		result = []byte(text)
 	case "result":

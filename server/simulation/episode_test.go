@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // operation is one operation of an episode.
@@ -64,7 +65,8 @@ type episode struct {
 	raftLog     *fakeRaftLog
 	currentNode atomic.Pointer[node]
 	agents      map[string]*simulatedAgent
-	backupPaths []string // oldest first
+	addHandlers func(*agent.Agent) // if set, registers further handlers on each agent
+	backupPaths []string           // oldest first
 	// definitionCheckedRuns records the runs that checkDefinition has already verified.
 	definitionCheckedRuns  map[job.ID]bool
 	schedulerMaxGroupBytes int // the scheduler's budget for groups of pending jobs, or zero for the default
@@ -96,10 +98,7 @@ func (e *episode) failf(format string, args ...any) {
 
 func (e *episode) run(ops []operation) {
 	e.startNode()
-	defer func() {
-		e.stopAll()
-		time.Sleep(time.Hour) // lets the timeouts of abandoned connections expire
-	}()
+	defer e.stopAndSettle()
 	for _, o := range ops {
 		e.operationIndex.Add(1)
 		if *flagTraceOps {
@@ -118,6 +117,11 @@ func (e *episode) run(ops []operation) {
 		e.checkTerminatedRuns()
 		e.checkState()
 	}
+}
+
+func (e *episode) stopAndSettle() {
+	e.stopAll()
+	time.Sleep(time.Hour) // lets the timeouts of abandoned connections expire
 }
 
 func (e *episode) stopAll() {

@@ -237,8 +237,8 @@ func (v *unfinishedWorkView) jobWaitCauses(j *model.Job) (causes []string) {
 		return []string{"paused"}
 	case j.State == job.Pending:
 		return v.pendingJobWaitCauses(j)
-	case j.Steps.Waiting() && j.ReadyAt == 0:
-		return []string{j.Steps.Wait.Signal}
+	case j.Steps.IsSuspended() && j.ReadyAt == 0:
+		return []string{j.Steps.Waits[0].Signal}
 	case j.ReadyAt > v.now:
 		return []string{j.ReadyAt.String()}
 	}

@@ -84,6 +84,8 @@ func (b *opBuilder) randomAgentMessage() jsonObject {
 		jsonObject{"progress": b.randomFields(60, "percent", pick(b, 0, 50, 100), "message", text, "step", 0, "steps", 0)},
 		jsonObject{"log": jsonObject{"lines": pick(b, []any{}, []any{jsonObject{"seq": 1, "time_ms": 0, "level": "info", "text": text}})}},
 		jsonObject{"step": withFields(jsonObject{"name": pick(b, "a", "b")}, b.randomFields(80, "result", b.randomJSONValue(1000)))},
+		jsonObject{"step": jsonObject{"name": pick(b, "a", "w"), "error": b.randomFields(60, "kind", "k", "message", text)}},
+		jsonObject{"step": jsonObject{"name": "w", "wait": b.randomFields(60, "signal", "go", "timeout_ms", pick(b, 0, 2000))}},
 		jsonObject{"start": jsonObject{"running_ms": 0}},
 	)
 }
@@ -94,7 +96,7 @@ func (b *opBuilder) randomAgentResult() jsonObject {
 		jsonObject{"result": b.randomJSONValue(job.MaxPayloadBytes)}, jsonObject{"result_bytes": pick[any](b, "", nil, "eA==")},
 		jsonObject{"outcome": "failed", "error": failure}, jsonObject{"outcome": "timed_out", "error": failure},
 		jsonObject{"outcome": "snoozed", "snooze_ms": pick(b, 0, 1000)},
-		jsonObject{"outcome": "snoozed", "snooze_ms": 2000, "wait": jsonObject{"step": "w", "signal": pick(b, "", "go")}},
+		jsonObject{"outcome": "snoozed", "waits": pick(b, []string{"w"}, []string{"w", "a"}, []string{})},
 	)
 }
 

@@ -58,19 +58,33 @@ func (e *Explainer) addNextStep(format string, args ...any) {
 	e.Suggestions = append(e.Suggestions, fmt.Sprintf(format, args...))
 }
 
-// explainStepWait explains a job whose handler is sleeping or waiting for a signal.
-func (e *Explainer) explainStepWait(j *model.Job, now job.Time) {
-	w, until := j.Steps.Wait, ""
-	if j.ReadyAt != 0 { // use ReadyAt, not w.Until: the job may have been rescheduled
-		until = fmt.Sprintf(" until %s (in %s)", j.ReadyAt, j.ReadyAt.Sub(now).Short())
+// maxExplainedWaits is the number of a suspended job's waits that are described individually.
+const maxExplainedWaits = 10
+
+// explainSuspension explains a job whose handler is sleeping or waiting for a signal.
+func (e *Explainer) explainSuspension(j *model.Job, now job.Time) {
+	earliest := job.Time(0)
+	for i, w := range j.Steps.Waits {
+		until := ""
+		if w.Until != 0 {
+			until, earliest = fmt.Sprintf(" until %s (in %s)", w.Until, max(0, w.Until.Sub(now)).Short()), min(cmp.Or(earliest, w.Until), w.Until)
+		}
+		switch {
+		case i >= maxExplainedWaits:
+		case w.Signal == "":
+			e.AddReason("step %q of the job's handler is sleeping%s", w.Step, until)
+		default:
+			e.AddReason("step %q of the job's handler is waiting for signal %s%s", w.Step, w.Signal, until)
+			e.addNextStep("POST /v1/jobs/%d/signals/%s sends the signal", j.ID, w.Signal)
+		}
 	}
-	if w.Signal == "" {
-		e.AddReason("the job's handler is sleeping%s", until)
-	} else {
-		e.AddReason("the job's handler is waiting for signal %s%s", w.Signal, until)
-		e.addNextStep("POST /v1/jobs/%d/signals/%s sends the signal", j.ID, w.Signal)
+	if more := len(j.Steps.Waits) - maxExplainedWaits; more > 0 {
+		e.AddReason("%d more steps are sleeping or waiting", more)
 	}
-	e.suggestJobAction(j, "promote", "runs the job now, without waiting")
+	if j.ReadyAt > now && j.ReadyAt != earliest {
+		e.AddReason("the job was rescheduled; it will be ready at %s (in %s)", j.ReadyAt, j.ReadyAt.Sub(now).Short())
+	}
+	e.suggestJobAction(j, "promote", "ends the sleeps and waits, and runs the job now")
 }
 
 // explainRetryFilters explains why j failed even though it had attempts left. It adds a reason only
@@ -119,8 +133,8 @@ func (h *Handler) ExplainJobState(ctx context.Context, e *Explainer, j *model.Jo
 		}
 	case j.Paused != nil:
 		e.explainPausedJob(j)
-	case j.State == job.Scheduled && j.Steps.Waiting():
-		e.explainStepWait(j, now)
+	case j.State == job.Scheduled && j.Steps.IsSuspended():
+		e.explainSuspension(j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		h.explainDependencies(ctx, e, j)
 	case j.State == job.Scheduled && j.ReadyAt > now && (j.Debounce != nil || j.Collected != nil) && j.LatestAttemptNumber() == 0:

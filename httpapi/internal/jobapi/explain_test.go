@@ -16,8 +16,8 @@ func TestExplainRescheduledJob(t *testing.T) {
 	now := job.TimeOf(time.Now())
 	later := now.Add(job.Hour)
 	for name, j := range map[string]*model.Job{
-		"sleeping step":   {Spec: &model.Spec{}, Steps: &job.Steps{Wait: &job.StepWait{Step: "sleep 1", Until: now - 1}}},
-		"signal":          {Spec: &model.Spec{}, Steps: &job.Steps{Wait: &job.StepWait{Step: "signal 1", Signal: "go"}}},
+		"sleeping step":   {Spec: &model.Spec{}, Steps: &job.Steps{Suspended: true, Waits: []job.StepWait{{Step: "sleep 1", Until: now - 1}}}},
+		"signal":          {Spec: &model.Spec{}, Steps: &job.Steps{Suspended: true, Waits: []job.StepWait{{Step: "signal 1", Signal: "go"}}}},
 		"full collection": {Spec: &model.Spec{Collect: &job.Collect{Max: 2}}},
 	} {
 		j.State, j.ReadyAt = job.Scheduled, later

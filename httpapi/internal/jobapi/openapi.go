@@ -87,13 +87,15 @@ func jobFieldDocs() rest.FieldDocs {
 func stepFieldDocs() rest.FieldDocs {
 	return rest.FieldDocs{
 		"Steps": {
-			"done":    "The finished steps, in order.",
-			"wait":    "The sleep or signal that the job is waiting for. Omitted if no step is waiting.",
-			"signals": "Signals that have been received but not yet consumed by a step.",
+			"done":      "The finished steps, in order.",
+			"waits":     "The sleeps and waits that have started and not yet ended.",
+			"suspended": "True from the time an attempt ends because of `waits` until the next attempt begins.",
+			"signals":   "Signals that have been received but not yet consumed by a step.",
 		},
 		"Step": {
 			"name":   "The name of the step.",
-			"result": "The value that the step returned. Omitted if the step only waited or if the job has completed.",
+			"result": "The value that the step returned, or the payload of its signal. Omitted for a sleep, for a failure and once the job has completed.",
+			"error":  "The failure that the handler recorded for the step. For a wait that received no signal, the kind is `timeout`.",
 			"at":     "When the step finished.",
 		},
 		"StepWait": {

@@ -82,7 +82,7 @@ type resultDelivery struct {
 func newAttempt(d *wire.Dispatch, e *executor) *attempt {
 	at := &attempt{executor: e, sendQueue: e.sendQueue, leaseDuration: durationFromMillis(d.LeaseMillis), dispatchAck: wire.Ack{Job: d.Job, Fence: d.Fence}}
 	at.clusterEpoch = e.sendQueue.clusterEpoch.Load()
-	at.steps.stepsFromEarlierAttempts = d.CompletedSteps
+	at.steps.completedEarlier = d.CompletedSteps
 	at.rawJob = newRawJob(d, at)
 	return at
 }
@@ -113,6 +113,7 @@ func (at *attempt) execute(h HandlerFunc) {
 	var (
 		out      any
 		err      error
+		waits    []string
 		returned bool
 	)
 	defer func() {
@@ -122,14 +123,17 @@ func (at *attempt) execute(h HandlerFunc) {
 		r := buildResult(out, err, context.Cause(ctx))
 		if r != nil {
 			r.Job, r.Fence = at.id(), at.fence()
+			if waits != nil && r.Outcome == "failed" {
+				r.Outcome, r.Error, r.Waits = "snoozed", nil, waits
+			}
 		}
 		at.executor.finishAttempt(at, r)
 		at.executor.spoolIfOffline()
 	}()
-	at.handlerCtx = attemptContext{ctx, at}
+	at.handlerCtx, at.steps.cancelHandler = attemptContext{ctx, at}, at.cancelHandler
 	out, err = h(&at.handlerCtx, &at.rawJob)
-	if s := at.steps.pendingSuspension(); s != nil {
-		err = s // a durable step asked to suspend the job; do so even if the handler ignored the step's error
+	if names, stepErr := at.steps.outcome(); stepErr != nil {
+		waits, err = names, stepErr // even if the handler ignored that error
 	}
 	returned = true
 }

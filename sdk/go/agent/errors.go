@@ -211,9 +211,6 @@ func setErrorOutcome(r *wire.Result, cause, err error) bool {
 	default:
 		r.Outcome = "failed"
 		r.Error = toWireFailure(err)
-		if s, ok := errors.AsType[*suspendError](err); ok {
-			r.Outcome, r.SnoozeMillis, r.StepWait, r.Error = "snoozed", int64(job.DurationOf(s.timeout)), &s.wait, nil
-		}
 		if s, ok := errors.AsType[*snoozeError](err); ok && !r.Error.Permanent {
 			r.Outcome, r.SnoozeMillis = "snoozed", int64(job.DurationOf(s.delay))
 			if r.Error.Kind == "error" {

@@ -2,60 +2,46 @@ package agent
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// ErrNoSignal is returned by [WaitForTimeout] if no signal arrives in time. Both [WaitFor] and
-// WaitForTimeout also return it if someone resumes the waiting job manually, without sending a
-// signal.
-var ErrNoSignal = errors.New("no signal was received")
+var (
+	// ErrSuspended is returned by [Sleep] and [WaitFor] when the job is suspended. It is also the
+	// cancellation cause of the handler's context. The handler must return, and its return values
+	// are ignored. A later attempt continues the job.
+	ErrSuspended = errors.New("the job is suspended until a sleep or wait ends")
+	// ErrNoSignal is returned by [WaitForTimeout] if no signal arrives in time. Both [WaitFor] and
+	// WaitForTimeout also return it if someone promotes the suspended job.
+	ErrNoSignal = errors.New("no signal was received")
+)
 
-// maxInProcessSleep is the longest duration for which Sleep simply blocks. For a longer duration,
-// Sleep suspends the job.
-const maxInProcessSleep = time.Second
-
-// stepState tracks the durable steps of an attempt. The zero value is ready to use.
-type stepState struct {
-	stepsFromEarlierAttempts []wire.CompletedStep // from the dispatch message
-
-	mu            sync.Mutex // guards the fields below
-	resultsByName map[string]job.JSON
-	// ackChansByStepName holds a channel for each step that is awaiting its acknowledgement.
-	ackChansByStepName map[string]chan *wire.StepAck
-	// These fields generate a unique step name for each call to Sleep or WaitFor. In the name
-	// "sleep after download 2", "sleep after download" is the label, and 2 means the second call
-	// with that label.
-	//
-	// lastStepName is the name of the handler's most recent step ("download" in the example).
-	// waitCountsByLabel counts the calls so far for each label.
-	lastStepName      string
-	waitCountsByLabel map[string]int
-	// suspendErr is set once Sleep or WaitFor has suspended the job.
-	suspendErr *suspendError
+// StepError is the recorded failure of a [TryStep] call. It is the same in every attempt, so it does
+// not wrap the error that the step's function returned. If the handler returns a StepError, the job
+// fails without further retries, because a retry would get the same failure.
+type StepError struct {
+	// Step is the name of the step.
+	Step string
+	// Failure holds the original error's message. If the original error was an [Error], Failure
+	// also holds its kind, exit code and HTTP status.
+	Failure Error
 }
 
-// suspendError is the error that Sleep and WaitFor return to suspend a job.
-type suspendError struct {
-	wait    wire.StepWait
-	timeout time.Duration // zero means no timeout
+// Error returns the step's name and the original error's message.
+func (e *StepError) Error() string {
+	return fmt.Sprintf("step %q failed: %s", e.Step, e.Failure.Error())
 }
 
-func (s *suspendError) Error() string {
-	if s.wait.Signal != "" {
-		return "the job is waiting for the signal " + s.wait.Signal
-	}
-	return "the job is sleeping for " + s.timeout.String()
+// Unwrap returns Failure as a permanent error.
+func (e *StepError) Unwrap() error { return Permanent(&e.Failure) }
+
+func newStepError(name string, f *wire.Failure) error {
+	return &StepError{Step: name, Failure: Error{Kind: f.Kind, Message: f.Message, ExitCode: f.ExitCode, HTTPStatus: f.HTTPStatus}}
 }
 
 // attemptContext is a handler's context. It lets Step, Sleep and WaitFor find the attempt.
@@ -81,85 +67,160 @@ func attemptFromContext(ctx context.Context) *attempt {
 	return at
 }
 
-// Step runs fn as a durable step of a job. It calls fn, waits for the cluster to record the result,
-// and returns the result. In later attempts, on any agent, Step returns the recorded result without
-// calling fn. If an agent crashes, the job therefore resumes after its last completed step.
+// Step runs fn as a durable step of a job. It calls fn, waits for the cluster to record the result
+// under the given name, and returns the result. In later attempts, on any agent, Step returns the
+// recorded result without calling fn.
 //
-// The name identifies the step and must be unique within the job. If you call Step in a loop,
-// include an index in the name. The result is encoded with encoding/json. The results of all steps
-// of a job can total at most 256 KiB. Step returns a [Permanent] error if the name is invalid, the
-// result is too large, or the result cannot be encoded.
+// The name must be 1 to 200 bytes long, and unique among the job's steps, sleeps and waits. In a
+// loop, include an index in the name. The result is encoded with encoding/json. Step returns the
+// decoded copy even in the first attempt, so that all attempts get the same value. The results of
+// all steps of a job can total at most 256 KiB.
 //
 // If fn returns an error, Step returns that error and records nothing, so the next attempt calls fn
-// again. The next attempt also calls fn again if the agent crashes before the result is recorded.
-// Make the side effects of fn idempotent. For example, use the job ID and the step name as an
-// idempotency key.
+// again. To handle the error in the handler instead, use [TryStep]. The next attempt also calls fn
+// again if the agent crashes before the result is recorded. Make the side effects of fn idempotent.
+// For example, use the job ID and the step name as an idempotency key.
+//
+// These mistakes fail the job permanently, even if the handler ignores the error:
+//   - The name is invalid, or was already used in this attempt.
+//   - The context belongs to another step. Steps, sleeps and waits cannot be nested.
+//   - The result exceeds a limit, or cannot be encoded or decoded.
 //
 // The context must be derived from the handler's context. Several goroutines may run steps
 // concurrently. In the handler of a call, Step just calls fn. In the job of a local schedule, Step
 // returns a permanent error.
 func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) (T, error)) (T, error) {
-	var out T
+	return runStep(ctx, name, false, fn)
+}
+
+// TryStep is like [Step], but also records a failure. If fn returns an error, TryStep returns a
+// [StepError], and later attempts get the same StepError without calling fn. Use TryStep if the
+// handler continues after the failure, for example with a fallback:
+//
+//	receipt, err := agent.TryStep(ctx, "charge card", chargeCard)
+//	if _, failed := errors.AsType[*agent.StepError](err); failed {
+//		receipt, err = agent.Step(ctx, "send invoice", sendInvoice)
+//	}
+//
+// If ctx ends before the outcome is recorded, the attempt ends, so that no fallback can run. To limit
+// the step's duration, create the timeout inside fn. A panic in fn is not recorded.
+func TryStep[T any](ctx context.Context, name string, fn func(ctx context.Context) (T, error)) (T, error) {
+	return runStep(ctx, name, true, fn)
+}
+
+func runStep[T any](ctx context.Context, name string, recordsFailure bool, fn func(ctx context.Context) (T, error)) (T, error) {
+	var zero T
 	at := attemptFromContext(ctx)
 	if at == nil {
 		if ctx.Value(localAttemptContextKey{}) != nil {
-			return out, Permanent(errors.New("agent: jobs of local schedules do not support Step; use Checkpoint"))
+			return zero, Permanent(errors.New("agent: jobs of local schedules do not support steps; use Checkpoint"))
 		}
-		return fn(ctx)
+		out, err := fn(ctx)
+		if err != nil && recordsFailure {
+			err = newStepError(name, toWireFailure(err))
+		}
+		return out, err
 	}
-	if problem := model.ValidateStepName(name); problem != "" {
-		return out, Permanent(errors.New("agent: the step name " + problem))
-	}
-	result, done, err := at.steps.enterStep(name)
+	recorded, err := at.steps.begin(ctx, name)
 	if err != nil {
-		return out, err
+		return zero, err
 	}
-	if done {
-		if len(result) == 0 { // on a JSON connection, a recorded null result arrives as an empty value
-			return out, nil
-		}
-		if err := json.Unmarshal(result, &out); err != nil {
-			return out, Permanent(fmt.Errorf("agent: the recorded result of step %s does not match the step's return type: %w", name, err))
-		}
-		return out, nil
+	if recorded != nil {
+		return decodeOutcome[T](&at.steps, name, recorded.Result, recorded.Error)
 	}
-	if out, err = fn(ctx); err != nil {
-		return out, err
+	defer at.steps.finish(name)
+	out, err := executeStep(ctx, at, name, recordsFailure, fn)
+	if _, isRecorded := err.(*StepError); err != nil && recordsFailure && !isRecorded { //nolint:errorlint // a wrapped StepError belongs to another step
+		err = at.steps.endAttempt(fmt.Errorf("agent: step %q was interrupted before its outcome was recorded: %w", name, err))
 	}
-	if result, err = json.Marshal(out); err != nil {
-		return out, Permanent(fmt.Errorf("agent: encode the result of step %s: %w", name, err))
-	}
-	// Check the size and depth limits before sending the result. If a step result exceeds a limit,
-	// the node disconnects the agent.
-	if len(result) > job.MaxStepsSize {
-		return out, Permanent(fmt.Errorf("agent: the result of step %s is %d bytes, but the limit is %d; store it elsewhere and return a reference", name, len(result), job.MaxStepsSize))
-	}
-	if !result.Valid() || result.Depth() > job.MaxJSONDepth {
-		return out, Permanent(fmt.Errorf("agent: the result of step %s must be valid UTF-8 and nested at most %d levels deep", name, job.MaxJSONDepth))
-	}
-	return out, at.saveStep(ctx, name, result)
+	return out, err
 }
 
-// Sleep suspends the job for the duration d without occupying a slot. A job can sleep for years.
+// executeStep calls fn and records its outcome.
+func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFailure bool, fn func(ctx context.Context) (T, error)) (T, error) {
+	var zero T
+	if ctx.Err() != nil {
+		return zero, fmt.Errorf("agent: the context has ended: %w", context.Cause(ctx))
+	}
+	m := wire.Step{Name: name}
+	switch out, err := fn(context.WithValue(ctx, enclosingStepKey{}, name)); {
+	case err == nil:
+		if m.Result, err = encodeStepResult(out); err != nil {
+			return zero, at.steps.failJob("the result of step %q %w", name, err)
+		}
+	case !recordsFailure:
+		return zero, err
+	case ctx.Err() != nil || at.ctx.Err() != nil: // the step did not fail by itself
+		return zero, fmt.Errorf("%w (%s)", at.contextError(ctx), err.Error())
+	default:
+		m.Error = toWireFailure(err)
+		m.Error.Stack = ""
+	}
+	out, outErr := decodeOutcome[T](&at.steps, name, m.Result, m.Error)
+	if outErr != nil && m.Error == nil { // don't record a result that no attempt could read
+		return zero, outErr
+	}
+	if _, err := at.sendStep(ctx, m); err != nil {
+		return zero, err
+	}
+	return out, outErr
+}
+
+// encodeStepResult encodes a result and checks the limits that a node enforces. The error's text
+// continues the phrase "the result of the step".
+func encodeStepResult(v any) (result job.JSON, err error) {
+	switch result, err = json.Marshal(v); {
+	case err != nil:
+		return nil, fmt.Errorf("cannot be encoded as JSON: %w", err)
+	case len(result) > job.MaxStepsSize:
+		return nil, fmt.Errorf("is %d bytes, but the limit is %d; store it elsewhere and return a reference", len(result), job.MaxStepsSize)
+	case !result.Valid() || result.Depth() > job.MaxJSONDepth:
+		return nil, fmt.Errorf("must be valid UTF-8 and nested at most %d levels deep", job.MaxJSONDepth)
+	}
+	return result, nil
+}
+
+// decodeOutcome converts a step's recorded outcome to the values that Step returns.
+func decodeOutcome[T any](s *stepState, name string, result job.JSON, failure *wire.Failure) (T, error) {
+	var out, zero T
+	if failure != nil {
+		return zero, newStepError(name, failure)
+	}
+	if err := json.Unmarshal(orJSONNull(result), &out); err != nil {
+		return zero, s.failJob("the result of step %q cannot be decoded into the step's return type: %w", name, err)
+	}
+	return out, nil
+}
+
+// orJSONNull restores a null, which a JSON connection delivers as an empty value.
+func orJSONNull(v job.JSON) job.JSON {
+	if len(v) == 0 {
+		return job.JSON("null")
+	}
+	return v
+}
+
+// Sleep waits for the duration d, which can be years. The cluster records the wake-up time under the
+// given name when the handler first reaches the sleep. Later attempts ignore d and wait only for the
+// remaining time. The rules of [Step] for names and nesting apply.
 //
-// The first time the handler reaches Sleep, Sleep returns an error that the handler must return.
-// This ends the attempt without counting as a failure. When the duration has passed, a new attempt
-// runs the handler from the beginning. Completed steps are skipped (see [Step]), and this time
-// Sleep returns nil:
+// If more than a second remains and no step is running, the job is suspended, so that it does not
+// occupy a slot. Sleep then returns [ErrSuspended], which the handler must return. This ends the
+// attempt without counting as a failure. When the time has come, a new attempt runs the handler from
+// the beginning, and Sleep returns nil:
 //
-//	if err := agent.Sleep(ctx, 24*time.Hour); err != nil {
+//	if err := agent.Sleep(ctx, "trial period", 14*24*time.Hour); err != nil {
 //		return nil, err
 //	}
 //
-// Every attempt must call Step and Sleep in the same order. The agent recognizes a sleep from an
-// earlier attempt by its position, such as "the second sleep after the step named download".
+// Several goroutines may sleep, wait and run steps concurrently. Such a handler is suspended once it
+// has been sleeping or waiting for two seconds without running a step. A suspension interrupts all
+// its goroutines, so they must do slow work inside steps.
 //
-// If d is one second or less, Sleep does not suspend the job. It simply blocks until d has passed
-// or ctx is cancelled. Sleep also blocks in the handler of a call and in the job of a local
-// schedule.
-func Sleep(ctx context.Context, d time.Duration) error {
+// In the handler of a call and in the job of a local schedule, Sleep just blocks.
+func Sleep(ctx context.Context, name string, d time.Duration) error {
 	at := attemptFromContext(ctx)
-	if at == nil || d <= maxInProcessSleep {
+	if at == nil {
 		select {
 		case <-time.After(d):
 			return nil
@@ -167,148 +228,117 @@ func Sleep(ctx context.Context, d time.Duration) error {
 			return context.Cause(ctx)
 		}
 	}
-	_, err := at.steps.resultOrSuspend("sleep", "", d)
+	_, err := at.wait(ctx, name, wire.StepWait{TimeoutMillis: ceilMillis(d)})
 	return err
 }
 
-// WaitFor suspends the job until it receives the named signal, and returns the signal's payload.
-// Clients send signals with POST /v1/jobs/{id}/signals/{name}. If the signal arrived before the
-// handler called WaitFor, the job resumes immediately. Each signal is delivered only once, to the
-// first WaitFor call that waits for that signal name.
+// WaitFor waits for a signal, and returns its JSON payload. Clients send signals with
+// POST /v1/jobs/{id}/signals/{signal}. WaitFor consumes the oldest stored signal with that name, even
+// one that arrived before the call. No other wait receives the same signal. The cluster records the
+// payload under the given step name, and later attempts get the recorded payload.
 //
-// Like [Sleep], WaitFor suspends the job by returning an error that the handler must return. You
-// cannot use WaitFor in the handler of a call or in the job of a local schedule.
-func WaitFor(ctx context.Context, signal string) (job.JSON, error) {
-	return WaitForTimeout(ctx, signal, 0)
+// The rules of [Step] for names and nesting apply. Like [Sleep], WaitFor can suspend the job and
+// return [ErrSuspended]. A deadline on ctx does not outlast a suspension, so use [WaitForTimeout] to
+// limit the wait. In the handler of a call and in the job of a local schedule, WaitFor returns an
+// error.
+func WaitFor(ctx context.Context, name, signal string) (job.JSON, error) {
+	return waitForSignal(ctx, name, wire.StepWait{Signal: signal})
 }
 
-// WaitForTimeout is like [WaitFor], but returns [ErrNoSignal] if no signal arrives within d. If d
-// is zero, it waits indefinitely.
-func WaitForTimeout(ctx context.Context, signal string, d time.Duration) (job.JSON, error) {
+// WaitForTimeout is like [WaitFor], but returns [ErrNoSignal] if no signal arrives within d. The
+// deadline is recorded when the handler first reaches the wait. If d is zero or negative,
+// WaitForTimeout receives only a signal that has already arrived.
+func WaitForTimeout(ctx context.Context, name, signal string, d time.Duration) (job.JSON, error) {
+	return waitForSignal(ctx, name, wire.StepWait{Signal: signal, TimeoutMillis: max(1, ceilMillis(d))})
+}
+
+func waitForSignal(ctx context.Context, name string, w wire.StepWait) (job.JSON, error) {
 	at := attemptFromContext(ctx)
 	if at == nil {
 		return nil, errors.New("agent: WaitFor requires the context of a job's handler; calls and local schedules cannot wait for signals")
 	}
-	if problem := job.ValidateName(signal); problem != "" {
-		return nil, Permanent(errors.New("agent: the signal name " + problem))
+	if problem := job.ValidateName(w.Signal); problem != "" {
+		return nil, at.steps.failJob("the signal name %.100q %s", w.Signal, problem)
 	}
-	payload, err := at.steps.resultOrSuspend("signal "+signal, signal, d)
-	if err == nil && payload == nil {
-		err = ErrNoSignal
-	}
-	return payload, err
+	return at.wait(ctx, name, w)
 }
 
-// indexEarlierSteps builds resultsByName on first use. The caller holds s.mu.
-func (s *stepState) indexEarlierSteps() {
-	if s.resultsByName != nil {
-		return
+// ceilMillis rounds d up to whole milliseconds. A negative duration becomes zero.
+func ceilMillis(d time.Duration) int64 {
+	if d <= 0 {
+		return 0
 	}
-	s.resultsByName, s.waitCountsByLabel = make(map[string]job.JSON, len(s.stepsFromEarlierAttempts)), make(map[string]int)
-	for _, d := range s.stepsFromEarlierAttempts {
-		s.resultsByName[d.Name] = d.Result
-	}
+	return int64((d-1)/time.Millisecond) + 1
 }
 
-// enterStep records that the handler has reached the named step. If the step has already completed,
-// enterStep returns the recorded result.
-//
-// If the handler ignored the suspension error from an earlier Sleep or WaitFor, enterStep returns
-// that error again instead of letting the step run.
-func (s *stepState) enterStep(name string) (result job.JSON, ended bool, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.indexEarlierSteps()
-	if s.suspendErr != nil {
-		return nil, false, s.suspendErr
+// wait implements Sleep and WaitFor. It asks the cluster about the wait until the wait has ended.
+func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.JSON, error) {
+	recorded, err := at.steps.begin(ctx, name)
+	if err != nil {
+		return nil, err
 	}
-	s.lastStepName = name
-	result, ended = s.resultsByName[name]
-	return result, ended, nil
-}
-
-// resultOrSuspend implements Sleep and WaitFor. If this sleep or wait has already finished,
-// resultOrSuspend returns the result that the cluster recorded for it. Otherwise, it suspends the
-// job and returns the error that ends the attempt.
-func (s *stepState) resultOrSuspend(label, signal string, d time.Duration) (job.JSON, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.indexEarlierSteps()
-	if s.suspendErr != nil {
-		return nil, s.suspendErr
+	if recorded != nil {
+		return waitOutcome(w, recorded.Result, recorded.Error)
 	}
-	if signal == "" && s.lastStepName != "" {
-		label += " after " + s.lastStepName
-	}
-	s.waitCountsByLabel[label]++
-	name := waitStepName(label, s.waitCountsByLabel[label])
-	if result, ended := s.resultsByName[name]; ended {
-		return result, nil
-	}
-	s.suspendErr = &suspendError{wait: wire.StepWait{Step: name, Signal: signal}, timeout: d}
-	return nil, s.suspendErr
-}
-
-// waitStepName returns the step name for the nth call to Sleep or WaitFor that has the given label.
-// A name that is too long is truncated, and a hash of the full name is appended to keep it unique.
-func waitStepName(label string, n int) string {
-	name := fmt.Sprintf("%s %d", label, n)
-	if len(name) <= job.MaxNameBytes {
-		return name
-	}
-	const digest = 16
-	sum := sha256.Sum256([]byte(name))
-	return strings.ToValidUTF8(name[:job.MaxNameBytes-digest-1], "") + " " + hex.EncodeToString(sum[:digest/2])
-}
-
-// saveStep sends a step's result to the cluster, and resends it until it is acknowledged.
-func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) error {
-	s := &at.steps
-	acks := make(chan *wire.StepAck, 1)
-	retry := time.NewTicker(ackResendInterval)
-	defer retry.Stop()
+	defer at.steps.finish(name)
 	for {
-		s.mu.Lock()
-		if s.ackChansByStepName == nil {
-			s.ackChansByStepName = make(map[string]chan *wire.StepAck)
+		ack, err := at.sendStep(ctx, wire.Step{Name: name, Wait: &w})
+		if err != nil {
+			return nil, err
 		}
-		s.ackChansByStepName[name] = acks // register the channel before every send, because a concurrent step with the same name may have overwritten the map entry
-		s.mu.Unlock()
-		at.queueUnlessAbandoned(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
+		if !ack.Pending {
+			return waitOutcome(w, ack.Result, ack.Error)
+		}
+		next, wakeAt := waitPollInterval, time.Time{}
+		if ack.RemainingMillis > 0 {
+			remaining := durationFromMillis(ack.RemainingMillis)
+			next, wakeAt = min(next, remaining), time.Now().Add(remaining)
+		}
+		at.steps.markWaiting(name, wakeAt)
+		select {
+		case <-time.After(next):
+		case <-ctx.Done():
+			return nil, at.contextError(ctx)
+		case <-at.ctx.Done():
+			return nil, at.contextError(ctx)
+		}
+	}
+}
+
+func waitOutcome(w wire.StepWait, result job.JSON, failure *wire.Failure) (job.JSON, error) {
+	if failure != nil && w.Signal != "" {
+		return nil, ErrNoSignal
+	}
+	return orJSONNull(result), nil
+}
+
+// sendStep sends m to the cluster, and resends it until it is acknowledged.
+func (at *attempt) sendStep(ctx context.Context, m wire.Step) (*wire.StepAck, error) {
+	m.Job, m.Fence = at.id(), at.fence()
+	acks := at.steps.acksFor(m.Name)
+	resend := time.NewTicker(ackResendInterval)
+	defer resend.Stop()
+	for {
+		at.queueUnlessAbandoned(wire.Message{Step: new(m)})
 		select {
 		case ack := <-acks:
 			if ack.RejectionReason != "" {
-				return Permanent(fmt.Errorf("agent: step %s was not recorded: %s", name, ack.RejectionReason))
+				return nil, at.steps.failJob("step %q was not recorded: %s", m.Name, ack.RejectionReason)
 			}
-			s.mu.Lock()
-			s.resultsByName[name] = result
-			s.mu.Unlock()
-			return nil
+			return ack, nil
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return nil, at.contextError(ctx)
 		case <-at.ctx.Done():
-			return context.Cause(at.ctx)
-		case <-retry.C:
+			return nil, at.contextError(ctx)
+		case <-resend.C:
 		}
 	}
 }
 
-// handleAck delivers an acknowledgement to the saveStep call that is waiting for it.
-func (s *stepState) handleAck(ack *wire.StepAck) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if acks := s.ackChansByStepName[ack.Name]; acks != nil {
-		select {
-		case acks <- ack:
-		default: // an acknowledgement is already pending
-		}
-		delete(s.ackChansByStepName, ack.Name)
+// contextError returns the reason why the attempt's context has ended, or else why ctx has.
+func (at *attempt) contextError(ctx context.Context) error {
+	if at.ctx.Err() != nil {
+		return context.Cause(at.ctx)
 	}
-}
-
-// pendingSuspension returns the error with which the job was suspended, or nil.
-func (s *stepState) pendingSuspension() *suspendError {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.suspendErr
+	return context.Cause(ctx)
 }

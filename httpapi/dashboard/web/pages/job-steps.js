@@ -1,4 +1,4 @@
-// Shows the durable steps that a job has completed, and the step that the job is waiting on.
+// Shows the durable steps that a job has finished, and its pending sleeps and waits.
 
 import { html } from "../lib/ui.js";
 import { cliFlags, path } from "../lib/api.js";
@@ -14,7 +14,7 @@ import { Time } from "../lib/format.js";
 export function Steps({ job }) {
   const steps = job.steps;
   if (!steps) return null;
-  const { done = [], wait, signals = [] } = steps;
+  const { done = [], waits = [], signals = [] } = steps;
   const send = (/** @type {string} */ signal) =>
     openFormDialog({
       title: `Send signal ${signal}`,
@@ -34,16 +34,16 @@ export function Steps({ job }) {
           html`<li>
             <b>${s.name}</b>
             <small><${Time} at=${s.at} /></small> ${s.result !== undefined && html`<${JsonView} value=${s.result} />`}
+            ${s.error && html`<span class="dim">failed: ${s.error.message || s.error.kind}</span>`}
           </li>`,
       )}
       ${
-        wait &&
         !job.finished_at &&
-        html`<li class="waits">
+        waits.map((wait) => html`<li class="waits">
           <b>${wait.step}</b> is waiting
           ${wait.signal && html` for signal <b>${wait.signal}</b>`}${wait.until && html` until <${Time} at=${wait.until} />`}${" "}
           ${wait.signal && hasPermission("submit") && html`<button type="button" onClick=${() => send(wait.signal ?? "")}>Send signal</button>`}
-        </li>`
+        </li>`)
       }
     </ol>
     ${signals.length > 0 && html`<p class="dim">Signals received but not yet consumed: ${signals.map((/** @type {any} */ s) => s.name).join(", ")}</p>`}

@@ -37,6 +37,11 @@ type Job struct {
 	PayloadBytes []byte
 	// LastCheckpoint is the checkpoint saved by an earlier attempt.
 	LastCheckpoint []byte
+	// Signals holds the payloads of the signals that the job has received, by signal name and oldest
+	// first. Payloads are encoded with encoding/json. In a test, sleeps end immediately. A wait that
+	// finds no signal times out immediately. If it has no timeout, it suspends the job, and
+	// Outcome.State is "snoozed".
+	Signals map[string][]any
 	// Attempt defaults to 1, and MaxAttempts defaults to 5.
 	Attempt, MaxAttempts int
 	// Snoozed is the number of earlier attempts that snoozed the job.
@@ -88,7 +93,7 @@ type Outcome struct {
 	// is still unsent when the handler returns, the agent discards it. The At field of each report
 	// is zero.
 	Progress []job.Progress
-	// Steps lists the names of the durable steps that the handler completed.
+	// Steps lists the names of the durable steps, sleeps and waits that ended, in order.
 	Steps []string
 	// Checkpoint is the last checkpoint that the handler saved.
 	Checkpoint []byte
@@ -192,6 +197,15 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	at := &Attempt{
 		t: t, node: newFakeNode(d, j.IsCall, cmp.Or(j.Lease, 15*time.Second)),
 		handlerStarted: make(chan struct{}), handlerReturned: make(chan struct{}), agentDone: make(chan struct{}),
+	}
+	for name, payloads := range j.Signals {
+		for _, payload := range payloads {
+			encoded, err := json.Marshal(payload)
+			if err != nil {
+				t.Fatalf("agenttest: encode signal %s: %v", name, err)
+			}
+			at.node.signals = append(at.node.signals, job.Signal{Name: name, Payload: encoded})
+		}
 	}
 	cfg.Addrs = []string{"http://agenttest"}
 	cfg.ID = cmp.Or(cfg.ID, "agenttest")

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,6 +47,10 @@ type fakeNode struct {
 	rejectReason             string
 	lastLogSeq               int64
 	recordedOutcome          Outcome
+	// signals are the signals that no wait has consumed. stepAcks holds the response for each step
+	// that has ended.
+	signals  []job.Signal
+	stepAcks []*wire.StepAck
 }
 
 func newFakeNode(d *wire.Dispatch, isCall bool, lease time.Duration) *fakeNode {
@@ -161,8 +166,7 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 		n.recordedOutcome.Checkpoint = m.Checkpoint.Data
 		replies = append(replies, wire.Message{CheckpointAck: &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: m.Checkpoint.Fence, Seq: m.Checkpoint.Seq}})
 	case m.Step != nil:
-		n.recordedOutcome.Steps = append(n.recordedOutcome.Steps, m.Step.Name)
-		replies = append(replies, wire.Message{StepAck: &wire.StepAck{Job: m.Step.Job, Fence: m.Step.Fence, Name: m.Step.Name}})
+		replies = append(replies, wire.Message{StepAck: n.recordStep(m.Step)})
 	case m.Progress != nil:
 		n.recordProgress(m.Progress)
 	case m.Result != nil:
@@ -227,6 +231,28 @@ func (n *fakeNode) recordLogLines(lines []wire.LogLine) {
 }
 
 // recordResult records the first result and ignores later ones.
+// recordStep ends a step, unless it waits without a timeout for a signal that the test did not supply.
+func (n *fakeNode) recordStep(m *wire.Step) *wire.StepAck {
+	if i := slices.Index(n.recordedOutcome.Steps, m.Name); i >= 0 {
+		return n.stepAcks[i]
+	}
+	ack := &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name}
+	if w := m.Wait; w != nil && w.Signal != "" {
+		switch i := slices.IndexFunc(n.signals, func(s job.Signal) bool { return s.Name == w.Signal }); {
+		case i >= 0:
+			ack.Result = n.signals[i].Payload
+			n.signals = slices.Delete(n.signals, i, i+1)
+		case w.TimeoutMillis > 0:
+			ack.Error = &wire.Failure{Kind: "timeout"}
+		default:
+			ack.Pending = true
+			return ack
+		}
+	}
+	n.recordedOutcome.Steps, n.stepAcks = append(n.recordedOutcome.Steps, m.Name), append(n.stepAcks, ack)
+	return ack
+}
+
 func (n *fakeNode) recordResult(r *wire.Result) {
 	if n.hasResult {
 		return

@@ -1,0 +1,111 @@
+package model
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// CopyDurableSteps returns a copy of a job's steps. The caller may append to the copy's lists
+// without affecting the job.
+func CopyDurableSteps(j *Job) *job.Steps {
+	if j.Steps == nil {
+		return new(job.Steps)
+	}
+	s := *j.Steps
+	s.Done, s.Waits, s.Signals = slices.Clip(s.Done), slices.Clip(s.Waits), slices.Clip(s.Signals)
+	return &s
+}
+
+// SignalForWait returns the index of the stored signal that w would consume, or -1. A signal that
+// arrived after the wait's deadline remains for a later wait.
+func SignalForWait(s *job.Steps, w job.StepWait, now job.Time) int {
+	return slices.IndexFunc(s.Signals, func(x job.Signal) bool {
+		return x.Name == w.Signal && (w.Until == 0 || now < w.Until || x.At <= w.Until)
+	})
+}
+
+// IsWaitOver reports whether w has reached its deadline or can consume a signal.
+func IsWaitOver(s *job.Steps, w job.StepWait, now job.Time) bool {
+	return w.Until != 0 && w.Until <= now || SignalForWait(s, w, now) >= 0
+}
+
+// StepsWithoutResults returns a copy of the finished steps without their results and error messages,
+// or nil if there are no finished steps.
+func StepsWithoutResults(s *job.Steps) *job.Steps {
+	if s == nil || len(s.Done) == 0 {
+		return nil
+	}
+	shown := &job.Steps{Done: slices.Clone(s.Done)}
+	for i := range shown.Done {
+		step := &shown.Done[i]
+		if step.Result = nil; step.Error != nil {
+			step.Error = &job.Failure{Kind: step.Error.Kind}
+		}
+	}
+	return shown
+}
+
+const (
+	// maxStepSummaryBytes is the maximum size of a result of SummarizeSteps. A run stores a summary
+	// for each of its jobs.
+	maxStepSummaryBytes = 4 << 10
+	// maxSummaryWaits is the maximum number of waits in a result of SummarizeSteps.
+	maxSummaryWaits = 4
+	// stepOverheadBytes is the approximate size of a step in JSON, apart from its name and outcome.
+	stepOverheadBytes = 48
+)
+
+// SummarizeSteps returns a copy of the first waits and the most recent steps, without results and
+// signals. It keeps as many steps as fit in maxStepSummaryBytes, which is typically about 70. It
+// returns nil if there are no steps or waits.
+func SummarizeSteps(s *job.Steps) *job.Steps {
+	all := StepsWithoutResults(s)
+	if s == nil || all == nil && len(s.Waits) == 0 {
+		return nil
+	}
+	summary := &job.Steps{Waits: slices.Clone(s.Waits[:min(len(s.Waits), maxSummaryWaits)]), Suspended: s.Suspended}
+	from := len(s.Done)
+	for size := stepSummarySize(summary); from > 0; from-- {
+		if size += stepOverheadBytes + finishedStepSize(&all.Done[from-1]); size > maxStepSummaryBytes {
+			break
+		}
+	}
+	if from < len(s.Done) {
+		summary.Done = slices.Clone(all.Done[from:])
+	}
+	return summary
+}
+
+// DurableStepsSize returns the size in bytes of the names, outcomes and signal payloads in s, which
+// may be nil.
+func DurableStepsSize(s *job.Steps) (n int) {
+	if s == nil {
+		return 0
+	}
+	for i := range s.Done {
+		n += finishedStepSize(&s.Done[i])
+	}
+	for _, w := range s.Waits {
+		n += len(w.Step) + len(w.Signal)
+	}
+	for i := range s.Signals {
+		n += len(s.Signals[i].Name) + len(s.Signals[i].Payload)
+	}
+	return n
+}
+
+func finishedStepSize(s *job.Step) int {
+	if s.Error != nil {
+		return len(s.Name) + len(s.Error.Kind) + len(s.Error.Message)
+	}
+	return len(s.Name) + len(s.Result)
+}
+
+// stepSummarySize returns the size in bytes of a result of SummarizeSteps.
+func stepSummarySize(s *job.Steps) int {
+	if s == nil {
+		return 0
+	}
+	return DurableStepsSize(s) + stepOverheadBytes*(len(s.Done)+len(s.Waits))
+}

@@ -1,0 +1,94 @@
+package scheduler
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// handleStep proposes the outcome of a durable step, or the start or end of a wait, and acknowledges
+// it. A duplicate has no effect.
+func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffects) {
+	att := buf.attempts.findOwnedByAgent(a, m.Job, m.Fence)
+	if att == nil || att.phase.finishingOrFinished() {
+		return
+	}
+	c := &command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result}
+	c.Error, _ = failureFromWire(m.Error)
+	if m.Wait != nil {
+		if ack, mayEnd := buf.storedWaitAck(m); ack != nil && !mayEnd { // polling a wait does not write to the log
+			fx.sendToAgent(a, wire.Message{StepAck: ack})
+			return
+		}
+		c.IsWait, c.Signal, c.Timeout = true, m.Wait.Signal, job.Duration(m.Wait.TimeoutMillis)
+	}
+	size := c.Msgsize()
+	if !buf.fits(size) {
+		return
+	}
+	buf.usedBytes += size
+	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
+		buf.usedBytes -= size
+		ack := &wire.StepAck{Job: c.Job, Fence: c.Fence, Name: c.Name}
+		switch {
+		case err != nil:
+			return
+		case r.Err != nil:
+			ack.RejectionReason = r.Err.Message
+		case c.IsWait:
+			ack, _ = buf.storedWaitAck(&wire.Step{Job: c.Job, Fence: c.Fence, Name: c.Name, Wait: &wire.StepWait{Signal: c.Signal}})
+		}
+		if ack != nil {
+			fx.sendToAgent(a, wire.Message{StepAck: ack})
+		}
+	})
+}
+
+// storedWaitAck describes the stored state of the wait m. It returns nil if the wait is not stored.
+// mayEnd is set if the wait is pending, and proposing m could change that.
+func (buf *reportProposer) storedWaitAck(m *wire.Step) (ack *wire.StepAck, mayEnd bool) {
+	row, err := buf.store.Job(context.Background(), m.Job) // an active job is usually cached, so this rarely reads from disk
+	if err != nil || row.Steps == nil || !row.State.Active() {
+		return nil, false
+	}
+	ack = &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name}
+	if done := row.Steps.Finished(m.Name); done != nil {
+		ack.Result, ack.Error = done.Result, wire.FailureOf(done.Error)
+		return ack, false
+	}
+	w, isPending := row.Steps.PendingWait(m.Name)
+	if !isPending {
+		return nil, false
+	}
+	now := wallNow()
+	if ack.Pending = true; w.Until != 0 {
+		ack.RemainingMillis = max(1, int64(w.Until.Sub(now)))
+	}
+	return ack, w.Signal != m.Wait.Signal || model.IsWaitOver(row.Steps, w, now)
+}
+
+// completedStepsToWire returns the job's completed steps, which the next attempt can skip.
+func completedStepsToWire(row *model.Job) []wire.CompletedStep {
+	if row.Steps == nil {
+		return nil
+	}
+	done := make([]wire.CompletedStep, len(row.Steps.Done))
+	for i, s := range row.Steps.Done {
+		done[i] = wire.CompletedStep{Name: s.Name, Result: s.Result, Error: wire.FailureOf(s.Error)}
+	}
+	return done
+}
+
+// finishAsSuspended returns the FinishAttempt command for an attempt that ended because its handler is
+// sleeping or waiting for a signal. The attempt counts neither as a failure nor toward max_snoozes.
+func finishAsSuspended(att *attempt, waits []string) *command.FinishAttempt {
+	fin := &command.FinishAttempt{Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled}
+	if att.cancelRequested {
+		return asCancelled(fin)
+	}
+	fin.Waits = waits
+	return fin
+}

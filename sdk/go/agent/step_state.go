@@ -1,0 +1,203 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// A job is suspended when its handler has nothing to do but sleep or wait. Go cannot report whether
+// all of a handler's goroutines are blocked. The agent therefore suspends a job once it has had
+// pending waits, and no running step, for a grace period.
+const (
+	// sequentialGracePeriod applies if all steps and waits ran on the handler's own goroutine. It
+	// leaves time for a goroutine that was just started to reach its first step.
+	sequentialGracePeriod = 50 * time.Millisecond
+	// concurrentGracePeriod leaves time for the code between the steps of other goroutines.
+	concurrentGracePeriod = 2 * time.Second
+	// maxUnsuspendedWait is the longest remaining time for which a job is not suspended.
+	maxUnsuspendedWait = time.Second
+	// waitPollInterval is how often a running attempt asks the leader about a pending wait.
+	waitPollInterval = 500 * time.Millisecond
+)
+
+// enclosingStepKey is the context key for the name of the step whose function received the context.
+type enclosingStepKey struct{}
+
+// stepState tracks the durable steps, sleeps and waits of an attempt. It is safe for concurrent use.
+type stepState struct {
+	// These fields are set before the handler is called.
+	completedEarlier []wire.CompletedStep
+	cancelHandler    context.CancelCauseFunc
+
+	mu sync.Mutex // guards the fields below
+	// recorded indexes completedEarlier by name. The maps are nil until the first step begins.
+	recorded  map[string]*wire.CompletedStep
+	usedNames map[string]bool
+	// acks has an entry for each step or wait in progress. wakeTimes has an entry for each of those
+	// that the cluster has recorded as a pending wait. The zero time means that there is no deadline.
+	acks      map[string]chan *wire.StepAck
+	wakeTimes map[string]time.Time
+	// isConcurrent is set once a step or wait has begun outside the handler's own goroutine.
+	isConcurrent bool
+	suspendTimer *time.Timer
+	// endErr, once set, replaces the handler's return values, and no further step begins. If it is
+	// ErrSuspended, suspendedWaits holds the names of the waits that can wake the job.
+	endErr         error
+	suspendedWaits []string
+}
+
+// begin claims a name for a step or wait, and returns the outcome that an earlier attempt recorded
+// for it. If begin returns neither an outcome nor an error, the caller must later call finish.
+func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep, error) {
+	if problem := model.ValidateStepName(name); problem != "" {
+		return nil, s.failJob("the step name %.100q %s", name, problem)
+	}
+	if outer, ok := ctx.Value(enclosingStepKey{}).(string); ok {
+		return nil, s.failJob("%q is nested in step %q; steps, sleeps and waits cannot be nested, so move it out of that step's function", name, outer)
+	}
+	isConcurrent := !onHandlerGoroutine()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.usedNames[name] {
+		s.endAttemptLocked(Permanent(fmt.Errorf("agent: the name %q is used twice; give each step, sleep and wait its own name, and in a loop add an index, as in fmt.Sprintf(%q, i)", name, name+" %d")))
+	}
+	if s.endErr != nil {
+		return nil, s.endErr
+	}
+	if s.recorded == nil {
+		s.recorded, s.usedNames = make(map[string]*wire.CompletedStep, len(s.completedEarlier)), make(map[string]bool)
+		s.acks, s.wakeTimes = make(map[string]chan *wire.StepAck), make(map[string]time.Time)
+		for i := range s.completedEarlier {
+			s.recorded[s.completedEarlier[i].Name] = &s.completedEarlier[i]
+		}
+	}
+	s.usedNames[name], s.isConcurrent = true, s.isConcurrent || isConcurrent
+	if s.recorded[name] == nil {
+		s.acks[name] = make(chan *wire.StepAck, 1)
+	}
+	s.restartGracePeriod()
+	return s.recorded[name], nil
+}
+
+// finish records that a step or wait is no longer in progress.
+func (s *stepState) finish(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.acks, name)
+	delete(s.wakeTimes, name)
+	s.restartGracePeriod()
+}
+
+// markWaiting records that the cluster has stored a pending wait. Only the first call for a name has
+// an effect.
+func (s *stepState) markWaiting(name string, wakeAt time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, ok := s.wakeTimes[name]; !ok {
+		s.wakeTimes[name] = wakeAt
+		s.restartGracePeriod()
+	}
+}
+
+// restartGracePeriod stops the suspension timer. It starts a new one if only pending waits are in
+// progress. The caller holds s.mu.
+func (s *stepState) restartGracePeriod() {
+	if s.suspendTimer != nil {
+		s.suspendTimer.Stop()
+		s.suspendTimer = nil
+	}
+	if s.endErr != nil || len(s.wakeTimes) == 0 || len(s.wakeTimes) < len(s.acks) {
+		return
+	}
+	grace := sequentialGracePeriod
+	if s.isConcurrent {
+		grace = concurrentGracePeriod
+	}
+	var timer *time.Timer
+	timer = time.AfterFunc(grace, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.suspendTimer == timer {
+			s.suspendUnlessWakingSoon()
+		}
+	})
+	s.suspendTimer = timer
+}
+
+// suspendUnlessWakingSoon suspends the job, unless a wait is about to end. The end of that wait then
+// restarts the grace period. The caller holds s.mu.
+func (s *stepState) suspendUnlessWakingSoon() {
+	for _, at := range s.wakeTimes {
+		if !at.IsZero() && time.Until(at) <= maxUnsuspendedWait {
+			return
+		}
+	}
+	if s.endErr == nil {
+		s.suspendedWaits = slices.Sorted(maps.Keys(s.wakeTimes))
+		s.endAttemptLocked(ErrSuspended)
+	}
+}
+
+// failJob ends the attempt with a permanent error.
+func (s *stepState) failJob(format string, args ...any) error {
+	return s.endAttempt(Permanent(fmt.Errorf("agent: "+format, args...)))
+}
+
+// endAttempt cancels the handler and makes err the attempt's outcome, unless there already is one. It
+// returns the outcome.
+func (s *stepState) endAttempt(err error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.endAttemptLocked(err)
+	return s.endErr
+}
+
+func (s *stepState) endAttemptLocked(err error) {
+	if s.endErr == nil {
+		s.endErr = err
+		s.cancelHandler(err)
+	}
+}
+
+// outcome returns the error that replaces the handler's return values, or nil. For a suspension, it
+// also returns the names of the pending waits.
+func (s *stepState) outcome() (waits []string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.suspendedWaits, s.endErr
+}
+
+func (s *stepState) acksFor(name string) <-chan *wire.StepAck {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.acks[name]
+}
+
+// handleAck delivers an acknowledgement to its step or wait, if that is still in progress.
+func (s *stepState) handleAck(ack *wire.StepAck) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case s.acks[ack.Name] <- ack:
+	default: // the step has finished, or has yet to read an earlier acknowledgement
+	}
+}
+
+// onHandlerGoroutine reports whether the caller runs on the goroutine that called the handler.
+func onHandlerGoroutine() bool {
+	execute := runtime.FuncForPC(reflect.ValueOf((*attempt).execute).Pointer()).Entry()
+	var pcs [128]uintptr // a deeper stack counts as another goroutine, which only delays a suspension
+	return slices.ContainsFunc(pcs[:runtime.Callers(1, pcs[:])], func(pc uintptr) bool {
+		f := runtime.FuncForPC(pc - 1)
+		return f != nil && f.Entry() == execute
+	})
+}

@@ -1,0 +1,342 @@
+package simulation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// statement is one statement of a random handler.
+type statement struct {
+	// kind is step, flaky, fallback, sleep, wait, shared wait, timeout, loop or goroutines.
+	kind     string
+	duration time.Duration
+	// lists holds the body of a loop, which runs twice, or one list for each goroutine.
+	lists [][]statement
+	// cancelsSiblings makes a goroutine's error cancel the others, as errgroup.WithContext does.
+	cancelsSiblings bool
+}
+
+func randomStatements(r *rand.Rand, depth int) (list []statement) {
+	kinds := []string{"step", "flaky", "fallback", "sleep", "sleep", "wait", "shared wait", "timeout"}
+	if depth > 0 {
+		kinds = append(kinds, "loop", "goroutines", "goroutines", "goroutines")
+	}
+	durations := []time.Duration{0, 300 * time.Millisecond, 1200 * time.Millisecond, 4 * time.Second, 9 * time.Second}
+	for range 1 + r.IntN(2) + depth/2 {
+		s := statement{kind: kinds[r.IntN(len(kinds))], duration: durations[r.IntN(len(durations))], cancelsSiblings: r.IntN(2) == 0}
+		for range map[string]int{"loop": 1, "goroutines": 2 + r.IntN(2)}[s.kind] {
+			s.lists = append(s.lists, randomStatements(r, depth-1))
+		}
+		list = append(list, s)
+	}
+	return list
+}
+
+// sharedSignal is the signal that all goroutines compete for. Each goroutine also has its own.
+const sharedSignal = "shared"
+
+// signalsFor lists the signals that the statements consume, in an order in which they can.
+func signalsFor(list []statement, ownSignal string) (names []string) {
+	for i, s := range list {
+		switch s.kind {
+		case "wait":
+			names = append(names, ownSignal)
+		case "shared wait":
+			names = append(names, sharedSignal)
+		case "loop":
+			names = append(names, slices.Repeat(signalsFor(s.lists[0], ownSignal), 2)...)
+		case "goroutines":
+			for n, branch := range s.lists {
+				names = append(names, signalsFor(branch, fmt.Sprintf("%s.%d.%d", ownSignal, i, n))...)
+			}
+		}
+	}
+	return names
+}
+
+// handlerResult is the result of a random handler. Shared is sorted, because goroutines may receive
+// the shared signals in any order.
+type handlerResult struct {
+	Values map[string]string
+	Shared []string
+}
+
+// randomJob executes the attempts of one job with a random handler, and checks the guarantees.
+type randomJob struct {
+	episode *episode
+	program []statement
+	// The handler sends on interrupts at boundary number interruptAt, which counts from 1 across
+	// attempts. It receives the reply on the channel that it sent.
+	interruptAt int
+	interrupts  chan chan string
+
+	mu         sync.Mutex
+	boundaries int
+	// recorded holds the steps for which the SDK has returned a recorded outcome.
+	recorded, failedOnce map[string]bool
+	firstReached         map[string]time.Time
+}
+
+var errPlanned = errors.New("planned failure")
+
+// boundary is called before and after each statement, and inside each step.
+func (j *randomJob) boundary(ctx context.Context) error {
+	j.mu.Lock()
+	j.boundaries++
+	interrupt := j.boundaries == j.interruptAt
+	j.mu.Unlock()
+	if !interrupt {
+		return nil
+	}
+	reply := make(chan string, 1)
+	j.interrupts <- reply
+	switch <-reply {
+	case "error":
+		return errPlanned
+	case doKillAgent, "cancel":
+		<-ctx.Done()
+		return context.Cause(ctx)
+	}
+	return nil
+}
+
+// note sets flags[name], and reports whether it was already set.
+func (j *randomJob) note(flags map[string]bool, name string, set bool) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	was := flags[name]
+	flags[name] = was || set
+	return was
+}
+
+func (j *randomJob) runList(ctx context.Context, list []statement, prefix, ownSignal string, out *handlerResult) error {
+	for i, s := range list {
+		name := fmt.Sprint(prefix, "/", i)
+		if err := j.boundary(ctx); err != nil {
+			return err
+		}
+		value, err := j.runStatement(ctx, s, name, ownSignal, i, out)
+		if err != nil {
+			return err
+		}
+		j.mu.Lock()
+		if s.kind == "shared wait" {
+			out.Shared = append(out.Shared, value)
+		} else {
+			out.Values[name] = value
+		}
+		j.mu.Unlock()
+	}
+	return j.boundary(ctx)
+}
+
+func (j *randomJob) runStatement(ctx context.Context, s statement, name, ownSignal string, index int, out *handlerResult) (string, error) {
+	switch s.kind {
+	case "step", "flaky":
+		return j.runStep(ctx, agent.Step, name, s.duration, s.kind == "flaky")
+	case "fallback": // the first step would succeed if it were tried again
+		value, err := j.runStep(ctx, agent.TryStep, name, s.duration, true)
+		if _, failed := errors.AsType[*agent.StepError](err); failed {
+			return j.runStep(ctx, agent.Step, name+" fallback", 0, false)
+		}
+		return value, err
+	case "sleep":
+		return "", j.checkWakeTime(name, s.duration, func() error { return agent.Sleep(ctx, name, s.duration) })
+	case "timeout":
+		return "", j.checkWakeTime(name, s.duration, func() error {
+			_, err := agent.WaitForTimeout(ctx, name, "never", s.duration)
+			if errors.Is(err, agent.ErrNoSignal) {
+				return nil
+			}
+			return errors.Join(errPlanned, err)
+		})
+	case "wait", "shared wait":
+		payload, err := agent.WaitFor(ctx, name, map[string]string{"wait": ownSignal, "shared wait": sharedSignal}[s.kind])
+		return string(payload), err
+	case "loop":
+		if err := j.runList(ctx, s.lists[0], name+"#1", ownSignal, out); err != nil {
+			return "", err
+		}
+		return "", j.runList(ctx, s.lists[0], name+"#2", ownSignal, out)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var wg sync.WaitGroup
+	errs := make([]error, len(s.lists))
+	for n, branch := range s.lists {
+		wg.Go(func() {
+			if errs[n] = j.runList(ctx, branch, fmt.Sprint(name, "#", n), fmt.Sprintf("%s.%d.%d", ownSignal, index, n), out); errs[n] != nil && s.cancelsSiblings {
+				cancel(errs[n])
+			}
+		})
+	}
+	wg.Wait()
+	return "", errors.Join(errs...)
+}
+
+type stepFunc func(context.Context, string, func(context.Context) (string, error)) (string, error)
+
+// runStep runs a step that takes the time d. If "fails" is set, the step fails until that failure has
+// been returned to the handler.
+func (j *randomJob) runStep(ctx context.Context, step stepFunc, name string, d time.Duration, fails bool) (string, error) {
+	value, err := step(ctx, name, func(ctx context.Context) (string, error) {
+		if j.note(j.recorded, name, false) {
+			j.episode.failf("step %s ran again after it was recorded", name)
+		}
+		if err := j.boundary(ctx); err != nil {
+			return "", err
+		}
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+			return "", context.Cause(ctx)
+		}
+		if fails && !j.note(j.failedOnce, name, false) {
+			return "", &agent.Error{Kind: "flaky", Message: name}
+		}
+		return "result of " + name, nil
+	})
+	_, isRecordedFailure := errors.AsType[*agent.StepError](err)
+	failure, _ := errors.AsType[*agent.Error](err)
+	j.note(j.recorded, name, err == nil || isRecordedFailure)
+	j.note(j.failedOnce, name, failure != nil && failure.Message == name)
+	return value, err
+}
+
+// checkWakeTime checks that a sleep does not end early. Without interruptions, it must not end late
+// either, whatever other goroutines are doing.
+func (j *randomJob) checkWakeTime(name string, d time.Duration, sleep func() error) error {
+	j.mu.Lock()
+	if j.firstReached[name].IsZero() {
+		j.firstReached[name] = time.Now()
+	}
+	start := j.firstReached[name]
+	j.mu.Unlock()
+	if err := sleep(); err != nil {
+		return err
+	}
+	slept, isReplay := time.Since(start), j.note(j.recorded, name, true)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	isUndisturbed := j.interruptAt == 0 && !slices.Contains(slices.Collect(maps.Values(j.failedOnce)), true)
+	if slept < d || slept > d+100*time.Millisecond && isUndisturbed && !isReplay {
+		j.episode.failf("the sleep %s of %s ended after %s", name, d, slept)
+	}
+	return nil
+}
+
+func (j *randomJob) handle(ctx context.Context) (handlerResult, error) {
+	out := handlerResult{Values: map[string]string{}}
+	err := j.runList(ctx, j.program, "", "own", &out)
+	slices.Sort(out.Shared)
+	return out, err
+}
+
+// execute submits the job, sends its signals over time, interrupts it once and returns its result.
+func (j *randomJob) execute(agentName, interruption string) string {
+	e := j.episode
+	post := func(path, body string) []byte {
+		return e.send(operation{MethodOrAction: http.MethodPost, Path: path, Body: body, MustSucceed: true}).Body.Bytes()
+	}
+	var row struct {
+		ID     job.ID
+		State  job.State
+		Result job.JSON
+		Error  *job.Failure
+	}
+	_ = json.Unmarshal(post("/v1/jobs", `{"type": "random", "max_attempts": 100, "retry": {"max": "1s"}}`), &row)
+	path, signals := fmt.Sprint("/v1/jobs/", row.ID), signalsFor(j.program, "own")
+	for tick := 0; !row.State.Terminal(); tick++ {
+		if tick > 1000 || e.failureCount.Load() > 0 {
+			e.failf("the job is %s", e.send(operation{MethodOrAction: http.MethodGet, Path: path}).Body)
+			return ""
+		}
+		select {
+		case reply := <-j.interrupts:
+			j.interrupt(agentName, interruption, path, reply)
+		case <-time.After(1300 * time.Millisecond):
+			if len(signals) > 0 { // number the signals backward, so that payloads don't depend on timing
+				post(path+"/signals/"+signals[0], fmt.Sprint(len(signals)))
+				signals = signals[1:]
+			}
+		}
+		e.get("", path, &row)
+	}
+	if row.State != job.Completed {
+		e.failf("the job is %s with the error %+v", row.State, row.Error)
+	}
+	return string(row.Result)
+}
+
+func (j *randomJob) interrupt(agentName, kind, path string, reply chan<- string) {
+	e := j.episode
+	switch kind {
+	case "error":
+		reply <- kind
+	case doKillAgent:
+		reply <- kind
+		e.execute(operation{MethodOrAction: doKillAgent, Agent: agentName})
+		e.startAgent(agentName)
+	case "cancel":
+		e.send(operation{MethodOrAction: http.MethodPost, Path: path + "/cancel", MustSucceed: true})
+		reply <- kind
+		e.get("", path+"?wait=1m", new(any))
+		e.send(operation{MethodOrAction: http.MethodPost, Path: path + "/retry", MustSucceed: true})
+	default: // the handler continues while it has no leader
+		reply <- kind
+		e.execute(operation{MethodOrAction: kind, Agent: agentName, Duration: time.Second})
+		time.Sleep(2 * time.Second)
+	}
+}
+
+// TestRandomDurableHandlers generates handlers from steps, sleeps, waits, loops and goroutines, and
+// interrupts each at every boundary. The result must equal that of an uninterrupted job, which also
+// shows that each signal was consumed once. No recorded step may run again, and no sleep may end early.
+func TestRandomDurableHandlers(t *testing.T) {
+	interruptions := []string{"error", doKillAgent, "cancel", doFailover, doDisconnect}
+	for seed := range uint64(testenv.NormalOrLong(2, 60)) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			dir, program := t.TempDir(), randomStatements(rand.New(rand.NewPCG(seed, 2)), testenv.NormalOrLong(1, 2))
+			synctest.Test(t, func(t *testing.T) {
+				e, agentName := newEpisode(t, dir, seed), []string{mainAgent, jsonAgent}[seed%2]
+				var current *randomJob
+				e.addHandlers = func(a *agent.Agent) {
+					agent.Handle(a, "random", func(ctx context.Context, _ *agent.Job[any]) (handlerResult, error) { return current.handle(ctx) })
+				}
+				run := func(interruptAt int, kind string) string {
+					current = &randomJob{
+						episode: e, program: program, interruptAt: interruptAt, interrupts: make(chan chan string, 1),
+						recorded: map[string]bool{}, failedOnce: map[string]bool{}, firstReached: map[string]time.Time{},
+					}
+					return current.execute(agentName, kind)
+				}
+				e.startNode()
+				defer e.stopAndSettle()
+				e.startAgent(agentName)
+				want := run(0, "")
+				for at, n := 1, current.boundaries; at <= n && !t.Failed(); at++ {
+					kind := interruptions[(at+int(seed))%len(interruptions)]
+					if got := run(at, kind); got != want {
+						t.Errorf("after %q at boundary %d, the result is\n%s, want\n%s", kind, at, got, want)
+					}
+				}
+				e.checkState()
+			})
+		})
+	}
+}
