@@ -90,11 +90,11 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 	}
 }
 
-// countDrainingAgents returns the number of connected agents that are draining, and the number of jobs
-// that they hold.
+// countDrainingAgents returns the number of agents that are draining, and the number of jobs that
+// they hold. A disconnected agent counts, because it runs its jobs until its lease expires.
 func countDrainingAgents(agents []api.Agent) (left, jobs int) {
 	for _, ag := range agents {
-		if ag.PendingStop == nil || ag.PendingStop.Action != job.StopDrain || ag.Status.Offline() {
+		if ag.PendingStop == nil || ag.PendingStop.Action != job.StopDrain || ag.Status == job.AgentLost || ag.Status == job.AgentLeft {
 			continue
 		}
 		left++

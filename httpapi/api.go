@@ -187,9 +187,10 @@ func (a *API) Close() {
 	a.backend.Close()
 }
 
-// ReadyAgentIDs returns the sorted IDs of the ready agents that match a selector. Workflow runs use it.
-func (a *API) ReadyAgentIDs(namespace, selector string) []string {
-	return a.agentHandler.ReadyAgentIDs(namespace, selector)
+// AvailableAgentIDs returns the sorted IDs of the agents that match a selector and are ready or
+// expected to reconnect. Workflow runs use it.
+func (a *API) AvailableAgentIDs(namespace, selector string) []string {
+	return a.agentHandler.AvailableAgentIDs(namespace, selector)
 }
 
 // ExecuteCallStep executes a workflow step that calls agents. The call is handled in the same way

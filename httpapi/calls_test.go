@@ -220,3 +220,59 @@ func TestCallStepWaitsForCapacity(t *testing.T) {
 		}
 	})
 }
+
+// connectionAwareCaller rejects calls to agents that are offline, as a node does.
+type connectionAwareCaller struct{}
+
+func (connectionAwareCaller) CallAgents(_ context.Context, req *agentconn.CallAgentsRequest, onMessage func(model.Key, *wire.Message) error) error {
+	for _, a := range req.Agents {
+		r := &wire.Reply{Outcome: "completed"}
+		if a.Status.Offline() {
+			r = &wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: "agent_not_connected"}}
+		}
+		if err := onMessage(a.Key(), &wire.Message{Reply: r}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// An agent that lost its connection is selected until it leaves or its lease expires.
+func TestSelectionIncludesDisconnectedAgents(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		a.reconfigure(func(c *Config) { c.Caller = connectionAwareCaller{} })
+		end := func(id string, status job.AgentStatus) {
+			a.propose(&command.EndAgentSession{AgentKey: string(model.KeyOf("", id)), Session: id, Status: status})
+		}
+		end("a1", job.AgentDisconnected)
+		end("a3", job.AgentLeft)
+		if got := a.AvailableAgentIDs("", ""); !slices.Equal(got, []string{"a1", "a2"}) {
+			t.Errorf("targets = %v, want a1 and a2", got)
+		}
+		if body := string(a.sendRequest("POST", "/v1/call/echo?target=all", `{}`).wantStatus(200).body); !strings.Contains(body, "agent_not_connected") {
+			t.Errorf("a call to all agents does not report the disconnected agent: %s", body)
+		}
+
+		call := &workflow.Call{Type: "echo", AgentSelector: "id=a1", Timeout: job.Minute}
+		if _, err := a.ExecuteCallStep(t.Context(), "", call); err == nil || err.Kind != "agent_not_connected" {
+			t.Errorf("call step for an agent that stays away: got %+v, want agent_not_connected", err)
+		}
+		result := make(chan *job.RunError, 1)
+		go func() {
+			_, err := a.ExecuteCallStep(t.Context(), "", call)
+			result <- err
+		}()
+		synctest.Wait()
+		a.propose(&command.SetAgent{Agent: model.Agent{ID: "a1", Capabilities: []job.Capability{{Type: "echo"}}, Status: job.AgentReady, Session: "a1"}})
+		if err := <-result; err != nil {
+			t.Errorf("call step for an agent that reconnects: %+v", err)
+		}
+
+		end("a1", job.AgentLost)
+		if got := a.AvailableAgentIDs("", ""); !slices.Equal(got, []string{"a2"}) {
+			t.Errorf("targets after the lease expired = %v, want a2", got)
+		}
+	})
+}

@@ -74,6 +74,13 @@ func (a *Agent) State() string {
 	return a.Status.String()
 }
 
+// Available reports whether the agent is ready or is expected to reconnect. An agent is expected to
+// reconnect if its connection closed without a clean shutdown and its lease has not expired. A node
+// that restarts leaves all of its agents in that state, so a selection must include them.
+func (a *Agent) Available() bool {
+	return a.Status == job.AgentReady || a.Status == job.AgentDisconnected
+}
+
 // HasOperatorSettings reports whether the agent has server labels or is cordoned.
 func (a *Agent) HasOperatorSettings() bool { return len(a.ServerLabels) > 0 || a.Cordoned != nil }
 

@@ -35,7 +35,7 @@ func (emptyEnv) NewSeed() []byte                                              { 
 func (e emptyEnv) Now() job.Time                                              { return e.now }
 
 func (emptyEnv) Item(string, int64) *model.RunItem { return nil }
-func (emptyEnv) ConnectedAgentIDs(string) []string { return nil }
+func (emptyEnv) AvailableAgentIDs(string) []string { return nil }
 func (emptyEnv) LoopCache() *workflow.LoopCache    { return nil }
 
 // BenchmarkAdvance measures the four transitions of a run with three job steps.

@@ -93,7 +93,7 @@ func (ev *evaluator) selectAgents(s *step) (job.JSON, *evalError) {
 	if len(text) > selector.MaxSelectorBytes {
 		return nil, evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
 	}
-	agents := ev.env.ConnectedAgentIDs(text)
+	agents := ev.env.AvailableAgentIDs(text)
 	if len(agents) == 0 && inlineBudget(ev.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway
 		if _, err := selector.Parse(text); err != nil {
 			return nil, evalErrorf("the selector %q %v", text, err)

@@ -22,9 +22,9 @@ type Env interface {
 	LastEvent() job.EventID
 	// NewSeed returns at least 16 random bytes.
 	NewSeed() []byte
-	// ConnectedAgentIDs returns the IDs of the connected agents that match a selector, in a stable
-	// order.
-	ConnectedAgentIDs(selector string) []string
+	// AvailableAgentIDs returns the IDs of the agents that match a selector and are ready or
+	// expected to reconnect, in a stable order.
+	AvailableAgentIDs(selector string) []string
 	// LoopCache returns the cache that holds the run's item lists between transitions. It may
 	// return an empty cache or nil at any time.
 	LoopCache() *LoopCache

@@ -183,8 +183,8 @@ func (e *runEnv) Item(step string, item int64) *model.RunItem {
 	return i
 }
 
-// ConnectedAgentIDs implements workflow.Env.
-func (e *runEnv) ConnectedAgentIDs(selector string) []string {
+// AvailableAgentIDs implements workflow.Env.
+func (e *runEnv) AvailableAgentIDs(selector string) []string {
 	if e.memoryOnly {
 		e.recordFirstErr(errNeedsStorage) // evaluating the selector for every agent is too slow for Prepare
 		return nil

@@ -31,8 +31,6 @@ type harness struct {
 	usePrepareHook bool
 	// failingJobTypes lists the job types that the simulated agent fails.
 	failingJobTypes map[string]bool
-	// Set agentOffline to simulate the only agent being disconnected.
-	agentOffline atomic.Bool
 	// diskLevel holds a disk.SpaceLevel.
 	diskLevel atomic.Int32
 	// clockOffset is the skew of the leader's wall clock, as a time.Duration.
@@ -74,9 +72,6 @@ func runTestOnce(t *testing.T, source string, prepared bool, f func(h *harness))
 
 func (h *harness) startTerm() {
 	s := New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions, SelectAgents: func(string, string) []string {
-		if h.agentOffline.Load() {
-			return nil
-		}
 		return []string{"a"}
 	}})
 	if h.configure != nil {

@@ -33,14 +33,10 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction, tar
 	offlineSince := make([]time.Time, len(agents))
 	for ctxutil.Sleep(ctx, targetAgentCheckInterval) {
 		e := &runEnv{term: t, ctx: ctx, run: &model.Run{ID: a.run, Namespace: a.namespace}}
-		ready := make(map[string]bool)
-		for _, id := range e.ConnectedAgentIDs("") {
-			ready[id] = true
-		}
 		var items []command.Item
 		for i, id := range agents {
-			switch {
-			case ready[id]:
+			switch row, err := t.Machine.Agent(model.KeyOf(a.namespace, id)); {
+			case err == nil && row.Status == job.AgentReady:
 				offlineSince[i] = time.Time{}
 			case offlineSince[i].IsZero():
 				offlineSince[i] = time.Now()

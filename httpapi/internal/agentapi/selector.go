@@ -63,7 +63,7 @@ func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *select
 	var types []string
 	var connected []selector.AgentAttributes
 	for _, a := range agents {
-		if a.Status != job.AgentReady {
+		if !a.Available() {
 			continue
 		}
 		for _, c := range a.Capabilities {
@@ -90,8 +90,9 @@ func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *select
 		WithHint("list agents and their job types with GET /v1/agents")
 }
 
-// ReadyAgentIDs returns the sorted IDs of the ready agents that match the selector text.
-func (h *Handler) ReadyAgentIDs(namespace, text string) []string {
+// AvailableAgentIDs returns the sorted IDs of the available agents that match the selector text.
+// See [model.Agent.Available].
+func (h *Handler) AvailableAgentIDs(namespace, text string) []string {
 	s, err := selector.Parse(text)
 	if err != nil {
 		return nil // not expected, because the selector was validated when the workflow was saved
@@ -102,7 +103,7 @@ func (h *Handler) ReadyAgentIDs(namespace, text string) []string {
 	agents, _ := h.SelectAgents(context.Background(), s, h.Backend.AgentsInNamespace(namespace))
 	var ids []string
 	for _, a := range agents {
-		if a.Status == job.AgentReady {
+		if a.Available() {
 			ids = append(ids, a.ID)
 		}
 	}

@@ -2,6 +2,7 @@ package callapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"maps"
 	"math/rand/v2"
@@ -21,6 +22,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
@@ -252,31 +254,49 @@ func (h *Handler) callAgents(response *rest.Response, r *http.Request, q *rest.Q
 	s := agentapi.ParseSelector(q)
 	c.stopAfterReplyCount = int(q.Integer("max_replies", 0, 1, 1<<20))
 	target, _ := q.String("target")
-	all := h.Backend.AgentsInNamespace(response.Namespace)
-	candidates, err := h.AgentHandler.SelectAgents(r.Context(), s, slices.DeleteFunc(slices.Clone(all), func(a *model.Agent) bool {
-		handles := slices.ContainsFunc(a.Capabilities, func(has job.Capability) bool { return has.Type == c.callMessage.Type })
-		return a.Status != job.AgentReady || !handles
-	}))
-	if err != nil {
-		return err
-	}
+	candidates, err := h.callCandidates(r.Context(), response.Namespace, c.callMessage.Type, s)
 	n := parseTargetCount(q, target, len(candidates))
-	if err := q.Err(); err != nil {
+	if err := cmp.Or(q.Err(), err); err != nil {
 		return err
 	}
-	if len(candidates) == 0 {
-		return h.AgentHandler.NoAgentForCallError(r.Context(), c.callMessage.Type, s, all)
-	}
-	if n < len(candidates) {
-		rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
-	}
-	if c.targetAgents = candidates[:n]; n == 1 {
-		c.fallbackAgents = candidates[1:]
-	}
+	c.chooseTargets(candidates, n)
 	if format != rest.MediaJSON {
 		return h.callAndStreamReplies(response, r, c, format)
 	}
 	return h.callAndCollectReplies(response, r, c)
+}
+
+// callCandidates returns the available agents that match s and handle the given type. It returns an
+// error if there are none.
+func (h *Handler) callCandidates(ctx context.Context, namespace, typ string, s *selector.Selector) ([]*model.Agent, error) {
+	all := h.Backend.AgentsInNamespace(namespace)
+	candidates, err := h.AgentHandler.SelectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(a *model.Agent) bool {
+		return !a.Available() || !slices.ContainsFunc(a.Capabilities, func(has job.Capability) bool { return has.Type == typ })
+	}))
+	if err == nil && len(candidates) == 0 {
+		err = h.AgentHandler.NoAgentForCallError(ctx, typ, s, all)
+	}
+	return candidates, err
+}
+
+// chooseTargets chooses n of the candidates at random. It chooses disconnected agents only if too
+// few are connected, so that the caller learns which agents the call missed.
+func (c *activeCall) chooseTargets(candidates []*model.Agent, n int) {
+	if n < len(candidates) {
+		rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
+	}
+	var connected, disconnected []*model.Agent
+	for _, a := range candidates {
+		if a.Status.Offline() {
+			disconnected = append(disconnected, a)
+		} else {
+			connected = append(connected, a)
+		}
+	}
+	c.targetAgents = slices.Concat(connected, disconnected)[:n]
+	if n == 1 && len(connected) > 0 {
+		c.fallbackAgents = connected[1:]
+	}
 }
 
 // admitCallPayload validates a call's payload. The rules are the same as for a job's payload,

@@ -3,6 +3,7 @@ package callapi
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -11,20 +12,19 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // ExecuteCallStep executes a workflow step that calls an agent. If the call is rejected because the
-// agents or their nodes are too busy, ExecuteCallStep retries until the step's timeout. Retrying is
-// safe, because a rejected call never reached a handler.
+// agents are reconnecting, or because they or their nodes are too busy, ExecuteCallStep retries
+// until the step's timeout. Retrying is safe, because a rejected call never reached a handler.
 func (h *Handler) ExecuteCallStep(ctx context.Context, namespace string, step *workflow.Call) (job.JSON, *job.RunError) {
 	deadline := time.Now().Add(step.Timeout.Duration())
 	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
 		output, failed := h.tryCallStep(ctx, namespace, step)
-		if failed == nil || failed.Kind != "too_many_streams" && failed.Kind != "agent_busy" || time.Until(deadline) < backoff {
+		if failed == nil || !slices.Contains([]string{"agent_not_connected", "agent_busy", "too_many_streams"}, failed.Kind) || time.Until(deadline) < backoff {
 			return output, failed
 		}
 		if !ctxutil.Sleep(ctx, backoff/2+rand.N(backoff/2)) {
@@ -43,20 +43,14 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	if err := h.admitCallPayload(namespace, &call); err != nil {
 		return nil, toRunError(err)
 	}
-	all := h.Backend.AgentsInNamespace(namespace)
-	candidates, err := h.AgentHandler.SelectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(a *model.Agent) bool {
-		return a.Status != job.AgentReady || !slices.ContainsFunc(a.Capabilities, func(has job.Capability) bool { return has.Type == step.Type })
-	}))
+	candidates, err := h.callCandidates(ctx, namespace, step.Type, s)
 	if err != nil {
 		return nil, toRunError(err)
 	}
-	if len(candidates) == 0 {
-		return nil, toRunError(h.AgentHandler.NoAgentForCallError(ctx, step.Type, s, all))
-	}
-	rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
-	c := &activeCall{
-		callMessage:  call,
-		targetAgents: candidates[:1], fallbackAgents: candidates[1:], timeout: step.Timeout.Duration(),
+	c := &activeCall{callMessage: call, timeout: step.Timeout.Duration()}
+	c.chooseTargets(candidates, 1)
+	if a := c.targetAgents[0]; a.Status.Offline() {
+		return nil, &job.RunError{Kind: "agent_not_connected", Message: fmt.Sprintf("agent %q is not connected", a.ID)}
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)

@@ -307,8 +307,8 @@ func (r *simulatedRun) EachItem(step string, state job.RunStepState, f func(*mod
 // Item implements workflow.Env.
 func (r *simulatedRun) Item(step string, item int64) *model.RunItem { return r.itemsByStep[step][item] }
 
-// ConnectedAgentIDs implements workflow.Env.
-func (r *simulatedRun) ConnectedAgentIDs(selector string) []string {
+// AvailableAgentIDs implements workflow.Env.
+func (r *simulatedRun) AvailableAgentIDs(selector string) []string {
 	if r.sim.Agents == nil {
 		return nil
 	}
