@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"sync"
 	"unicode/utf8"
@@ -32,6 +33,20 @@ const (
 
 // IsSimple reports whether text is a small selector in the short form. Parsing one takes microseconds.
 func IsSimple(text string) bool { return len(text) <= maxSimpleSelectorBytes && !isCEL(text) }
+
+// RestrictToAgent returns a selector that matches only the agent with the given ID, and only if
+// that agent also matches text. The text must be blank or a valid selector.
+func RestrictToAgent(text, id string) string {
+	switch {
+	case strings.TrimSpace(text) == "":
+		return "id=" + strconv.Quote(id)
+	case !isCEL(text):
+		return "id=" + strconv.Quote(id) + "," + text
+	case strings.Contains(text, "//"):
+		text += "\n" // ends a trailing comment
+	}
+	return "id == " + strconv.Quote(id) + " && (" + text + ")"
+}
 
 // AgentAttributes holds the attributes of an agent that a selector can test.
 type AgentAttributes struct {

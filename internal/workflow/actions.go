@@ -40,7 +40,7 @@ func (v *runView) engineActions() (actions []LeaderAction) {
 		action := LeaderAction{Step: s.id, Attempt: st.AttemptID, Unsent: st.Unsent}
 		switch a := s.handler.(type) {
 		case *jobStep:
-			if st.Loop != nil && s.loop.perAgent && !v.isPaused() {
+			if st.Loop != nil && s.runsPerAgent() && !v.isPaused() {
 				action.Kind = WatchAction
 			}
 		case *callStep:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -86,22 +87,25 @@ func (ev *evaluator) sourceLoop(s *step) (*step, *runView) {
 
 // selectAgents returns the IDs of the agents that a step works on, as a JSON array.
 func (ev *evaluator) selectAgents(s *step) (job.JSON, *evalError) {
-	text, evalErr := renderSelector(s.loop.agentSelector, ev.scopeFor(s))
+	agents, text, evalErr := ev.matchAgents(s, s.loop.agentSelector, "agents")
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	if len(text) > selector.MaxSelectorBytes {
-		return nil, evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
-	}
-	agents := ev.env.AvailableAgentIDs(text)
-	if len(agents) == 0 && inlineBudget(ev.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway
-		if _, err := selector.Parse(text); err != nil {
-			return nil, evalErrorf("the selector %q %v", text, err)
+	description := fmt.Sprintf("the selector %q", text)
+	if s.loop.requires != nil {
+		eligible, text, evalErr := ev.matchAgents(s, s.loop.requires, "requires")
+		if evalErr != nil {
+			return nil, evalErr
 		}
+		eligible = slices.Sorted(slices.Values(eligible))
+		agents = slices.DeleteFunc(slices.Clone(agents), func(id string) bool {
+			_, found := slices.BinarySearch(eligible, id)
+			return !found
+		})
+		description = fmt.Sprintf("both %s and the requires option %q", description, text)
 	}
-	ev.transitionBudget.Spend(yieldAfterCost / 4) // charge for matching the selector against every connected agent
 	if len(agents) == 0 {
-		return nil, &evalError{kind: "no_agents", message: fmt.Sprintf("no connected agent matches the selector %q", text)}
+		return nil, &evalError{kind: "no_agents", message: "no connected agent matches " + description}
 	}
 	agents = agents[:min(int64(len(agents)), max(s.loop.targetAgentCount.ceilOf(int64(len(agents))), 1))]
 	raw, err := json.Marshal(agents)
@@ -109,6 +113,41 @@ func (ev *evaluator) selectAgents(s *step) (job.JSON, *evalError) {
 		return nil, &evalError{kind: "too_many_agents", message: fmt.Sprintf("the selector matches %d agents, which is too many for one step; use a narrower selector", len(agents))}
 	}
 	return raw, nil
+}
+
+// matchAgents evaluates the selector in the named field of a step. It returns the IDs of the
+// matching agents and the text of the selector.
+func (ev *evaluator) matchAgents(s *step, t *template, field string) (agents []string, text string, evalErr *evalError) {
+	if text, evalErr = renderSelector(t, ev.scopeFor(s), field); evalErr != nil {
+		return nil, "", evalErr
+	}
+	if len(text) > selector.MaxSelectorBytes {
+		return nil, "", evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
+	}
+	agents = ev.env.AvailableAgentIDs(text)
+	if len(agents) == 0 && inlineBudget(ev.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway
+		if _, err := selector.Parse(text); err != nil {
+			return nil, "", evalErrorf("the selector %q %v", text, err)
+		}
+	}
+	ev.transitionBudget.Spend(yieldAfterCost / 4) // charge for matching the selector against every agent
+	return agents, text, nil
+}
+
+// runsPerAgent reports whether each of the step's jobs must run on the agent that is its item.
+func (s *step) runsPerAgent() bool { return s.loop != nil && s.loop.perAgent }
+
+// itemAgentSelector returns the selector for the job of one item of an agents step.
+func (l *loopSpec) itemAgentSelector(sc *evalScope) (text string, evalErr *evalError) {
+	if l.requires != nil {
+		outer := *sc
+		outer.inOwnLoop = false // use the same variables as when the agents were selected
+		if text, evalErr = renderSelector(l.requires, &outer, "requires"); evalErr != nil {
+			return "", evalErr
+		}
+	}
+	id, _ := decodeJSONString(sc.loopItem)
+	return selector.RestrictToAgent(text, id), nil
 }
 
 // loopItems returns the list that a loop step iterates over, as it was when the step started. The

@@ -115,7 +115,7 @@ func (d *Definition) computeDerivedFields() {
 		case *callStep, *notifyStep:
 			d.hasEngineActions = true
 		case *jobStep:
-			d.hasEngineActions = d.hasEngineActions || s.loop != nil && s.loop.perAgent
+			d.hasEngineActions = d.hasEngineActions || s.runsPerAgent()
 		case *waitStep:
 			d.hasEngineActions, d.waitsForEvents = d.hasEngineActions || a.event != nil, d.waitsForEvents || a.event != nil
 			d.root.hasSignalWaitsInLoops = d.root.hasSignalWaitsInLoops || a.event == nil && d.isLoopBody()

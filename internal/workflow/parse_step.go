@@ -12,6 +12,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -392,6 +393,9 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 	s.loop = l
 	l.perAgent, l.unreachableAfter = true, 5*job.Minute
 	l.targetAgentCount, l.batchSize = countOrPercent{percent: 100}, countOrPercent{percent: 100}
+	if v := cmp.Or(mappingValue(n, "requires"), mappingValue(p.jobDefaults, "requires")); v != nil && v.Tag != "!!null" {
+		l.requires = p.readSelector(yamldoc.StringifyScalars(v), at, joinPath(path, "requires"))
+	}
 	if agents.Kind == yaml.ScalarNode {
 		l.agentSelector = p.readSelector(agents, at, joinPath(path, "agents"))
 		return

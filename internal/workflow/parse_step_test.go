@@ -10,13 +10,18 @@ import (
 
 func TestStepOptionValidation(t *testing.T) {
 	for step, want := range map[string]string{
-		`{job: x, agents: a=b, limit: 2}`:             "agents.batch",
-		`{job: x, agents: {match: a=b}, tolerate: 1}`: "agents.tolerate",
-		`{call: x, retry: {multiplier: 1.5}}`:         "",
-		`{call: x, retry: {multiplier: 0.5}}`:         "must be a number from 1 to 100",
-		`{call: x, retry: {multiplier: .nan}}`:        "must be a number from 1 to 100",
-		`{job: x, unique: {on_conflict: replace}}`:    "unique is not allowed in a step",
-		`{job: x, priority: 010}`:                     "priority",
+		`{job: x, agents: a=b, limit: 2}`:                                             "agents.batch",
+		`{job: x, agents: {match: a=b}, tolerate: 1}`:                                 "agents.tolerate",
+		`{job: x, agents: a=b, placement: pack}`:                                      "placement cannot be combined",
+		`{job: x, agents: a=b, compensate: {job: y, placement: pack}}`:                "placement cannot be combined",
+		`{job: x, agents: a=b, compensate: {job: y, requires: c=d, placement: pack}}`: "",
+		`{job: x, agents: a=b, requires: "id=${{ item }}"}`:                           "item",
+		`{job: x, with: 1, payload_bytes: AA==}`:                                      "both",
+		`{call: x, retry: {multiplier: 1.5}}`:                                         "",
+		`{call: x, retry: {multiplier: 0.5}}`:                                         "must be a number from 1 to 100",
+		`{call: x, retry: {multiplier: .nan}}`:                                        "must be a number from 1 to 100",
+		`{job: x, unique: {on_conflict: replace}}`:                                    "unique is not allowed in a step",
+		`{job: x, priority: 010}`:                                                     "priority",
 	} {
 		d, problems := workflow.Parse([]byte("workflow: w\nsteps:\n  - "+step), workflow.ParseOptions{})
 		if (d != nil) != (want == "") || !strings.Contains(fmt.Sprint(problems), want) {

@@ -154,6 +154,9 @@ type loopSpec struct {
 	targetAgentCount, batchSize countOrPercent
 	maxParallel                 int64
 	toleratedFailures           countOrPercent
+	// requires is the "requires" option of an agents step, or nil. It narrows the selection, and
+	// it also applies to each job.
+	requires *template
 	// perAgent is set if the loop's items are agents. Each agent gets its own job.
 	//
 	// unreachableAfter is how long an agent may stay disconnected before its item fails.

@@ -45,7 +45,7 @@ func (s *callStep) buildCall(sc *evalScope) (*Call, *evalError) {
 		}
 	}
 	if s.agentSelector != nil {
-		if c.AgentSelector, evalErr = renderSelector(s.agentSelector, sc); evalErr != nil {
+		if c.AgentSelector, evalErr = renderSelector(s.agentSelector, sc, "agents"); evalErr != nil {
 			return nil, evalErr
 		}
 	}

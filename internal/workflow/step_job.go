@@ -58,12 +58,16 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 		tmpl = new(*j.staticTemplate)
 		tmpl.Payload = raw
 	}
-	if s.loop != nil && s.loop.perAgent {
-		id, _ := decodeJSONString(sc.loopItem)
+	if s.runsPerAgent() {
+		requires, evalErr := s.loop.itemAgentSelector(sc)
+		if evalErr != nil {
+			return evalErr
+		}
 		if tmpl == j.staticTemplate {
 			tmpl = new(*j.staticTemplate)
 		}
-		tmpl.Requires = "id=" + strconv.Quote(id)
+		tmpl.Requires = requires
+		tmpl.OmittedFields &^= model.FieldRequires | model.FieldPlacement // the job type's defaults must not choose another agent
 	}
 	e.submitJob(s, sc, tmpl)
 	return nil
@@ -119,7 +123,7 @@ var payloadDependentFields = []string{"key_from", "fairness_key_from"}
 
 func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
 	stepFieldNames := slices.Concat([]string{"job", "with", "repeat", "compensate", "foreach", "limit", "tolerate", "agents", "returns"}, commonStepFields)
-	return p.readSubmission(n, v, path, stepFieldNames, exprContext{step: s, inOwnLoop: true})
+	return p.readSubmission(n, v, path, stepFieldNames, exprContext{step: s, inOwnLoop: true}, s.runsPerAgent())
 }
 
 // readSubmission parses the job that a step submits. n is the step's YAML mapping, and v is the
@@ -127,11 +131,18 @@ func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
 //
 // The mapping mixes the step's settings with the job's settings. stepFieldNames lists the fields
 // that belong to the step. The other fields belong to the job, and "with" is the job's payload.
-func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []string, at exprContext) stepHandler {
+// perAgent is set if the step chooses the job's agent.
+func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []string, at exprContext, perAgent bool) stepHandler {
 	at.inCommand = p.queueShellCheck(n, path)
 	stepFieldNames = append(slices.Clip(stepFieldNames), allowShellField)
 	fields := []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: "type", Line: v.Line, Column: v.Column}, v}
+	if placement := mappingValue(n, "placement"); placement != nil && perAgent && !p.options.AlreadyStored {
+		p.errorf(placement, joinPath(path, "placement"), `placement cannot be combined with "agents", because each job runs on one specific agent; remove placement`)
+	}
 	add := func(key, value *yaml.Node) {
+		if perAgent && (key.Value == "requires" || key.Value == "placement") {
+			return // see loopSpec.itemAgentSelector
+		}
 		if key.Value != "retry" || value.Kind != yaml.MappingNode {
 			fields = append(fields, key, value)
 			return
@@ -189,6 +200,9 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 	fixed := len(p.pendingExpressions) == before
 	with := mappingValue(n, "with")
 	if with != nil {
+		if v := mappingValue(node, "payload_bytes"); v != nil && !p.options.AlreadyStored {
+			p.errorf(v, joinPath(path, "payload_bytes"), `a step cannot have both "with" and "payload_bytes"; remove one of them`)
+		}
 		with = yamldoc.StringifyPayloadFields(v.Value, with)
 	}
 	if raw, _ := whole.constantValue(); fixed && !slices.ContainsFunc(payloadDependentFields, func(name string) bool { return bytes.Contains(raw, []byte(`"`+name+`"`)) }) {
@@ -317,10 +331,10 @@ func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *templa
 
 // renderSelector evaluates an agent selector. An empty selector matches every agent, so an
 // expression must not produce one: a missing input would otherwise target the whole fleet.
-func renderSelector(t *template, sc *evalScope) (string, *evalError) {
+func renderSelector(t *template, sc *evalScope, field string) (string, *evalError) {
 	text, evalErr := t.renderText(sc)
 	if _, constant := t.constantValue(); evalErr == nil && !constant && isEmptyText(text) {
-		return "", emptySelectorError("agents")
+		return "", emptySelectorError(field)
 	}
 	return text, evalErr
 }

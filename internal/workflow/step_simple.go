@@ -98,7 +98,7 @@ func (p *parser) readFail(s *step, _, v *yaml.Node, path string) stepHandler {
 func newCompensationStep(s *step, kind string) *step {
 	u := &step{id: job.CompensationPrefix + s.id, kind: kind, definition: s.definition, compensatedStep: s}
 	if s.loop != nil {
-		u.loop = &loopSpec{unreachableAfter: s.loop.unreachableAfter}
+		u.loop = &loopSpec{unreachableAfter: s.loop.unreachableAfter, requires: s.loop.requires}
 	}
 	return u
 }
@@ -126,7 +126,7 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 	at := exprContext{step: s, inOwnLoop: true, hasOutput: true, inCompensation: true}
 	switch k.keyword {
 	case "job":
-		u.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with", "always"}, at)
+		u.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with", "always"}, at, u.runsPerAgent())
 	case "workflow":
 		p.forEachField(n, path, "compensate", []string{"workflow", "with", "version", "always"}, func(string, *yaml.Node, string) bool { return true })
 		a := &workflowStep{workflow: p.readString(mappingValue(n, "workflow"), joinPath(path, "workflow"))}

@@ -1,0 +1,79 @@
+package workflow_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+)
+
+// submittedJobs runs a workflow with the given fields, and returns its jobs and its error. There
+// are two agents, prod and test. The env label of each agent equals its ID.
+func submittedJobs(t *testing.T, fields, input string) (jobs []*model.Template, runErr *job.RunError) {
+	t.Helper()
+	d, problems := workflow.Parse([]byte("{workflow: w, "+fields+"}"), workflow.ParseOptions{ParseSubmission: func(raw []byte) (*model.Template, []job.FieldError) {
+		tmpl, fieldErrs := workflow.ParseSubmission(raw)
+		if tmpl != nil && tmpl.Requires == "" {
+			tmpl.OmittedFields = model.FieldRequires // as on a node
+		}
+		return tmpl, fieldErrs
+	}})
+	if d == nil {
+		t.Fatalf("%s: %v", fields, problems)
+	}
+	s := &workflowtest.Simulator{
+		Agents: func(text string) []string {
+			sel, err := selector.Parse(text)
+			return slices.DeleteFunc([]string{"prod", "test"}, func(id string) bool {
+				return err != nil || !sel.Matches(selector.AgentAttributes{Agent: &model.Agent{ID: id, Labels: job.LabelsOf(map[string]string{"env": id})}})
+			})
+		},
+		OnTransition: func(_ *workflow.Definition, _, _ *model.Run, tr *workflow.Transition) {
+			for _, j := range tr.JobsToSubmit {
+				jobs = append(jobs, j.Template)
+			}
+		},
+	}
+	id := s.Start(d, job.JSON(input))
+	s.RunUntil(s.Now().Add(job.Minute))
+	return jobs, s.StoredRun(id).Error
+}
+
+func TestAgentsStepHonorsRequires(t *testing.T) {
+	t.Parallel()
+	const undo = `compensate: {job: u}}, {fail: x}], on_failure: compensate`
+	for fields, want := range map[string]string{
+		`steps: [{job: t, agents: id=*}]`:                                                              `t id="prod"; t id="test"`,
+		`steps: [{job: t, agents: id=*, requires: env=test}]`:                                          `t id="test",env=test`,
+		`steps: [{job: t, agents: {target: 1}, requires: env=test}]`:                                   `t id="test",env=test`,
+		`steps: [{job: t, agents: id=*, requires: "labels.env in ['test']"}]`:                          `t id == "test" && (labels.env in ['test'])`,
+		`defaults: {requires: "env=${{ input.env }}"}, steps: [{job: t, agents: id=*, ` + undo:         `t id="test",env=test; u id="test",env=test`,
+		`defaults: {requires: env=prod}, steps: [{job: t, agents: id=*, requires: env=test, ` + undo:   `t id="test",env=test; u id="test",env=test`,
+		`defaults: {requires: env=prod}, steps: [{job: t, agents: id=test, requires: ""}]`:             `t id="test"`,
+		`defaults: {placement: sticky k}, steps: [{job: t, agents: id=test}]`:                          `t id="test"`,
+		`steps: [{foreach: [test], steps: [{job: t, agents: id=*, requires: "env=${{ item }}"}]}]`:     `t id="test",env=test`,
+		`steps: [{job: t, agents: id=prod, requires: env=test}]`:                                       `no_agents`,
+		`steps: [{job: t, agents: id=prod, requires: "${{ input.env + ' &&& (' }}"}]`:                  `expression`,
+		`steps: [{job: t, agents: id=prod, requires: "${{ input.env == 'test' ? '' : 'env=prod' }}"}]`: `expression`,
+	} {
+		jobs, runErr := submittedJobs(t, fields, `{"env":"test"}`)
+		var got []string
+		for _, j := range jobs {
+			spec := j.Spec
+			model.ApplyDefaults(&job.Defaults{Requires: "from=type"}, &spec, j.OmittedFields)
+			got = append(got, fmt.Sprint(spec.Type, " ", spec.Requires, spec.Placement))
+		}
+		if len(jobs) == 0 && runErr != nil {
+			got = []string{runErr.Kind}
+		}
+		if strings.Join(got, "; ") != want {
+			t.Errorf("%s:\ngot  %s\nwant %s", fields, strings.Join(got, "; "), want)
+		}
+	}
+}
