@@ -36,3 +36,23 @@ func TestStoredDefinitionMayHaveIgnoredLoopOptions(t *testing.T) {
 		t.Error(problems)
 	}
 }
+
+func TestSingleExpressionMayHaveSurroundingWhitespace(t *testing.T) {
+	for field, valid := range map[string]bool{
+		"if: >\n    ${{ true }}\n": true, "foreach: |\n    ${{ [1] }}\n": true, `if: " ${{ true }} "`: true,
+		`if: "${{ true }} ${{ true }}"`: false, `if: "${{ true }} a"`: false,
+	} {
+		if d, problems := workflow.Parse([]byte("workflow: w\nsteps:\n- job: a\n  "+field), workflow.ParseOptions{}); (d != nil) != valid {
+			t.Errorf("%q: got the problems %v, want valid = %t", field, problems, valid)
+		}
+	}
+}
+
+func TestEmptyWebhookSecretIsRejectedUnlessStored(t *testing.T) {
+	source := []byte(`{workflow: w, triggers: [{webhook: {name: q, secret: ""}}], steps: [{log: a}]}`)
+	for _, stored := range []bool{false, true} {
+		if d, problems := workflow.Parse(source, workflow.ParseOptions{AlreadyStored: stored}); (d != nil) != stored {
+			t.Errorf("stored = %t: got the problems %v", stored, problems)
+		}
+	}
+}

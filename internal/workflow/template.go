@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -318,14 +319,17 @@ func (p *parser) readExpression(n *yaml.Node, piece textPiece, at exprContext, p
 }
 
 // readRequiredExpression parses a field, such as "if", whose whole value must be a single
-// expression.
+// expression. Whitespace around it, such as the final newline of a YAML block, is ignored.
 func (p *parser) readRequiredExpression(n *yaml.Node, at exprContext, path, in string, want *cel.Type) *expression {
 	if n.Kind != yaml.ScalarNode {
 		p.errorf(n, path, "%q must be an expression, such as \"${{ input.ready }}\"", in)
 		return nil
 	}
 	if strings.Contains(n.Value, "${{") {
-		if pieces := p.splitAtExpressions(n, path); len(pieces) == 1 && pieces[0].isExpression {
+		pieces := slices.DeleteFunc(p.splitAtExpressions(n, path), func(piece textPiece) bool {
+			return !piece.isExpression && strings.TrimSpace(piece.text) == ""
+		})
+		if len(pieces) == 1 && pieces[0].isExpression {
 			return p.readExpression(n, pieces[0], at, path, want, in)
 		}
 		p.errorf(n, path, "%q must be a single ${{ }} expression, with no text before or after it", in)

@@ -213,6 +213,9 @@ func (p *parser) readWebhook(n *yaml.Node, path string) *WebhookTrigger {
 			w.Name = p.readString(v, path)
 		case "secret":
 			w.SecretName = p.readString(v, path)
+			if v.Tag == "!!str" && w.SecretName == "" && !p.options.AlreadyStored {
+				p.errorf(v, path, "the webhook secret is empty; name a secret in the --webhook-secrets file, or remove the field to require an API token")
+			}
 		case "signature":
 			scheme := p.readString(v, path)
 			if w.Scheme = webhook.SignatureScheme(scheme); !slices.Contains(webhook.SignatureSchemes(), scheme) {
