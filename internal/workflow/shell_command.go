@@ -12,6 +12,12 @@ import (
 // placeholder is placeholderDelimiter, the decimal index of the expression, and placeholderDelimiter again.
 const placeholderDelimiter = "\x00"
 
+// expansionMarker stands for the result of a shell expansion, such as $NAME, in a command's words.
+const expansionMarker = "\x01"
+
+// withoutExpansions returns a word as if its expansions were empty or had their default values.
+func withoutExpansions(word string) string { return strings.ReplaceAll(word, expansionMarker, "") }
+
 // maxCommandDepth limits how deeply injectionChecker follows scripts inside scripts.
 const maxCommandDepth = 16
 
@@ -28,13 +34,16 @@ type injectionChecker struct {
 	inputHasExpressions bool
 	// These callbacks identify an expression by its index:
 	//   - quoted reports whether the expression is a call to quote().
-	//   - report records that the expression is unsafe.
+	//   - report records that the expression is unsafe. The cause may be empty.
 	//   - requireOneWord records that the expression must not quote an empty or a longer list.
 	//
 	// The spend callback subtracts a cost from the parser's budget.
-	quoted                 func(index int) bool
-	report, requireOneWord func(index int)
-	spend                  func(cost int)
+	quoted         func(index int) bool
+	report         func(index int, cause string)
+	requireOneWord func(index int)
+	spend          func(cost int)
+	// cause explains a rejection to the user. It is empty if the expression is simply part of a script.
+	cause string
 	// quotesRemoved is set while checking a command inside a script. Such a command receives its
 	// arguments without the protection of quote(), because the script's shell has already removed
 	// the quotes.
@@ -59,7 +68,38 @@ func (c *injectionChecker) reject(texts ...string) {
 	for _, text := range texts {
 		c.spend(1 + len(text)/16)
 		for _, index := range placeholderIndexes(text) {
-			c.report(index)
+			c.report(index, c.cause)
+		}
+	}
+}
+
+// withCause returns a checker that reports its rejections with the given cause.
+func (c *injectionChecker) withCause(cause string) *injectionChecker {
+	inner := *c
+	inner.cause = cause
+	return &inner
+}
+
+// file returns the contents of the input file that a word may name.
+func (c *injectionChecker) file(word string) (content string, ok bool) {
+	content, ok = c.files[path.Base(withoutExpansions(word))]
+	return content, ok
+}
+
+// unknownOptionPattern matches a word that starts like an option or with an unknown value. A word
+// such as $DIR/run or $NAME.sh does not match, because it is a path.
+var unknownOptionPattern = regexp.MustCompile(`^(?:[-+][-\w]*)?[\x00\x01][-\w\x00\x01]*$`)
+
+// checkAfterUnknownOption assumes the worst about a word among an interpreter's options whose value
+// is unknown. Any later argument, a file that it names, or stdin could then be code.
+func (c *injectionChecker) checkAfterUnknownOption(rest []string, posix bool) {
+	c = c.withCause("it follows a variable, an expression or an unrecognized option, which could make the program run it as code; " +
+		"write out the program's options and end them with --")
+	c.reject(rest...)
+	c.reject(c.stdin)
+	for i, word := range rest {
+		if path.Ext(word) == "" { // checkFile covers code files that have an extension
+			c.checkScriptOperand(rest[i:], posix)
 		}
 	}
 }
@@ -67,17 +107,20 @@ func (c *injectionChecker) reject(texts ...string) {
 func (c *injectionChecker) rejectUnlessQuoted(text string) {
 	for _, index := range placeholderIndexes(text) {
 		if c.quotesRemoved || !c.quoted(index) {
-			c.report(index)
+			c.report(index, c.cause)
 		}
 	}
 }
 
 // rejectCodeAssignments looks for words of the form NAME=VALUE, where NAME is in evaluatedEnvVars. It
-// rejects any expression in the VALUE part.
+// rejects any expression in the VALUE part, and checks the script that BASH_ENV names.
 func (c *injectionChecker) rejectCodeAssignments(words []string) {
 	for _, word := range words {
 		if name, value, _ := strings.Cut(word, "="); slices.Contains(evaluatedEnvVars, name) {
 			c.reject(value)
+			if name == "BASH_ENV" {
+				c.checkScriptOperand([]string{value}, true)
+			}
 		}
 	}
 }
@@ -107,14 +150,16 @@ var (
 // checkScriptCommand checks one command of a script. Some commands, such as eval, run their
 // arguments as code. Using quote() does not make such an argument safe, because the shell removes
 // the quotes before the command sees it.
-func (c *injectionChecker) checkScriptCommand(words []string) {
-	c.spend(4 * len(words))
+func (c *injectionChecker) checkScriptCommand(marked []string) {
+	c.spend(4 * len(marked))
+	words := allWithoutExpansions(marked)
 	start := slices.IndexFunc(words, func(word string) bool { return !slices.Contains(commandPrefixes, word) })
 	if start < 0 {
 		return
 	}
 	name, args := words[start], words[start+1:]
-	if !slices.Contains(words[:start], "") {
+	afterExpansion := slices.Contains(words[:start], "")
+	if !afterExpansion {
 		c.reject(name)
 	}
 	inner := *c
@@ -124,12 +169,22 @@ func (c *injectionChecker) checkScriptCommand(words []string) {
 		c.reject(args...)
 	case (name == "." || name == "source") && len(args) > 0:
 		inner.checkScriptOperand(args, true)
-	case strings.HasPrefix(name, "-"): // an option of time, which the parser reads as a keyword
-		inner.checkCommand(append([]string{"time"}, args...))
 	default:
 		c.rejectVariableNames(name, args)
-		inner.checkCommand(words[start:])
+		inner.checkCommand(marked[start:])
+		// An expansion may name a wrapper. An option belongs to time, which the parser reads as a keyword.
+		if afterExpansion || strings.HasPrefix(name, "-") {
+			inner.checkCommand(append([]string{"time"}, marked[start:]...))
+		}
 	}
+}
+
+func allWithoutExpansions(words []string) []string {
+	words = slices.Clone(words)
+	for i, word := range words {
+		words[i] = withoutExpansions(word)
+	}
+	return words
 }
 
 // rejectVariableNames rejects expressions in the arguments that a shell may read as variable names.
@@ -166,7 +221,7 @@ func (c *injectionChecker) rejectVariableNames(name string, args []string) {
 func (c *injectionChecker) argumentCountMatters(words []string) (matters bool) {
 	const value = placeholderDelimiter + "-1" + placeholderDelimiter
 	probe := injectionChecker{
-		report: func(index int) { matters = matters || index < 0 }, requireOneWord: func(int) {}, spend: c.spend, quotesRemoved: true,
+		report: func(index int, _ string) { matters = matters || index < 0 }, requireOneWord: func(int) {}, spend: c.spend, quotesRemoved: true,
 	}
 	probe.checkScriptCommand(slices.Concat(words, []string{"-" + value, "-" + value, value, value}))
 	return matters
@@ -176,7 +231,7 @@ func (c *injectionChecker) argumentCountMatters(words []string) (matters bool) {
 var programPattern = regexp.MustCompile(`^(.*?)[-\d.]*(?:\.exe)?$`)
 
 func programName(word string) string {
-	word = strings.ToLower(word[strings.LastIndexAny(word, `/\`)+1:])
+	word = strings.ToLower(withoutExpansions(word[strings.LastIndexAny(word, `/\`)+1:]))
 	if m := programPattern.FindStringSubmatch(word); m != nil {
 		return m[1]
 	}
@@ -185,10 +240,18 @@ func programName(word string) string {
 
 var (
 	posixShells = strings.Fields("sh bash rbash dash ash hush ksh mksh pdksh oksh zsh yash posh")
-	// wrappers are programs that run another command given in their arguments.
+	// wrappers are programs that run another command given in their arguments. The last
+	// four are Python modules.
 	wrappers = strings.Fields(`env sudo doas pkexec nohup timeout busybox toybox nice ionice chrt taskset setsid stdbuf
 		time exec chroot nsenter unshare setpriv gosu su-exec runuser flock xargs find strace tini dumb-init systemd-run
-		sshpass docker podman nerdctl kubectl oc lxc uv poetry pipenv conda bundle npx wsl`)
+		sshpass docker podman nerdctl kubectl oc lxc uv poetry pipenv conda bundle npx wsl cprofile profile runpy trace`)
+	// packageManagers take the names of packages, such as python3, after one of the packageCommands.
+	packageManagers = strings.Fields("apt apt-get aptitude dnf microdnf yum zypper apk brew snap pkg pip conda")
+	packageCommands = strings.Fields("install reinstall add upgrade remove purge del")
+	// shellExtensions and codeExtensions identify input files that contain code.
+	shellExtensions = strings.Fields(".sh .bash .dash .ksh .zsh .bats .bashrc .bash_profile .profile .zshrc .zshenv")
+	codeExtensions  = strings.Fields(`.py .pyw .pth .js .mjs .cjs .jsx .ts .mts .cts .tsx .rb .rake .pl .pm .php .lua .awk .sed .ps1 .psm1
+		.r .jl .tcl .exp .fish .csh .tcsh .bat .cmd .vbs .applescript .groovy .gradle .kts .exs .mk .go .rs .java .c .cc .cpp .cs .swift`)
 )
 
 // interpreterOptions describes the command-line options of a program, such as python, that executes code
@@ -206,8 +269,8 @@ type interpreterOptions struct {
 }
 
 var interpreters = map[string]interpreterOptions{
-	"python":    {code: "c", valued: "WX", lastOption: true},
-	"pypy":      {code: "c", valued: "WX", lastOption: true},
+	"python":    {code: "cm", valued: "WX", lastOption: true},
+	"pypy":      {code: "cm", valued: "WX", lastOption: true},
 	"perl":      {code: "eEMm", valued: "I"},
 	"ruby":      {code: "e", valued: "IrCE"},
 	"node":      {code: "ep", valued: "rC", longCode: []string{"--eval", "--print", "--import"}},
@@ -228,12 +291,16 @@ var interpreters = map[string]interpreterOptions{
 
 // checkCommand checks a program and its arguments.
 func (c *injectionChecker) checkCommand(argv []string) {
-	if len(argv) == 0 || strings.HasPrefix(argv[0], placeholderDelimiter) && !strings.Contains(argv[0], "/") {
-		return // nothing to check: the command is empty, or an expression deliberately chooses the program
+	if len(argv) == 0 {
+		return
 	}
-	if file, ok := c.files[path.Base(argv[0])]; ok {
+	program := withoutExpansions(argv[0])
+	if strings.HasPrefix(program, placeholderDelimiter) && !strings.Contains(program, "/") {
+		return // an expression deliberately chooses the program
+	}
+	if file, ok := c.file(program); ok {
 		c.checkExecutable(file)
-		if strings.Contains(argv[0], "/") && !path.IsAbs(argv[0]) {
+		if strings.Contains(program, "/") && !path.IsAbs(program) {
 			return // a relative path cannot name an installed program
 		}
 	}
@@ -245,23 +312,30 @@ func (c *injectionChecker) checkCommand(argv []string) {
 	// Look for a nested command among the arguments. If the program is a known wrapper, such as
 	// sudo, any argument may name another program. An unknown program may also be a wrapper. For an
 	// unknown program, look only for the names of shells, because other program names could be
-	// ordinary arguments.
+	// ordinary arguments. A match does not end the search, because it may be the name of a user,
+	// a container or an image, as in "docker exec php sh -c".
+	isWrapper, lastOperand, inPackageList := slices.Contains(wrappers, name), name, false
 	for i := 1; i < len(argv); i++ {
 		c.spend(2 + len(argv[i])/4)
 		inner := programName(argv[i])
+		inPackageList = inPackageList && argv[i] != "-exec" ||
+			slices.Contains(packageManagers, lastOperand) && slices.Contains(packageCommands, argv[i])
+		if !strings.HasPrefix(argv[i], "-") {
+			lastOperand = inner
+		}
+		// In sh -c 'echo "$1"' sh, the last word is the value of $0.
+		isScriptName := i > 2 && strings.HasPrefix(argv[i-2], "-") && strings.HasSuffix(argv[i-2], "c") && strings.Contains(argv[i-1], "$")
+		if inPackageList || isScriptName {
+			continue
+		}
 		if program, ok := strings.CutPrefix(argv[i], "--entrypoint="); ok || argv[i-1] == "--entrypoint" {
 			c.checkEntrypoint(programName(program), argv[i+1:])
 		}
-		if file, ok := c.files[path.Base(argv[i])]; ok && slices.Contains(wrappers, name) && strings.HasPrefix(file, "#!") {
+		if file, _ := c.file(argv[i]); isWrapper && strings.HasPrefix(file, "#!") {
 			c.checkExecutable(file)
 		}
-		if !slices.Contains(wrappers, name) && !slices.Contains(posixShells, inner) {
-			continue
-		}
-		// The matched word may be an option's value instead of a program. For example, in "sudo -u
-		// node sh -c", node is a user name. So keep looking if the previous word is an option.
-		if c.checkProgram(inner, argv[i+1:]) && !strings.HasPrefix(argv[i-1], "-") {
-			return
+		if isWrapper || slices.Contains(posixShells, inner) {
+			c.checkProgram(inner, argv[i+1:])
 		}
 	}
 }
@@ -277,6 +351,24 @@ func (c *injectionChecker) checkEntrypoint(name string, rest []string) {
 	}
 }
 
+// checkFile checks an input file whose name or first line shows that it contains code. It does not
+// matter how the command uses the file, because a program can load it without naming it.
+func (c *injectionChecker) checkFile(name, content string) {
+	if !strings.Contains(content, placeholderDelimiter) {
+		return
+	}
+	if strings.HasPrefix(content, "#!") {
+		c.checkExecutable(content)
+	}
+	if extension := strings.ToLower(path.Ext(name)); slices.Contains(codeExtensions, extension) {
+		c.withCause(codeFileCause).reject(content)
+	} else if slices.Contains(shellExtensions, extension) {
+		c.checkSource(content, true)
+	}
+}
+
+const codeFileCause = "the file contains code that is not a POSIX shell script; put the value in a JSON file that the code reads"
+
 // checkExecutable checks an input file that is run as a program.
 func (c *injectionChecker) checkExecutable(file string) {
 	first, _, _ := strings.Cut(file, "\n")
@@ -285,7 +377,7 @@ func (c *injectionChecker) checkExecutable(file string) {
 		c.checkSource(file, true)
 		return
 	}
-	c.reject(file)
+	c.withCause(codeFileCause).reject(file)
 }
 
 // checkSource checks the code that an interpreter reads from stdin or from an input file.
@@ -302,11 +394,11 @@ func (c *injectionChecker) checkSource(code string, posix bool) {
 // checkScriptOperand checks the script that an interpreter reads from a file or from stdin. The
 // first operand is the script's path. If there are no operands, the script comes from stdin.
 func (c *injectionChecker) checkScriptOperand(operands []string, posix bool) {
-	if len(operands) == 0 || operands[0] == "-" || operands[0] == "/dev/stdin" {
+	if len(operands) == 0 || slices.Contains([]string{"-", "/dev/stdin"}, withoutExpansions(operands[0])) {
 		c.checkSource(c.stdin, posix)
 		operands = []string{c.stdinFile}
 	}
-	if file, ok := c.files[path.Base(operands[0])]; ok {
+	if file, ok := c.file(operands[0]); ok {
 		inner := *c
 		inner.quotesRemoved = false // the calling script does not process the file's contents
 		inner.checkSource(file, posix)
@@ -330,8 +422,11 @@ func (c *injectionChecker) checkProgram(name string, args []string) bool {
 		c.checkSSH(args)
 	case "awk", "gawk", "mawk", "nawk":
 		c.checkAwk(args)
+	case "timeit", "pdb", "ipython": // Python modules that run their arguments
+		c.reject(args...)
+		c.reject(c.stdin)
 	case "powershell", "pwsh":
-		c.checkPowerShell(args)
+		c.checkPowerShell(allWithoutExpansions(args))
 	case "cmd":
 		c.reject(args...)
 		if len(args) == 0 {
@@ -340,7 +435,7 @@ func (c *injectionChecker) checkProgram(name string, args []string) bool {
 	case "watch":
 		c.checkScript(strings.Join(args, " "))
 	case "su", "runuser", "flock", "script", "sg":
-		scripts := optionValues(args, 'c', "--command", "--session-command")
+		scripts := optionValues(allWithoutExpansions(args), 'c', "--command", "--session-command")
 		for _, script := range scripts {
 			c.checkScript(script)
 		}
@@ -357,7 +452,7 @@ func (c *injectionChecker) checkProgram(name string, args []string) bool {
 		c.checkSplitString(args)
 		return false
 	case "deno":
-		if len(args) > 0 && args[0] == "eval" {
+		if slices.Contains(args, "eval") {
 			c.reject(args...)
 		}
 	default:
@@ -370,7 +465,7 @@ func (c *injectionChecker) checkProgram(name string, args []string) bool {
 // become the start of the command that env runs.
 func (c *injectionChecker) checkSplitString(args []string) {
 	values := optionValues(args, 'S', "--split-string")
-	if len(values) == 0 || !strings.HasPrefix(args[0], "-") {
+	if len(values) == 0 || !strings.HasPrefix(args[0], "-") && !unknownOptionPattern.MatchString(args[0]) {
 		return
 	}
 	c.reject(values...)
@@ -402,9 +497,8 @@ func (c *injectionChecker) checkShell(args []string) {
 	inline, fromStdin := false, false
 	for len(args) > 0 {
 		arg := args[0]
-		if strings.HasPrefix(arg, placeholderDelimiter) && !inline && len(args) > 1 {
-			inline, args = true, args[1:] // the expression could evaluate to "-c"
-			continue
+		if unknownOptionPattern.MatchString(arg) {
+			c.checkAfterUnknownOption(args[1:], true)
 		}
 		if !strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "+") {
 			break
@@ -416,6 +510,7 @@ func (c *injectionChecker) checkShell(args []string) {
 		values := 0
 		if arg == "--rcfile" || arg == "--init-file" {
 			values = 1
+			c.checkScriptOperand(args, true)
 		} else if !strings.HasPrefix(arg, "--") {
 			inline, fromStdin = inline || strings.Contains(arg, "c"), fromStdin || strings.Contains(arg, "s")
 			values = strings.Count(arg, "o") + strings.Count(arg, "O")
@@ -432,80 +527,112 @@ func (c *injectionChecker) checkShell(args []string) {
 	}
 }
 
+// checkInterpreter checks the arguments of a program in interpreters.
 func (c *injectionChecker) checkInterpreter(spec interpreterOptions, args []string) {
-	inline, afterLongOption := false, false
-	for ; len(args) > 0 && args[0] != "-"; args = args[1:] {
+	// While expectsCode is set, every word up to and including the next operand may be code, as in
+	// "node -p -e CODE". The previous option is remembered if it might take a value.
+	inline, expectsCode, previous := false, false, ""
+	for ; len(args) > 0; args = args[1:] {
 		arg := args[0]
-		if arg == "--" {
-			args = args[1:]
-			break
-		}
-		if !strings.HasPrefix(arg, "-") {
-			if afterLongOption && len(args) > 1 && strings.HasPrefix(args[1], "-") { // possibly the option's value
-				c.checkScriptOperand(args, false)
-				afterLongOption = false
-				continue
-			}
-			break
-		}
-		isCode, takesNext := spec.classifyOption(arg)
-		afterLongOption = strings.HasPrefix(arg, "--") && !takesNext && !strings.Contains(arg, "=")
-		if spec.lastOption && strings.HasPrefix(arg, "-m") {
-			return // the remaining arguments belong to a Python module
-		}
-		if takesNext && len(args) > 1 {
-			args = args[1:]
-		}
-		if isCode {
-			c.reject(arg, args[0])
+		isOption := strings.HasPrefix(arg, "-") && arg != "-"
+		option, takesNext := spec.classifyOption(arg)
+		if expectsCode {
+			c.reject(arg)
 			if spec.lastOption {
 				return
 			}
-			inline = inline || !strings.HasPrefix(strings.ToLower(arg), "-m") // Perl's -M only loads a module
+		}
+		if unknownOptionPattern.MatchString(arg) && option == "" {
+			c.checkAfterUnknownOption(args[1:], false)
+		}
+		switch {
+		case expectsCode && !isOption:
+			expectsCode = false
+		case arg == "--" && !expectsCode:
+			if !inline {
+				c.checkScriptOperand(args[1:], false)
+			}
+			return
+		case !isOption:
+			if !inline {
+				c.checkScriptOperand(args, false)
+			}
+			// The word is the script's path, unless it is the value of the previous option.
+			mayBeValue := strings.HasPrefix(previous, "--") || previous != "" && !strings.ContainsAny(arg, "./")
+			if !mayBeValue || len(args) == 1 || strings.IndexAny(args[1], "-"+expansionMarker) != 0 {
+				return
+			}
+		case option == "m" && spec.lastOption: // a Python module is a program with its own arguments
+			if _, module, _ := strings.Cut(arg, "m"); module != "" {
+				args = append([]string{arg, module}, args[1:]...)
+			}
+			if len(args) > 1 && unknownOptionPattern.MatchString(args[1]) {
+				c.checkAfterUnknownOption(args[2:], false)
+			}
+			c.checkCommand(args[1:])
+			return
+		case option == "":
+			if name, _, _ := strings.Cut(arg, "="); strings.ContainsAny(name, placeholderDelimiter+expansionMarker) {
+				c.reject(arg) // the option could be one that takes code
+			}
+		case strings.Contains(spec.valued, option):
+			if takesNext && len(args) > 1 {
+				args = args[1:]
+			}
+		default:
+			c.reject(arg)
+			if spec.lastOption && !takesNext {
+				return
+			}
+			expectsCode = expectsCode || takesNext
+			inline = inline || !strings.EqualFold(option, "m") // Perl's -M only loads a module
+		}
+		if previous = ""; isOption && option == "" && !strings.Contains(arg, "=") {
+			previous = arg
 		}
 	}
 	if !inline {
-		c.checkScriptOperand(args, false)
+		c.checkScriptOperand(nil, false)
 	}
 }
 
-// classifyOption reports whether an option supplies code, and whether its value is the next argument.
-func (spec interpreterOptions) classifyOption(option string) (isCode, takesNext bool) {
-	if strings.HasPrefix(option, "--") {
-		name, _, hasValue := strings.Cut(option, "=")
-		isCode = slices.Contains(spec.longCode, name)
-		return isCode, isCode && !hasValue
+// classifyOption returns the option in a word that takes code or another value, or "" if there is
+// none. The option is a letter or a long name. The second result is true if the value is the next
+// argument.
+func (spec interpreterOptions) classifyOption(word string) (option string, takesNext bool) {
+	if name, _, hasValue := strings.Cut(word, "="); slices.Contains(spec.longCode, name) {
+		return name, !hasValue
 	}
-	at := strings.IndexAny(option, spec.code+spec.valued+placeholderDelimiter)
-	if at < 0 {
-		return false, false
+	at := strings.IndexAny(word, spec.code+spec.valued+placeholderDelimiter+expansionMarker)
+	if at < 0 || word[0] != '-' || word[1] == '-' || unknownOptionPattern.MatchString(word[at:at+1]) {
+		return "", false
 	}
-	isCode = !strings.Contains(spec.valued, option[at:at+1])
-	return isCode, at == len(option)-1 || isCode && option == "-pe"
+	return word[at : at+1], at == len(word)-1 || word == "-pe" && strings.Contains(spec.code, "p")
 }
 
 // checkSSH checks the arguments of ssh, which joins the words after the host into a script for the
 // remote shell. Options may come before and after the host.
 func (c *injectionChecker) checkSSH(args []string) {
+	host := ""
 	for sawHost := false; len(args) > 0; args = args[1:] {
-		arg := args[0]
+		arg := withoutExpansions(args[0])
 		if !strings.HasPrefix(arg, "-") {
 			if sawHost {
 				break
 			}
-			sawHost = true
+			sawHost, host = true, args[0]
 		} else if at := strings.IndexAny(arg, "BbcDEeFIiJLlmOoPpQRSWw"); at >= 0 {
 			if at == len(arg)-1 && len(args) > 1 {
 				args = args[1:]
 			}
-			if arg[at] == 'o' && (strings.HasPrefix(args[0], placeholderDelimiter) || strings.Contains(strings.ToLower(args[0]), "command")) {
+			if arg[at] == 'o' && (strings.HasPrefix(withoutExpansions(args[0]), placeholderDelimiter) || strings.Contains(strings.ToLower(args[0]), "command")) {
 				c.reject(args[0]) // ssh executes the value of an option such as ProxyCommand as a command
 			}
 		}
 	}
-	if len(args) == 0 {
+	// In "ssh $OPTIONS host", the only word of the supposed script is the host.
+	if len(args) == 0 || host == expansionMarker && len(args) == 1 && !strings.Contains(args[0], " ") {
 		c.checkScriptOperand(nil, true)
-		return
 	}
 	c.checkScript(strings.Join(args, " "))
 }
@@ -513,15 +640,28 @@ func (c *injectionChecker) checkSSH(args []string) {
 // checkAwk checks the arguments of an awk command. With the -f option, awk reads its program from a
 // file. Otherwise, the first operand is the program.
 func (c *injectionChecker) checkAwk(args []string) {
-	for ; len(args) > 0; args = args[1:] {
+	inner := *c
+	inner.stdin, inner.stdinFile = "", "" // awk reads its data from stdin
+	for fromFile := false; len(args) > 0; args = args[1:] {
 		switch arg := args[0]; {
 		case arg == "-f" && len(args) > 1:
-			c.checkScriptOperand(args[1:], false)
-			return
-		case (arg == "-v" || arg == "-F") && len(args) > 1:
+			fromFile, args = true, args[1:]
+			c.checkScriptOperand(args, false)
+		case (arg == "-v" || arg == "-F" || arg == "-i") && len(args) > 1:
 			args = args[1:]
-		case !strings.HasPrefix(arg, "-"):
+		case strings.HasPrefix(arg, "-v"), strings.HasPrefix(arg, "-F"):
+		case arg == "--" && len(args) > 1:
+			if !fromFile {
+				c.reject(args[1])
+			}
+			return
+		case fromFile && !strings.HasPrefix(arg, "-"):
+			return
+		default:
 			c.reject(arg)
+			if strings.HasPrefix(arg, "-") || unknownOptionPattern.MatchString(arg) {
+				inner.checkAfterUnknownOption(args[1:], false)
+			}
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -73,13 +74,33 @@ func isNumberOrBool(t *cel.Type) bool { return isNumberType(t) || t.Kind() == ty
 // would execute as code. Call it after compileExpressions, because it needs the result type of each
 // expression. It also sets mustBeOneWord, which is all that it does for a stored definition.
 func (p *parser) checkShellExpressions() {
+	if !p.options.AlreadyStored {
+		p.analyzeCommands()
+		return
+	}
+	// A stored definition must always load, so the analysis gets its own budget and cannot fail the
+	// parse. If the analysis does not finish, every call to quote() in a command must produce one word.
+	parseBudget, problems := p.budget, p.problems
+	p.budget = budget.WithLimit(maxParseCost)
+	defer func() {
+		p.budget, p.problems = parseBudget, problems
+		if recover() != nil {
+			for _, e := range p.pendingExpressions {
+				e.mustBeOneWord = e.inCommand
+			}
+		}
+	}()
+	p.analyzeCommands()
+}
+
+func (p *parser) analyzeCommands() {
 	resultTypes := make(map[string]*cel.Type)
 	for _, e := range p.pendingExpressions {
 		resultTypes[e.text] = e.resultType
 	}
 	oneWord := make(map[expressionPosition]bool)
 	for _, payload := range p.commandPayloads {
-		m := payloadMarker{parser: p, resultTypes: resultTypes, oneWord: oneWord}
+		m := payloadMarker{parser: p, resultTypes: resultTypes, oneWord: oneWord, reported: make(map[int]bool)}
 		m.check(payload)
 	}
 	for _, e := range p.pendingExpressions {
@@ -106,6 +127,8 @@ type payloadMarker struct {
 	expressions []*pendingExpression
 	// oneWord collects the expressions that must produce exactly one word.
 	oneWord map[expressionPosition]bool
+	// reported holds the indexes of the rejected expressions. Only the first cause is reported.
+	reported map[int]bool
 }
 
 func (m *payloadMarker) check(payload commandPayload) {
@@ -113,7 +136,8 @@ func (m *payloadMarker) check(payload commandPayload) {
 		files: make(map[string]string), quoted: m.isQuoteCall, report: m.report, requireOneWord: m.requireOneWord,
 		spend: m.parser.spendOrAbort,
 	}
-	var argv, code []string
+	var argv, assignments []string
+	var files [][2]string // name and content
 	for pair := range slices.Chunk(payload.node.Content, 2) {
 		v, at := pair[1], joinPath(payload.path, pair[0].Value)
 		switch is := func(name string) bool { return strings.EqualFold(pair[0].Value, name) }; { // case-insensitive, as in encoding/json
@@ -130,6 +154,7 @@ func (m *payloadMarker) check(payload commandPayload) {
 				if encoded := mappingValue(file[1], "base64"); encoded != nil {
 					content = "'" + m.withPlaceholders(encoded, joinPath(at, file[0].Value)) + "'" // wrap the content in quotes, so that the checker rejects an expression even if it uses quote()
 				}
+				files = append(files, [2]string{file[0].Value, content})
 				if name := path.Base(file[0].Value); c.files[name] == "" {
 					c.files[name] = content
 				} else {
@@ -139,17 +164,20 @@ func (m *payloadMarker) check(payload commandPayload) {
 		case is("env"):
 			for _, name := range evaluatedEnvVars {
 				if value := mappingValue(v, name); value != nil {
-					code = append(code, m.withPlaceholders(value, joinPath(at, name)))
+					assignments = append(assignments, name+"="+m.withPlaceholders(value, joinPath(at, name)))
 				}
 			}
 		}
 	}
-	if len(argv) > 0 && len(m.expressions) > 0 {
+	if len(m.expressions) > 0 {
 		c.inputHasExpressions = strings.Contains(c.stdin, placeholderDelimiter)
 		for _, content := range c.files {
 			c.inputHasExpressions = c.inputHasExpressions || strings.Contains(content, placeholderDelimiter)
 		}
-		c.reject(code...)
+		for _, file := range files {
+			c.checkFile(file[0], file[1])
+		}
+		c.rejectCodeAssignments(assignments)
 		c.checkCommand(argv)
 	}
 }
@@ -188,15 +216,26 @@ func (m *payloadMarker) requireOneWord(index int) {
 	m.oneWord[m.expressions[index].position()] = true
 }
 
-func (m *payloadMarker) report(index int) {
-	if m.parser.options.AlreadyStored {
+func (m *payloadMarker) report(index int, cause string) {
+	if m.parser.options.AlreadyStored || m.reported[index] {
 		return
 	}
+	m.reported[index] = true
+	const (
+		useEnv    = `pass the value in env and read the variable, as in "$NAME" (ssh, sudo and containers do not forward env)`
+		positions = "as an argument or a variable's value in a POSIX shell script or the arguments of ssh, outside " +
+			"quotes, backticks, comments, here-documents, arithmetic, eval and nested scripts"
+	)
+	var advice string
+	switch {
+	case cause != "":
+		advice = cause + ", or " + useEnv
+	case m.isQuoteCall(index):
+		advice = "quoting has no effect in this position, and works only " + positions + "; " + useEnv
+	default:
+		advice = useEnv + "; you can also use quote() " + positions
+	}
 	e := m.expressions[index]
-	m.parser.errorAt(e, 0, 0, "the value of %s would be executed as part of a script, which allows command injection; "+
-		`pass it in env and read the variable, as in "$NAME" (ssh, sudo and containers do not forward env); `+
-		"in a valid POSIX shell script or the arguments of ssh, you can also use quote() as an argument or a variable's value, outside "+
-		"quotes, backticks, comments, here-documents, arithmetic and nested scripts; "+
-		"if you trust the value, set %s: true on the step",
-		e.shortText(), allowShellField)
+	m.parser.errorAt(e, 0, 0, "the value of %s could be executed as code, which allows command injection: %s; if you trust the value, set %s: true on the step",
+		e.shortText(), advice, allowShellField)
 }

@@ -56,6 +56,48 @@ func TestShellExpressionsInArgv(t *testing.T) {
 	)
 }
 
+func TestShellExpressionsBehindWrappers(t *testing.T) {
+	checkShellCommands(t, true,
+		"docker,exec,php,sh,-c,echo @X", "docker,compose,run,node,node,-e,@X", "kubectl,exec,deploy/php,--,sh,-c,@X",
+		"docker,exec,apt,sh,-c,@X", "custom,bash,sh,-c,@X", "find,-exec,apt,install,{},;,-exec,sh,-c,@X,;",
+		"sh,-c,$COMPOSE run app python3 -c @Q",
+	)
+	checkShellCommands(t, false,
+		"docker,exec,php,php,artisan,@X", `sudo,sh,-c,cp "$1" "$2",sh,@X,@X`, "sudo,apt,install,python3,@X,@X",
+	)
+}
+
+func TestShellExpressionsAfterUnknownOptions(t *testing.T) {
+	checkShellCommands(t, true,
+		"node,-p,-e,@X", "node,-p,-r,fs,@X", "node,--@X", "julia,-t,4,-e,@X", "python3,@X,@X", "python3,-m,timeit,@X",
+		"python3,-umtimeit,@X", "python3,-m,cProfile,-m,timeit,@X", "python3,-m,@X,@X", "awk,--source=@X", "awk,-f,a,-e,@X",
+	)
+	for _, script := range []string{
+		"bash $OPTS -c @Q", `bash "${o[@]}" -c @Q`, "bash -c $OPTS @Q", "bash -$O @Q", "bash $(options) @Q", "bash $OPTS <<< @Q",
+		"awk -F: $O @Q", "awk -- @Q", "python3 $O -c @Q", "python3 @Q -c @Q", "node --title a $O @Q", "ssh $OPTS host <<< @Q",
+	} {
+		checkShellCommands(t, true, "sh,-c,"+script)
+	}
+	for _, script := range []string{
+		`bash "$DIR/run" @Q`, `python3 "$name.py" @Q`, "python3 app.py $ARGS @Q", "node --stack-size=$N app.js @Q", "perl -I$LIB a.pl @Q",
+		`awk -- "$program" @Q`, `bash -- "$script" @Q`, `python3 -- "$script" @Q`, "node -e 1 -- @Q @Q",
+		`awk -F"$sep" -v a="$A" 1 @Q`, `echo @Q | awk "$program"`, `ssh "$HOST" "cat >f" <<< @Q`, "perl -pe 1 @Q", `python3 -c "$code" @Q`,
+	} {
+		checkShellCommands(t, false, "sh,-c,"+script)
+	}
+}
+
+func TestShellExpressionsInFilesLoadedIndirectly(t *testing.T) {
+	for files, wantRejected := range map[string]bool{
+		`settings.py: "@X"`: true, `lib/config.js: "@Q"`: true, `a.R: "@X"`: true, `a.sh: "echo @X"`: true, `startup: "A=@X"`: true,
+		`a: "#!/bin/sh\necho @X"`: true, `a: "#!/usr/bin/env ruby\nputs @Q"`: true, `a.sh: "#!/usr/bin/perl\nprint @Q"`: true,
+		`a.sh: "echo @Q"`: false, `a: "#!/bin/sh\necho @Q"`: false, `startup: "A=@Q"`: false, `a.py: "n = ${{ input.n }}", a.json: "@X"`: false,
+	} {
+		checkShellSteps(t, "{job: exec, with: {argv: [make], env: {BASH_ENV: startup}, files: {"+files+"}}}", wantRejected)
+	}
+	checkShellSteps(t, `{job: exec, with: {argv: [sh, -c, "bash $OPTS run"], files: {run: "echo @X"}}}`, true)
+}
+
 func TestShellExpressionsWithQuote(t *testing.T) {
 	for _, script := range []string{
 		`echo "@Q"`, "echo '@Q'", "echo `echo @Q`", "ls # @Q", "cat <<E\n@Q\nE", "cat <<-'E'\n E\n@Q\nE", `echo \@Q`,

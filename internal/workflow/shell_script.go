@@ -2,6 +2,8 @@ package workflow
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -52,7 +54,13 @@ func (c *injectionChecker) checkScript(script string) {
 	c.spend(scriptCost(script))
 	s := shellScript{source: placeholderPattern.ReplaceAllString(script, "'$0'"), safe: make(map[int]bool)}
 	file, err := syntax.NewParser().Parse(strings.NewReader(s.source), "")
-	if err != nil || c.depth >= maxCommandDepth {
+	if c.depth >= maxCommandDepth {
+		err = fmt.Errorf("it is nested in %d other scripts, or runs itself", maxCommandDepth)
+	} else if parseErr := (syntax.ParseError{}); errors.As(err, &parseErr) {
+		err = fmt.Errorf("line %d: %s", parseErr.Pos.Line(), parseErr.Text) // the column would count placeholders
+	}
+	if err != nil {
+		c = c.withCause(fmt.Sprintf("a script cannot be parsed as Bash (%.200s); correct the script", err))
 		c.reject(script, c.stdin)
 		c.reject(slices.Sorted(maps.Values(c.files))...)
 		return
@@ -65,12 +73,22 @@ func (c *injectionChecker) checkScript(script string) {
 	inner.depth++
 	s.walk(&inner, file)
 	for _, at := range placeholderPattern.FindAllStringIndex(s.source, -1) {
-		if placeholder := s.source[at[0]:at[1]]; s.safe[at[0]-1] && at[0] < s.ambiguousFrom {
-			c.rejectUnlessQuoted(placeholder)
-		} else {
+		placeholder := s.source[at[0]:at[1]]
+		c.rejectUnlessQuoted(placeholder)
+		if !s.safe[at[0]-1] {
 			c.reject(placeholder)
+		} else if at[0] >= s.ambiguousFrom {
+			c.withCause(s.describeAmbiguity()).reject(placeholder)
 		}
 	}
+}
+
+// describeAmbiguity explains why expressions after ambiguousFrom are rejected.
+func (s *shellScript) describeAmbiguity() string {
+	text := s.source[s.ambiguousFrom:min(s.ambiguousFrom+100, len(s.source))]
+	text, _, _ = strings.Cut(text, "'"+placeholderDelimiter)
+	return fmt.Sprintf("it follows unsupported syntax that shells read in different ways, starting at %.30q; "+
+		"rewrite that part, or assign the value to a variable before it", strings.TrimRight(withoutExpansions(text), " "))
 }
 
 // scriptCost estimates the cost of parsing a script, without parsing it. The parser stops at 10,000
@@ -189,7 +207,7 @@ func (s *shellScript) checkCall(c *injectionChecker, args []*syntax.Word) {
 		c.spend(8)
 		word := s.wordText(c, arg.Parts)
 		if i == 0 && word == "alias" { // an alias can change how the rest of the script is read
-			s.ambiguousFrom = min(s.ambiguousFrom, int(args[len(args)-1].End().Offset()))
+			s.ambiguousFrom = min(s.ambiguousFrom, int(arg.Pos().Offset()))
 		}
 		if !c.quotesRemoved && s.placeholder(arg.Parts[0]) != "" && c.argumentCountMatters(words) {
 			s.allowOneWord(c, arg)
@@ -242,7 +260,8 @@ func (s *shellScript) checkTest(c *injectionChecker, expr syntax.TestExpr, isFir
 	}
 	s.allowOneWord(c, operands...)
 	if !isFirst {
-		s.checkCall(c, operands)
+		s.checkCall(c.withCause("an operand after &&, ||, ( or a newline in [[ ]] is not supported, because a shell without [[ "+
+			"runs it as a command; use a separate [[ ]] for each comparison"), operands)
 	}
 }
 
@@ -358,8 +377,8 @@ func (s *shellScript) placeholdersIn(c *injectionChecker, root syntax.Node) stri
 	return all.String()
 }
 
-// wordText returns a word without its quotes. An expansion is replaced by the placeholders that it
-// contains, because its result may include their values.
+// wordText returns a word without its quotes. An expansion is replaced by expansionMarker and the
+// placeholders that it contains, because its result may include their values.
 func (s *shellScript) wordText(c *injectionChecker, parts []syntax.WordPart) string {
 	var text strings.Builder
 	for _, part := range parts {
@@ -370,12 +389,15 @@ func (s *shellScript) wordText(c *injectionChecker, parts []syntax.WordPart) str
 			text.WriteString(cmp.Or(s.placeholder(n), n.Value))
 		case *syntax.DblQuoted:
 			text.WriteString(s.wordText(c, n.Parts))
+		case *syntax.ProcSubst: // the result is a path
+			text.WriteString(s.placeholdersIn(c, n))
 		case *syntax.ParamExp:
+			text.WriteString(expansionMarker)
 			if e := n.Exp; e != nil && e.Word != nil && (e.Op == syntax.DefaultUnset || e.Op == syntax.DefaultUnsetOrNull) {
 				text.WriteString(s.wordText(c, e.Word.Parts)) // assume the default value, as in ${SHELL:-sh}
 			}
 		default:
-			text.WriteString(s.placeholdersIn(c, n))
+			text.WriteString(expansionMarker + s.placeholdersIn(c, n))
 		}
 	}
 	return text.String()

@@ -77,11 +77,35 @@ func TestShellScriptPositions(t *testing.T) {
 	checkShellSteps(t, `{job: exec, with: {argv: [sh, a.sh], files: {a.sh: "echo @Q; sh a.sh"}}}`, true)
 }
 
+func TestShellRejectionCauses(t *testing.T) {
+	for with, want := range map[string]string{
+		`argv: [sh, -c, "echo @Q\nfi"]`:                "cannot be parsed as Bash (line 2: ",
+		`argv: [sh, -c, "[[ @Q == a || @Q == b ]]"]`:   "use a separate [[ ]]",
+		`argv: [sh, -c, 'echo "${f//\//_}"; echo @Q']`: `starting at "${f//`,
+		`argv: [sh, -c, 'bash $OPTS -c @Q']`:           "follows a variable",
+		`argv: [sh, -c, 'eval @Q']`:                    "no effect in this position",
+		`argv: [python3, a.py], files: {a.py: "@Q"}`:   "JSON file",
+	} {
+		source := "workflow: w\nsteps: [{job: exec, with: {" + strings.ReplaceAll(with, "@Q", "${{ quote(input.x) }}") + "}}]"
+		_, problems := workflow.Parse([]byte(source), workflow.ParseOptions{})
+		if len(problems) != 1 || !strings.Contains(problems[0].Message, want) || strings.Contains(problems[0].Message, "use quote()") {
+			t.Errorf("%s: got the problems %v, want one that contains %q", with, problems, want)
+		}
+	}
+}
+
 func TestShellScriptWorkLimit(t *testing.T) {
 	for _, script := range []string{"echo $((" + strings.Repeat("(", 2300), strings.Repeat("a[", 2300), strings.Repeat("a;", 200_000)} {
 		source := fmt.Appendf(nil, "workflow: w\nsteps: [{job: exec, with: {argv: [sh, -c, %q]}}]", "echo ${{ quote(input.x) }}; "+script)
 		if _, problems := workflow.Parse(source, workflow.ParseOptions{}); !strings.Contains(fmt.Sprint(problems), "too complex") {
 			t.Errorf("%.20s: got the problems %v, want the work limit", script, problems)
+		}
+		d, problems := workflow.Parse(source, workflow.ParseOptions{AlreadyStored: true})
+		if d == nil {
+			t.Fatalf("%.20s: the stored definition was rejected: %v", script, problems)
+		}
+		if renderScript(d, "x", nil) == "" {
+			t.Errorf("%.20s: the stored definition did not start its job", script)
 		}
 	}
 }
@@ -89,8 +113,9 @@ func TestShellScriptWorkLimit(t *testing.T) {
 func TestShellScriptListLengths(t *testing.T) {
 	for script, anyLength := range map[string]bool{
 		"ls @L a": true, "sudo rm -- @L": true, "python3 -u app.py @L": true, "sh run.sh @L": true, "for i in @L; do :; done": true,
-		"printf %s @L": true, "$TOOL @L": true,
-		"sh @L": false, "python3 @L -c @Q": false, "python3 -W @L app.py": false, "ssh @L uptime": false, "sudo perl @L": false,
+		"printf %s @L": true, "$TOOL @L": true, "python3 -m pip install @L": true,
+		"sudo apt install python3 @L": true, "sudo -E apt-get -y install gawk bash @L": true, "$SUDO apk add perl @L": true,
+		"sh @L": false, "python3 -W @L app.py": false, "ssh @L uptime": false, "sudo perl @L": false,
 		">@L f eval @Q": false, "echo @L#@Q": false, "[ -f @L ]": false, "printf @L": false, "export A=@L": false, "case @L in esac": false,
 	} {
 		d := parseScript(script)
