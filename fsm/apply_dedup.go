@@ -32,7 +32,7 @@ func (a *entryApplier) checkUniqueConflict(s *model.Spec) error {
 		return err
 	case j.State.Terminal():
 		return errNotUnique(id, "cannot be replaced because it has already finished (state: %s)", j.State)
-	case j.State == job.Pending && model.ConstraintKeyOf(j.Spec) != model.ConstraintKeyOf(s):
+	case j.State == job.Pending && !j.HasSavedProgress() && model.ConstraintKeyOf(j.Spec) != model.ConstraintKeyOf(s):
 		return errNotUnique(id, "is pending with different limits; to replace that job, submit the new job with the same limits")
 	}
 	return nil
@@ -66,7 +66,7 @@ func (a *entryApplier) findDuplicate(s *model.Spec) (m duplicateMatch, err error
 		return m, err
 	case s.Collect != nil:
 		return duplicateMatch{id, job.DedupCollected, old}, nil
-	case !model.ActionAllowed(old.State, model.ActReplace):
+	case !model.ActionAllowed(old.State, model.ActReplace) || old.HasSavedProgress():
 		return duplicateMatch{existingID: id, existingJob: old}, nil
 	case s.Debounce != nil:
 		return duplicateMatch{id, job.DedupDebounced, old}, nil
@@ -106,6 +106,8 @@ func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 // replaceJob replaces the spec of a waiting job with the spec of a newer submission and resets the
 // job's attempt counters. The job keeps its ID, history, idempotency key, batch and dependencies. A
 // paused job stays paused. A unique job also keeps its original Unique.States and Unique.Period.
+//
+// The job must not have saved progress. It keeps its stored signals, which were sent to its ID.
 func (a *entryApplier) replaceJob(old *model.Job, c *command.Submit) {
 	a.resolveDelays(c)
 	j := new(*old)

@@ -75,10 +75,15 @@ func (d dedupKeyStore) jobBlockingRetry(j *model.Job) (job.ID, error) {
 	return d.jobHoldingKey(j.Namespace, j.Spec)
 }
 
-// retainsDedupKey reports whether a job keeps its deduplication key in its current state.
+// retainsDedupKey reports whether a job keeps its deduplication key in its current state. An
+// unfinished job that has saved progress counts as running.
 func retainsDedupKey(j *model.Job) bool {
 	if u := j.Unique; u != nil {
-		return u.Period > 0 || u.BlocksDuplicatesIn(j.State)
+		state := j.State
+		if !state.Terminal() && j.HasSavedProgress() {
+			state = job.Running
+		}
+		return u.Period > 0 || u.BlocksDuplicatesIn(state)
 	}
 	return j.State == job.Scheduled
 }

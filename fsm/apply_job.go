@@ -175,14 +175,19 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
 //   - Jobs that execute a workflow step (see errCannotRetryStepJob).
 //   - Jobs whose input was not validated (see errCannotRetryUnvalidatedJob).
 //   - Unique jobs whose key is now held by another job.
+//
+// If c would change the payload of a job that has saved progress, no job is redriven.
 func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error {
+	if err := a.checkRedrivePayload(c); err != nil {
+		return err
+	}
 	r.Jobs = c.Jobs // returned again if the request is replayed
 	for _, id := range c.Jobs {
 		old, err := a.findJob(id)
 		if err != nil {
 			return err
 		}
-		if old == nil || old.Namespace != a.namespace || old.RunStep != nil || old.UnvalidatedInput || !model.TransitionAllowed(old.State, model.ActRedrive, job.Pending) {
+		if !a.canRedrive(old) {
 			continue
 		}
 		if other, err := a.dedup.jobBlockingRetry(old); err != nil || other != 0 {
@@ -207,6 +212,31 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		r.AffectedCount++
 		if err := a.drainRelationUpdates(); err != nil { // give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped
 			return err
+		}
+	}
+	return nil
+}
+
+// canRedrive reports whether j, which may be nil, is a dead letter that this command may redrive.
+func (a *entryApplier) canRedrive(j *model.Job) bool {
+	return j != nil && j.Namespace == a.namespace && j.RunStep == nil && !j.UnvalidatedInput && model.TransitionAllowed(j.State, model.ActRedrive, job.Pending)
+}
+
+// checkRedrivePayload rejects a redrive that would change the payload of a job that has saved progress.
+func (a *entryApplier) checkRedrivePayload(c *command.Redrive) error {
+	if len(c.NewPayload) == 0 {
+		return nil
+	}
+	for _, id := range c.Jobs {
+		j, err := a.findJob(id)
+		if err != nil {
+			return err
+		}
+		if !a.canRedrive(j) {
+			continue
+		}
+		if cause := j.CheckPayloadChange(); cause != nil {
+			return reject(cause)
 		}
 	}
 	return nil

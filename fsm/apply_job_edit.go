@@ -28,6 +28,11 @@ func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) err
 		return reject(job.Errorf(job.Conflict, "job_collecting", "cannot change the payload of job %d while it is collecting payloads", c.Job).
 			WithHint("promote the job first to stop collecting and finalize its payload"))
 	}
+	if c.Change.SetsPayload() {
+		if cause := old.CheckPayloadChange(); cause != nil {
+			return reject(cause)
+		}
+	}
 	r.Job = old.ID
 	j := new(*old)
 	changes := a.applyJobChange(j, &c.Change)

@@ -15,7 +15,7 @@ type groupKey struct {
 }
 
 func groupKeyOf(j *model.Job) groupKey {
-	return groupKey{j.QueueKey(), j.Type, model.ConstraintKeyOf(j.Spec)}
+	return groupKey{j.QueueKey(), j.Type, j.ConstraintKey()}
 }
 
 // readyGroup is the set of pending jobs with the same groupKey.

@@ -21,8 +21,8 @@ const (
 	// ConflictReject rejects the submission with an error that contains the existing job's ID.
 	ConflictReject
 	// ConflictReplace updates the existing job with the submission's values, provided that the job
-	// is still waiting. If the job has already been dispatched, a new job is created instead. The
-	// new job waits for the existing job to finish.
+	// is still waiting. If the job has already been dispatched, or has saved durable steps or a
+	// checkpoint, a new job is created instead. The new job waits for the existing job to finish.
 	ConflictReplace
 )
 

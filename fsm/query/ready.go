@@ -55,7 +55,7 @@ type ReadyGroup struct {
 
 // ReadyGroupOf returns the group of a job.
 func ReadyGroupOf(j *model.Job) ReadyGroup {
-	return ReadyGroup{j.QueueKey(), j.Type, model.ConstraintKeyOf(j.Spec)}
+	return ReadyGroup{j.QueueKey(), j.Type, j.ConstraintKey()}
 }
 
 // queryArgs returns the query arguments that identify the group, followed by the given extra

@@ -73,7 +73,7 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 		if j.ErrorGroup != "" {
 			args[18].Value = string(model.KeyOf(j.Namespace, j.ErrorGroup))
 		}
-		args[19].Value = ConstraintKeyColumn(model.ConstraintKeyOf(j.Spec))
+		args[19].Value = ConstraintKeyColumn(j.ConstraintKey())
 	}
 }
 

@@ -1,6 +1,10 @@
 package model
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
 
 //go:generate go run ../../internal/msgpgen constraints.go
 
@@ -23,7 +27,8 @@ type Constraints struct {
 // and type are grouped together for dispatch. "" means no constraints.
 type ConstraintKey string
 
-// ConstraintKeyOf returns the encoded scheduling constraints of a job, or "" if it has none.
+// ConstraintKeyOf returns the encoded scheduling constraints of a submission, or "" if it has none.
+// For a stored job, use Job.ConstraintKey.
 func ConstraintKeyOf(s *Spec) ConstraintKey {
 	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" && s.Requires == "" && s.Placement == "" {
 		return ""
@@ -31,6 +36,27 @@ func ConstraintKeyOf(s *Spec) ConstraintKey {
 	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement}
 	b, _ := c.MarshalMsg(make([]byte, 0, 64)) // encoding Constraints cannot fail
 	return ConstraintKey(b)
+}
+
+// ConstraintKey returns the encoded constraints under which the job is dispatched.
+//
+// The policies job.DropWhenFull and job.KeepNewest never cancel a running job, so they must not
+// cancel a job that has saved progress. For such a job, they are replaced with job.QueueWhenFull.
+func (j *Job) ConstraintKey() ConstraintKey {
+	if !j.HasSavedProgress() {
+		return ConstraintKeyOf(j.Spec)
+	}
+	s := *j.Spec
+	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
+	for i := range s.Concurrency {
+		if c := &s.Concurrency[i]; c.WhenFull != job.CancelOldest {
+			c.WhenFull = job.QueueWhenFull
+		}
+	}
+	for i := range s.Rate {
+		s.Rate[i].WhenFull = job.QueueWhenFull
+	}
+	return ConstraintKeyOf(&s)
 }
 
 // Constraints decodes a result of ConstraintKeyOf.

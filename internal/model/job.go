@@ -210,10 +210,28 @@ func (j *Job) LatestAttemptNumber() int {
 	return j.AttemptsDropped
 }
 
-// EverStarted reports whether the job has had an attempt, not counting revoked attempts. Once a job
-// has started, ExpiresAt no longer applies to it.
+// HasSavedProgress reports whether the job is half-finished: its next attempt would resume from a
+// recorded step, a pending sleep or wait, or a checkpoint. Stored signals are not progress.
+//
+// Saved progress is valid only for the job's current payload. Policies treat a waiting job that has
+// saved progress like a running job.
+func (j *Job) HasSavedProgress() bool {
+	return j.State != job.Completed && (j.Checkpoint != nil || j.Steps != nil && len(j.Steps.Done)+len(j.Steps.Waits) > 0)
+}
+
+// CheckPayloadChange returns an error if the job's saved progress prevents a change to its payload.
+func (j *Job) CheckPayloadChange() *job.Error {
+	if !j.HasSavedProgress() {
+		return nil
+	}
+	return job.Errorf(job.Conflict, "job_has_progress", "cannot change the payload of job %d because it has saved steps or a checkpoint for its current payload", j.ID).
+		WithHint("omit the payload to let the job resume; to start over with a new payload, submit a new job and cancel or delete job %d", j.ID)
+}
+
+// EverStarted reports whether the job has had an attempt. A revoked attempt counts only if it saved
+// progress. Once a job has started, ExpiresAt no longer applies to it.
 func (j *Job) EverStarted() bool {
-	if j.AttemptsDropped > 0 {
+	if j.AttemptsDropped > 0 || j.HasSavedProgress() {
 		return true
 	}
 	for i := range j.Attempts {

@@ -41,9 +41,10 @@ func (h *Handler) deadLetterRoutes() []rest.Route {
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/dead-letters/redrive", OperationID: "redriveDeadLetters", Tag: "dead-letters", Permission: access.Operate,
-			Summary:     "Redrive dead letters",
-			Description: "Returns the jobs to the pending state with a full set of attempts. You can also replace their payload and queue.",
-			Params:      dryRunParams, RequestBodyType: reflect.TypeFor[api.RedriveRequest](), SuccessResponses: responses,
+			Summary: "Redrive dead letters",
+			Description: "Returns the jobs to the pending state with a full set of attempts. You can also replace their payload and queue. " +
+				"You cannot replace the payload of a job that has saved durable steps or a checkpoint (409, job_has_progress).",
+			Params: dryRunParams, RequestBodyType: reflect.TypeFor[api.RedriveRequest](), SuccessResponses: responses, ErrorStatuses: []int{http.StatusConflict},
 			CurlExample: `"$ORRERY/v1/dead-letters/redrive?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
 			Handle:      h.redriveDeadLetters,
 		},

@@ -40,6 +40,11 @@ func (s *deadLetterRequest) admitEdit(j *model.Job) error {
 	if s.editAdmitter == nil || j.RunStep != nil || j.UnvalidatedInput { // either there is no edit to check, or the redrive will skip this job
 		return nil
 	}
+	if len(s.newPayload) > 0 {
+		if err := j.CheckPayloadChange(); err != nil {
+			return err
+		}
+	}
 	return submission.AdmitEdit(s.editAdmitter, j)
 }
 
