@@ -117,7 +117,7 @@ type AgentMessage struct {
 // Twin is an agent's desired and reported state, and the difference between them.
 type Twin struct {
 	job.Twin
-	Difference job.JSON `json:"difference,omitempty" doc:"A JSON merge patch that would make the reported state match the desired state. Absent if the reported state already matches."`
+	Difference job.JSON `json:"difference,omitempty" doc:"The desired fields that the agent is not known to have, as a JSON merge patch. Absent if and only if the twin has converged."`
 }
 
 // TwinList is a page of twins.
@@ -132,8 +132,8 @@ type TwinSummary struct {
 	Agent           string   `json:"agent" doc:"The agent's ID."`
 	DesiredVersion  uint64   `json:"desired_version,omitempty" doc:"The version of the desired state. Absent if no desired state is set."`
 	ReportedVersion uint64   `json:"reported_version,omitempty" doc:"The version of the reported state. Absent if the agent has not reported a state."`
-	ObservedVersion uint64   `json:"observed_version,omitempty" doc:"The version of the desired state that the agent had when it last reported its own state."`
-	Differs         bool     `json:"differs" doc:"True if the reported state does not match all of the desired state, or is unconfirmed after a restore or recovery."`
+	ObservedVersion uint64   `json:"observed_version,omitempty" doc:"The latest version of the desired state that the agent has applied or failed to apply since it last connected."`
+	Differs         bool     `json:"differs" doc:"True if the twin has not converged: the agent has not applied and confirmed the current desired state, or its reported state differs."`
 	Error           string   `json:"error,omitempty" doc:"The reason why the agent could not apply the desired state."`
 	UpdatedAt       job.Time `json:"updated_at" doc:"When the desired or reported state last changed."`
 }

@@ -19,7 +19,19 @@ import (
 	"github.com/spf13/cobra"
 )
 
-const unconfirmedTwinNote = "the agent has not confirmed its state since the last restore or recovery"
+// twinStatusNote explains why a twin that has not converged may have an outdated reported state. It
+// returns "" if the reported state is current.
+func twinStatusNote(t *api.Twin) string {
+	switch {
+	case t.Error != "":
+		return "the agent could not apply the desired state"
+	case t.Unconfirmed:
+		return "the agent has not confirmed its state since it last connected, or since a restore or recovery"
+	case t.ObservedVersion != 0 && t.ObservedVersion != t.Desired.Version:
+		return "the agent has not applied the latest desired state"
+	}
+	return ""
+}
 
 func newTwinCmd(a *app) *cobra.Command {
 	cmd := asCommandGroup(&cobra.Command{
@@ -77,8 +89,8 @@ func (a *app) showTwin(t *api.Twin, now time.Time) error {
 	as := "yes"
 	if t.Difference != nil {
 		as = "no"
-		if t.Unconfirmed {
-			as = "no, because " + unconfirmedTwinNote
+		if note := twinStatusNote(t); note != "" {
+			as = "no, because " + note
 		}
 	}
 	observed := ""
@@ -237,8 +249,8 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 			case t.Difference == nil:
 				a.out.StderrPrintf("agent %s matches its desired state\n", t.Agent)
 				return nil
-			case t.Unconfirmed:
-				a.out.StderrPrintf("all desired fields are listed, because %s\n", unconfirmedTwinNote)
+			case twinStatusNote(t) != "":
+				a.out.StderrPrintf("%s\n", twinStatusNote(t))
 			}
 			diff := a.out.NewTable("FIELD", "REPORTED", "DESIRED")
 			addTwinDiffRows(diff, "", t.Reported.State, t.Difference)

@@ -46,6 +46,9 @@ func (a *entryApplier) setAgent(c *command.SetAgent) error {
 	a.recordConnectionHistory(old, &next)
 	a.tables.Agents.Put(next.Key(), &next)
 	a.events.emit(t, next.Key(), next.Status.String())
+	if old == nil || old.Session != next.Session {
+		a.requireTwinConfirmation(next.Key())
+	}
 	return nil
 }
 

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -26,17 +27,31 @@ func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) erro
 		}
 	}
 	for _, next := range changed {
-		a.tables.Twins.Put(next.Key(), next)
-		side, event := next.Side(c.Side), job.TwinDesiredSet
-		if c.Side == model.TwinReported {
-			event = job.TwinReportedSet
-		}
-		if side.Version == a.index {
-			a.events.emit(event, next.Key(), fmt.Sprintf("version %d", side.Version))
-		}
+		a.putTwin(next, c.Side)
 	}
 	r.AffectedCount = len(changed)
 	return nil
+}
+
+// putTwin stores a twin and emits the event for the side that changed. The reported side includes
+// the observed version, the error and the Unconfirmed flag, because they affect convergence.
+func (a *entryApplier) putTwin(t *model.Twin, side model.TwinSide) {
+	a.tables.Twins.Put(t.Key(), t)
+	event := job.TwinDesiredSet
+	if side == model.TwinReported {
+		event = job.TwinReportedSet
+	}
+	a.events.emit(event, t.Key(), fmt.Sprintf("version %d", t.Side(side).Version))
+}
+
+// requireTwinConfirmation marks the twin of an agent that has opened a new session as unconfirmed.
+// The session may belong to a new process, on a device that has lost its state.
+func (a *entryApplier) requireTwinConfirmation(key model.Key) {
+	if old, _ := a.tables.Twins.Peek(key); old != nil {
+		if next := *old; next.RequireConfirmation() {
+			a.putTwin(&next, model.TwinReported)
+		}
+	}
 }
 
 // patchedTwin returns the twin that results from applying c, or nil if c leaves the twin unchanged.
@@ -44,6 +59,15 @@ func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model
 	namespace, id := key.Split()
 	if !a.tables.HasNamespace(namespace) {
 		return nil, reject(ErrNoNamespace(namespace))
+	}
+	if c.Session != "" {
+		agent, err := a.tables.Agents.Get(context.Background(), key)
+		if err != nil {
+			return nil, err
+		}
+		if agent == nil || agent.Session != c.Session {
+			return nil, reject(job.Errorf(job.Unavailable, "unavailable", "the report is not from the latest session of agent %s", id))
+		}
 	}
 	next := &model.Twin{Namespace: namespace, Agent: id}
 	if old, _ := a.tables.Twins.Peek(key); old != nil {
@@ -73,8 +97,12 @@ func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model
 		same, next.Unconfirmed = false, false
 	}
 	if a.isValidTwinVersion(c.SeenDesiredVersion) {
-		same = same && next.ObservedVersion == c.SeenDesiredVersion && next.Error == c.Error
-		next.ObservedVersion, next.Error = c.SeenDesiredVersion, c.Error
+		failure := c.Error
+		if next.Desired.Version == 0 {
+			failure = "" // the desired state was deleted, so no later report would clear the error
+		}
+		same = same && next.ObservedVersion == c.SeenDesiredVersion && next.Error == failure
+		next.ObservedVersion, next.Error = c.SeenDesiredVersion, failure
 	}
 	if same || next.Desired.Version == 0 && next.Reported.Version == 0 {
 		return nil, nil //nolint:nilnil // nil means that the twin is unchanged
@@ -88,8 +116,7 @@ func (a *entryApplier) isValidTwinVersion(version uint64) bool {
 	return version != 0 && version >= a.activeSettings.RestoreIndex && version <= a.index
 }
 
-// confirmsReportedState reports whether c shows that t's reported state is current again after a
-// restore or recovery.
+// confirmsReportedState reports whether c shows that t's reported state is current.
 func (a *entryApplier) confirmsReportedState(c *command.ChangeTwin, t *model.Twin) bool {
 	switch {
 	case c.Side != model.TwinReported || c.Error != "":
@@ -98,8 +125,8 @@ func (a *entryApplier) confirmsReportedState(c *command.ChangeTwin, t *model.Twi
 		return a.isValidTwinVersion(c.SeenDesiredVersion)
 	}
 	// A patch without a version may be unrelated to the desired state, such as a sensor reading. It
-	// counts only if the agent has never reported a version, as is the case for reports over HTTP.
-	return c.Replace || t.ObservedVersion == 0
+	// counts only if it contains all desired values itself.
+	return c.Replace || t.Desired.Version != 0 && c.Patch.Difference(t.Desired.State) == nil
 }
 
 func (a *entryApplier) deleteTwin(c *command.DeleteTwin) error {

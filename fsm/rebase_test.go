@@ -50,6 +50,7 @@ func twinReport(agent model.Key, patch string, version uint64) *command.ChangeTw
 
 func TestTwinMustBeConfirmedAfterHistoryLoss(t *testing.T) {
 	const state = `{"mode":1}`
+	const old = 1000 // a version from before the history was lost
 	afterHistoryLoss(t, func(h *harness) {
 		h.mustApply(&command.ChangeTwin{Agents: []model.Key{"agent", "replaced", "script"}, Patch: job.JSON(state)})
 		version := h.lastIndex
@@ -65,7 +66,6 @@ func TestTwinMustBeConfirmedAfterHistoryLoss(t *testing.T) {
 		if sensor := h.machine.Twin("sensor"); sensor.Desired.Version != 0 || sensor.Difference() != nil {
 			t.Errorf("got twin %+v with difference %s, want no desired state and no difference", sensor, sensor.Difference())
 		}
-		old := twin.ObservedVersion
 		h.mustReject(&command.ChangeTwin{Agents: []model.Key{"agent"}, Patch: job.JSON(state), Precondition: command.Precondition{ExpectedRev: old}}, "revision_conflict")
 
 		failed, replace := twinReport("agent", `{}`, testCounterBase), twinReport("replaced", state, 0)
@@ -76,11 +76,11 @@ func TestTwinMustBeConfirmedAfterHistoryLoss(t *testing.T) {
 			observed   uint64
 			difference string
 		}{
-			{"a late report of a lost version", twinReport("agent", state, old+100), old, state},
-			{"an unrelated report", twinReport("agent", `{"temperature":20}`, 0), old, state},
+			{"a late report of a lost version", twinReport("agent", state, old), 0, state},
+			{"an unrelated report", twinReport("agent", `{"temperature":20}`, 0), 0, state},
 			{"a failure", failed, testCounterBase, state},
 			{"a confirmation", twinReport("agent", `{}`, testCounterBase), testCounterBase, ""},
-			{"a complete report", replace, old, ""},
+			{"a complete report", replace, 0, ""},
 			{"a report from an agent that never sends versions", twinReport("script", state, 0), 0, ""},
 		} {
 			h.mustApply(step.report)

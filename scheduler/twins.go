@@ -29,7 +29,9 @@ func newTwinSync(h *wire.Hello) twinSync {
 	return twinSync{subscribed: true, ackedVersion: h.TwinVersion.Version, sentVersion: h.TwinVersion.Version}
 }
 
-// sendTwin sends an agent its desired state, unless the current version has already been sent.
+// sendTwin sends an agent its desired state, unless the agent has both received the current version
+// and reported on it. Every new session therefore receives the desired state, which prompts the
+// agent to confirm its twin.
 func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
 	if !a.twinSync.subscribed || !a.welcomeSent {
 		return
@@ -37,6 +39,9 @@ func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
 	m := wire.Twin{}
 	if row := t.scheduler.machine.Twin(a.key); row != nil {
 		m.DesiredVersion, m.Desired, m.Difference = row.Desired.Version, row.Desired.State, row.Difference()
+		if row.Desired.Version != 0 && row.ObservedVersion != row.Desired.Version {
+			a.twinSync.sentVersion, a.twinSync.ackedVersion = 0, 0
+		}
 	}
 	if m.DesiredVersion != a.twinSync.sentVersion {
 		a.twinSync.sentVersion, a.twinSync.ackOverdue = m.DesiredVersion, false
@@ -73,7 +78,10 @@ func (buf *reportProposer) handleTwinReport(a *agent, m *wire.Twin, fx *deferred
 	if size == 0 {
 		m.Reported = job.JSON("{}") // the agent sent no state, only the outcome of applying the desired state
 	}
-	c := &command.ChangeTwin{Agents: []model.Key{a.key}, Side: model.TwinReported, Patch: m.Reported, Replace: m.ReplaceReported, SeenDesiredVersion: m.DesiredVersion, Error: m.Error}
+	c := &command.ChangeTwin{
+		Agents: []model.Key{a.key}, Side: model.TwinReported, Patch: m.Reported, Replace: m.ReplaceReported,
+		SeenDesiredVersion: m.DesiredVersion, Error: m.Error, Session: session,
+	}
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		if a.sessionID != session {

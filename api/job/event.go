@@ -154,7 +154,8 @@ const (
 	// names the action.
 	AgentStopRequested EventType = "agent.stop_requested"
 	// TwinDesiredSet and TwinReportedSet report a change to an agent's desired or reported state.
-	// Detail has the new version.
+	// Detail has that state's version. TwinReportedSet also reports a change to the twin's
+	// ObservedVersion, Error or Unconfirmed field.
 	TwinDesiredSet  EventType = "twin.desired"
 	TwinReportedSet EventType = "twin.reported"
 	TwinDeleted     EventType = "twin.deleted"

@@ -860,25 +860,31 @@ type Twin struct {
 	// reported.
 	Desired  TwinState `json:"desired"`
 	Reported TwinState `json:"reported"`
-	// ObservedVersion is the latest version of Desired that the agent had received when it last
-	// reported. It is zero if the agent had received none.
+	// ObservedVersion is the latest version of Desired that the agent has applied or failed to
+	// apply. It is reset to zero when the agent connects, and by a restore or recovery.
 	ObservedVersion uint64 `json:"observed_version,omitempty"`
 	// Error describes why the agent could not apply the version in ObservedVersion. It is "" if the
 	// agent reported no error.
 	Error string `json:"error,omitempty"`
-	// Unconfirmed is true after a restore or recovery, until the agent has confirmed its reported
-	// state. The agent may have changed its state in the part of the history that was lost.
+	// Unconfirmed is true if Reported may be out of date. It is set when the agent connects, and by
+	// a restore or recovery. It is cleared when the agent confirms its state.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
-// Difference returns the changes that would make the reported state match the desired state, as a
-// JSON merge patch. It returns nil if no changes are needed. While the reported state is
-// unconfirmed, the patch contains every desired field.
+// Difference returns the desired fields that the agent is not known to have, as a JSON merge patch.
+// It returns nil if and only if the twin has converged.
 func (t *Twin) Difference() JSON {
-	if t.Unconfirmed && len(t.Reported.State) > 0 {
-		return JSON("{}").Difference(t.Desired.State)
+	if t.Desired.Version == 0 {
+		return nil
 	}
-	return t.Reported.State.Difference(t.Desired.State)
+	if t.Unconfirmed {
+		return t.Desired.State
+	}
+	difference := t.Reported.State.Difference(t.Desired.State)
+	if difference == nil && (t.Error != "" || t.ObservedVersion != 0 && t.ObservedVersion != t.Desired.Version) {
+		return t.Desired.State
+	}
+	return difference
 }
 
 // Workflow describes a workflow across all its versions. New runs use the newest version by

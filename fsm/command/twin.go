@@ -27,6 +27,9 @@ type ChangeTwin struct {
 	// the ObservedVersion and Error fields of job.Twin.
 	SeenDesiredVersion uint64 `msg:"s,omitempty"`
 	Error              string `msg:"e,omitempty"`
+	// Session is the agent's session in which the report arrived, or "" for a request over HTTP.
+	// The command is rejected unless this is the agent's latest session.
+	Session string `msg:"se,omitempty"`
 }
 
 // Kind implements Command.

@@ -12,8 +12,8 @@ import (
 func (z *ChangeTwin) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.Side == 0 {
 		zb0001Len--
@@ -30,6 +30,10 @@ func (z *ChangeTwin) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Error == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.Session == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -71,6 +75,11 @@ func (z *ChangeTwin) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			o = msgp.AppendString(o, z.Error)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "se"
+			o = append(o, 0xa2, 0x73, 0x65)
+			o = msgp.AppendString(o, z.Session)
 		}
 	}
 	return
@@ -161,6 +170,12 @@ func (z *ChangeTwin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Error")
 				return
 			}
+		case "se":
+			z.Session, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Session")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -179,7 +194,7 @@ func (z *ChangeTwin) Msgsize() (s int) {
 	for za0001 := range z.Agents {
 		s += msgp.StringPrefixSize + len(string(z.Agents[za0001]))
 	}
-	s += 2 + msgp.Uint8Size + 2 + msgp.BytesPrefixSize + len([]byte(z.Patch)) + 2 + msgp.BoolSize + 2 + z.Precondition.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Error)
+	s += 2 + msgp.Uint8Size + 2 + msgp.BytesPrefixSize + len([]byte(z.Patch)) + 2 + msgp.BoolSize + 2 + z.Precondition.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.StringPrefixSize + len(z.Session)
 	return
 }
 

@@ -8,7 +8,7 @@ import (
 var _ = registerSamples(
 	&ChangeTwin{
 		Agents: []model.Key{"a"}, Side: model.TwinReported, Patch: job.JSON(`{"a":1}`), Replace: true,
-		Precondition: Precondition{MustExist: true, ExpectedRev: 1}, SeenDesiredVersion: 2, Error: "e",
+		Precondition: Precondition{MustExist: true, ExpectedRev: 1}, SeenDesiredVersion: 2, Error: "e", Session: "s",
 	},
 	&DeleteTwin{Agent: "a"},
 )

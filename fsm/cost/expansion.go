@@ -18,7 +18,7 @@ func (e *Estimator) WriteAmplificationBytes(it *command.Item) int {
 		return 0
 	}
 	switch it.Command.(type) {
-	case *command.RecordTick, *command.TriggerSchedule, *command.ReportTicks, *command.ChangeTwin, *command.AdvanceOperation:
+	case *command.RecordTick, *command.TriggerSchedule, *command.ReportTicks, *command.ChangeTwin, *command.SetAgent, *command.AdvanceOperation:
 		e.liveStore.SwapMu.RLock()
 		defer e.liveStore.SwapMu.RUnlock()
 	}
@@ -52,6 +52,10 @@ func (e *Estimator) WriteAmplificationBytes(it *command.Item) int {
 			}
 		}
 		return size
+	case *command.SetAgent:
+		if t, _ := e.liveStore.Tables.Twins.Peek(c.Agent.Key()); t != nil {
+			return t.Msgsize()
+		}
 	case *command.LabelAgents:
 		return len(c.IDs) * c.Set.Msgsize()
 	case *command.Redrive:

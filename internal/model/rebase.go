@@ -14,5 +14,5 @@ func RebaseTwin(t *Twin, base uint64) {
 	if t.Reported.Version != 0 {
 		t.Reported.Version = base
 	}
-	t.Unconfirmed = true
+	t.RequireConfirmation()
 }

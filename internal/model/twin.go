@@ -19,14 +19,14 @@ type Twin struct {
 	// reported.
 	Desired  job.TwinState `json:"desired" msg:"d"`
 	Reported job.TwinState `json:"reported" msg:"r"`
-	// ObservedVersion is the latest version of Desired that the agent had received when it last
-	// reported. It is zero if the agent had received none.
+	// ObservedVersion is the latest version of Desired that the agent has applied or failed to
+	// apply. It is reset to zero when the agent connects, and by a restore or recovery.
 	ObservedVersion uint64 `json:"observed_version,omitempty" msg:"s,omitempty"`
 	// Error describes why the agent could not apply the version in ObservedVersion. It is "" if the
 	// agent reported no error.
 	Error string `json:"error,omitempty" msg:"e,omitempty"`
-	// Unconfirmed is true after a restore or recovery, until the agent has confirmed its reported
-	// state. The agent may have changed its state in the part of the history that was lost.
+	// Unconfirmed is true if Reported may be out of date. It is set when the agent connects, and by
+	// a restore or recovery. It is cleared when the agent confirms its state.
 	Unconfirmed bool `json:"unconfirmed,omitempty" msg:"u,omitempty"`
 }
 
@@ -58,14 +58,33 @@ func (t *Twin) Side(s TwinSide) *job.TwinState {
 	return &t.Desired
 }
 
-// Difference returns the changes that would make the reported state match the desired state, as a
-// JSON merge patch. It returns nil if no changes are needed. While the reported state is
-// unconfirmed, the patch contains every desired field.
+// RequireConfirmation records that the agent's state may have changed since its last report. It
+// reports whether t changed.
+func (t *Twin) RequireConfirmation() bool {
+	unconfirmed := t.Reported.Version != 0
+	changed := t.Unconfirmed != unconfirmed || t.ObservedVersion != 0
+	t.Unconfirmed, t.ObservedVersion, t.Error = unconfirmed, 0, ""
+	return changed
+}
+
+// Difference returns the desired fields that the agent is not known to have, as a JSON merge patch.
+// It returns nil if and only if the twin has converged.
+//
+// The patch contains every desired field if the reported state is unconfirmed. The same is true if
+// the documents match, but the agent has failed to apply the desired state or has only applied an
+// earlier version.
 //
 //apigen:public
 func (t *Twin) Difference() job.JSON {
-	if t.Unconfirmed && len(t.Reported.State) > 0 {
-		return job.JSON("{}").Difference(t.Desired.State)
+	if t.Desired.Version == 0 {
+		return nil
 	}
-	return t.Reported.State.Difference(t.Desired.State)
+	if t.Unconfirmed {
+		return t.Desired.State
+	}
+	difference := t.Reported.State.Difference(t.Desired.State)
+	if difference == nil && (t.Error != "" || t.ObservedVersion != 0 && t.ObservedVersion != t.Desired.Version) {
+		return t.Desired.State
+	}
+	return difference
 }

@@ -200,6 +200,7 @@ func (w *twinWorkload) check(node, agent string, t *api.Twin, activity []activit
 			}
 		}
 	}
+	var lastReport activityRecord // a new process removes the fields that earlier processes reported
 	for _, r := range activity {
 		switch {
 		case r.Agent != agent:
@@ -209,10 +210,11 @@ func (w *twinWorkload) check(node, agent string, t *api.Twin, activity []activit
 				l.add(19, "agent %s received an invalid desired state: %s", agent, r.Desired)
 			}
 		case r.Kind == "told":
-			if got := reported[fmt.Sprint("told-", r.PID)]; got < r.ReportedCounter {
-				l.add(19, "%s: the reported counter of agent %s (PID %d) is %d, want at least %d", node, agent, r.PID, got, r.ReportedCounter)
-			}
+			lastReport = r
 		}
+	}
+	if got := reported[fmt.Sprint("told-", lastReport.PID)]; got < lastReport.ReportedCounter {
+		l.add(19, "%s: the reported counter of agent %s (PID %d) is %d, want at least %d", node, agent, lastReport.PID, got, lastReport.ReportedCounter)
 	}
 	if !reflect.DeepEqual(taken, desired) {
 		l.add(19, "agent %s last applied %v, but the desired state on %s is %v", agent, taken, node, desired)

@@ -42,9 +42,9 @@ func (h *Handler) TwinResource() rest.Resource {
 				"agent":            "The agent's ID.",
 				"desired":          "The state that the agent should reach.",
 				"reported":         "The state that the agent last reported.",
-				"observed_version": "The desired-state version that the agent had when it sent its last report.",
+				"observed_version": "The latest version of the desired state that the agent has applied or failed to apply since it last connected.",
 				"error":            "Why the agent could not apply its desired state (the version in the observed_version field). Omitted if there was no error.",
-				"unconfirmed": "True after a restore or recovery, until the agent has confirmed its reported state. " +
+				"unconfirmed": "True after the agent connects, and after a restore or recovery, until the agent has confirmed its reported state. " +
 					"Until then, the difference contains every desired field.",
 			},
 			"TwinState": {
@@ -64,7 +64,7 @@ func (h *Handler) twinRoutes() []rest.Route {
 			Method: http.MethodGet, Path: "/v1/twins", OperationID: "listTwins", Tag: "twins", Permission: access.View,
 			Summary: "List twins",
 			Params: slices.Concat([]rest.Param{
-				{Name: "differs", Kind: "boolean", Doc: "If true, return only twins whose reported state does not yet match the desired state. " +
+				{Name: "differs", Kind: "boolean", Doc: "If true, return only twins that have not converged. " +
 					"If false, return only twins that have converged."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page of twins without their state documents, sorted by agent ID. The Link header with rel=next points to the next page.", JSONBodyType: reflect.TypeFor[api.TwinList]()}},

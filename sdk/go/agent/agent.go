@@ -97,6 +97,7 @@ func New(cfg Config) (*Agent, error) {
 		hooks: cfg.Hooks, newestAttemptByJob: make(map[job.ID]*attempt),
 	}
 	a.callRegistry.executor = a.executor
+	a.twin.reportSlot = make(chan struct{}, 1)
 	a.twin.sendQueue, a.twin.desiredChanged, a.twin.reconnected = a.executor.sendQueue, make(chan struct{}, 1), make(chan struct{}, 1)
 	return a, nil
 }

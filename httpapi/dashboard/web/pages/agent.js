@@ -129,7 +129,7 @@ function Twin({ id }) {
   const differs = twin.difference !== undefined;
   return html`<${Card} title=${html`Twin <small>${differs ? "not converged" : "converged"}</small>`} actions=${html`<${Actions} of=${[change]} />`}>
     ${twin.error && html`<p class="wrong">${twin.error}</p>`}
-    ${differs && twin.unconfirmed && html`<p class="dim">The agent has not confirmed its state since the last restore or recovery.</p>`}
+    ${differs && twin.unconfirmed && html`<p class="dim">The agent has not confirmed its state since it last connected, or since a restore or recovery.</p>`}
     <div class="cards narrow">
       <div><h3>Desired</h3><${JsonView} value=${twin.desired.state ?? null} /></div>
       <div><h3>Reported</h3><${JsonView} value=${twin.reported.state ?? null} /></div>

@@ -1,0 +1,298 @@
+package simulation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+const (
+	deviceID = "pump"
+	twinPath = "/v1/agents/" + deviceID + "/twin"
+)
+
+// The behaviors of a device's twin handler.
+const (
+	handlerWorks    = "works"
+	handlerHasNoFan = "has no fan" // applies and returns every field but "fan"
+	handlerFails    = "fails"
+	handlerHangs    = "hangs"
+	handlerMissing  = "is missing"
+)
+
+// device is a machine that a Go agent configures. It outlives the agent's processes.
+type device struct {
+	episode *episode
+	agent   *agent.Agent
+
+	mu       sync.Mutex
+	behavior string
+	state    job.JSON // the true state
+	// applied is the desired state of the current process's latest handler call, or nil unless that
+	// call has succeeded.
+	applied job.JSON
+	// hanging is true if a handler call of the current process will never return.
+	hanging bool
+	// reportedMode is true if the device has passed its mode to Report since the handler last
+	// succeeded. Omitting the mode from the handler's result may then not remove it.
+	reportedMode bool
+}
+
+func (d *device) apply(ctx context.Context, desired job.JSON) (map[string]any, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.applied = nil
+	switch d.behavior {
+	case handlerFails:
+		d.state = d.state.MergePatch(job.JSON(`{"mode":"broken"}`))
+		return nil, errors.New("the valve is stuck")
+	case handlerHangs:
+		d.state, d.hanging = d.state.MergePatch(job.JSON(`{"mode":"busy"}`)), true
+		d.mu.Unlock()
+		<-ctx.Done()
+		d.mu.Lock()
+		return nil, ctx.Err()
+	case handlerHasNoFan:
+		d.state = desired.MergePatch(job.JSON(`{"fan":null}`))
+	default:
+		d.state = desired
+	}
+	d.applied = desired
+	result := map[string]any{}
+	if d.reportedMode {
+		result["mode"], d.reportedMode = nil, false
+	}
+	err := json.Unmarshal(d.state, &result)
+	return result, err
+}
+
+// start starts a new agent process. If powerLoss is true, the device loses its state.
+func (d *device) start(behavior string, powerLoss bool) {
+	e := d.episode
+	process := &simulatedAgent{episode: e, done: make(chan struct{})}
+	a, err := agent.New(agent.Config{
+		ID: deviceID, Addrs: []string{nodeURL}, Log: slog.New(slog.DiscardHandler), DrainTimeout: time.Second,
+		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: process.dial}},
+	})
+	if err != nil {
+		e.t.Fatal(err)
+	}
+	agent.Handle(a, "work", runJobScript)
+	if behavior != handlerMissing {
+		agent.HandleTwin(a, d.apply)
+	}
+	d.agent, d.behavior, d.applied, d.hanging = a, behavior, nil, false
+	if powerLoss {
+		d.state = job.JSON("{}")
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		defer close(process.done)
+		_ = a.Run(ctx) // Run may fail, because the test kills the agent
+	}()
+	process.stopAndWait = func() { cancel(); <-process.done }
+	e.agents[deviceID] = process
+}
+
+func (d *device) report(patch string) {
+	if err := d.agent.Report(context.Background(), job.JSON(patch)); err != nil {
+		d.episode.failf("report %s: %v", patch, err)
+	}
+}
+
+// injectRandomFault changes the device, its twin or the cluster, and describes the change.
+func (d *device) injectRandomFault(r *rand.Rand) string {
+	e := d.episode
+	oneOf := func(options ...string) string { return options[r.IntN(len(options))] }
+	switch r.IntN(12) {
+	case 0, 1, 2:
+		patch := oneOf(`{"mode":"day"}`, `{"mode":"night"}`, `{"mode":null}`, `{"fan":{"speed":3,"angle":1}}`, `{"fan":{"angle":null}}`, `{"fan":null}`)
+		e.send(operation{MethodOrAction: http.MethodPatch, Path: twinPath + "/desired", Body: patch})
+		return "desire " + patch
+	case 3, 4:
+		action, powerLoss, deleteAgent := oneOf(doKillAgent, doStopAgent), r.IntN(2) == 0, r.IntN(4) == 0
+		behavior := oneOf(handlerWorks, handlerWorks, handlerWorks, handlerHasNoFan, handlerFails, handlerHangs, handlerMissing)
+		e.agents[deviceID].injectFault(action)
+		if deleteAgent {
+			time.Sleep(time.Second)
+			e.send(operation{MethodOrAction: http.MethodDelete, Path: "/v1/agents/" + deviceID})
+		}
+		d.start(behavior, powerLoss)
+		return fmt.Sprintf("%s and start with a handler that %s (power loss: %t, agent deleted: %t)", action, behavior, powerLoss, deleteAgent)
+	case 5:
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.behavior != handlerMissing {
+			d.behavior = oneOf(handlerWorks, handlerWorks, handlerFails, handlerHangs)
+		}
+		return "the handler now " + d.behavior
+	case 6:
+		const patch = `{"mode":"manual"}`
+		d.mu.Lock()
+		d.state, d.reportedMode = d.state.MergePatch(job.JSON(patch)), true
+		d.mu.Unlock()
+		d.report(patch)
+		return "the device changes and reports " + patch
+	case 7:
+		e.send(operation{MethodOrAction: http.MethodDelete, Path: twinPath})
+		return "delete the twin"
+	case 8:
+		action := oneOf(doAudit, doRestore)
+		e.execute(operation{MethodOrAction: action})
+		return action
+	default:
+		action := oneOf(doDisconnect, doDisconnect, doFailover, doRestart)
+		e.execute(operation{MethodOrAction: action, Agent: deviceID, Duration: time.Second})
+		return action
+	}
+}
+
+// settle waits until the agent has reconnected and its handler has had a chance to run.
+func (d *device) settle() {
+	time.Sleep(15 * time.Second)
+	d.mu.Lock()
+	mayRetry := d.applied == nil && d.behavior == handlerWorks && !d.hanging
+	d.mu.Unlock()
+	if mayRetry {
+		time.Sleep(time.Minute) // the handler's maximum backoff
+	}
+	synctest.Wait()
+}
+
+// check compares the cluster's view of the device with its true state.
+func (d *device) check() {
+	e := d.episode
+	w := e.send(operation{MethodOrAction: http.MethodGet, Path: twinPath})
+	if w.Code == http.StatusNotFound {
+		return
+	}
+	var twin api.Twin
+	if err := json.Unmarshal(w.Body.Bytes(), &twin); err != nil || w.Code != http.StatusOK {
+		e.failf("GET %s returned %d: %s", twinPath, w.Code, w.Body)
+	}
+	differing := listAll[api.TwinSummary](e, "", "/v1/twins?differs=true", "twins")
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	desired := twin.Desired.State
+	applied := desired != nil && d.applied != nil && d.applied.Equal(desired)
+	want := desired == nil || applied && d.state.Difference(desired) == nil
+	if !applied && string(desired) == "{}" && twin.Error == "" {
+		want = twin.Difference == nil // any call to Report confirms an empty desired state
+	}
+	switch {
+	case (twin.Difference == nil) != want || (len(differing) == 0) != want:
+		e.failf("got twin %s and %d differing twins, want converged=%t because the device has %s", w.Body, len(differing), want, d.state)
+	case applied && !twin.Reported.State.Equal(d.state):
+		e.failf("got reported state %s, but the device has %s", twin.Reported.State, d.state)
+	case desired != nil && !applied && d.behavior == handlerWorks && !d.hanging:
+		e.failf("the handler works, but has not applied %s", desired)
+	case desired != nil && d.applied == nil && d.behavior == handlerFails && !d.hanging && twin.Error == "":
+		e.failf("got twin %s, want the handler's error", w.Body)
+	}
+}
+
+// simulateDevice calls fn with a device whose agent has just started with a working handler.
+func simulateDevice(t *testing.T, fn func(*episode, *device)) {
+	t.Helper()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e := newEpisode(t, dir, 0)
+		e.startNode()
+		defer func() {
+			e.stopAll()
+			time.Sleep(time.Hour) // lets the timeouts of abandoned connections expire
+		}()
+		d := &device{episode: e}
+		d.start(handlerWorks, true)
+		fn(e, d)
+	})
+}
+
+// TestTwinMatchesDevice injects random faults, alone and in quick succession. After they have
+// settled, the twin must have converged if and only if the device is in the desired state and its
+// current process has applied that state.
+func TestTwinMatchesDevice(t *testing.T) {
+	t.Parallel()
+	for i := range uint64(testenv.NormalOrLong(2, 40)) {
+		seed := *flagFirstSeed + i
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			simulateDevice(t, func(e *episode, d *device) {
+				r := rand.New(rand.NewPCG(seed, 2))
+				var history []string
+				for range testenv.NormalOrLong(20, 60) {
+					for range 1 + r.IntN(3) {
+						history = append(history, d.injectRandomFault(r))
+						time.Sleep(time.Duration(r.IntN(3)) * 400 * time.Millisecond)
+					}
+					d.settle()
+					if d.check(); e.failureCount.Load() > 0 {
+						e.t.Fatalf("faults:\n%s", strings.Join(history, "\n"))
+					}
+					history = append(history, "settle")
+				}
+			})
+		})
+	}
+}
+
+// TestReportedFieldsCanBeRemoved removes fields through Report and through the handler's result.
+// Neither may remove the other's fields.
+func TestReportedFieldsCanBeRemoved(t *testing.T) {
+	t.Parallel()
+	simulateDevice(t, func(e *episode, d *device) {
+		for _, step := range []struct{ desire, report, want string }{
+			{desire: `{"mode":"day","fan":{"speed":3,"angle":1}}`, want: `{"mode":"day","fan":{"speed":3,"angle":1}}`},
+			{report: `{"serial":7,"fan":{"rpm":900}}`, want: `{"mode":"day","serial":7,"fan":{"speed":3,"angle":1,"rpm":900}}`},
+			{desire: `{"mode":null,"fan":{"angle":null}}`, want: `{"serial":7,"fan":{"speed":3,"rpm":900}}`},
+			{report: `{"serial":null,"fan":{"rpm":null}}`, want: `{"fan":{"speed":3}}`},
+			{desire: `{"fan":null}`, want: `{}`},
+		} {
+			if step.report != "" {
+				d.report(step.report)
+			} else {
+				e.send(operation{MethodOrAction: http.MethodPatch, Path: twinPath + "/desired", Body: step.desire})
+			}
+			time.Sleep(time.Second)
+			var twin api.Twin
+			if e.get("", twinPath, &twin); !twin.Reported.State.Equal(job.JSON(step.want)) {
+				e.failf("after %+v: got reported state %s", step, twin.Reported.State)
+			}
+		}
+	})
+}
+
+// TestReconnectDoesNotRepeatTwinHandler checks that a process confirms its twin after a reconnect
+// without applying the same desired state again.
+func TestReconnectDoesNotRepeatTwinHandler(t *testing.T) {
+	t.Parallel()
+	simulateDevice(t, func(e *episode, d *device) {
+		e.send(operation{MethodOrAction: http.MethodPatch, Path: twinPath + "/desired", Body: `{"mode":"day"}`})
+		time.Sleep(time.Second)
+		d.mu.Lock()
+		d.behavior = handlerFails
+		d.mu.Unlock()
+		for _, action := range []string{doDisconnect, doFailover, doRestart} {
+			e.execute(operation{MethodOrAction: action, Agent: deviceID, Duration: time.Second})
+			d.settle()
+			var twin api.Twin
+			if e.get("", twinPath, &twin); twin.Difference != nil || twin.Error != "" {
+				e.failf("after a %s: got difference %s and error %q, want neither", action, twin.Difference, twin.Error)
+			}
+		}
+	})
+}
