@@ -27,6 +27,9 @@ type jobStep struct {
 	// job and parses the result with parseSubmission.
 	dynamicSubmission *template
 	parseSubmission   func(raw []byte) (*model.Template, []job.FieldError)
+	// retryDefaults holds the default "retry" and "max_attempts" options if they can be merged only
+	// after evaluation; see inheritedOptions. Otherwise it is nil.
+	retryDefaults *template
 	// computedOptions lists the job fields that contain an expression, except for dataFields.
 	computedOptions []string
 }
@@ -35,7 +38,7 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 	tmpl := j.staticTemplate
 	switch {
 	case j.dynamicSubmission != nil:
-		raw, evalErr := j.dynamicSubmission.render(sc)
+		raw, evalErr := j.renderSubmission(sc)
 		if evalErr != nil {
 			return evalErr
 		}
@@ -139,37 +142,10 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 	if placement := mappingValue(n, "placement"); placement != nil && perAgent && !p.options.AlreadyStored {
 		p.errorf(placement, joinPath(path, "placement"), `placement cannot be combined with "agents", because each job runs on one specific agent; remove placement`)
 	}
-	add := func(key, value *yaml.Node) {
-		if perAgent && (key.Value == "requires" || key.Value == "placement") {
-			return // see loopSpec.itemAgentSelector
-		}
-		if key.Value != "retry" || value.Kind != yaml.MappingNode {
-			fields = append(fields, key, value)
-			return
-		}
-		// Move "max_attempts" out of the "retry" object. A step may set the field there, but a job
-		// submission expects it at the top level.
-		rest := *value
-		rest.Content = nil
-		for i := 0; i+1 < len(value.Content); i += 2 {
-			switch value.Content[i].Value {
-			case "max_attempts":
-				fields = append(fields, value.Content[i], value.Content[i+1])
-			case "on", "except":
-				rest.Content = append(rest.Content, value.Content[i], asErrorPatternList(value.Content[i+1]))
-			default:
-				rest.Content = append(rest.Content, value.Content[i], value.Content[i+1])
-			}
-		}
-		if len(rest.Content) > 0 {
-			fields = append(fields, key, &rest)
-		}
-	}
-	own := make(map[string]bool)
 	suggestible := slices.Concat(stepFieldNames, []string{"max_attempts", "delay"})
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
-		if own[key.Value] = true; !slices.Contains(stepFieldNames, key.Value) {
+		if !slices.Contains(stepFieldNames, key.Value) {
 			if key.Value == "payload" || key.Value == "type" {
 				p.errorf(key, joinPath(path, key.Value), "a job step has no %q field; use %q instead", key.Value, map[string]string{"payload": "with", "type": "job"}[key.Value])
 				continue
@@ -182,22 +158,27 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 				p.errorf(key, joinPath(path, key.Value), "%s is not a known field; did you mean %q?", key.Value, field)
 				continue
 			}
-			add(key, n.Content[i+1])
+			fields = appendJobOption(fields, key, n.Content[i+1])
 		}
 	}
-	if p.jobDefaults != nil {
-		for i := 0; i+1 < len(p.jobDefaults.Content); i += 2 {
-			if key := p.jobDefaults.Content[i]; !own[key.Value] {
-				add(key, p.jobDefaults.Content[i+1])
-			}
-		}
+	inherited, retryDefaults := p.inheritedOptions(n)
+	fields = append(fields, inherited...)
+	if perAgent { // see loopSpec.itemAgentSelector
+		fields = slices.Concat(slices.DeleteFunc(slices.Collect(slices.Chunk(fields, 2)), func(pair []*yaml.Node) bool {
+			return pair[0].Value == "requires" || pair[0].Value == "placement"
+		})...)
 	}
 	s := &jobStep{parseSubmission: p.options.ParseSubmission}
+	if len(retryDefaults) > 0 {
+		// This call only validates the defaults. The next one replaces s.staticTemplate.
+		p.parseStaticSubmission(&yaml.Node{Kind: yaml.MappingNode, Content: slices.Concat(fields[:2], retryDefaults)}, path, s)
+		s.retryDefaults = p.readTemplate(yamldoc.StringifyJobFields(&yaml.Node{Kind: yaml.MappingNode, Content: retryDefaults}), at, path)
+	}
 	node := yamldoc.StringifyJobFields(&yaml.Node{Kind: yaml.MappingNode, Content: fields, Line: n.Line, Column: n.Column})
 	p.parseStaticSubmission(node, path, s)
 	before := len(p.pendingExpressions)
 	whole := p.readTemplate(node, at, path)
-	fixed := len(p.pendingExpressions) == before
+	fixed := len(p.pendingExpressions) == before && s.retryDefaults == nil
 	with := mappingValue(n, "with")
 	if with != nil {
 		if v := mappingValue(node, "payload_bytes"); v != nil && !p.options.AlreadyStored {
@@ -225,15 +206,6 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 	return s
 }
 
-// asErrorPatternList converts a single error pattern to a list, which a job submission requires. An
-// expression is left unchanged, and must evaluate to a list.
-func asErrorPatternList(n *yaml.Node) *yaml.Node {
-	if n.Kind != yaml.ScalarNode || hasExpression(n) {
-		return n
-	}
-	return &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq", Content: []*yaml.Node{n}, Line: n.Line, Column: n.Column}
-}
-
 // parseStaticSubmission validates the fields of a submission that contain no expressions, and
 // stores them in s.staticTemplate.
 func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
@@ -245,6 +217,8 @@ func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
 			fixed.Content = append(fixed.Content, n.Content[i], n.Content[i+1])
 		case n.Content[i].Value == "type":
 			fixed.Content = append(fixed.Content, n.Content[i], &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "computed"})
+		case n.Content[i].Value == "retry" && isComputedRetry(n.Content[i+1]):
+			s.computedOptions = append(s.computedOptions, "retry", "max_attempts")
 		case !slices.Contains(dataFields, n.Content[i].Value):
 			s.computedOptions = append(s.computedOptions, n.Content[i].Value)
 		}

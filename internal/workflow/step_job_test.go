@@ -77,3 +77,34 @@ func TestAgentsStepHonorsRequires(t *testing.T) {
 		}
 	}
 }
+
+// max_attempts and the rest of retry are inherited separately, whether they are literal or computed.
+func TestRetryDefaults(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct{ defaults, step, want string }{
+		{`retry: {max_attempts: 7}`, `max_attempts: 1`, "1 0s"},
+		{`max_attempts: 2`, `retry: {max_attempts: 7}`, "7 0s"},
+		{`retry: {max_attempts: 1}`, `retry: {initial: 9s}`, "1 9s"},
+		{`retry: {max_attempts: 7, initial: 9s}`, `retry: {max_attempts: 2}`, "2 9s"},
+		{`retry: {max_attempts: 7, initial: 9s}`, `retry: {initial: 3s}`, "7 3s"},
+		{`retry: {max_attempts: 7, initial: 9s}`, `retry: {}`, "7 0s"},
+		{`retry: {max_attempts: 7, initial: 9s}`, `priority: 1`, "7 9s"},
+		{`priority: 1`, `retry: {max_attempts: 7, initial: 9s}`, "7 9s"},
+	} {
+		compute := strings.NewReplacer("retry: {", `retry: '${{ {`, "}", `} }}'`, "max_attempts: 7,", `"max_attempts": 7,`, "initial: 9s", `"initial": "9s"`, "initial: 3s", `"initial": "3s"`)
+		variants := func(option string) []string {
+			return []string{option, strings.Replace(compute.Replace(option), "{max_attempts", `{"max_attempts"`, 1)}
+		}
+		for _, defaults := range variants(tc.defaults) {
+			for _, step := range variants(tc.step) {
+				fields := "defaults: {" + defaults + "}, steps: [{job: t, " + step + "}]"
+				jobs, runErr := submittedJobs(t, fields, `{}`)
+				if len(jobs) != 1 {
+					t.Errorf("%s: %+v", fields, runErr)
+				} else if got := fmt.Sprint(jobs[0].MaxAttempts, " ", jobs[0].Retry.Initial.Duration()); got != tc.want {
+					t.Errorf("%s: got %s, want %s", fields, got, tc.want)
+				}
+			}
+		}
+	}
+}

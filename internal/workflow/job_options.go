@@ -1,0 +1,133 @@
+package workflow
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"go.yaml.in/yaml/v3"
+)
+
+// A step may write max_attempts inside the "retry" object, but a job submission has it at the top
+// level. The functions in this file move it there before they merge a step's options with the
+// workflow's defaults. A "retry" object that contains nothing else is removed.
+
+// appendJobOption appends a job option to the keys and values of a YAML mapping.
+func appendJobOption(fields []*yaml.Node, key, value *yaml.Node) []*yaml.Node {
+	if key.Value != "retry" || value.Kind != yaml.MappingNode {
+		return append(fields, key, value)
+	}
+	rest := *value
+	rest.Content = nil
+	for pair := range slices.Chunk(value.Content, 2) {
+		switch pair[0].Value {
+		case "max_attempts":
+			fields = append(fields, pair...)
+		case "on", "except":
+			rest.Content = append(rest.Content, pair[0], asErrorPatternList(pair[1]))
+		default:
+			rest.Content = append(rest.Content, pair...)
+		}
+	}
+	if len(rest.Content) > 0 || len(value.Content) == 0 {
+		fields = append(fields, key, &rest)
+	}
+	return fields
+}
+
+// asErrorPatternList converts a single error pattern to a list, which a job submission requires. An
+// expression is left unchanged, and must evaluate to a list.
+func asErrorPatternList(n *yaml.Node) *yaml.Node {
+	if n.Kind != yaml.ScalarNode || hasExpression(n) {
+		return n
+	}
+	return &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq", Content: []*yaml.Node{n}, Line: n.Line, Column: n.Column}
+}
+
+// normalizeJobOptions applies appendJobOption to each field of n, which may be nil.
+func normalizeJobOptions(n *yaml.Node) *yaml.Node {
+	out := &yaml.Node{Kind: yaml.MappingNode}
+	if n != nil && n.Kind == yaml.MappingNode {
+		for pair := range slices.Chunk(n.Content, 2) {
+			out.Content = appendJobOption(out.Content, pair[0], pair[1])
+		}
+	}
+	return out
+}
+
+// isComputedRetry reports whether a "retry" option is an expression, whose fields are not known yet.
+func isComputedRetry(value *yaml.Node) bool {
+	return value != nil && value.Kind == yaml.ScalarNode && hasExpression(value)
+}
+
+// inheritedOptions returns the keys and values of the defaults that a step does not override. If
+// either "retry" option is an expression, the result decides which of "retry" and "max_attempts"
+// the step inherits. Those two defaults are then returned separately, for renderSubmission.
+func (p *parser) inheritedOptions(step *yaml.Node) (inherited, retryDefaults []*yaml.Node) {
+	own, defaults := normalizeJobOptions(step), normalizeJobOptions(p.jobDefaults)
+	computed := isComputedRetry(mappingValue(own, "retry")) || isComputedRetry(mappingValue(defaults, "retry"))
+	for pair := range slices.Chunk(defaults.Content, 2) {
+		if name := pair[0].Value; computed && (name == "retry" || name == "max_attempts") {
+			retryDefaults = append(retryDefaults, pair...)
+		} else if mappingValue(own, name) == nil {
+			inherited = append(inherited, pair...)
+		}
+	}
+	return inherited, retryDefaults
+}
+
+// renderSubmission evaluates the step's job submission and merges retryDefaults into it.
+func (j *jobStep) renderSubmission(sc *evalScope) (job.JSON, *evalError) {
+	raw, evalErr := j.dynamicSubmission.render(sc)
+	if evalErr != nil || j.retryDefaults == nil && !slices.Contains(j.computedOptions, "retry") {
+		return raw, evalErr
+	}
+	var fields []byte
+	var own []string
+	eachJobOption(raw, func(name []byte, value job.JSON) {
+		fields, own = appendJSONField(fields, name, value), append(own, string(name))
+	})
+	if j.retryDefaults != nil {
+		defaults, evalErr := j.retryDefaults.render(sc)
+		if evalErr != nil {
+			return nil, evalErr
+		}
+		eachJobOption(defaults, func(name []byte, value job.JSON) {
+			if !slices.Contains(own, string(name)) {
+				fields = appendJSONField(fields, name, value)
+			}
+		})
+	}
+	return append(fields, '}'), nil
+}
+
+// eachJobOption is like eachJSONField, but moves max_attempts out of the "retry" object.
+func eachJobOption(options job.JSON, f func(name []byte, value job.JSON)) {
+	eachJSONField(options, func(name []byte, value job.JSON) {
+		if string(name) != "retry" || !slices.Contains(jsonObjectKeys(value), "max_attempts") {
+			f(name, value)
+			return
+		}
+		var rest []byte
+		eachJSONField(value, func(name []byte, value job.JSON) {
+			if string(name) == "max_attempts" {
+				f(name, value)
+			} else {
+				rest = appendJSONField(rest, name, value)
+			}
+		})
+		if rest != nil {
+			f(name, append(rest, '}'))
+		}
+	})
+}
+
+// appendJSONField appends a field to a JSON object that has no closing brace yet. An empty object
+// is nil. The name must already be escaped.
+func appendJSONField(object, name []byte, value job.JSON) []byte {
+	separator := byte(',')
+	if object == nil {
+		separator = '{'
+	}
+	object = append(append(object, separator, '"'), name...)
+	return append(append(object, '"', ':'), value...)
+}
