@@ -59,6 +59,10 @@ func isComputedRetry(value *yaml.Node) bool {
 	return value != nil && value.Kind == yaml.ScalarNode && hasExpression(value)
 }
 
+// alternativeOptions pairs the options that set the same value. Either one on a step overrides a
+// default for the other.
+var alternativeOptions = map[string]string{"fairness_key": "fairness_key_from", "fairness_key_from": "fairness_key"}
+
 // inheritedOptions returns the keys and values of the defaults that a step does not override. If
 // either "retry" option is an expression, the result decides which of "retry" and "max_attempts"
 // the step inherits. Those two defaults are then returned separately, for renderSubmission.
@@ -68,7 +72,7 @@ func (p *parser) inheritedOptions(step *yaml.Node) (inherited, retryDefaults []*
 	for pair := range slices.Chunk(defaults.Content, 2) {
 		if name := pair[0].Value; computed && (name == "retry" || name == "max_attempts") {
 			retryDefaults = append(retryDefaults, pair...)
-		} else if mappingValue(own, name) == nil {
+		} else if mappingValue(own, name) == nil && (alternativeOptions[name] == "" || mappingValue(own, alternativeOptions[name]) == nil) {
 			inherited = append(inherited, pair...)
 		}
 	}

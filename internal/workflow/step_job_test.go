@@ -108,3 +108,11 @@ func TestRetryDefaults(t *testing.T) {
 		}
 	}
 }
+
+func TestFairnessKeyOverridesDefaultExpression(t *testing.T) {
+	t.Parallel()
+	jobs, runErr := submittedJobs(t, `defaults: {fairness_key_from: payload.a}, steps: [{job: t, fairness_key: k}]`, `{}`)
+	if len(jobs) != 1 || jobs[0].FairnessKey != "k" || jobs[0].FairnessKeyFrom != "" {
+		t.Errorf("got jobs %+v and error %+v, want one job with only the step's key", jobs, runErr)
+	}
+}
