@@ -3,6 +3,7 @@ package scheduler
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
@@ -66,18 +67,24 @@ func queuesAndTypesKeyOf(a *model.Agent) string {
 	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), " ")
 }
 
-// addToFairQueue adds the job group l.group to a fairQueue of this agent class. The class has one
-// fairQueue for each job queue, and creates it on first use.
-func (c *agentClass) addToFairQueue(l *groupClassLink, first window.Job) {
-	queueLink := c.fairQueueLinks[l.group.key.queue]
+// fairQueueLink returns the link to the class's fairQueue for a job queue, and creates it on first
+// use.
+func (c *agentClass) fairQueueLink(queue model.Key) *groupClassLink {
+	queueLink := c.fairQueueLinks[queue]
 	if queueLink == nil {
 		queueLink = &groupClassLink{class: c, fairQueue: new(fairQueue)}
 		if c.fairQueueLinks == nil {
 			c.fairQueueLinks = make(map[model.Key]*groupClassLink)
 		}
-		c.fairQueueLinks[l.group.key.queue] = queueLink
+		c.fairQueueLinks[queue] = queueLink
 	}
-	queueLink.fairQueue.push(l, first)
+	return queueLink
+}
+
+// addToFairQueue adds the job group l.group to a fairQueue of this agent class.
+func (c *agentClass) addToFairQueue(l *groupClassLink, first window.Job, now time.Duration) {
+	queueLink := c.fairQueueLink(l.group.key.queue)
+	queueLink.fairQueue.push(l, l.group.tenant(), first, now)
 	c.readyGroupLinks.insertOrPromote(queueLink, first)
 }
 

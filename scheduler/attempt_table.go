@@ -56,7 +56,7 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 // the usage of the job's tenant and spread zone.
 func (tb *attemptTable) acquireConstraints(att *attempt, a *agent, row *model.Job) {
 	k := groupKeyOf(row)
-	if k.constraintKey == "" && len(tb.limiters.virtualTimeByFairQueue) == 0 {
+	if k.constraintKey == "" && len(tb.limiters.fairQueues) == 0 {
 		return
 	}
 	if g := tb.readyGroups.groups[k]; g != nil && g.constraints != nil {
@@ -102,6 +102,9 @@ func (tb *attemptTable) remove(att *attempt) bool {
 // tenant and its spread zone. It reverses acquireConstraints.
 func (tb *attemptTable) releaseConstraints(att *attempt) {
 	if att.constraints != nil {
+		if att.dispatchSentAt > 0 {
+			att.constraints.observeDuration(max(0, tb.limiters.clock.now()-att.dispatchSentAt))
+		}
 		tb.limiters.releaseForAttempt(att.constraints, att.slotFreed, att.spreadZone)
 	}
 }
@@ -145,7 +148,7 @@ func (tb *attemptTable) freeSlot(att *attempt) {
 	att.slotFreed = true
 	att.agent.finishingAttempts++
 	if att.constraints != nil {
-		att.constraints.addTenantInflightJobs(-1)
+		att.constraints.tenant.addInflight(-1, tb.limiters.clock.now())
 	}
 	tb.credits.updateAvailability(att.agent)
 }

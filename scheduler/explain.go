@@ -194,6 +194,15 @@ func (ex *waitExplainer) explainSemaphore(s *semaphore) WaitReason {
 	if len(holders) > 0 {
 		text += " by " + formatJobIDs(holders)
 	}
+	var waiting []job.ID
+	for _, g := range s.holds {
+		if j, ok := g.jobWindow.Head(); ok {
+			waiting = append(waiting, j.ID)
+		}
+	}
+	if len(waiting) > 0 {
+		text += "; free units are reserved for " + formatJobIDs(waiting)
+	}
 	return WaitReason{Kind: LimitFull, Text: text, Key: name}
 }
 
@@ -230,7 +239,7 @@ func (ex *waitExplainer) explainRateLimit(l *rateLimiter) WaitReason {
 // before the tenant of g. Otherwise it returns nil.
 func explainFairness(g *readyGroup, q *fairQueue) []WaitReason {
 	own := g.tenant()
-	if own == nil || !q.hasGroupBefore(g) {
+	if own == nil || !q.hasGroupBefore(g, own) {
 		return nil
 	}
 	first := q.nextLink().group.tenant()
@@ -238,7 +247,7 @@ func explainFairness(g *readyGroup, q *fairQueue) []WaitReason {
 		return nil
 	}
 	return []WaitReason{{Kind: FairnessWait, Text: fmt.Sprintf("queue %s is serving other tenants first: %s has %s in progress, and %s has %d",
-		nameWithoutNamespace(g.key.queue), describeTenant(own), textutil.FormatCount(own.inflightJobs, "job"), describeTenant(first), first.inflightJobs)}}
+		nameWithoutNamespace(g.key.queue), describeTenant(own), textutil.FormatCount(own.inflight, "job"), describeTenant(first), first.inflight)}}
 }
 
 func describeTenant(t *tenant) string {

@@ -1,47 +1,11 @@
 package scheduler
 
 import (
-	"github.com/orrery-io/orrery/internal/model"
+	"time"
+
 	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
-
-// tenant is the set of jobs in a queue that share a fairness key. Jobs without a key also form a
-// tenant.
-type tenant struct {
-	queue       model.Key
-	fairnessKey string
-	weight      int
-	// inflightJobs counts the tenant's current attempts, plus its dispatches that are not committed
-	// yet.
-	//
-	// virtualTime measures how much service the tenant has received. Each dispatch adds 1/weight. A
-	// new tenant starts at the queue's current virtual time.
-	inflightJobs int
-	virtualTime  float64
-	lanes        []*tenantLane
-	refCount     int
-}
-
-// servedBefore reports whether tenant t should be served before tenant o. The tenant with fewer
-// jobs in flight relative to its weight goes first. In a tie, the tenant with the lower virtual
-// time goes first. A nil tenant goes before all others.
-func (t *tenant) servedBefore(o *tenant) bool {
-	if t == nil || o == nil {
-		return t == nil && o != nil
-	}
-	if a, b := t.inflightJobs*o.weight, o.inflightJobs*t.weight; a != b {
-		return a < b
-	}
-	return t.virtualTime < o.virtualTime
-}
-
-// fixHeapPositions repositions the tenant in its fair queues after its counts or weight have changed.
-func (t *tenant) fixHeapPositions() {
-	for _, l := range t.lanes {
-		minheap.Put(&l.fairQueue.lanes, l, laneBefore)
-	}
-}
 
 // fairQueue orders groups by tenant. Groups of the same tenant are ordered by their first jobs. The
 // zero value is an empty queue.
@@ -50,6 +14,10 @@ type fairQueue struct {
 	// laneByTenant indexes the lanes by tenant. It stays nil until the number of lanes reaches
 	// laneMapThreshold.
 	laneByTenant map[*tenant]*tenantLane
+	// virtualTime is the lowest virtual time of the waiting tenants at the latest dispatch. A
+	// tenant that returns to the queue starts no lower. A tenant that is new to the queue also
+	// starts no lower than newTenantTime; see unrefTenant.
+	virtualTime, newTenantTime float64
 }
 
 // laneMapThreshold is the number of lanes at which a fairQueue starts to index them with a map.
@@ -60,8 +28,10 @@ type tenantLane struct {
 	minheap.Position // in fairQueue.lanes
 
 	fairQueue *fairQueue
-	// tenant is nil for groups of queues without fair queuing.
-	tenant     *tenant
+	// tenant is nil for groups that are not ordered by tenant; see readyGroup.tenantAt.
+	tenant *tenant
+	// offset converts the tenant's usage to its virtual time in this queue.
+	offset     float64
 	groupLinks groupLinkHeap
 	// positionInTenantLanes is the lane's position in tenant.lanes, counting from 1. It is zero if
 	// the lane is not in that slice. A fair queue's lane is not added to the slice until the queue
@@ -69,17 +39,29 @@ type tenantLane struct {
 	positionInTenantLanes int
 }
 
-// push adds a group's link to the queue, using the group's first job as the sort key. If the link
-// is already queued, push moves it only if the new key sorts earlier than the old key.
-func (q *fairQueue) push(l *groupClassLink, first window.Job) {
+func (l *tenantLane) virtualTime() float64 { return l.tenant.usage + l.offset }
+
+// push adds a group's link to the lane of tenant t, using the group's first job as the sort key. If
+// the link is already queued, push moves it only if the new key sorts earlier than the old key.
+func (q *fairQueue) push(l *groupClassLink, t *tenant, first window.Job, now time.Duration) {
 	if l.lane == nil {
-		t := l.group.tenant()
 		if l.lane = q.findLane(t); l.lane == nil {
-			l.lane = q.addLane(t)
+			l.lane = q.addLane(t, now)
 		}
 	}
 	l.lane.groupLinks.insertOrPromote(l, first)
 }
+
+// firstTenantLane returns the lane that is served next, or nil if that lane has no tenant.
+func (q *fairQueue) firstTenantLane() *tenantLane {
+	if len(q.lanes) == 0 || q.lanes[0].tenant == nil {
+		return nil
+	}
+	return q.lanes[0]
+}
+
+// fix inserts a lane, or moves it to its correct position.
+func (q *fairQueue) fix(l *tenantLane) { minheap.Put(&q.lanes, l, laneBefore) }
 
 func (q *fairQueue) findLane(t *tenant) *tenantLane {
 	if q.laneByTenant != nil {
@@ -97,14 +79,22 @@ func (q *fairQueue) findLane(t *tenant) *tenantLane {
 //
 // The slice tenant.lanes lists the lanes to reposition when the tenant's counts change. The only
 // lane of a fair queue cannot move, so it is left out of that slice until a second lane is added.
-// This saves work when one tenant is the only waiter on many limits, because each limit has its own
+// This saves work when one tenant is the only user of many pools, because each pool has its own
 // fair queue.
-func (q *fairQueue) addLane(t *tenant) *tenantLane {
+func (q *fairQueue) addLane(t *tenant, now time.Duration) *tenantLane {
 	l := &tenantLane{fairQueue: q, tenant: t}
+	if t != nil {
+		// Update the usage first, so that the time before the tenant arrived does not count.
+		if first := q.firstTenantLane(); first != nil {
+			first.tenant.addInflight(0, now)
+		}
+		t.addInflight(0, now)
+		l.offset = t.enter(q)
+	}
 	if len(q.lanes) == 1 {
 		q.lanes[0].addToTenant()
 	}
-	minheap.Put(&q.lanes, l, laneBefore)
+	q.fix(l)
 	if len(q.lanes) > 1 {
 		l.addToTenant()
 	}
@@ -182,17 +172,19 @@ func (q *fairQueue) drain() (groups []*readyGroup) {
 	return groups
 }
 
-// hasGroupBefore reports whether the queue would serve another group before g. It returns false for
-// a tie, because two tied groups would otherwise wait for each other.
-func (q *fairQueue) hasGroupBefore(g *readyGroup) bool {
+// hasGroupBefore reports whether the queue would serve another group before g, whose tenant in this
+// queue is t. It returns false for a tie, because two tied groups would otherwise wait for each other.
+func (q *fairQueue) hasGroupBefore(g *readyGroup, t *tenant) bool {
 	l := q.nextLink()
 	if l == nil || l.group == g {
 		return false
 	}
-	if x, o := l.group.tenant(), g.tenant(); x != o {
-		return x.servedBefore(o)
+	if l.lane.tenant != t {
+		return l.lane.rank().before(t.rank(t.offsetIn(q)))
 	}
 	return l.sortKeyJob.Before(g.firstJob())
 }
 
-func laneBefore(a, b *tenantLane) bool { return a.tenant.servedBefore(b.tenant) }
+func (l *tenantLane) rank() tenantRank { return l.tenant.rank(l.offset) }
+
+func laneBefore(a, b *tenantLane) bool { return a.rank().before(b.rank()) }

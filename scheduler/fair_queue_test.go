@@ -10,7 +10,7 @@ import (
 
 func pushTenantGroup(q *fairQueue, t *tenant, first job.ID) *groupClassLink {
 	link := &groupClassLink{group: &readyGroup{constraints: &dispatchConstraints{tenant: t}}}
-	q.push(link, window.Job{ID: first})
+	q.push(link, t, window.Job{ID: first}, 0)
 	return link
 }
 
@@ -21,10 +21,10 @@ func TestFairQueueServesTenantsByWeight(t *testing.T) {
 	pushTenantGroup(&q, light, 1)
 	pushTenantGroup(&q, heavy, 2)
 	for range 40 {
-		q.nextLink().group.constraints.addTenantInflightJobs(1)
+		q.nextLink().group.tenant().addInflight(1, 0)
 	}
-	if light.inflightJobs != 10 || heavy.inflightJobs != 30 {
-		t.Errorf("served %d and %d jobs, want 10 and 30", light.inflightJobs, heavy.inflightJobs)
+	if light.inflight != 10 || heavy.inflight != 30 {
+		t.Errorf("served %d and %d jobs, want 10 and 30", light.inflight, heavy.inflight)
 	}
 }
 
@@ -34,7 +34,7 @@ func TestFairQueueOrdersByTenantThenByFirstJob(t *testing.T) {
 	var tenants []*tenant
 	var want []*groupClassLink
 	for i := 2 * laneMapThreshold; i > 0; i-- {
-		x := &tenant{weight: 1, inflightJobs: i}
+		x := &tenant{weight: 1, inflight: i}
 		later := pushTenantGroup(&q, x, 2)
 		tenants, want = append(tenants, x), append(want, later, pushTenantGroup(&q, x, 1))
 	}

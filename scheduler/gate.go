@@ -36,20 +36,47 @@ func newBlocker(explain func() WaitReason) *dispatchBlocker {
 
 // passGatesOrBlock reports whether the group's next job may be dispatched. If a gate refuses, the
 // group is marked as blocked. The gates are not asked about the group again until it is unblocked.
+//
+// A group that is due for a hold passes while none of its agents is free. It then places the hold
+// only when its turn for a slot comes, and does not keep units idle until then.
 func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
-	for i := 0; g.blockedBy == nil; i++ {
-		if i == len(rg.gates) {
+	b := g.blockedBy
+	if b == nil {
+		if b = rg.blockerFor(g); b == nil {
 			return true
 		}
-		g.blockedBy = rg.gates[i].blockerFor(g)
+		if _, ok := b.limiter.(*semaphore); ok && g.needsHold() {
+			if g.bestAgent() == nil {
+				return true
+			}
+			rg.limiters.placeHold(g)
+		}
+		g.blockedBy = b
 	}
-	b := g.blockedBy
-	b.blockedGroups.push(&g.blockerWaitLink, g.firstJob())
+	b.blockedGroups.push(&g.blockerWaitLink, g.tenantAt(b), g.firstJob(), rg.limiters.clock.now())
 	if b.limiter != nil {
 		b.limiter.armWakeup(b.blockedGroups.nextLink().group.constraints)
 		rg.limiters.queueWhenFullCheck(g)
 	}
+	if _, ok := b.limiter.(*semaphore); ok {
+		rg.limiters.queueRecheck(b) // the group may now be first in line, or be behind a stalled group
+	}
 	return false
+}
+
+// blockerFor returns the first reason why a gate blocks the group, or nil.
+func (rg *readyGroups) blockerFor(g *readyGroup) *dispatchBlocker {
+	for _, gate := range rg.gates {
+		if b := gate.blockerFor(g); b != nil {
+			return b
+		}
+	}
+	return nil
+}
+
+// hasGroupBefore reports whether another group is ahead of g in the line for this limit.
+func (b *dispatchBlocker) hasGroupBefore(g *readyGroup) bool {
+	return len(b.blockedGroups.lanes) > 0 && b.blockedGroups.hasGroupBefore(g, g.tenantAt(b))
 }
 
 // unblockGroups unblocks the job groups that are waiting on the given blocker. The groups must pass
@@ -104,6 +131,7 @@ func (dg *dispatchGates) setQueuePaused(queue model.Key, paused bool) {
 	switch {
 	case paused && b == nil:
 		dg.queuePauseGate[queue] = newBlocker(func() WaitReason { return dg.explainQueuePause(queue) })
+		dg.readyGroups.limiters.recheckSemaphores()
 	case !paused && b != nil:
 		delete(dg.queuePauseGate, queue)
 		dg.readyGroups.unblockGroups(b)

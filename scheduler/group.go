@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
@@ -28,6 +29,10 @@ type readyGroup struct {
 	// the group is blocked, blockerWaitLink is its entry in blockedBy.blockedGroups.
 	blockedBy       *dispatchBlocker
 	blockerWaitLink groupClassLink
+	// missedTurns counts how often a limit has unblocked the group since its last dispatch. holdSeq
+	// is the sequence number of the group's hold, or zero if it has none. See hold.go.
+	missedTurns int
+	holdSeq     int64
 	// classLinks has one entry for each class that serves the group.
 	classLinks []*groupClassLink
 	// indexInRequirementList is the group's index in readyGroups.byRequirement[requirement].
@@ -70,8 +75,12 @@ func (g *readyGroup) tenant() *tenant {
 
 // firstJob returns the group's next job, which determines how the group sorts among other groups.
 // If the group has no jobs in memory, firstJob returns a placeholder. The placeholder sorts first
-// if the group may have jobs in the database, and last otherwise.
+// if the group may have jobs in the database, and last otherwise. A group with a hold also
+// returns a placeholder, which sorts before everything but older holds.
 func (g *readyGroup) firstJob() window.Job {
+	if g.holdSeq != 0 {
+		return window.Job{Priority: window.BeforeFirst.Priority + 1, ID: job.ID(g.holdSeq)}
+	}
 	if first, ok := g.jobWindow.Head(); ok {
 		return first
 	}
@@ -113,6 +122,13 @@ type groupClassLink struct {
 	// sortKeyJob is a cached copy of the group's first job, and determines the link's position in
 	// the heap. If the copy is out of date, the link may be placed too early, but never too late.
 	sortKeyJob window.Job
+}
+
+// removeReadyLinks withdraws the group from its classes until it is offered to them again.
+func (g *readyGroup) removeReadyLinks() {
+	for _, l := range g.classLinks {
+		l.class.removeReadyLink(l)
+	}
 }
 
 // hasAgents reports whether a connected agent serves the group.

@@ -73,11 +73,11 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name stri
 		}
 	}
 	for key, t := range li.tenants {
-		if in, _ := key.queue.Split(); in != namespace || key.fairnessKey == "" {
+		if in, _ := key.queue.Split(); in != namespace || key.fairnessKey == "" || key.limit != nil {
 			continue
 		}
 		if u := find(model.KeyOf(namespace, key.fairnessKey)); u != nil {
-			u.TenantUsageByQueue = append(u.TenantUsageByQueue, api.TenantUsage{Queue: nameWithoutNamespace(key.queue), Weight: t.weight, RunningJobs: t.inflightJobs})
+			u.TenantUsageByQueue = append(u.TenantUsageByQueue, api.TenantUsage{Queue: nameWithoutNamespace(key.queue), Weight: t.weight, RunningJobs: t.inflight})
 		}
 	}
 }

@@ -28,10 +28,11 @@ type limiters struct {
 	// machine's time is used.
 	idleRateNextStarts map[model.Key]int64
 	tenants            map[tenantKey]*tenant
-	// virtualTimeByFairQueue maps each queue that uses fair queuing to the highest virtual time of
-	// its tenants.
-	virtualTimeByFairQueue map[model.Key]float64
-	declaredLimits         declaredLimits
+	// fairQueues holds the queues that use fair queuing.
+	fairQueues map[model.Key]bool
+	// lastHoldSeq is the sequence number of the latest hold. See hold.go.
+	lastHoldSeq    int64
+	declaredLimits declaredLimits
 	// rateClockOffsetMicros is the timestamp of the latest log entry when the term started, in
 	// microseconds. See rateClockMicros.
 	rateClockOffsetMicros int64
@@ -69,7 +70,7 @@ type stickyAndSpreadRefs interface {
 func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
 	return &limiters{
 		semaphores: make(map[model.Key]*semaphore), rateLimiters: make(map[model.Key]*rateLimiter), idleRateNextStarts: make(map[model.Key]int64),
-		tenants: make(map[tenantKey]*tenant), virtualTimeByFairQueue: make(map[model.Key]float64),
+		tenants: make(map[tenantKey]*tenant), fairQueues: make(map[model.Key]bool),
 		store: cfg.store, clock: cfg.clock, feedCursor: cfg.feedCursor, timers: cfg.timers, dispatchWakeup: dispatchKick, whenFullWakeup: newWakeChannel(),
 	}
 }
@@ -80,7 +81,10 @@ func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
 type dispatchConstraints struct {
 	semaphoreClaims []semaphoreClaim
 	rateClaims      []rateClaim
-	tenant          *tenant
+	// tenant measures the use of slots. limitTenants measures the use of each limit: it has an entry
+	// for each of semaphoreClaims, followed by one for each of rateClaims.
+	tenant       *tenant
+	limitTenants []*tenant
 	// stickyKeyState is nil unless the jobs use sticky placement. spreadZones is nil unless they use
 	// spread placement.
 	stickyKey   *stickyKeyState
@@ -118,7 +122,9 @@ type semaphore struct {
 	// runningUnits counts the units held by attempts. reservedUnits counts the units reserved for
 	// dispatches that the event feed has not reported yet.
 	runningUnits, reservedUnits int
-	refCount                    int
+	// holds lists the groups that have a hold on units of this key, oldest first.
+	holds    []*readyGroup
+	refCount int
 	dispatchBlocker
 }
 
@@ -137,11 +143,6 @@ type rateLimiter struct {
 	refCount        int
 	wakeupTimer     timerq.Timer
 	dispatchBlocker
-}
-
-type tenantKey struct {
-	queue       model.Key
-	fairnessKey string
 }
 
 type committedReservation struct {
@@ -182,8 +183,7 @@ func (li *limiters) updateLogClockSkew() int64 {
 // retainConstraints returns the constraints for a group key, or nil if it has none. The caller must
 // release a non-nil result with unrefConstraints.
 func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
-	_, fair := li.virtualTimeByFairQueue[k.queue]
-	if k.constraintKey == "" && !fair {
+	if k.constraintKey == "" && !li.fairQueues[k.queue] {
 		return nil
 	}
 	c, err := k.constraintKey.Constraints()
@@ -191,7 +191,7 @@ func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
 		return nil // unreachable, because ConstraintKeyOf creates only valid keys
 	}
 	namespace, _ := k.queue.Split()
-	s := &dispatchConstraints{refCount: 1, tenant: li.retainTenant(tenantKey{k.queue, c.FairnessKey})}
+	s := &dispatchConstraints{refCount: 1, tenant: li.retainTenant(tenantKey{queue: k.queue, fairnessKey: c.FairnessKey})}
 	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
 		li.placement.retainStickyOrSpread(s, k, p)
 	}
@@ -219,6 +219,12 @@ func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
 		s.rateClaims = append(s.rateClaims, c)
 		s.hasWhenFullPolicy = s.hasWhenFullPolicy || r.WhenFull != job.QueueWhenFull
 	}
+	if !s.hasWhenFullPolicy {
+		// A group waits for the first full key, and a large job drains the key that it waits for.
+		// Check the small claims first, so that no key is drained while another one is full.
+		slices.SortStableFunc(s.semaphoreClaims, func(a, b semaphoreClaim) int { return a.unitsPerJob - b.unitsPerJob })
+	}
+	li.retainLimitTenants(s)
 	return s
 }
 
@@ -265,26 +271,6 @@ func (l *rateLimiter) clampNextStartToRate(rate job.RateLimit) {
 	}
 }
 
-func (li *limiters) retainTenant(key tenantKey) *tenant {
-	t := li.tenants[key]
-	if t == nil {
-		// Start the new tenant at the queue's current virtual time. With a lower value, the new
-		// tenant would be favored until it had caught up with the existing tenants.
-		t = &tenant{queue: key.queue, fairnessKey: key.fairnessKey, weight: li.tenantWeight(key), virtualTime: li.virtualTimeByFairQueue[key.queue]}
-		li.tenants[key] = t
-	}
-	t.refCount++
-	return t
-}
-
-func (li *limiters) tenantWeight(key tenantKey) int {
-	namespace, _ := key.queue.Split()
-	if l := li.declaredLimits.find(model.KeyOf(namespace, key.fairnessKey)); l != nil && key.fairnessKey != "" {
-		return max(1, l.Weight)
-	}
-	return 1
-}
-
 // maxIdleRateLimiters is the maximum number of entries in limiters.idleRateNextStarts. It keeps the
 // map's size to a few MiB.
 const maxIdleRateLimiters = 10_000
@@ -312,16 +298,16 @@ func (li *limiters) unrefConstraints(s *dispatchConstraints) {
 	if s.stickyKey != nil || s.spreadZones != nil {
 		li.placement.unrefStickyOrSpread(s)
 	}
-	if t := s.tenant; t != nil {
-		if t.refCount--; t.refCount == 0 {
-			delete(li.tenants, tenantKey{t.queue, t.fairnessKey})
-		}
+	li.unrefTenant(s.tenant)
+	for _, t := range s.limitTenants {
+		li.unrefTenant(t)
 	}
 }
 
 // reserveForDispatch reserves limit capacity for a proposed dispatch, and returns the rate charges
 // to include in the command. The caller must then call settleReservation exactly once.
-func (li *limiters) reserveForDispatch(s *dispatchConstraints, to *agent) (res limitReservation, charges []command.RateLimitUpdate) {
+func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReservation, charges []command.RateLimitUpdate) {
+	s := g.constraints
 	if s == nil {
 		return res, nil
 	}
@@ -336,14 +322,9 @@ func (li *limiters) reserveForDispatch(s *dispatchConstraints, to *agent) (res l
 			charges = append(charges, command.RateLimitUpdate{Key: c.rateLimiter.key, DelayMicros: c.nextStartMicros - li.rateClockMicros()})
 		}
 	}
-	if t := s.tenant; t != nil {
-		t.inflightJobs++
-		t.virtualTime = max(t.virtualTime, li.virtualTimeByFairQueue[t.queue]-1) + 1/float64(t.weight)
-		if _, fair := li.virtualTimeByFairQueue[t.queue]; fair {
-			li.virtualTimeByFairQueue[t.queue] = max(li.virtualTimeByFairQueue[t.queue], t.virtualTime)
-		}
-		t.fixHeapPositions()
-	}
+	li.addTenantUnits(s, 1)
+	s.tenant.addInflight(1, li.clock.now())
+	li.chargeTenants(g)
 	return res, charges
 }
 
@@ -383,17 +364,9 @@ func (li *limiters) releaseReservation(of limitReservation) {
 		li.queueRecheck(&c.dispatchBlocker)
 		li.recheckWhenFullWaiters(&c)
 	}
-	s.addTenantInflightJobs(-1)
+	li.addTenantUnits(s, -1)
+	s.tenant.addInflight(-1, li.clock.now())
 	li.unrefConstraints(s)
-}
-
-// addTenantInflightJobs adds n to the tenant's count of jobs in flight and reorders its fair
-// queues.
-func (c *dispatchConstraints) addTenantInflightJobs(n int) {
-	if c.tenant != nil {
-		c.tenant.inflightJobs += n
-		c.tenant.fixHeapPositions()
-	}
 }
 
 // acquireForAttempt counts an attempt against its limits, tenant and zone until releaseForAttempt
@@ -405,7 +378,8 @@ func (li *limiters) acquireForAttempt(s *dispatchConstraints, a *agent) *spreadZ
 	for _, c := range s.semaphoreClaims {
 		c.runningUnits += c.unitsPerJob
 	}
-	s.addTenantInflightJobs(1)
+	li.addTenantUnits(s, 1)
+	s.tenant.addInflight(1, li.clock.now())
 	return s.spreadZones.countJobInAgentZone(a)
 }
 
@@ -418,8 +392,9 @@ func (li *limiters) releaseForAttempt(s *dispatchConstraints, freed bool, zone *
 		c.runningUnits -= c.unitsPerJob
 		li.queueRecheck(&c.dispatchBlocker)
 	}
+	li.addTenantUnits(s, -1)
 	if !freed {
-		s.addTenantInflightJobs(-1)
+		s.tenant.addInflight(-1, li.clock.now())
 	}
 	li.unrefConstraints(s)
 }

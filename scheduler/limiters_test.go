@@ -31,12 +31,12 @@ func TestSemaphoreIsHeldFromReservationToRelease(t *testing.T) {
 			t.Fatalf("%s: unexpected blocked = %t", when, got)
 		}
 	}
-	r, _ := l.reserveForDispatch(g.constraints, nil)
+	r, _ := l.reserveForDispatch(g, nil)
 	wantBlocked("after reserve", true)
 	l.settleReservation(r, 0)
 	wantBlocked("after a rejected dispatch", false)
 
-	r, _ = l.reserveForDispatch(g.constraints, nil)
+	r, _ = l.reserveForDispatch(g, nil)
 	l.settleReservation(r, 7)
 	l.feedCursor.logIndex = 6
 	l.releaseReportedReservations()
@@ -61,7 +61,7 @@ func TestRateLimiterOutlivesItsLastGroup(t *testing.T) {
 		l := newTestLimiters(new(fakeStore))
 		spec := model.Spec{Rate: []job.Rate{{Key: "api", N: 1, Per: job.Second}}}
 		g := newGroupWithLimits(l, spec)
-		r, charges := l.reserveForDispatch(g.constraints, nil)
+		r, charges := l.reserveForDispatch(g, nil)
 		if len(charges) != 1 || charges[0].DelayMicros != time.Second.Microseconds() {
 			t.Fatalf("charges = %+v", charges)
 		}

@@ -17,8 +17,8 @@ import (
 
 // limiter is a semaphore or rate limiter that can block groups.
 type limiter interface {
-	// hasCapacity reports whether a job with the given constraints may start now.
-	hasCapacity(s *dispatchConstraints) bool
+	// hasCapacity reports whether the limiter allows the group's next job to start now.
+	hasCapacity(g *readyGroup) bool
 	// armWakeup schedules a recheck for the time when the limiter will have capacity for a job with
 	// the given constraints. For a semaphore, that time is unpredictable, so the method does
 	// nothing.
@@ -57,16 +57,19 @@ func (t *leaderTerm) pruneRatesLoop(ctx context.Context) error {
 // means unlimited.
 func (c *semaphoreClaim) effectiveLimit() int { return cmp.Or(c.declaredLimit, c.limitFromJob) }
 
-// hasCapacity reports whether enough units are free. A job may need more units than the whole
-// limit. Such a job can run only when no other job holds any units.
-func (c *semaphoreClaim) hasCapacity() bool {
-	b := c.effectiveLimit()
-	return b == 0 || c.runningUnits+c.reservedUnits+min(c.unitsPerJob, b) <= b
+// cappedUnits returns the number of units that must be free for a job to start. A job may need more
+// units than the whole limit. Such a job can run only when no other job holds any units.
+func (c *semaphoreClaim) cappedUnits() int {
+	return min(c.unitsPerJob, cmp.Or(c.effectiveLimit(), c.unitsPerJob))
 }
 
-func (se *semaphore) hasCapacity(c *dispatchConstraints) bool {
-	i := slices.IndexFunc(c.semaphoreClaims, func(claim semaphoreClaim) bool { return claim.semaphore == se })
-	return i < 0 || c.semaphoreClaims[i].hasCapacity()
+// claimOf returns the claim of c on this semaphore, which must exist.
+func (se *semaphore) claimOf(c *dispatchConstraints) *semaphoreClaim {
+	return &c.semaphoreClaims[slices.IndexFunc(c.semaphoreClaims, func(claim semaphoreClaim) bool { return claim.semaphore == se })]
+}
+
+func (se *semaphore) hasCapacity(g *readyGroup) bool {
+	return se.claimOf(g.constraints).hasCapacityFor(g)
 }
 
 func (se *semaphore) armWakeup(*dispatchConstraints) {}
@@ -99,8 +102,8 @@ func (l *rateLimiter) claimOf(c *dispatchConstraints) *rateClaim {
 	return &c.rateClaims[i]
 }
 
-func (l *rateLimiter) hasCapacity(s *dispatchConstraints) bool {
-	c := l.claimOf(s)
+func (l *rateLimiter) hasCapacity(g *readyGroup) bool {
+	c := l.claimOf(g.constraints)
 	return c == nil || c.earliestStartMicros() <= l.limiters.rateClockMicros()
 }
 
@@ -118,13 +121,18 @@ func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 	if s == nil {
 		return nil
 	}
+	// Do not wait in line for units that the job could not use. With a when_full policy, the order
+	// of the checks determines which policy applies, so it must not change.
+	if b := li.slowRateBlocker(g); b != nil && !s.hasWhenFullPolicy {
+		return b
+	}
 	for i := range s.semaphoreClaims {
-		if c := &s.semaphoreClaims[i]; !c.hasCapacity() || c.blockedGroups.hasGroupBefore(g) {
+		if c := &s.semaphoreClaims[i]; !c.hasCapacityFor(g) || c.hasGroupBefore(g) {
 			return &c.dispatchBlocker
 		}
 	}
 	for i := range s.rateClaims {
-		if c := &s.rateClaims[i]; c.earliestStartMicros() > li.rateClockMicros() || c.blockedGroups.hasGroupBefore(g) {
+		if c := &s.rateClaims[i]; c.earliestStartMicros() > li.rateClockMicros() || c.hasGroupBefore(g) {
 			return &c.dispatchBlocker
 		}
 	}
@@ -139,7 +147,10 @@ func (rg *readyGroups) unblockLimitWaiters() bool {
 	for len(limiters.limitsToRecheck) > 0 {
 		b := limiters.limitsToRecheck[len(limiters.limitsToRecheck)-1]
 		l := b.blockedGroups.nextLink()
-		if l == nil || !b.limiter.hasCapacity(l.group.constraints) {
+		if l == nil || !b.limiter.hasCapacity(l.group) {
+			if s, ok := b.limiter.(*semaphore); ok && l != nil && rg.evictStalledGroup(s) {
+				continue
+			}
 			b.recheckQueued = false
 			limiters.limitsToRecheck = limiters.limitsToRecheck[:len(limiters.limitsToRecheck)-1]
 			if l != nil {
@@ -149,11 +160,12 @@ func (rg *readyGroups) unblockLimitWaiters() bool {
 		}
 		b.blockedGroups.remove(l)
 		l.group.blockedBy = nil
+		l.group.missedTurns++ // a dispatch resets the count
 		if rg.offerGroupToClasses(l.group); len(rg.classesToMatch) > 0 {
 			return true
 		}
 	}
-	return false
+	return len(rg.classesToMatch) > 0
 }
 
 // declaredLimits indexes the limits that operators have declared.
@@ -221,6 +233,7 @@ func (li *limiters) setDeclaredLimits(list []*model.Limit) {
 	}
 	for key, t := range li.tenants {
 		if w := li.tenantWeight(key); w != t.weight {
+			t.addInflight(0, li.clock.now()) // the old weight applies to the time so far
 			t.weight = w
 			t.fixHeapPositions()
 		}

@@ -92,15 +92,18 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 			mt.readyGroups.requestRefill(g)
 		}
 		if j.StartDeadline != 0 && j.StartDeadline <= now {
+			mt.readyGroups.endTurn(g)
 			continue // expiryLoop will expire the job
 		}
 		a := mt.chooseAgent(g, j.ID)
 		if a == nil {
+			mt.readyGroups.endTurn(g)
 			mt.rejectBackoffs.parkJob(g, j)
 			continue
 		}
 		mt.credits.reserveCredit(a, j.SizeKiBAtLeastOne())
-		r, charges := mt.limiters.reserveForDispatch(g.constraints, a)
+		r, charges := mt.limiters.reserveForDispatch(g, a)
+		mt.readyGroups.endTurn(g)
 		decisions = append(decisions, dispatchDecision{j, g, a, r, charges})
 		mt.placement.assignStickyKey(g, a)
 	}
@@ -118,13 +121,13 @@ func (mt *dispatchMatcher) preferEarlierGroup(g *readyGroup, c *agentClass) *rea
 	if len(a.poolHeapEntries) == 0 {
 		return g
 	}
-	first, _ := g.jobWindow.Head()
+	first := g.firstJob()
 	consider := func(o *agentClass) {
 		if o == c || len(o.readyGroupLinks) == 0 {
 			return
 		}
 		if other := mt.readyGroups.nextDispatchableGroup(o); other != nil {
-			if head, _ := other.jobWindow.Head(); head.Before(first) {
+			if head := other.firstJob(); head.Before(first) {
 				g, first = other, head
 			}
 		}

@@ -193,7 +193,7 @@ func BenchmarkPlacement(b *testing.B) {
 				for b.Loop() {
 					a := m.chooseAgent(g, 0)
 					m.credits.reserveCredit(a, 1)
-					r, _ := m.limiters.reserveForDispatch(g.constraints, a)
+					r, _ := m.limiters.reserveForDispatch(g, a)
 					m.limiters.settleReservation(r, 0)
 					m.credits.settleReservation(a, 0)
 				}

@@ -114,7 +114,8 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 			kib := 1 + (len(sub.Spec.Payload)+len(sub.Spec.PayloadBytes))>>10
 			t.credits.reserveCredit(a, kib)
 			assign := a.toAssignCommand()
-			r, charges := t.limiters.reserveForDispatch(g.constraints, a)
+			r, charges := t.limiters.reserveForDispatch(g, a)
+			t.readyGroups.endTurn(g)
 			assign.RateCharges = charges
 			sub.Assign = &assign
 			e.assignments = append(e.assignments, preparedAssignment{item, a, r})

@@ -134,7 +134,7 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 		g.constraints.stickyKey.groups = append(g.constraints.stickyKey.groups, g)
 	}
 	if t := g.tenant(); t != nil && t.fairnessKey != "" {
-		if _, fair := rg.limiters.virtualTimeByFairQueue[g.key.queue]; !fair {
+		if !rg.limiters.fairQueues[g.key.queue] {
 			rg.enableFairness(g.key.queue)
 		}
 	}
@@ -219,9 +219,7 @@ func (rg *readyGroups) retryDeferredRemovals() {
 
 // removeGroup deletes a group whose window is empty.
 func (rg *readyGroups) removeGroup(g *readyGroup) {
-	for _, l := range g.classLinks {
-		l.class.removeReadyLink(l)
-	}
+	g.removeReadyLinks()
 	g.classLinks = nil
 	delete(rg.groups, g.key)
 	delete(rg.memoryBudget.possiblyEmptyGroups, g)
@@ -230,9 +228,7 @@ func (rg *readyGroups) removeGroup(g *readyGroup) {
 		chanutil.Notify(rg.memoryBudget.spillWakeup) // the group's pool may be idle now, so wake the loop that closes idle pools
 	}
 	rg.unindexGroup(g)
-	if g.blockedBy != nil {
-		g.blockedBy.blockedGroups.remove(&g.blockerWaitLink)
-	}
+	rg.limiters.stopWaiting(g)
 	if g.constraints != nil {
 		if k := g.constraints.stickyKey; k != nil {
 			k.groups = slices.DeleteFunc(k.groups, func(o *readyGroup) bool { return o == g })
@@ -289,6 +285,9 @@ func (rg *readyGroups) removeClassMember(c *agentClass) {
 		i := slices.IndexFunc(g.classLinks, func(l *groupClassLink) bool { return l.class == c })
 		c.removeReadyLink(g.classLinks[i])
 		g.classLinks = slices.Delete(g.classLinks, i, i+1)
+		if !g.hasAgents() {
+			rg.limiters.stopWaiting(g)
+		}
 		g.clearLargeWindowIfUnserved()
 		rg.removeIfUnused(g)
 	})
@@ -322,14 +321,13 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 	if g.jobWindow.NeedsRefill() {
 		rg.requestRefill(g)
 	}
-	first, ok := g.jobWindow.Head()
-	if !ok || !admitted {
+	if g.jobWindow.Len() == 0 || !admitted {
 		return
 	}
-	_, fair := rg.limiters.virtualTimeByFairQueue[g.key.queue]
+	first, fair := g.firstJob(), rg.limiters.fairQueues[g.key.queue] && g.holdSeq == 0
 	for _, l := range g.classLinks {
 		if fair {
-			l.class.addToFairQueue(l, first)
+			l.class.addToFairQueue(l, first, rg.limiters.clock.now())
 		} else {
 			l.class.readyGroupLinks.insertOrPromote(l, first)
 		}
@@ -349,14 +347,12 @@ func (rg *readyGroups) queueClassForMatching(c *agentClass) {
 
 // enableFairness switches a queue to fair queuing between its tenants.
 func (rg *readyGroups) enableFairness(queue model.Key) {
-	rg.limiters.virtualTimeByFairQueue[queue] = 0
+	rg.limiters.fairQueues[queue] = true
 	for _, g := range rg.groups {
 		if g.key.queue != queue {
 			continue
 		}
-		for _, l := range g.classLinks {
-			l.class.removeReadyLink(l)
-		}
+		g.removeReadyLinks()
 		if g.constraints == nil {
 			g.constraints = rg.limiters.retainConstraints(g.key)
 		}
@@ -379,7 +375,7 @@ func (rg *readyGroups) nextDispatchableGroup(c *agentClass) *readyGroup {
 			c.readyGroupLinks.remove(l)
 			continue
 		}
-		first, _ := g.jobWindow.Head()
+		first := g.firstJob()
 		if first == l.sortKeyJob {
 			return g
 		}

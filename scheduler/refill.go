@@ -32,9 +32,10 @@ type groupLoader struct {
 	attempts      *attemptTable
 }
 
-// requestRefill queues a group for groupLoader.refillLoop.
+// requestRefill queues a group for groupLoader.refillLoop. A blocked group is skipped until it has
+// missed a turn. From then on, its first job is needed to decide on a hold.
 func (rg *readyGroups) requestRefill(g *readyGroup) {
-	if g.refilling || !g.hasAgents() || g.blockedBy != nil && !g.needsWhenFullPolicy() {
+	if g.refilling || !g.hasAgents() || g.blockedBy != nil && g.missedTurns == 0 && !g.needsWhenFullPolicy() {
 		return
 	}
 	g.refilling = true

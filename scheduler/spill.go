@@ -35,7 +35,7 @@ const (
 	// These constants estimate the memory, in bytes, of a group (including its tenant), a
 	// concurrency or rate key, and a pool. The estimates exclude strings, which are charged
 	// separately.
-	groupOverheadBytes, limitKeyOverheadBytes, poolOverheadBytes = 1000, 400, 1500
+	groupOverheadBytes, limitKeyOverheadBytes, poolOverheadBytes = 1000, 600, 1500
 
 	// spillScanInterval is how often the database is scanned while a queue is spilled, which means
 	// that some of its groups are not in memory. A scan reads spillScanPageSize groups from one

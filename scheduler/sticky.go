@@ -114,9 +114,8 @@ func (pl *placement) reindexGroup(g *readyGroup) {
 	if r == g.agentRequirement {
 		return
 	}
-	for _, l := range g.classLinks {
-		l.class.removeReadyLink(l)
-	}
+	pl.readyGroups.limiters.stopWaiting(g)
+	g.removeReadyLinks()
 	g.classLinks = nil
 	pl.readyGroups.unindexGroup(g)
 	pl.readyGroups.indexAndLinkGroup(g, r)

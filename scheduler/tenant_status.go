@@ -23,13 +23,13 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (turns []api.TenantStatu
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, fair := t.limiters.virtualTimeByFairQueue[queue]; !fair {
+	if !t.limiters.fairQueues[queue] {
 		return nil, 0, nil
 	}
 	by := make(map[*tenant]*api.TenantStatus)
 	for key, x := range t.limiters.tenants {
-		if key.queue == queue {
-			by[x] = &api.TenantStatus{Tenant: x.fairnessKey, Weight: x.weight, Running: x.inflightJobs}
+		if key.queue == queue && key.limit == nil {
+			by[x] = &api.TenantStatus{Tenant: x.fairnessKey, Weight: x.weight, Running: x.inflight}
 		}
 	}
 	for _, g := range t.readyGroups.groups {
@@ -39,11 +39,18 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (turns []api.TenantStatu
 		}
 	}
 	maps.DeleteFunc(by, func(_ *tenant, at *api.TenantStatus) bool { return at.Running == 0 && !tenantHasWaitingJobs(at) })
+	// Each agent class has its own order. Use the class that the tenant entered last.
+	rank := func(x *tenant) tenantRank {
+		if len(x.offsets) == 0 {
+			return x.rank(-x.usage)
+		}
+		return x.rank(x.offsetIn(x.offsets[len(x.offsets)-1].fairQueue))
+	}
 	list := slices.SortedFunc(maps.Keys(by), func(a, b *tenant) int {
 		switch x, y := tenantHasWaitingJobs(by[a]), tenantHasWaitingJobs(by[b]); {
-		case x && !y, x == y && a.servedBefore(b):
+		case x && !y, x == y && rank(a).before(rank(b)):
 			return -1
-		case y && !x, x == y && b.servedBefore(a):
+		case y && !x, x == y && rank(b).before(rank(a)):
 			return 1
 		}
 		return strings.Compare(a.fairnessKey, b.fairnessKey)

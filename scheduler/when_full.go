@@ -73,8 +73,7 @@ func (wf *whenFullEnforcer) apply(g *readyGroup, l limiter, fx *deferredEffects)
 			wf.cancelWaitingJobs(g, waiting, "rate limit "+nameWithoutNamespace(l.key)+" was reached", fx)
 		}
 	case *semaphore:
-		i := slices.IndexFunc(g.constraints.semaphoreClaims, func(c semaphoreClaim) bool { return c.semaphore == l })
-		c := &g.constraints.semaphoreClaims[i]
+		c := l.claimOf(g.constraints)
 		switch c.whenFull {
 		case job.DropWhenFull:
 			wf.cancelWaitingJobs(g, waiting, "concurrency limit "+nameWithoutNamespace(l.key)+" was full", fx)

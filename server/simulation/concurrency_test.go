@@ -1,0 +1,344 @@
+package simulation
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// The tests in this file compare the start and end times inside handlers with the promises in
+// docs/guides/limits.md.
+
+const (
+	longestModelJob = time.Second
+	// modelTick is how often the tests submit jobs and sample the idle capacity.
+	modelTick = 100 * time.Millisecond
+	// modelFaultTime is how long a leader change may take, including the agents' reconnection.
+	modelFaultTime = 7 * time.Second
+)
+
+// modelJob is a job as the reference model sees it.
+type modelJob struct {
+	tenant   string
+	priority int
+	units    map[string]int // by concurrency key
+	duration time.Duration
+	// stream identifies the backlog that the job belongs to, or is empty.
+	stream string
+	// firstSince is when the job became the first waiting job by priority and age.
+	firstSince, startedAt time.Time
+}
+
+// slotModel records the jobs of one episode and checks the concurrency limits at every start.
+type slotModel struct {
+	*episode
+
+	rand  *rand.Rand
+	slots int
+
+	mu               sync.Mutex
+	jobs             []*modelJob
+	waiting, running []*modelJob // waiting is ordered by priority and age
+	limits           map[string]int
+	// undisturbedAt is when the latest leader change or edit has taken full effect.
+	undisturbedAt time.Time
+}
+
+func runSlotModel(t *testing.T, seeds uint64, run func(m *slotModel, seed uint64)) {
+	t.Helper()
+	for i := range seeds {
+		seed := *flagFirstSeed + i
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			synctest.Test(t, func(t *testing.T) {
+				m := &slotModel{episode: newEpisode(t, dir, seed), rand: rand.New(rand.NewPCG(seed, 3)), limits: map[string]int{}}
+				m.schedulerMaxGroupBytes = 0 // the order of jobs is promised only among the groups in memory
+				m.startNode()
+				defer func() {
+					m.stopAll()
+					time.Sleep(time.Hour) // lets the timeouts of abandoned connections expire
+				}()
+				run(m, seed)
+			})
+		})
+	}
+}
+
+// startAgents starts one or two agents with the given total number of slots.
+func (m *slotModel) startAgents(slots int) {
+	m.slots = slots
+	first := 1 + m.rand.IntN(slots)
+	for i, n := range slices.DeleteFunc([]int{first, slots - first}, func(n int) bool { return n == 0 }) {
+		process := &simulatedAgent{episode: m.episode, done: make(chan struct{})}
+		name := fmt.Sprint("a", i)
+		a, err := agent.New(agent.Config{
+			ID: name, Name: name, Addrs: []string{nodeURL}, Log: slog.New(slog.DiscardHandler), Slots: n,
+			HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: process.dial}},
+		})
+		if err != nil {
+			m.t.Fatal(err)
+		}
+		agent.Handle(a, "work", func(_ context.Context, j *agent.Job[int]) (any, error) {
+			m.runJob(j.Args)
+			return true, nil
+		})
+		ctx, cancel := context.WithCancel(context.Background())
+		go func() {
+			defer close(process.done)
+			if err := a.Run(ctx); err != nil && ctx.Err() == nil {
+				m.failf("agent %s stopped: %v", name, err)
+			}
+		}()
+		process.stopAndWait = func() { cancel(); <-process.done }
+		m.agents[name] = process
+	}
+	time.Sleep(modelTick)
+}
+
+func (m *slotModel) runJob(index int) {
+	m.mu.Lock()
+	j := m.jobs[index]
+	if !m.fits(j, nil) {
+		m.failf("a job with units %v started above the limits %v", j.units, m.limits)
+	}
+	if j.startedAt = time.Now(); *flagTraceOps {
+		fmt.Println(j.startedAt.Format(time.StampMilli), "started job", index, j.tenant, j.priority, j.units, "for", j.duration)
+	}
+	m.waiting = slices.DeleteFunc(m.waiting, func(o *modelJob) bool { return o == j })
+	m.running = append(m.running, j)
+	m.mu.Unlock()
+
+	time.Sleep(j.duration)
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.running = slices.DeleteFunc(m.running, func(o *modelJob) bool { return o == j })
+}
+
+// fits reports whether j can start and still leave room for the given jobs.
+func (m *slotModel) fits(j *modelJob, others []*modelJob) bool {
+	for key, units := range j.units {
+		used := min(units, m.limits[key])
+		for _, o := range slices.Concat(m.running, others) {
+			used += o.units[key]
+		}
+		if used > m.limits[key] {
+			return false
+		}
+	}
+	return true
+}
+
+func (m *slotModel) request(method, path string, body jsonObject) {
+	text, err := json.Marshal(body)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	m.send(operation{MethodOrAction: method, Path: path, Body: string(text), MustSucceed: true})
+}
+
+func (m *slotModel) submit(j *modelJob) {
+	m.mu.Lock()
+	body := jsonObject{"type": "work", "payload": len(m.jobs), "priority": j.priority}
+	m.jobs = append(m.jobs, j)
+	m.waiting = append(m.waiting, j)
+	slices.SortStableFunc(m.waiting, func(a, b *modelJob) int { return b.priority - a.priority })
+	m.mu.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(j.units)) {
+		list, _ := body["concurrency"].([]jsonObject)
+		body["concurrency"] = slices.Insert(list, m.rand.IntN(len(list)+1), jsonObject{"key": key, "units": j.units[key]})
+	}
+	if j.tenant != "" {
+		body["fairness_key"] = j.tenant
+	}
+	m.request(http.MethodPost, "/v1/jobs", body)
+}
+
+// refill submits copies of a job until n jobs of its stream are waiting. Their durations vary
+// between half of the template's duration and all of it.
+func (m *slotModel) refill(template modelJob, n int) {
+	m.mu.Lock()
+	for _, j := range m.waiting {
+		if j.stream == template.stream {
+			n--
+		}
+	}
+	m.mu.Unlock()
+	for range n {
+		j := template
+		j.duration -= time.Duration(m.rand.Int64N(int64(j.duration / 2)))
+		m.submit(&j)
+	}
+}
+
+// setLimit declares a concurrency limit. A lower limit applies to the model only after the
+// dispatches that are in flight have started.
+func (m *slotModel) setLimit(key string, limit int) {
+	m.mu.Lock()
+	m.limits[key] = max(m.limits[key], limit)
+	m.mu.Unlock()
+	m.request(http.MethodPut, "/v1/limits/"+key, jsonObject{"concurrency": limit})
+	time.Sleep(modelTick)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.limits[key] = limit
+}
+
+func (m *slotModel) changeLeader() {
+	m.undisturbedAt = time.Now().Add(modelFaultTime)
+	m.execute(operation{MethodOrAction: []string{doFailover, doRestart}[m.rand.IntN(2)], Duration: 300 * time.Millisecond})
+}
+
+// TestConcurrencyModel keeps a backlog of small jobs on every key, and adds jobs that need several
+// keys or units.
+func TestConcurrencyModel(t *testing.T) {
+	t.Parallel()
+	runSlotModel(t, testenv.NormalOrLong[uint64](2, 100), func(m *slotModel, seed uint64) {
+		keys := []string{"a", "b", "c"}
+		var streams []modelJob
+		for _, key := range keys {
+			m.setLimit(key, 1+m.rand.IntN(3))
+			streams = append(streams, modelJob{stream: key, priority: 1, units: map[string]int{key: 1}, duration: longestModelJob})
+		}
+		if seed%2 == 0 { // jobs without keys keep every slot busy
+			m.startAgents(1 + m.rand.IntN(6))
+			streams = append(streams, modelJob{stream: "plain", priority: 1, duration: longestModelJob})
+		} else {
+			m.startAgents(10)
+		}
+		samples, wasted := 0, 0
+		for tick := 0; tick < 500 && m.failureCount.Load() == 0; tick++ {
+			for _, s := range streams {
+				m.refill(s, 3)
+			}
+			switch {
+			case tick == 250:
+				m.changeLeader()
+			case tick%40 == 0:
+				j := &modelJob{priority: []int{1, 1, 5, 9}[m.rand.IntN(4)], units: map[string]int{}, duration: longestModelJob / 2}
+				for _, i := range m.rand.Perm(len(keys))[:1+m.rand.IntN(len(keys))] {
+					j.units[keys[i]] = []int{1, 1, 2, 4}[m.rand.IntN(4)]
+				}
+				m.submit(j)
+			case tick%150 == 70 && time.Now().After(m.undisturbedAt):
+				m.setLimit(keys[m.rand.IntN(len(keys))], 1+m.rand.IntN(3))
+			}
+			time.Sleep(modelTick)
+			if time.Now().After(m.undisturbedAt) {
+				if samples++; m.checkWaitingJobs() {
+					wasted++
+				}
+			}
+		}
+		if wasted*10 > samples {
+			m.failf("a job could have started in %d of %d samples", wasted, samples)
+		}
+	})
+}
+
+// checkWaitingJobs checks that the first waiting job is not overtaken for too long. It reports
+// whether capacity is wasted: a slot is free, and a small job fits beside all waiting large jobs.
+func (m *slotModel) checkWaitingJobs() (wasted bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.waiting) == 0 {
+		return false
+	}
+	// The job waits for two turns, for a slot, for its units, and for a slot again.
+	const maxWait = 5 * longestModelJob
+	if first := m.waiting[0]; first.firstSince.Before(m.undisturbedAt) || first.firstSince.IsZero() {
+		first.firstSince = time.Now()
+	} else if time.Since(first.firstSince) > maxWait {
+		m.failf("a job with priority %d and units %v has been first for %s; the limits are %v", first.priority, first.units, maxWait, m.limits)
+	}
+	for _, j := range m.waiting[1:] {
+		j.firstSince = time.Time{}
+	}
+	large := slices.DeleteFunc(slices.Clone(m.waiting), func(j *modelJob) bool { return j.stream != "" })
+	return len(m.running) < m.slots && slices.ContainsFunc(m.waiting, func(j *modelJob) bool { return j.stream != "" && m.fits(j, large) })
+}
+
+// TestFairnessModel lets tenants with different weights and job durations compete for slots, for a
+// concurrency key, or for both.
+func TestFairnessModel(t *testing.T) {
+	t.Parallel()
+	runSlotModel(t, testenv.NormalOrLong[uint64](2, 100), func(m *slotModel, seed uint64) {
+		capacity := []int{2, 1, 1, 3, 5}[seed%5]
+		var units map[string]int
+		if seed%2 == 0 {
+			units = map[string]int{"shared": 1}
+			m.setLimit("shared", capacity)
+			m.startAgents(capacity + m.rand.IntN(3))
+		} else {
+			m.startAgents(capacity)
+		}
+		weights, scale := map[string]int{}, []int{1, 1, 25}[m.rand.IntN(3)]
+		setWeight := func(tenant string, weight int) {
+			weights[tenant] = weight * scale
+			m.request(http.MethodPut, "/v1/limits/"+tenant, jsonObject{"weight": weights[tenant]})
+		}
+		var streams []modelJob
+		for i, tenant := range []string{"x", "y", "z"} {
+			setWeight(tenant, []int{3, 1, 1 + m.rand.IntN(5)}[i])
+			streams = append(streams, modelJob{stream: tenant, tenant: tenant, priority: m.rand.IntN(10), units: units, duration: longestModelJob / time.Duration(1+m.rand.IntN(2))})
+		}
+		compete := func(streams []modelJob, length time.Duration) (from time.Time) {
+			for from = time.Now(); time.Since(from) < length; time.Sleep(modelTick) {
+				for _, s := range streams {
+					m.refill(s, capacity+1)
+				}
+			}
+			return from
+		}
+		const phase = 30 * longestModelJob
+		// Tenant z is idle at first. It must not catch up on that time.
+		m.checkShares(streams[:2], weights, capacity, compete(streams[:2], phase))
+		m.checkShares(streams, weights, capacity, compete(streams, phase))
+		setWeight("y", 1+m.rand.IntN(5))
+		m.changeLeader()
+		compete(streams, modelFaultTime)
+		m.checkShares(streams, weights, capacity, compete(streams, phase))
+	})
+}
+
+// checkShares checks the slot time that the tenants have received since the given time.
+func (m *slotModel) checkShares(streams []modelJob, weights map[string]int, capacity int, from time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	seconds, total, totalWeight := map[string]float64{}, 0.0, 0
+	for _, j := range m.jobs {
+		if j.startedAt.IsZero() {
+			continue
+		}
+		start := max(0, j.startedAt.Sub(from))
+		end := min(time.Since(from), j.startedAt.Add(j.duration).Sub(from))
+		seconds[j.tenant] += max(0, end-start).Seconds()
+		total += max(0, end-start).Seconds()
+	}
+	if available := time.Since(from).Seconds() * float64(capacity); total < 0.9*available {
+		m.failf("jobs used %.1f of %.1f slot seconds", total, available)
+	}
+	for _, s := range streams {
+		totalWeight += weights[s.tenant]
+	}
+	for _, s := range streams {
+		want := total * float64(weights[s.tenant]) / float64(totalWeight)
+		if math.Abs(seconds[s.tenant]-want) > 2*longestModelJob.Seconds()*float64(capacity) {
+			m.failf("tenant %s got %.1f slot seconds, want %.1f; the capacity is %d and the weights are %v", s.tenant, seconds[s.tenant], want, capacity, weights)
+		}
+	}
+}
