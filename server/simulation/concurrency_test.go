@@ -342,3 +342,25 @@ func (m *slotModel) checkShares(streams []modelJob, weights map[string]int, capa
 		}
 	}
 }
+
+// TestWeightsWithShortJobs uses jobs that are short enough for an agent with one slot to prefetch.
+func TestWeightsWithShortJobs(t *testing.T) {
+	t.Parallel()
+	runSlotModel(t, testenv.NormalOrLong[uint64](1, 3), func(m *slotModel, seed uint64) {
+		m.request(http.MethodPut, "/v1/limits/x", jsonObject{"weight": 3})
+		duration := []time.Duration{2, 30, 10}[seed%3] * time.Millisecond
+		for range 60 {
+			m.submit(&modelJob{tenant: "x", duration: duration})
+			m.submit(&modelJob{tenant: "y", duration: duration})
+		}
+		m.startAgents(1)
+		time.Sleep(5 * time.Second)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		byStart := slices.SortedFunc(slices.Values(m.jobs), func(a, b *modelJob) int { return a.startedAt.Compare(b.startedAt) })
+		x := slices.DeleteFunc(byStart[:60], func(j *modelJob) bool { return j.tenant != "x" })
+		if len(m.waiting) > 0 || len(x) < 42 || len(x) > 48 {
+			m.failf("tenant x started %d of the first 60 jobs, want about 45; %d jobs never started", len(x), len(m.waiting))
+		}
+	})
+}
