@@ -91,8 +91,8 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 			for range 10 {
 				bad.send(t, wire.Message{Chunk: flood(call)})
 			}
-			if e, _ := bad.waitForCloseAndLastError(t); e == nil || e.Code != "credit_exceeded" || !e.Fatal {
-				t.Errorf("got %s, want a fatal credit_exceeded error", formatAsJSON(e))
+			if e, _ := bad.waitForCloseAndLastError(t); e == nil || e.Code != "credit_exceeded" || e.Fatal {
+				t.Errorf("got %s, want a credit_exceeded error that is not fatal", formatAsJSON(e))
 			}
 			if kept := f.hub.jobOutputs.totalBytes; kept > wire.InitialOutputCredit+2*int64(len(part)) {
 				t.Errorf("%d bytes of output are retained, want at most the initial credit plus two chunks", kept)

@@ -215,7 +215,7 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 	}
 	if c := m.Chunk; c != nil {
 		if x.unreadChunkBytes > callFlowWindowBytes {
-			return protocolViolationReason("credit_exceeded", "the agent exceeded its flow control credit for a call", websocket.StatusPolicyViolation, true)
+			return protocolViolationReason("credit_exceeded", "the agent exceeded its flow control credit for a call", websocket.StatusPolicyViolation, false)
 		}
 		sanitizeChunk(c)
 	}

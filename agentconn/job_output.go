@@ -110,7 +110,7 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 		o.session, o.creditUsedBytes, o.creditWindowBytes, o.firstUncreditedChunk = s, 0, wire.InitialOutputCredit, o.endChunkIndex()
 	}
 	if o.creditUsedBytes > o.creditWindowBytes {
-		return protocolViolationReason("credit_exceeded", "the agent exceeded its flow control credit for job output", websocket.StatusPolicyViolation, true)
+		return protocolViolationReason("credit_exceeded", "the agent exceeded its flow control credit for job output", websocket.StatusPolicyViolation, false)
 	}
 	if n := len(o.chunks); n > 0 {
 		c.OutputOffset = max(c.OutputOffset, o.chunks[n-1].OutputOffset+o.chunks[n-1].OutputLength())

@@ -48,6 +48,10 @@ func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, 
 			s.ignoreUnexpected(kind)
 			continue
 		}
+		if rejection := rejectionForInvalidValue(m); rejection != nil {
+			s.sendToAgent([]wire.Message{*rejection})
+			continue
+		}
 		if r := s.validateAndSanitizeMessage(kind, m); r != nil {
 			return msgs[:n], forSubscribers, r
 		}

@@ -29,14 +29,47 @@ const (
 	maxLogSeq         = 1 << 53
 )
 
+// maxRejectedNameBytes limits the invalid step name in a rejection, so that the rejection fits in a
+// frame.
+const maxRejectedNameBytes = 64 << 10
+
 // Error kinds of the failures that replace invalid results.
 const (
 	errorKindResultTooLarge = "result_too_large"
 	errorKindResultInvalid  = "result_invalid"
 )
 
+// rejectionForInvalidValue sanitizes a message that has its own acknowledgement. If a value in the
+// message is invalid, it returns the acknowledgement that rejects the message. Otherwise, it returns
+// nil. These values come from handlers, so they must not close the session.
+func rejectionForInvalidValue(m *wire.Message) *wire.Message {
+	switch {
+	case m.Checkpoint != nil:
+		if c := m.Checkpoint; len(c.Data) > job.MaxCheckpointBytes {
+			problem := fmt.Sprintf("checkpoint has %d bytes; the limit is %d", len(c.Data), job.MaxCheckpointBytes)
+			return &wire.Message{CheckpointAck: &wire.CheckpointAck{Job: c.Job, Fence: c.Fence, Seq: c.Seq, RejectionReason: problem}}
+		}
+	case m.Step != nil:
+		if problem := describeDurableStepError(m.Step); problem != "" {
+			name := m.Step.Name[:min(len(m.Step.Name), maxRejectedNameBytes)]
+			return &wire.Message{StepAck: &wire.StepAck{Job: m.Step.Job, Fence: m.Step.Fence, Name: name, RejectionReason: problem}}
+		}
+	case m.Twin != nil:
+		m.Twin.Error = sanitizeText(m.Twin.Error, maxTwinErrorBytes)
+		if problem := model.ValidateTwinState(m.Twin.Reported); problem != "" && len(m.Twin.Reported) > 0 {
+			return &wire.Message{TwinAck: &wire.TwinAck{ReportSeq: m.Twin.ReportSeq, RejectionReason: "twin.reported " + problem}}
+		}
+	case m.Ticks != nil:
+		if problem := validateTicks(m.Ticks); problem != "" {
+			return &wire.Message{TicksAck: &wire.TickReportAck{ReportSeq: m.Ticks.ReportSeq, RejectionReason: "ticks " + problem}}
+		}
+	}
+	return nil
+}
+
 // validateAndSanitizeMessage truncates and normalizes a message in place before it is sent to the
-// leader. It returns a non-nil closeReason if the message is invalid and cannot be repaired.
+// leader. It returns a non-nil closeReason if the message breaks the protocol, which no handler can
+// cause. The message must have passed rejectionForInvalidValue.
 func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *closeReason {
 	var id job.ID
 	var fence job.Fence
@@ -62,27 +95,19 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 		sanitizeProgress(m.Progress)
 	case wire.KindCheckpoint:
 		id, fence = m.Checkpoint.Job, m.Checkpoint.Fence
-		if n := len(m.Checkpoint.Data); n > job.MaxCheckpointBytes {
-			return protocolViolationReason("invalid_message", fmt.Sprintf("checkpoint has %d bytes; the limit is %d", n, job.MaxCheckpointBytes), websocket.StatusPolicyViolation, true)
-		}
 	case wire.KindStep:
 		id, fence = m.Step.Job, m.Step.Fence
-		if problem := describeDurableStepError(m.Step); problem != "" {
-			return protocolViolationReason("invalid_message", problem, websocket.StatusPolicyViolation, true)
-		}
 	case wire.KindHeartbeat:
 		return s.validateHeartbeat(m.Heartbeat)
 	case wire.KindDrain:
 		m.Drain.Reason = sanitizeText(m.Drain.Reason, maxReasonBytes)
 		s.markDraining()
 		return nil
-	case wire.KindTwin:
-		return validateTwin(m.Twin)
+	case wire.KindTwin, wire.KindTicks:
+		return nil
 	case wire.KindSchedules:
 		*m.Schedules = wire.ScheduleSync{ListVersion: sanitizeText(m.Schedules.ListVersion, maxErrorKindBytes)}
 		return nil
-	case wire.KindTicks:
-		return validateTicks(m.Ticks)
 	case wire.KindTwinAck:
 		s.recordTwinVersion(m.TwinAck.DesiredVersion)
 		return nil
@@ -142,18 +167,9 @@ func describeDurableStepError(m *wire.Step) string {
 	case len(m.Result) > job.MaxStepsSize:
 		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepsSize)
 	case !m.Result.Valid() || m.Result.Depth() > job.MaxJSONDepth:
-		return "step.result is invalid JSON or is nested too deeply"
+		return fmt.Sprintf("step.result must be valid JSON and nested at most %d levels deep", job.MaxJSONDepth)
 	}
 	return ""
-}
-
-// validateTwin validates the state that an agent reports, and truncates its error message.
-func validateTwin(m *wire.Twin) *closeReason {
-	m.Error = sanitizeText(m.Error, maxTwinErrorBytes)
-	if problem := model.ValidateTwinState(m.Reported); problem != "" && len(m.Reported) > 0 {
-		return protocolViolationReason("invalid_message", "twin.reported "+problem, websocket.StatusPolicyViolation, true)
-	}
-	return nil
 }
 
 // recordTwinVersion records which version of the desired state the agent has received. The version

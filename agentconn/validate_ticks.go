@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -15,20 +14,18 @@ const maxTimestampMillis = 253402300799999
 
 func isValidTimestamp(ms int64) bool { return ms >= 0 && ms <= maxTimestampMillis }
 
-// validateTicks validates and sanitizes a tick report. It returns a non-nil closeReason if the
-// report is invalid.
-func validateTicks(m *wire.TickReport) *closeReason {
-	problem := ""
+// validateTicks sanitizes a tick report and describes its first problem. It returns "" if the report
+// is valid.
+func validateTicks(m *wire.TickReport) string {
 	if len(m.Ticks) > wire.MaxTicksPerReport || job.ValidateName(m.ScheduleName) != "" || !isValidTimestamp(m.NextPlannedMillis) {
-		problem = fmt.Sprintf("must have a valid schedule name, a valid timestamp in next_ms, and at most %d ticks", wire.MaxTicksPerReport)
+		return fmt.Sprintf("must have a valid schedule name, a valid timestamp in next_ms, and at most %d ticks", wire.MaxTicksPerReport)
 	}
-	for i := 0; i < len(m.Ticks) && problem == ""; i++ {
-		problem = validateTick(&m.Ticks[i])
+	for i := range m.Ticks {
+		if problem := validateTick(&m.Ticks[i]); problem != "" {
+			return problem
+		}
 	}
-	if problem != "" {
-		return protocolViolationReason("invalid_message", "ticks "+problem, websocket.StatusPolicyViolation, true)
-	}
-	return nil
+	return ""
 }
 
 // validateTick sanitizes a tick and describes its first problem. It returns "" if the tick is

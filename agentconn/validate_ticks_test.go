@@ -34,7 +34,7 @@ func TestValidateTicks(t *testing.T) {
 			m := &wire.TickReport{ScheduleName: "s", Ticks: []wire.Tick{{PlannedMillis: 1000, Action: "fired", Job: j}}}
 			tt.change(&m.Ticks[0])
 			got := rejected
-			if validateTicks(m) == nil {
+			if validateTicks(m) == "" {
 				got = j.Attempts[0].Outcome
 			}
 			if got != tt.want {
