@@ -2,8 +2,6 @@ package agent
 
 import (
 	"context"
-	"fmt"
-	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -109,18 +107,15 @@ func (at *attempt) execute(h HandlerFunc) {
 		defer stop()
 		at.ctx = ctx
 	}
-	ctx := at.ctx
-	var (
-		out      any
-		err      error
-		waits    []string
-		returned bool
-	)
-	defer func() {
-		if !returned {
-			err = errorFromPanic(recover())
+	at.handlerCtx, at.steps.cancelHandler = attemptContext{at.ctx, at}, at.cancelHandler
+	var waits []string
+	runHandler(at.ctx, func() (any, error) {
+		out, err := h(&at.handlerCtx, &at.rawJob)
+		if names, stepErr := at.steps.outcome(); stepErr != nil {
+			waits, err = names, stepErr // even if the handler ignored that error
 		}
-		r := buildResult(out, err, context.Cause(ctx))
+		return out, err
+	}, func(r *wire.Result) {
 		if r != nil {
 			r.Job, r.Fence = at.id(), at.fence()
 			if waits != nil && r.Outcome == "failed" {
@@ -129,13 +124,23 @@ func (at *attempt) execute(h HandlerFunc) {
 		}
 		at.executor.finishAttempt(at, r)
 		at.executor.spoolIfOffline()
+	})
+}
+
+// runHandler calls handler, whose context is ctx, and passes the result of buildResult to finish. It
+// calls finish even if the handler, or a method of a value that the handler returned, panics or calls
+// runtime.Goexit.
+func runHandler(ctx context.Context, handler func() (any, error), finish func(*wire.Result)) {
+	var r *wire.Result
+	defer func() { finish(r) }()
+	returned := false
+	defer func() {
+		if !returned {
+			r = buildResult(nil, errorFromPanic(recover()), context.Cause(ctx))
+		}
 	}()
-	at.handlerCtx, at.steps.cancelHandler = attemptContext{ctx, at}, at.cancelHandler
-	out, err = h(&at.handlerCtx, &at.rawJob)
-	if names, stepErr := at.steps.outcome(); stepErr != nil {
-		waits, err = names, stepErr // even if the handler ignored that error
-	}
-	returned = true
+	out, err := handler()
+	r, returned = buildResult(out, err, context.Cause(ctx)), true
 }
 
 // buildResult converts a handler's return values to a result. It returns nil if the agent should
@@ -165,7 +170,7 @@ func buildResult(out any, err, cause error) *wire.Result {
 func encodeResultWithRecover(r *wire.Result, out any) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = &panicError{value: fmt.Sprintf("encoding the result: %v", v), stack: debug.Stack()}
+			err = errorFromPanic("encoding the result: " + formatValue(v))
 		}
 	}()
 	return encodeResult(r, out)

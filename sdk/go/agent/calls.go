@@ -1,10 +1,10 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -85,7 +85,7 @@ func (cs *callRegistry) startCall(m *wire.Call) {
 				delete(cs.callsByID, m.CallID)
 			}
 		}()
-		c.runHandler(h, raw)
+		runHandler(c.ctx, func() (any, error) { return h(c.ctx, raw) }, c.sendResult)
 	}()
 }
 
@@ -109,40 +109,19 @@ func (cs *callRegistry) cancelAll() {
 	}
 }
 
-// runHandler calls the handler and sends its result to the caller.
-func (c *activeCall) runHandler(h HandlerFunc, raw *RawJob) {
-	var (
-		out      any
-		err      error
-		returned bool
-	)
-	defer func() {
-		if !returned {
-			err = errorFromPanic(recover())
-		}
-		r := buildResult(out, err, context.Cause(c.ctx))
-		if r == nil {
-			r = &wire.Result{Outcome: "cancelled", Error: toWireFailure(err)}
-		}
-		if r.Error != nil && (r.Error.Kind == "no_handler" || r.Error.Kind == "draining") {
-			// The error kinds "no_handler" and "draining" tell the node that no handler ran, so the
-			// node would retry the call on another agent. Here the handler did run and returned one
-			// of these kinds itself. Add a prefix to prevent the retry.
-			r.Error.Kind = "handler_" + r.Error.Kind
-		}
-		c.sendReply(&wire.Reply{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})
-	}()
-	out, err = h(c.ctx, raw)
-	returned = true
-}
-
-// errorFromPanic converts the recovered value v to an error. A nil v means that the handler called
-// runtime.Goexit.
-func errorFromPanic(v any) error {
-	if v == nil {
-		return &panicError{value: "the handler called runtime.Goexit"}
+// sendResult sends the handler's result to the caller. A nil result means that the handler was
+// stopped.
+func (c *activeCall) sendResult(r *wire.Result) {
+	if r == nil {
+		r = &wire.Result{Outcome: "cancelled", Error: toWireFailure(cmp.Or(context.Cause(c.ctx), ErrLeaseLost))}
 	}
-	return &panicError{value: v, stack: debug.Stack()}
+	if r.Error != nil && (r.Error.Kind == "no_handler" || r.Error.Kind == "draining") {
+		// The error kinds "no_handler" and "draining" tell the node that no handler ran, so the node
+		// would retry the call on another agent. Here the handler did run and returned one of these
+		// kinds itself. Add a prefix to prevent the retry.
+		r.Error.Kind = "handler_" + r.Error.Kind
+	}
+	c.sendReply(&wire.Reply{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})
 }
 
 func (c *activeCall) reject(kind, message string) {

@@ -18,7 +18,9 @@ const ackResendInterval = time.Second
 
 // checkpointState tracks an attempt's checkpoints. At most one is in flight.
 type checkpointState struct {
-	saveMu sync.Mutex
+	// saveSlot is a semaphore with one slot. The first checkpoint creates it.
+	saveSlot     chan struct{}
+	saveSlotOnce sync.Once
 
 	mu          sync.Mutex // guards the fields below
 	lastSentSeq int64
@@ -44,8 +46,17 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	}
 	at := j.attempt
 	c := &at.checkpoints
-	c.saveMu.Lock()
-	defer c.saveMu.Unlock()
+	c.saveSlotOnce.Do(func() { c.saveSlot = make(chan struct{}, 1) })
+	select {
+	case c.saveSlot <- struct{}{}: // if the slot is free, send the checkpoint once even if ctx has ended
+	default:
+		select {
+		case c.saveSlot <- struct{}{}:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	defer func() { <-c.saveSlot }()
 	acks := make(chan *wire.CheckpointAck, 1)
 	c.mu.Lock()
 	c.lastSentSeq++

@@ -122,14 +122,6 @@ func (s *snoozeError) Error() string { return "snoozed for " + s.delay.String() 
 // setting, each further snooze counts as a failure.
 func Snooze(d time.Duration) error { return &snoozeError{max(d, 0)} }
 
-// panicError holds a panic recovered from a handler.
-type panicError struct {
-	value any
-	stack []byte
-}
-
-func (p *panicError) Error() string { return fmt.Sprint(p.value) }
-
 // RejectedError is returned by [Agent.Run] when a node rejects the agent and reconnecting would not
 // help, for example because the token is invalid.
 type RejectedError struct {
@@ -155,6 +147,7 @@ const (
 
 // toWireFailure converts a handler's error to its protocol form.
 func toWireFailure(err error) *wire.Failure {
+	err = usableError(err)
 	f := &wire.Failure{Kind: "error", Message: truncateText(err.Error(), maxErrorMessageBytes)}
 	if e, ok := errors.AsType[*Error](err); ok {
 		f.Kind = cmp.Or(truncateText(strings.TrimSpace(e.Kind), maxErrorKindBytes), f.Kind)
@@ -170,7 +163,7 @@ func toWireFailure(err error) *wire.Failure {
 	if r, ok := errors.AsType[*retryAfterError](err); ok {
 		// Round the delay up to at least 1 ms. The cluster treats zero as "not set" and would use
 		// the delay from the job's retry policy.
-		f.RetryAfterMillis = max(1, int64((r.delay+time.Millisecond-1)/time.Millisecond))
+		f.RetryAfterMillis = max(1, ceilMillis(r.delay))
 	}
 	return f
 }
@@ -188,6 +181,7 @@ func toWireFailure(err error) *wire.Failure {
 // The next heartbeat then omits the attempt, so the cluster records it as lost. A lost attempt does
 // not count toward the job's maximum number of attempts.
 func setErrorOutcome(r *wire.Result, cause, err error) bool {
+	err = usableError(err)
 	switch {
 	case errors.Is(err, ErrLeaseLost):
 		return false

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
@@ -148,9 +149,9 @@ func encodeResult(r *wire.Result, out any) error {
 	case []byte:
 		r.ResultBytes = v
 	case job.JSON:
-		r.Result = v
+		r.Result = slices.Clone(v) // if the handler reused its buffer, the JSON could become invalid after the check
 	case json.RawMessage:
-		r.Result = job.JSON(v)
+		r.Result = slices.Clone(job.JSON(v))
 	default:
 		var buf bytes.Buffer
 		enc := json.NewEncoder(&buf)
@@ -160,6 +161,12 @@ func encodeResult(r *wire.Result, out any) error {
 		}
 		r.Result = bytes.TrimSuffix(buf.Bytes(), []byte("\n"))
 	}
+	return removeInvalidResult(r)
+}
+
+// removeInvalidResult checks the result in r against the limits that nodes enforce. If the result is
+// invalid, it removes the result from r and returns a permanent error.
+func removeInvalidResult(r *wire.Result) error {
 	if n := len(r.Result) + len(r.ResultBytes); n > job.MaxPayloadBytes {
 		r.Result, r.ResultBytes = nil, nil
 		return Permanent(&Error{Kind: "result_too_large", Message: fmt.Sprintf("the result is %d bytes; the limit is %d", n, job.MaxPayloadBytes)})

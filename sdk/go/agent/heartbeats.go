@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"sync"
 	"time"
 
@@ -95,11 +96,13 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 	}
 }
 
-// collectGauges returns the values of Config.Gauges, plus the number of dropped log lines if there are any.
+// collectGauges returns the finite values of Config.Gauges, plus the number of dropped log lines if
+// there are any. JSON cannot encode a heartbeat with other values.
 func (a *Agent) collectGauges() map[string]float64 {
 	var gauges map[string]float64
 	if a.cfg.Gauges != nil {
-		gauges = a.cfg.Gauges()
+		gauges = maps.Clone(a.cfg.Gauges())
+		maps.DeleteFunc(gauges, func(_ string, v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) })
 	}
 	dropped := a.logQueue.DroppedLines()
 	if dropped == 0 || len(gauges) >= maxGauges {

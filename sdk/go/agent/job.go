@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -112,11 +113,18 @@ func (j *RawJob) Log() *slog.Logger {
 }
 
 // Logf formats a line like fmt.Sprintf and adds it to the job's log at level "info".
-func (j *RawJob) Logf(format string, args ...any) { j.LogLine("info", fmt.Sprintf(format, args...)) }
+func (j *RawJob) Logf(format string, args ...any) {
+	if slices.ContainsFunc(args, isTooDeepToFormat) {
+		j.LogLine("info", format+" "+cyclicValueText)
+		return
+	}
+	j.LogLine("info", fmt.Sprintf(format, args...))
+}
 
 // LogLine adds text to the job's log. The level is "debug", "info", "warn" or "error". For the
-// output of a process, use the level "stdout" or "stderr". Text is split at newlines. A line longer
-// than 32 KiB is split into parts, and all but the last part are marked as continued.
+// output of a process, use the level "stdout" or "stderr". Any other level becomes "info". Text is
+// split at newlines. A line longer than 32 KiB is split into parts, and all but the last part are
+// marked as continued.
 //
 // LogLine blocks if the handler logs faster than the connection can send. For each attempt, the
 // agent buffers up to 512 KiB of unsent lines and 512 KiB of unacknowledged lines. If the buffer
@@ -124,8 +132,17 @@ func (j *RawJob) Logf(format string, args ...any) { j.LogLine("info", fmt.Sprint
 // records how many lines were dropped.
 func (j *RawJob) LogLine(level, text string) {
 	if j.hasSink() {
-		j.sink.writeLogLines(time.Now(), level, text)
+		j.sink.writeLogLines(time.Now(), knownLevel(level), text)
 	}
+}
+
+// knownLevel returns level if the protocol defines it, and "info" otherwise.
+func knownLevel(level string) string {
+	switch level {
+	case "debug", "warn", "error", "stdout", "stderr":
+		return level
+	}
+	return "info"
 }
 
 // Lease returns the time left until the attempt's lease expires. It also returns a channel that is

@@ -24,7 +24,7 @@ const partialLineTimeout = time.Second
 func (j *RawJob) LogWriter(level string) io.WriteCloser {
 	return &lineWriter{emitLine: func(text string, more bool) {
 		if j.hasSink() {
-			j.sink.writeLogFragment(time.Now(), level, text, more)
+			j.sink.writeLogFragment(time.Now(), knownLevel(level), text, more)
 		}
 	}}
 }

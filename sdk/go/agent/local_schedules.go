@@ -80,23 +80,13 @@ func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 		ctx, stop = context.WithTimeoutCause(ctx, raw.Timeout, ErrTimeout)
 		defer stop()
 	}
-	var (
-		out      any
-		err      error
-		returned bool
-	)
-	defer func() {
-		if !returned {
-			err = errorFromPanic(recover())
+	runHandler(ctx, func() (any, error) {
+		h := a.executor.handlers[spec.Type]
+		if h == nil {
+			return nil, Permanent(&Error{Kind: "no_handler", Message: fmt.Sprintf("the agent has no handler for the type %q", spec.Type)})
 		}
-		of.Finish(buildResult(out, err, context.Cause(ctx)), at.logBuffer.unackedLines())
-	}()
-	if h := a.executor.handlers[spec.Type]; h != nil {
-		out, err = h(context.WithValue(ctx, localAttemptContextKey{}, true), raw)
-	} else {
-		err = Permanent(&Error{Kind: "no_handler", Message: fmt.Sprintf("the agent has no handler for the type %q", spec.Type)})
-	}
-	returned = true
+		return h(context.WithValue(ctx, localAttemptContextKey{}, true), raw)
+	}, func(r *wire.Result) { of.Finish(r, at.logBuffer.unackedLines()) })
 }
 
 // writeLogLines implements handlerSink.

@@ -380,6 +380,7 @@ func (b *logBuffer) loadSpooledLines(lines []wire.LogLine, out *sendQueue) {
 	defer b.mu.Unlock()
 	b.retainedLines = lines
 	for i := range lines {
+		lines[i].Level = knownLevel(lines[i].Level)
 		b.totalBytes += logLineSize(&lines[i])
 		b.lastLineSeq = lines[i].Seq
 	}

@@ -31,7 +31,7 @@ func (h *jobLogHandler) Handle(_ context.Context, r slog.Record) error {
 	b = append(b, r.Message...)
 	b = append(b, h.formattedAttrs...)
 	r.Attrs(func(a slog.Attr) bool {
-		b = appendAttr(b, h.groupPrefix, a)
+		b = appendAttr(b, h.groupPrefix, a, 0)
 		return true
 	})
 	at := r.Time
@@ -47,7 +47,7 @@ func (h *jobLogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	handler := *h
 	b := []byte(handler.formattedAttrs)
 	for _, a := range attrs {
-		b = appendAttr(b, handler.groupPrefix, a)
+		b = appendAttr(b, handler.groupPrefix, a, 0)
 	}
 	handler.formattedAttrs = string(b)
 	return &handler
@@ -76,8 +76,21 @@ func levelName(l slog.Level) string {
 	}
 }
 
-func appendAttr(b []byte, prefix string, a slog.Attr) []byte {
+// These limits end the expansion of a slog.LogValuer whose group contains the LogValuer itself.
+const (
+	maxGroupDepth       = 32
+	maxNestedGroupBytes = 1 << 20
+)
+
+// appendAttr appends an attribute that is nested in the given number of groups.
+func appendAttr(b []byte, prefix string, a slog.Attr, depth int) []byte {
 	v := a.Value.Resolve()
+	switch {
+	case v.Kind() == slog.KindAny:
+		v = slog.StringValue(formatValue(v.Any()))
+	case v.Kind() == slog.KindGroup && (depth >= maxGroupDepth || depth > 0 && len(b) > maxNestedGroupBytes):
+		v = slog.StringValue("(a group that is too large or nested too deeply)")
+	}
 	if a.Key == "" && v.Kind() != slog.KindGroup {
 		if a.Equal(slog.Attr{}) {
 			return b
@@ -88,7 +101,7 @@ func appendAttr(b []byte, prefix string, a slog.Attr) []byte {
 			prefix += a.Key + "."
 		}
 		for _, inner := range v.Group() {
-			b = appendAttr(b, prefix, inner)
+			b = appendAttr(b, prefix, inner, depth+1)
 		}
 		return b
 	}

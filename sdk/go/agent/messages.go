@@ -30,7 +30,8 @@ type Message struct {
 //
 // Delivery is best effort, and the sender receives no response. Use a job for work that must be
 // done, or a call if you need a reply. If more than 4 MiB of messages are queued, new messages are
-// dropped and a warning is logged.
+// dropped and a warning is logged. If the callback panics, the agent logs the panic and continues
+// with the next message.
 //
 // OnMessage panics if it is called after Run or Close.
 func (a *Agent) OnMessage(do func(ctx context.Context, m Message)) {
@@ -117,6 +118,12 @@ func (a *Agent) deliverMessages() {
 		i.messages = i.messages[1:]
 		i.queuedBytes -= len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
 		i.mu.Unlock()
-		i.handler(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
+		err := isolate(func() error {
+			i.handler(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
+			return nil
+		})
+		if err != nil {
+			a.log.Error("the message callback panicked", "topic", p.Topic, "error", err, "stack", toWireFailure(err).Stack)
+		}
 	}
 }

@@ -38,7 +38,7 @@ func Observe(fn func(ctx context.Context, j *RawJob, o HandlerOutcome)) Middlewa
 				if !returned {
 					out, err = nil, errorFromPanic(recover())
 				}
-				o := HandlerOutcome{Outcome: "completed", Err: err, Duration: time.Since(start)}
+				o := HandlerOutcome{Outcome: "completed", Err: usableError(err), Duration: time.Since(start)}
 				if r := new(wire.Result); err != nil {
 					setErrorOutcome(r, context.Cause(ctx), err)
 					o.Outcome = r.Outcome

@@ -51,7 +51,7 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 			m.OutputOffset = s.nextByteOffset
 			s.nextByteOffset += m.OutputLength()
 			s.creditBytes -= m.CreditCost()
-			if !at.revoked.Load() {
+			if link != nil && !at.revoked.Load() { // after a reconnect, the part would not count against the new credit
 				at.sendQueue.queueControl(wire.Message{Chunk: m})
 			}
 			s.mu.Unlock()

@@ -70,7 +70,7 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 	if err != nil {
 		return nil, err
 	}
-	msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.DecodeLimits{})
+	msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.DecodeLimits{MaxBytes: len(b)}) // a result and its log can exceed the size of a frame
 	if err != nil {
 		return nil, err
 	}
@@ -81,6 +81,9 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 	at.phase, at.result, at.spooled = phaseFinished, msgs[1].Result, true
 	if at.result.Job != at.id() || at.result.Fence != at.fence() {
 		return nil, errors.New("the file's result belongs to a different attempt")
+	}
+	if err := removeInvalidResult(at.result); err != nil { // otherwise, the file could stop the agent after every restart
+		at.result.Outcome, at.result.Error = "failed", toWireFailure(err)
 	}
 	if len(msgs) > 2 && msgs[2].Log != nil {
 		at.logBuffer.loadSpooledLines(msgs[2].Log.Lines, e.sendQueue)

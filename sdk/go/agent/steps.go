@@ -143,7 +143,8 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 		return zero, fmt.Errorf("agent: the context has ended: %w", context.Cause(ctx))
 	}
 	m := wire.Step{Name: name}
-	switch out, err := fn(context.WithValue(ctx, enclosingStepKey{}, name)); {
+	out, err := fn(context.WithValue(ctx, enclosingStepKey{}, name))
+	switch err = usableError(err); {
 	case err == nil:
 		if m.Result, err = encodeStepResult(out); err != nil {
 			return zero, at.steps.failJob("the result of step %q %w", name, err)
@@ -169,7 +170,7 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 // encodeStepResult encodes a result and checks the limits that a node enforces. The error's text
 // continues the phrase "the result of the step".
 func encodeStepResult(v any) (result job.JSON, err error) {
-	switch result, err = json.Marshal(v); {
+	switch result, err = marshalJSON(v); {
 	case err != nil:
 		return nil, fmt.Errorf("cannot be encoded as JSON: %w", err)
 	case len(result) > job.MaxStepsSize:
@@ -186,7 +187,7 @@ func decodeOutcome[T any](s *stepState, name string, result job.JSON, failure *w
 	if failure != nil {
 		return zero, newStepError(name, failure)
 	}
-	if err := json.Unmarshal(orJSONNull(result), &out); err != nil {
+	if err := isolate(func() error { return json.Unmarshal(orJSONNull(result), &out) }); err != nil {
 		return zero, s.failJob("the result of step %q cannot be decoded into the step's return type: %w", name, err)
 	}
 	return out, nil

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -164,7 +163,7 @@ func withoutFields(state, fields job.JSON) job.JSON {
 }
 
 func encodeReportedState(fields any) (job.JSON, error) {
-	state, err := json.Marshal(fields)
+	state, err := marshalJSON(fields)
 	if err != nil {
 		return nil, fmt.Errorf("agent: encode the twin's reported state: %w", err)
 	}
@@ -290,7 +289,7 @@ func (a *Agent) runTwin(ctx context.Context) {
 		}
 		var err error
 		if version != appliedVersion {
-			err = t.applyDesired(ctx, desired)
+			err = isolate(func() error { return t.applyDesired(ctx, desired) })
 		}
 		if ctx.Err() != nil {
 			return
@@ -310,14 +309,8 @@ func (a *Agent) runTwin(ctx context.Context) {
 	}
 }
 
-// applyDesired calls the twin handler and stores its result in t.reported. It converts a panic to
-// an error.
-func (t *twinState) applyDesired(ctx context.Context, desired job.JSON) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = &panicError{value: p, stack: debug.Stack()}
-		}
-	}()
+// applyDesired calls the twin handler and stores its result in t.reported.
+func (t *twinState) applyDesired(ctx context.Context, desired job.JSON) error {
 	fields, err := t.handler(ctx, desired)
 	if err != nil {
 		return err
