@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import time
 from collections import deque
@@ -38,7 +39,7 @@ class ActiveCall:
         self._credit: int = message.get("credit", 0)
         self._pending: deque[tuple[int, bytes]] = deque()  # (credit cost, message) for unsent log lines and the reply
         self._dropped_lines = self._dropped_bytes = 0
-        self.replied = False
+        self.replied = self._logs_discarded = False
         self.run: HandlerRun | None = None
         self._input: list[Any] = []  # input from the caller that the handler has not read yet
         self._input_ended = not message.get("input")
@@ -67,6 +68,12 @@ class ActiveCall:
         self.replied = True
         self._pending.clear()
 
+    def discard_unsent_logs(self) -> None:
+        """Stops logging, because a cancelled call gets no more credit. The reply is still sent."""
+        self._logs_discarded = True
+        self._pending = deque((cost, message) for cost, message in self._pending if not cost)
+        self._flush()
+
     def add_credit(self, credit: int) -> None:
         self._credit += credit
         self._flush()
@@ -90,14 +97,20 @@ class ActiveCall:
         self._credit -= cost
         self._executor.send_queue.send_encoded(chunk)
 
+    def _next_change(self) -> asyncio.Future[None]:
+        """Returns a future for the next credit or input. A stopped call may never receive either."""
+        if self.stop_cause is not None:
+            raise asyncio.CancelledError
+        return self._changed.next_change()
+
     # The remaining methods implement job.HandlerSink.
 
     def write_log(self, level: str, text: str) -> None:
         now = time.time_ns() // 1_000_000
-        with self._executor.lock:
-            if self.no_reply or self.replied:
-                return
-            for line in _text.split_lines(text):
+        for line in _text.split_lines(text):
+            with self._executor.lock:  # locked per line, so that a long text does not delay heartbeats
+                if self.no_reply or self.replied or self._logs_discarded:
+                    return
                 for piece, continued in _text.split_long_line(line):
                     self._queue_log_line(
                         {"time_ms": now, "level": level, "text": piece, "continued": continued}, len(piece.encode())
@@ -127,7 +140,7 @@ class ActiveCall:
 
     @property
     def log_full(self) -> bool:
-        return bool(self._pending) and not self.replied
+        return bool(self._pending) and not self.replied and self.stop_cause is None
 
     async def wait_for_log_space(self) -> None:
         await self._executor.wait_until(lambda: not self.log_full)
@@ -145,7 +158,7 @@ class ActiveCall:
                 if self._credit > 0 and not self._pending:
                     self._send(encoded.cost, encoded.message(call=self.id))
                     return
-                changed = self._changed.next_change()
+                changed = self._next_change()
             await changed
 
     async def read_input(self) -> list[Any]:
@@ -166,7 +179,7 @@ class ActiveCall:
                 if not credit_sent:
                     credit_sent = True
                     self._executor.send_queue.send("credit", call=self.id, bytes=CREDIT_WINDOW)
-                changed = self._changed.next_change()
+                changed = self._next_change()
             await changed
 
 
@@ -214,6 +227,8 @@ class CallRegistry:
     def _finish(self, call: ActiveCall, value: Any, error: BaseException | None) -> None:
         assert call.run is not None
         outcome = _result.build_outcome(value, error, call.run.stop_cause, call.run.reason)
+        if outcome:
+            outcome.fields.pop("snooze_ms", None)  # a reply has no such field
         failure = outcome.fields.get("error") if outcome else None
         if failure and failure["kind"] in ("no_handler", "draining"):
             # Rename the error kind so that the node does not retry the call. The kinds
@@ -254,6 +269,8 @@ class CallRegistry:
         """Stops the handler of a call that the caller has abandoned."""
         if (call := self._by_id.get(m["call"])) is not None:
             self._cancel(call, m.get("reason", ""))
+            call.discard_unsent_logs()
+            self._remove_if_done(call)
 
     def _cancel(self, call: ActiveCall, reason: str) -> None:
         if call.run is not None:

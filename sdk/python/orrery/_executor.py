@@ -439,11 +439,21 @@ class _AttemptSink:
         run = self._attempt.run
         return run.stop_cause if run else None
 
+    @property
+    def _has_ended(self) -> bool:
+        """Whether the handler has returned or was asked to stop.
+
+        Cancelling the handler's task does not end all waits. The handler may have caught the
+        cancellation, or may wait in another task.
+        """
+        return self.stop_cause is not None or self._attempt.phase is not Phase.RUNNING
+
     def write_log(self, level: str, text: str) -> None:
         e, attempt = self._executor, self._attempt
-        with e.lock:
-            attempt.log_buffer.add(level, text)
-            e.send_queue.queue_logs(attempt)
+        for line in _text.split_lines(text):
+            with e.lock:  # locked per line, so that a long text does not delay heartbeats
+                attempt.log_buffer.add(level, line)
+                e.send_queue.queue_logs(attempt)
 
     def report_progress(self, progress: dict[str, Any]) -> None:
         e, attempt = self._executor, self._attempt
@@ -481,7 +491,8 @@ class _AttemptSink:
                         _CHECKPOINT_RETRY_INTERVAL, e.wait_until(lambda: attempt.checkpoint_ack is not None)
                     )
                 except asyncio.TimeoutError:
-                    pass
+                    if self._has_ended:
+                        raise asyncio.CancelledError from None
             if attempt.checkpoint_ack:
                 raise ValueError(f"the checkpoint was rejected: {attempt.checkpoint_ack}")
 
@@ -490,8 +501,10 @@ class _AttemptSink:
         e, attempt, encoded = self._executor, self._attempt, EncodedChunk.encode(part)
         if not e.connected or attempt.revoked:
             await asyncio.sleep(0)  # yield, so that a handler that awaits only send() can still be cancelled
-        await e.wait_until(lambda: attempt.credit > 0 or attempt.revoked)
+        await e.wait_until(lambda: attempt.credit > 0 or attempt.revoked or self._has_ended)
         with e.lock:
+            if attempt.credit <= 0 and not attempt.revoked:
+                raise asyncio.CancelledError
             if e.connected and encoded.length and attempt.phase is Phase.RUNNING and not attempt.revoked:
                 attempt.credit -= encoded.cost
                 e.send_queue.send_encoded(

@@ -91,19 +91,18 @@ class LogBuffer:
         """Whether there are unsent lines or progress."""
         return self._sent_count < len(self._lines) or self._pending_progress is not None
 
-    def add(self, level: str, text: str) -> None:
-        """Splits text into lines and buffers them."""
+    def add(self, level: str, line: str) -> None:
+        """Buffers a line. A long line is split into pieces."""
         if self._closed:
             return
         now = time.time_ns() // 1_000_000
-        for line in _text.split_lines(text):
-            for piece, continued in _text.split_long_line(line):
-                self.seq += 1
-                new = LogLine(self.seq, now, level, piece, continued, len(piece.encode()))
-                self._lines.append(new)
-                self._add_bytes(new.cost)
-                self._unsent_bytes += new.cost
-                self._enforce_limits()
+        for piece, continued in _text.split_long_line(line):
+            self.seq += 1
+            new = LogLine(self.seq, now, level, piece, continued, len(piece.encode()))
+            self._lines.append(new)
+            self._add_bytes(new.cost)
+            self._unsent_bytes += new.cost
+            self._enforce_limits()
 
     def _add_bytes(self, size: int) -> None:
         self._bytes += size

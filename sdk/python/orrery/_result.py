@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import math
 import traceback
 from dataclasses import dataclass
@@ -61,12 +62,24 @@ def encode_result(value: Any) -> bytes:
     """
     try:
         text = _text.encode_json(value)
-    except (TypeError, ValueError) as exc:
-        raise Failure(f"the result cannot be encoded as JSON: {exc}", kind="bad_result", permanent=True) from exc
+    except Exception as exc:
+        raise _unencodable(exc) from exc
     check_size(text)
     if _text.too_deep(text):
         raise Failure(f"the result is nested deeper than {_text.MAX_DEPTH} levels", kind="bad_result", permanent=True)
     return text
+
+
+def _unencodable(cause: BaseException) -> Failure:
+    return Failure(f"the result cannot be encoded as JSON: {_describe(cause)}", kind="bad_result", permanent=True)
+
+
+def _describe(error: BaseException) -> str:
+    """Returns an exception's message, or its class name if it has no readable message."""
+    try:
+        return _text.truncate(str(error) or type(error).__name__, _MAX_MESSAGE)
+    except BaseException as exc:
+        return f"the message of {type(error).__name__} cannot be read: str() raised {type(exc).__name__}"
 
 
 def check_size(raw: bytes) -> None:
@@ -85,12 +98,20 @@ def build_outcome(value: Any, error: BaseException | None, cause: StopReason | N
     revoked, or the agent began to shut down. The agent then omits the attempt from its next
     heartbeat, and the cluster records the attempt as lost. A lost attempt does not count
     toward the job's max_attempts.
+
+    The methods of `value` and `error` may raise anything. This function reports that as a failure.
     """
-    if error is None:
-        try:
-            return completed(value)
-        except Failure as failure:
-            return Outcome({"outcome": "failed", "error": _encode_error(failure)})
+    try:
+        return completed(value) if error is None else _failed(error, cause, reason)
+    except BaseException as exc:
+        if error is None:
+            return _failed(exc if type(exc) is Failure else _unencodable(exc), None, "")
+        return _failed(
+            Failure(f"{_describe(error)} (the exception has an invalid field: {_describe(exc)})"), cause, reason
+        )
+
+
+def _failed(error: BaseException, cause: StopReason | None, reason: str) -> Outcome | None:
     if cause in (StopReason.LEASE_LOST, StopReason.DROPPED, StopReason.SHUTDOWN):
         return None
     details = _encode_error(error)
@@ -119,17 +140,17 @@ def _seconds_to_ms(seconds: float) -> int:
 
 def _encode_error(error: BaseException) -> dict[str, Any]:
     """Converts an exception to the protocol's error object."""
-    message = _text.truncate(str(error) or type(error).__name__, _MAX_MESSAGE)
+    message = _describe(error)
     if isinstance(error, Snooze):
         return {"kind": "snoozed", "message": message}
     if isinstance(error, Failure):
         details: dict[str, Any] = {"kind": _text.truncate(error.kind.strip(), _MAX_KIND) or "error", "message": message}
         if error.permanent:
             details["permanent"] = True
-        if error.exit_code is not None:
-            details["exit_code"] = error.exit_code
-        if error.http_status is not None:
-            details["http_status"] = int(error.http_status)
+        for name, number in ("exit_code", error.exit_code), ("http_status", error.http_status):
+            with contextlib.suppress(Exception):  # an invalid number must not hide the failure
+                if number is not None and abs(int(number)) <= _text.MAX_INTEGER:
+                    details[name] = int(number)
         if error.retry_after is not None:
             # Send at least 1 ms. If the delay were zero, the cluster would use the job's retry
             # policy instead.
@@ -138,7 +159,7 @@ def _encode_error(error: BaseException) -> dict[str, Any]:
     if isinstance(error, asyncio.CancelledError):
         return {"kind": "error", "message": "the handler was cancelled by the application"}
     if isinstance(error, SystemExit):
-        message = f"the handler called sys.exit({error.code!r})"
+        message = _text.truncate(f"the handler called sys.exit({error.code!r})", _MAX_MESSAGE)
     return {
         "kind": _text.truncate(type(error).__name__, _MAX_KIND),
         "message": message,

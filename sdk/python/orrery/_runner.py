@@ -12,6 +12,7 @@ import concurrent.futures
 import contextvars
 import inspect
 import queue
+import signal
 import threading
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -52,9 +53,9 @@ class HandlerRun:
             if self.stop_cause is not None:  # stopped before the handler started
                 raise Stopped(self.stop_cause)
             value = await self._handler(self._job)
-        except KeyboardInterrupt:
-            raise
         except BaseException as exc:  # the attempt must finish no matter what the handler raises
+            if type(exc) is KeyboardInterrupt and _sigint_raises_here():
+                raise
             error = exc
         if timer is not None:
             timer.cancel()
@@ -66,6 +67,12 @@ class HandlerRun:
             self.stop_cause, self.reason = cause, reason
         if self._task is not None:
             self._task.cancel()
+
+
+def _sigint_raises_here() -> bool:
+    """Reports whether a KeyboardInterrupt in this thread may come from Ctrl-C instead of a handler."""
+    in_main_thread = threading.current_thread() is threading.main_thread()
+    return in_main_thread and signal.getsignal(signal.SIGINT) is signal.default_int_handler
 
 
 class HandlerRunner:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Callable
 from typing import Any
 
@@ -88,7 +87,7 @@ class Session:
         try:
             self._handle_messages(rest)
             while True:
-                self._handle_messages(json.loads(await self._ws.read()))
+                self._handle_messages(_text.decode_json(await self._ws.read()))
         except TryOtherNodeError:
             await self._flush_and_close()
             raise
@@ -112,7 +111,7 @@ class Session:
     async def _await_welcome(self) -> tuple[dict[str, Any], list[dict[str, Any]]]:
         """Returns the welcome message and any messages that follow it in the same frame."""
         while True:
-            messages = json.loads(await self._ws.read())
+            messages = _text.decode_json(await self._ws.read())
             for n, m in enumerate(messages):
                 if "welcome" in m:
                     return m["welcome"], messages[n + 1 :]

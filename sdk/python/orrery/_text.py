@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
+from decimal import Decimal
 from typing import Any
 
 # The maximum length of a log line in bytes. Longer lines are split.
@@ -14,6 +15,9 @@ MAX_LINE = 32 << 10
 # result, in bytes.
 MAX_DEPTH = 64
 MAX_PAYLOAD = 1 << 20
+
+# The largest integer that the agent sends in a protocol field, such as an exit code.
+MAX_INTEGER = (1 << 53) - 1
 
 _STRINGS = re.compile(r'"(?:[^"\\]|\\.)*"')
 _BRACKETS = re.compile(r"[\[\]{}]")
@@ -29,6 +33,21 @@ def encode_json(value: Any) -> bytes:
         return json.dumps(value, ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode()
     except RecursionError:
         raise ValueError("the value is nested too deeply or contains itself") from None
+
+
+def decode_json(text: str | bytes) -> Any:
+    """Decodes JSON. An integer with more digits than int() accepts becomes a Decimal."""
+    try:
+        return json.loads(text)
+    except ValueError:
+        return json.loads(text, parse_int=_parse_long_integer)
+
+
+def _parse_long_integer(digits: str) -> int | Decimal:
+    try:
+        return int(digits)
+    except ValueError:
+        return Decimal(digits)
 
 
 def too_deep(text: bytes) -> bool:
@@ -57,7 +76,7 @@ def truncate(text: str, limit: int) -> str:
 
     If the text is shortened, the result ends with a note that gives the original size.
     """
-    raw = text.encode("utf-8", "replace")
+    raw = str.encode(text, "utf-8", "replace")
     if len(raw) <= limit:
         return raw.decode()
     suffix = f"… ({len(raw)} bytes total)"
@@ -69,12 +88,12 @@ def split_long_line(line: str) -> Iterator[tuple[str, bool]]:
 
     Each piece is yielded together with a flag that is true if more pieces follow.
     """
-    raw = to_valid_utf8(line).encode()
-    while len(raw) > MAX_LINE:
-        piece = raw[:MAX_LINE].decode("utf-8", "ignore")
+    raw, start = to_valid_utf8(line).encode(), 0
+    while len(raw) - start > MAX_LINE:
+        piece = raw[start : start + MAX_LINE].decode("utf-8", "ignore")
         yield piece, True
-        raw = raw[len(piece.encode()) :]
-    yield raw.decode(), False
+        start += len(piece.encode())
+    yield raw[start:].decode(), False
 
 
 def split_lines(text: str) -> list[str]:

@@ -12,12 +12,15 @@ from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any, Protocol, TypeVar
 
+from . import _text
 from .outcomes import Stopped, StopReason
 
 T = TypeVar("T")
 
 # The maximum size of a checkpoint, in bytes.
 MAX_CHECKPOINT = 256 << 10
+
+_LOG_LEVELS = {level: level for level in ("debug", "info", "warn", "error", "stdout", "stderr")}
 
 
 class HandlerSink(Protocol):
@@ -111,10 +114,10 @@ class Attempt:
         Args:
             text: The text to log. Each line becomes a separate log entry.
             level: "debug", "info", "warn" or "error", or "stdout" or "stderr" for the
-                output of a subprocess.
+                output of a subprocess. Any other level becomes "info".
         """
         if self._sink:
-            self._sink.write_log(level, text)
+            self._sink.write_log(_LOG_LEVELS.get(level, "info"), text)
 
     def progress(self, percent: float, message: str = "") -> None:
         """Reports progress as a percentage from 0 to 100.
@@ -123,7 +126,7 @@ class Attempt:
         the agent sends only the latest value, at most about ten times per second.
         """
         if self._sink:
-            percent = min(max(percent, 0), 100) if percent == percent else 0
+            percent = float(min(max(percent, 0), 100)) if percent == percent else 0
             self._sink.report_progress({"percent": percent, "message": message})
 
     def progress_step(self, number: int, of: int, message: str = "") -> None:
@@ -131,15 +134,16 @@ class Attempt:
         10.
         """
         if self._sink:
-            number, of = max(number, 0), max(of, 0)
+            number, of = (int(min(max(0, n), _text.MAX_INTEGER)) for n in (number, of))
             percent = min(number / of * 100, 100) if of else 0
             self._sink.report_progress({"percent": percent, "step": number, "steps": of, "message": message})
 
     async def _save_checkpoint(self, data: bytes) -> None:
+        data = bytes(memoryview(data))  # len() counts the items of an array, not its bytes
         if len(data) > MAX_CHECKPOINT:
             raise ValueError(f"the checkpoint is {len(data)} bytes; the limit is {MAX_CHECKPOINT}")
         if self._sink:
-            await self._sink.save_checkpoint(bytes(data))
+            await self._sink.save_checkpoint(data)
 
     async def _send(self, part: Any) -> None:
         if self._sink:
@@ -167,6 +171,9 @@ class Job(Attempt):
         ends. Each checkpoint replaces the previous checkpoint. The cluster deletes the
         checkpoint when the job completes. If the handler is serving a call, nothing is
         stored.
+
+        After the handler has been asked to stop, this method waits for at most one second, and
+        then raises asyncio.CancelledError.
 
         Args:
             data: Up to 256 KiB.
@@ -210,10 +217,11 @@ class BlockingJob(Attempt):
 
     _loop: asyncio.AbstractEventLoop | None = None
     _stopped: threading.Event
-    _pending_call: concurrent.futures.Future[Any] | None = None
+    _pending_calls: set[concurrent.futures.Future[Any]]  # one for each thread that is blocked
 
     def __post_init__(self) -> None:
         self._stopped = threading.Event()
+        self._pending_calls = set()
 
     @classmethod
     def from_job(cls, job: Job) -> BlockingJob:
@@ -230,7 +238,7 @@ class BlockingJob(Attempt):
         Stopped is raised when the handler next calls check() or a blocking method.
         """
         self._stopped.set()
-        if (future := self._pending_call) is not None:
+        for future in self._pending_calls.copy():
             future.cancel()
 
     def check(self) -> None:
@@ -266,7 +274,8 @@ class BlockingJob(Attempt):
         """Runs a coroutine on the application's event loop and blocks until it finishes."""
         if self._loop is None:  # the job was created directly, as in a unit test
             return asyncio.run(coroutine)
-        self._pending_call = future = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+        future = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+        self._pending_calls.add(future)
         try:
             if self._stopped.is_set():
                 future.cancel()
@@ -274,7 +283,7 @@ class BlockingJob(Attempt):
         except concurrent.futures.CancelledError:
             raise Stopped(self.stopping or StopReason.SHUTDOWN) from None
         finally:
-            self._pending_call = None
+            self._pending_calls.discard(future)
 
 
 _current_job: contextvars.ContextVar[Attempt | None] = contextvars.ContextVar("orrery_job", default=None)

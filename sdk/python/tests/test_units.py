@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import tempfile
 import unittest
 from pathlib import Path
@@ -11,6 +12,7 @@ from unittest import mock
 
 from orrery import _text
 from orrery._addresses import NodeList, is_trusted
+from orrery._calls import CallRegistry
 from orrery._clock import now
 from orrery._executor import Executor
 from orrery._lease import Lease, LeaseTerms
@@ -84,7 +86,8 @@ class LogBufferTest(unittest.TestCase):
 
     def test_unacked_lines_are_resent(self) -> None:
         lines = LogBuffer(LogUsage())
-        lines.add("info", "1\n2\n3")
+        for line in "123":
+            lines.add("info", line)
         self.assertEqual(len(lines.take_unsent(1 << 20)[0]), 3)
         lines.acknowledge(1, resend=True)
         self.assertEqual([line.seq for line in lines.take_unsent(1 << 20)[0]], [2, 3])
@@ -144,6 +147,55 @@ class OutboxTest(unittest.IsolatedAsyncioTestCase):
                 executor.handle_result_ack({**ref, "accepted": True})
         await executor.wait_until(lambda: not executor.queue and not executor.running)
         self.assertEqual(len(executor.attempt_lists()["outbox"]), len(lists["held"]))
+
+
+class StoppedHandlerTest(unittest.IsolatedAsyncioTestCase):
+    """A handler that catches its cancellation must not block on a node that no longer responds."""
+
+    async def asyncSetUp(self) -> None:
+        self.started = asyncio.Event()
+        self.runner = HandlerRunner(asyncio.get_running_loop())
+        self.handlers = {"cleanup": self.cleanup}
+        self.executor = Executor(self.handlers, 1, self.runner, lambda: None, lambda: None)
+        self.executor.lease.renew(LeaseTerms(1000, 1, 100), now())
+
+    async def cleanup(self, job: Job) -> None:
+        self.started.set()
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        job.log("stopping")
+        if job.payload == "checkpoint":
+            await job.checkpoint(b"state")
+        elif job.payload == "input":
+            await job.input().__anext__()
+        else:
+            while True:
+                await job.send(b"x" * 100_000)
+
+    async def test_job_does_not_block(self) -> None:
+        e = self.executor
+        for job, operation in enumerate(["checkpoint", "send"], 1):
+            with self.subTest(operation), mock.patch("orrery._executor._CHECKPOINT_RETRY_INTERVAL", 0.01):
+                self.started.clear()
+                with e.lock:
+                    e.connected = operation == "send"
+                    e.handle_dispatch({"job": job, "fence": 1, "type": "cleanup", "payload": operation})
+                await asyncio.wait_for(self.started.wait(), 10)
+                with e.lock:
+                    e.handle_cancel({"job": job, "fence": 1})
+                await asyncio.wait_for(e.wait_until(lambda: not e.running), 10)
+
+    async def test_call_does_not_block(self) -> None:
+        for operation in "input", "send":
+            with self.subTest(operation):
+                self.started.clear()
+                calls = CallRegistry(self.executor, self.handlers, self.runner)
+                with self.executor.lock:
+                    calls.start({"call": 1, "type": "cleanup", "payload": operation, "input": True})
+                await self.started.wait()
+                with self.executor.lock:
+                    calls.handle_cancel_call({"call": 1})
+                await asyncio.wait_for(calls.wait_idle(), 10)
 
 
 if __name__ == "__main__":

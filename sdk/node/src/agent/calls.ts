@@ -95,7 +95,8 @@ export class CallRegistry {
 	}
 }
 
-const encodeReply = (id: string, { result, ...fields }: Outcome) =>
+/** Encodes a reply. Unlike a result, a reply has no `snooze_ms`. */
+const encodeReply = (id: string, { result, snooze_ms: _, ...fields }: Outcome) =>
 	`{"reply":{"call":${id},${JSON.stringify(fields).slice(1, -1)}${result === undefined ? "" : `,"result":${result}`}}}`;
 
 /** A log line, progress update or output chunk that is waiting for flow control credit. */

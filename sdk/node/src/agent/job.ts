@@ -3,11 +3,16 @@ import { Writable } from "node:stream";
 
 import type { Progress } from "../types.js";
 import type { ID } from "../scalars.js";
-import { truncate } from "./outcomes.js";
+import { toWireInteger, truncate } from "./outcomes.js";
 import { maxLogLineBytes, splitLongLine, splitLines } from "./log-buffer.js";
 
 /** The level of a log line. Use "stdout" and "stderr" for the output of a subprocess. */
 export type Level = "debug" | "info" | "warn" | "error" | "stdout" | "stderr";
+
+const levels: readonly Level[] = ["debug", "info", "warn", "error", "stdout", "stderr"];
+
+/** Returns `level` if the protocol defines it, and "info" otherwise. */
+const knownLevel = (level: Level): Level => (levels.includes(level) ? level : "info");
 
 /**
  * Receives a handler's logs, progress, checkpoints and output. There is one implementation for job
@@ -104,8 +109,8 @@ export class RunningJob<Payload = unknown> {
 	 * middle of the buffer are dropped, and the log records how many were dropped.
 	 */
 	log(text: string, level: Level = "info"): void {
-		for (const line of splitLines(text)) {
-			this.#sink.writeLogLine(level, line.text, line.continued);
+		for (const line of splitLines(String(text))) {
+			this.#sink.writeLogLine(knownLevel(level), line.text, line.continued);
 		}
 	}
 
@@ -114,7 +119,7 @@ export class RunningJob<Payload = unknown> {
 	 * `child.stdout.pipe(job.output("stdout"))`.
 	 */
 	output(level: Level): Writable {
-		return new LogLineWriter(level, this.#sink);
+		return new LogLineWriter(knownLevel(level), this.#sink);
 	}
 
 	/**
@@ -122,12 +127,13 @@ export class RunningJob<Payload = unknown> {
 	 * Frequent updates are coalesced.
 	 */
 	progress(percent: number, message?: string): void {
-		this.#sink.progress({ percent: Math.min(Math.max(percent || 0, 0), 100), message: truncateProgress(message) });
+		this.#sink.progress({ percent: Math.min(Math.max(Number(percent) || 0, 0), 100), message: truncateProgress(message) });
 	}
 
 	/** Reports progress as a step count. For example, `progressStep(3, 10)` means step 3 of 10. */
 	progressStep(n: number, of: number, message?: string): void {
-		this.#sink.progress({ step: n, steps: of, percent: of > 0 ? Math.min((n / of) * 100, 100) : 0, message: truncateProgress(message) });
+		const [step, steps] = [toWireInteger(n), toWireInteger(of)];
+		this.#sink.progress({ step, steps, percent: steps > 0 ? Math.min((step / steps) * 100, 100) : 0, message: truncateProgress(message) });
 	}
 
 	/**
@@ -165,7 +171,9 @@ export class RunningJob<Payload = unknown> {
 	 * @throws {@link JobError} if the value is too large or cannot be encoded.
 	 */
 	send(part: unknown): Promise<void> {
-		return this.#sink.send(part);
+		const sent = this.#sink.send(part);
+		sent.catch(() => {}); // if the handler does not await the promise, an unhandled rejection would end the process
+		return sent;
 	}
 
 	/**

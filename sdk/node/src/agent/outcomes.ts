@@ -117,7 +117,7 @@ export function outcomeFromValue(value: unknown): Outcome {
 	try {
 		return { outcome: "completed", ...encodeResult(value) };
 	} catch (error) {
-		return { outcome: "failed", error: toWireFailure(error) };
+		return outcomeFromError(error, undefined)!;
 	}
 }
 
@@ -134,7 +134,7 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 	try {
 		text = JSON.stringify(value) as string | undefined;
 	} catch (cause) {
-		throw new JobError(`the result cannot be encoded as JSON: ${(cause as Error).message}`, { kind: "bad_result", permanent: true, cause });
+		throw new JobError(`the result cannot be encoded as JSON: ${describe(cause)}`, { kind: "bad_result", permanent: true, cause });
 	}
 	if (text === undefined || text === "null") {
 		return {};
@@ -177,6 +177,15 @@ function jsonDepth(text: string): number {
  * heartbeat, which causes the cluster to dispatch the job again.
  */
 export function outcomeFromError(error: unknown, cause: StopError | undefined): Outcome | undefined {
+	try {
+		return convertError(error, cause);
+	} catch (defect) {
+		return convertError(new JobError(`${describe(error)} (reading the thrown value failed: ${describe(defect)})`), cause);
+	}
+}
+
+/** Implements `outcomeFromError`. It throws if a getter of `error` throws or a field has the wrong type. */
+function convertError(error: unknown, cause: StopError | undefined): Outcome | undefined {
 	const failure = toWireFailure(error);
 	switch (cause?.reason) {
 		case "timeout": {
@@ -194,9 +203,21 @@ export function outcomeFromError(error: unknown, cause: StopError | undefined): 
 	const snooze = findCause(error, Snooze);
 	if (snooze && !failure.permanent) {
 		const { message } = failure;
-		return { outcome: "snoozed", snooze_ms: Math.ceil(toMilliseconds(snooze.wait)), error: { kind: "snoozed", message } };
+		return { outcome: "snoozed", snooze_ms: toWireInteger(toMilliseconds(snooze.wait)), error: { kind: "snoozed", message } };
 	}
 	return { outcome: "failed", error: failure };
+}
+
+/** Rounds `n` up to a non-negative integer that a node can decode. NaN becomes 0. */
+export const toWireInteger = (n: number): number => Math.min(Math.max(Math.ceil(Number(n)) || 0, 0), Number.MAX_SAFE_INTEGER);
+
+/** Returns the message of any thrown value. It never throws. */
+function describe(error: unknown): string {
+	try {
+		return truncate(error instanceof Error ? error.message || error.name : String(error), maxErrorMessageBytes);
+	} catch {
+		return `a thrown ${typeof error} that cannot be converted to a string`;
+	}
 }
 
 /** Converts a thrown value to the protocol's error object. */
@@ -204,7 +225,7 @@ function toWireFailure(error: unknown): Failure {
 	const details = findCause(error, JobError);
 	const failure: Failure = {
 		kind: truncate(details?.kind.trim() || "error", maxErrorKindBytes),
-		message: truncate(error instanceof Error ? error.message || error.name : String(error), maxErrorMessageBytes),
+		message: describe(error),
 	};
 	if (error instanceof Error && error.stack && !details) {
 		failure.stack = truncate(error.stack, maxStackBytes);
@@ -212,16 +233,17 @@ function toWireFailure(error: unknown): Failure {
 	if (details?.permanent) {
 		failure.permanent = true;
 	}
-	if (details?.exitCode !== undefined) {
-		failure.exit_code = details.exitCode;
+	const [exitCode, httpStatus] = [details?.exitCode, details?.httpStatus];
+	if (Number.isSafeInteger(exitCode)) {
+		failure.exit_code = exitCode!;
 	}
-	if (details?.httpStatus !== undefined) {
-		failure.http_status = details.httpStatus;
+	if (Number.isSafeInteger(httpStatus)) {
+		failure.http_status = httpStatus!;
 	}
 	if (details?.retryAfter !== undefined) {
 		// Send at least 1 ms. If the delay were zero, the cluster would use the job's retry policy
 		// instead.
-		failure.retry_after_ms = Math.max(1, Math.ceil(toMilliseconds(details.retryAfter)));
+		failure.retry_after_ms = Math.max(1, toWireInteger(toMilliseconds(details.retryAfter)));
 	}
 	return failure;
 }
@@ -242,7 +264,8 @@ function findCause<T extends Error>(error: unknown, kind: abstract new (...args:
  * Shortens text to at most `bytes` bytes of UTF-8. If the text is shortened, the result ends with a
  * note that gives the original size.
  */
-export function truncate(text: string, bytes: number): string {
+export function truncate(value: string, bytes: number): string {
+	const text = String(value); // a handler can pass any type
 	const size = Buffer.byteLength(text);
 	if (size <= bytes) {
 		return text;
