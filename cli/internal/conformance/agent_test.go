@@ -65,6 +65,7 @@ func runAgent() error {
 }
 
 func registerHandlers(a *agent.Agent) {
+	agent.Handle(a, "conformance.hostile", useHostileValue)
 	agent.Handle(a, "conformance.echo", func(_ context.Context, j *agent.Job[json.RawMessage]) (json.RawMessage, error) {
 		return j.Args, nil
 	})

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // agentCommand returns a command that runs the test binary as an agent of the given kind.
@@ -36,7 +38,9 @@ func TestGoAgent(t *testing.T) {
 		some := []string{"calls-credit", "checkpoints", "connection-lost", "job", "log", "newer-fence", "results-are-kept", "sigterm"}
 		cases = slices.DeleteFunc(cases, func(c Case) bool { return !slices.Contains(some, c.Name) })
 	}
-	msgpackCases := slices.DeleteFunc(slices.Clone(cases), func(c Case) bool { return c.Name != "messagepack" && c.Name != "log" })
+	msgpackCases := slices.DeleteFunc(slices.Clone(cases), func(c Case) bool {
+		return c.Name != "messagepack" && c.Name != "log" && (!testenv.IsLongRun() || !strings.HasPrefix(c.Name, "hostile-"))
+	})
 	var all sync.WaitGroup
 	all.Go(func() { requireAllPass(t, "json", cases) })
 	all.Go(func() { requireAllPass(t, "msgpack", msgpackCases) })

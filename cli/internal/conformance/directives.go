@@ -66,6 +66,9 @@ var directives = []struct {
 	// This directive expects the agent to send a reject message for the job. The agent may send an
 	// ack message first, but does not have to.
 	{anchoredRegexp(`job (\d+) with fence (\d+) is rejected`), expectJobRejected},
+	// This directive runs a conformance.hostile job and call for each name in hostileValues. Each
+	// must end, with the given outcome if there is one.
+	{anchoredRegexp(`each hostile value is used as (\w+)(?:, with the outcome (\w+))?`), useHostileValues},
 }
 
 func anchoredRegexp(text string) *regexp.Regexp { return regexp.MustCompile("^" + text + "$") }

@@ -224,6 +224,9 @@ func maxTime(a, b time.Time) time.Time {
 // checkAgentMessage checks that a message received from the agent satisfies the invariants. It also
 // updates the tracked state.
 func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Violation {
+	if v := checkValueLimits(m); v != nil {
+		return v
+	}
 	w := &m.decoded
 	switch {
 	case w.Hello != nil:

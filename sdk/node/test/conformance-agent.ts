@@ -69,4 +69,76 @@ handle("sum", async (job) => {
 	return sum;
 });
 
+/** Returns a value that throws the result of `thrown` whenever it is converted or inspected. */
+const trap = (thrown: () => unknown): unknown => {
+	const spring = (): never => {
+		throw thrown();
+	};
+	return new Proxy({}, { get: (_, name) => (name === "then" ? undefined : spring()), getPrototypeOf: spring });
+};
+
+const hostileValues: Record<string, () => unknown> = {
+	huge: () => "x".repeat(2_200_000),
+	control_characters: () => "\x01".repeat(400_000),
+	invalid_text: () => "a\ud800",
+	deep: () => Array.from({ length: 20_000 }).reduce((inner) => [inner], null),
+	cyclic: () => {
+		const value = new Error("cyclic");
+		return Object.assign(value, { cause: value });
+	},
+	nan: () => NaN,
+	infinity: () => Infinity,
+	huge_number: () => 1e30,
+	negative_number: () => -1e30,
+	fraction: () => 1.5,
+	null: () => null,
+	unsupported: () => 10n,
+	throwing: () => trap(() => trap(() => null)),
+	// JavaScript has no exceptions that exit or interrupt, so these names cover other values.
+	exiting: () => Object.create(null) as unknown,
+	interrupting: () => Buffer.from("not a string"),
+	cancelling: () => trap(() => new DOMException("aborted", "AbortError")),
+};
+
+agent.handle<{ use: string; value: string }>("conformance.hostile", async (job) => {
+	const value = hostileValues[job.payload.value]!() as never;
+	switch (job.payload.use as string) {
+		case "result":
+			return value;
+		case "error":
+			throw Object.assign(new Error(), { message: value, stack: value });
+		case "exception":
+			throw value;
+		case "error_fields":
+			throw new JobError("failed", { kind: typeof value === "string" ? value : "error", exitCode: value, httpStatus: value });
+		case "retry_delay":
+			throw new JobError("failed", { retryAfter: value });
+		case "snooze_delay":
+			throw new Snooze(value);
+		case "log_text":
+			job.log(value);
+			break;
+		case "log_level":
+			job.log("text", value);
+			job.output(value).end("text");
+			break;
+		case "progress_percent":
+			job.progress(value);
+			break;
+		case "progress_step":
+			job.progressStep(value, value);
+			break;
+		case "progress_message":
+			job.progress(1, value);
+			break;
+		case "checkpoint":
+			await job.checkpoint(value);
+			break;
+		case "output":
+			void job.send(value); // a rejection that the handler ignores must not end the process
+			await job.send(value);
+	}
+	return sleep(10);
+});
+
 await agent.run();

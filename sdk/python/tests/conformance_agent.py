@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 import orrery
@@ -69,6 +71,86 @@ async def send(job: orrery.Job) -> None:
 @agent.handler("conformance.sum")
 async def add(job: orrery.Job) -> Any:
     return sum([n async for n in job.input()])
+
+
+class Trap(dict[str, int]):
+    """A value that raises an exception whenever it is converted."""
+
+    def __init__(self, exception: type[BaseException]) -> None:
+        super().__init__(a=1)
+        self.exception = exception
+
+    def spring(self, *args: Any) -> Any:
+        raise self.exception()
+
+    items = __str__ = __repr__ = __float__ = __index__ = __bool__ = spring
+
+
+def deep() -> Any:
+    value: Any = None
+    for _ in range(20_000):
+        value = [value]
+    return value
+
+
+def cyclic() -> Any:
+    value: list[Any] = []
+    value.append(value)
+    return value
+
+
+HOSTILE_VALUES: dict[str, Callable[[], Any]] = {
+    "huge": lambda: "x" * 2_200_000,
+    "control_characters": lambda: "\x01" * 400_000,
+    "invalid_text": lambda: "a\ud800",
+    "deep": deep,
+    "cyclic": cyclic,
+    "nan": lambda: float("nan"),
+    "infinity": lambda: float("inf"),
+    "huge_number": lambda: 10**30,
+    "negative_number": lambda: -(10**30),
+    "fraction": lambda: 1.5,
+    "null": lambda: None,
+    "unsupported": lambda: Decimal("2.5"),
+    "throwing": lambda: Trap(RuntimeError),
+    "exiting": lambda: Trap(SystemExit),
+    "interrupting": lambda: Trap(KeyboardInterrupt),
+    "cancelling": lambda: Trap(asyncio.CancelledError),
+}
+
+
+@agent.handler("conformance.hostile")
+async def hostile(job: orrery.Job) -> Any:
+    value = HOSTILE_VALUES[job.payload["value"]]()
+    match job.payload["use"]:
+        case "result":
+            return value
+        case "error":
+            raise Exception(value)
+        case "exception":
+            raise value.exception() if isinstance(value, Trap) else value
+        case "error_fields":
+            kind = value if isinstance(value, str) else "error"
+            raise orrery.Failure(value, kind=kind, exit_code=value, http_status=value)
+        case "retry_delay":
+            raise orrery.Failure("failed", retry_after=value)
+        case "snooze_delay":
+            raise orrery.Snooze(value)
+        case "log_text":
+            job.log(value)
+        case "log_level":
+            job.log("text", value)
+        case "progress_percent":
+            job.progress(value)
+        case "progress_step":
+            job.progress_step(value, value)
+        case "progress_message":
+            job.progress(1, value)
+        case "checkpoint":
+            await job.checkpoint(value.encode() if isinstance(value, str) else value)
+        case "output":
+            await job.send(value)
+    await asyncio.sleep(0.01)
 
 
 if __name__ == "__main__":

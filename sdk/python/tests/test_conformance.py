@@ -14,6 +14,7 @@ from nodes import SDK, binary
 _UNSUPPORTED_CASES = {
     "calls", "calls-credit", "checkpoints", "failures", "hello", "log", "log-resend", "log-without-ack", "messagepack",
     "progress", "snooze", "output", "calls-input", "calls-drain", "other-cluster", "other-cluster-logs",
+    "hostile-errors", "hostile-logs", "hostile-output", "hostile-payloads", "hostile-progress", "hostile-results",
 }  # fmt: skip
 
 

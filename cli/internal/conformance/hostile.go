@@ -1,0 +1,97 @@
+package conformance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// hostileValues names the values that the conformance.hostile handler can create. They are defined
+// in docs/reference/agent-conformance.md.
+var hostileValues = []string{
+	"huge", "control_characters", "invalid_text", "deep", "cyclic", "nan", "infinity", "huge_number", "negative_number",
+	"fraction", "null", "unsupported", "throwing", "exiting", "interrupting", "cancelling",
+}
+
+// useHostileValues runs a job and a call for each hostile value. The directive's arguments are the
+// handler's use of the value, and optionally the outcome that each job and call must have.
+func useHostileValues(ctx context.Context, s *caseRun, args []string) error {
+	for _, value := range hostileValues {
+		id := s.invariants.lastSentMessageNumber // unique, and above the IDs that scripts use
+		payload := map[string]any{"use": args[0], "value": value}
+		for _, start := range []scriptMessage{
+			{"dispatch", map[string]any{"job": id, "fence": 10, "type": "conformance.hostile", "payload": payload}},
+			{"call", map[string]any{"call": id, "credit": 1 << 30, "type": "conformance.hostile", "payload": payload}},
+		} {
+			if err := s.sendScriptMessages(ctx, []scriptMessage{start}); err != nil {
+				return err
+			}
+			expected := "an outcome of " + start.String()
+			end, err := s.awaitOutcome(ctx, start, expected)
+			if err != nil {
+				return err
+			}
+			if args[1] != "" && end.jsonFields["outcome"] != args[1] {
+				return newViolation(fmt.Sprintf("the outcome %s for %s", args[1], start), "%s", end)
+			}
+		}
+	}
+	return nil
+}
+
+// awaitOutcome returns the result or reply that ends the given dispatch or call. It discards the
+// handler's other messages, and acknowledges its checkpoints and result.
+func (s *caseRun) awaitOutcome(ctx context.Context, start scriptMessage, expected string) (end *agentMessage, err error) {
+	conn, subject := s.currentConn, attemptOrCallKey(start.body)
+	err = s.awaitOrViolation(ctx, s.stepTimeout, expected, func() (bool, error) {
+		if conn.closed {
+			return false, newViolation(expected, "a closed connection")
+		}
+		var acks []scriptMessage
+		s.unmatchedMessages = slices.DeleteFunc(s.unmatchedMessages, func(m *agentMessage) bool {
+			if attemptOrCallKey(m.jsonFields) != subject {
+				return false
+			}
+			switch w := &m.decoded; {
+			case w.Checkpoint != nil:
+				acks = append(acks, scriptMessage{"checkpoint_ack", map[string]any{"job": w.Checkpoint.Job, "fence": w.Checkpoint.Fence, "seq": w.Checkpoint.Seq}})
+			case w.Result != nil:
+				end, acks = m, append(acks, scriptMessage{"result_ack", map[string]any{"job": w.Result.Job, "fence": w.Result.Fence}})
+			case w.Reply != nil:
+				end = m
+			}
+			return true
+		})
+		if len(acks) == 0 {
+			return end != nil, nil
+		}
+		return end != nil, s.sendScriptMessages(ctx, acks)
+	})
+	return end, err
+}
+
+// checkValueLimits checks the size and nesting of the handler's value in a message, if it has one.
+func checkValueLimits(m *agentMessage) *Violation {
+	var (
+		value job.JSON
+		raw   []byte
+		limit = job.MaxPayloadBytes
+	)
+	switch w := &m.decoded; w.Kind() { //nolint:exhaustive // a node truncates the values in other messages
+	case wire.KindResult:
+		value, raw = w.Result.Result, w.Result.ResultBytes
+	case wire.KindReply:
+		value, raw = w.Reply.Result, w.Reply.ResultBytes
+	case wire.KindChunk:
+		value, raw = w.Chunk.Data, w.Chunk.Bytes
+	case wire.KindCheckpoint:
+		raw, limit = w.Checkpoint.Data, job.MaxCheckpointBytes
+	}
+	if len(value)+len(raw) > limit || len(value) > 0 && !value.Valid() || value.Depth() > job.MaxJSONDepth {
+		return newViolation(fmt.Sprintf("a value of at most %d bytes, with JSON in valid UTF-8 and nested at most %d levels deep", limit, job.MaxJSONDepth), "%s", m)
+	}
+	return nil
+}
