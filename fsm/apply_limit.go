@@ -22,10 +22,12 @@ func (a *entryApplier) chargeRate(m command.RateLimitUpdate) {
 	if a.schemaVersion < schema.VersionTypesBatchesLimits {
 		return
 	}
-	next := int64(a.now)*1000 + m.DelayMicros
-	if old, _ := a.tables.RateLimitStates.Peek(m.Key); old == nil || old.NextStartMicros < next {
-		a.tables.RateLimitStates.Put(m.Key, &record.RateLimiterRow{NextStartMicros: next})
+	now := int64(a.now) * 1000
+	next := now + m.DelayMicros
+	if old, _ := a.tables.RateLimitStates.Peek(m.Key); old != nil {
+		next = max(next, old.NextStartMicros) // concurrent dispatches can be committed out of order
 	}
+	a.tables.RateLimitStates.Put(m.Key, &record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: m.Units})
 }
 
 // pruneRates deletes rate limit state that no longer delays any job.

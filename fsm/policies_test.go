@@ -137,7 +137,7 @@ func TestRateChargesOnOldSchema(t *testing.T) {
 	to.RateCharges = []command.RateLimitUpdate{{Key: "k", DelayMicros: 5}}
 	h.mustApply(&command.Dispatch{Job: id, Assign: to})
 	h.flush()
-	if h.machine.NextRateStartMicros("k") != 0 {
+	if h.machine.RateLimiter("k").NextStartMicros != 0 {
 		t.Error("rate limit state was stored, which older nodes would not do")
 	}
 }

@@ -199,16 +199,15 @@ func (m *Machine) Limit(id model.Key) (*model.Limit, bool) {
 	return l, l != nil
 }
 
-// NextRateStartMicros returns the earliest time at which the next job with the given rate limit key
-// may start. The time is in Unix microseconds and is comparable with the timestamps of log entries.
-// Zero means that a job may start at any time.
-func (m *Machine) NextRateStartMicros(key model.Key) int64 {
+// RateLimiter returns the stored state of a rate limit key. The zero value means that a job may
+// start at any time.
+func (m *Machine) RateLimiter(key model.Key) record.RateLimiterRow {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	if r, _ := m.liveStore.Tables.RateLimitStates.Peek(key); r != nil {
-		return r.NextStartMicros
+		return *r
 	}
-	return 0
+	return record.RateLimiterRow{}
 }
 
 // HasPrunableRates reports whether command.PruneRateLimiters would delete anything. That is the case if

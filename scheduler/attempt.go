@@ -158,10 +158,19 @@ func (t *leaderTerm) removeAttempt(att *attempt) {
 
 // sendDispatch sends the attempt to its agent. The agent must be connected and must have been sent
 // its welcome.
+//
+// The start deadline of a rate-limited job is relative to a heartbeat. Such a job therefore keeps
+// its phase, and is sent later, if no heartbeat has been acknowledged since the welcome.
 func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duration, fx *deferredEffects) {
 	a := att.agent
+	var startWithinMillis int64
+	if att.constraints.isRateLimited() {
+		if a.lease.ackedHeartbeatAt == 0 {
+			return
+		}
+		startWithinMillis = rateLimitedStartWithinMillis(att, row, now)
+	}
 	att.advancePhase(onDispatchSent)
-	decided := cmp.Or(att.dispatchSentAt, max(now, 1)) // the time from which the start deadline is measured: now, or the previous send time if this is a resend
 	att.unsentJob, att.dispatchSessionID, att.dispatchSentAt, att.agentJobsAtDispatch = nil, a.sessionID, max(now, 1), a.inflightJobs()
 	att.dispatchSeq, att.expiresIfUnlistedAt = t.sequencer.nextAwaitingSeen(a, now), 0
 	if att.unackedKiB == 0 {
@@ -176,30 +185,40 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
 		CorrelationID: row.CorrelationID, Traceparent: row.Traceparent, Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
 		Batch: row.Batch, CallbackOfBatch: row.CallbackOf,
-		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(), CompletedSteps: completedStepsToWire(row), DispatchSeq: att.dispatchSeq, StartWithinMillis: rateLimitedStartWithinMillis(att, row, decided),
+		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(), CompletedSteps: completedStepsToWire(row), DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis,
 	}})
 	if att.cancelRequested {
 		t.sendCancel(att, now, fx)
 	}
 }
 
-// maxRateLimitedStartDelay is the maximum time between the dispatch decision and the start of a
-// rate-limited job.
-const maxRateLimitedStartDelay = 2 * time.Second
+// maxRateLimitedStartDelay is the maximum time between the dispatch and the start of a rate-limited
+// job. It is the tolerance that docs/guides/limits.md promises.
+const maxRateLimitedStartDelay = time.Second
 
 // rateLimitedStartWithinMillis returns the value of wire.Dispatch.StartWithinMillis, which is the
 // deadline for starting a rate-limited job. The deadline matters when a node or agent freezes and
 // dispatches pile up. Without a deadline, all of these jobs would start together after the freeze
 // and exceed the rate limit.
 //
-// If the job's previous attempt was revoked, the job gets no deadline. On a slow system, the job
-// could otherwise miss every deadline and never run.
-func rateLimitedStartWithinMillis(att *attempt, row *model.Job, decided time.Duration) int64 {
-	n := len(row.Attempts)
-	if att.agent.lease.lastHeartbeatAckAt == 0 || att.constraints == nil || len(att.constraints.rateClaims) == 0 || n > 1 && row.Attempts[n-2].Outcome == job.OutcomeRevoked {
-		return 0
+// The delay is measured from the timestamp of the dispatch's log entry, so it includes a slow commit
+// and a leader change. The time of an earlier send is a fallback for a wall clock that was set back.
+func rateLimitedStartWithinMillis(att *attempt, row *model.Job, now time.Duration) int64 {
+	age := time.Duration(wallNow()-row.Attempts[len(row.Attempts)-1].DispatchedAt) * time.Millisecond
+	dispatchedAt := min(now-age, cmp.Or(att.dispatchSentAt, now))
+	within := dispatchedAt + maxRateLimitedStartDelay - att.agent.lease.ackedHeartbeatAt
+	return cmp.Or(within.Milliseconds(), -1) // zero would mean no deadline
+}
+
+// sendIfUndelivered sends the attempt's dispatch if it is unsent or was lost in transit.
+func (t *leaderTerm) sendIfUndelivered(att *attempt, now time.Duration, fx *deferredEffects) {
+	switch att.phase {
+	case phaseUnsent:
+		t.sendDispatch(att, att.unsentJob, now, fx)
+	case phaseLostInTransit:
+		t.resendDispatch(att, fx)
+	default:
 	}
-	return max(1, (decided - att.agent.lease.lastHeartbeatAckAt + maxRateLimitedStartDelay).Milliseconds())
 }
 
 // resendDispatch resends a dispatch that was lost between this node and the agent's node. This is

@@ -60,11 +60,14 @@ func (cr *creditTracker) availableCredit(a *agent) int {
 	return max(0, a.maxInflightJobs(cr.maxPrefetch)-a.inflightJobs())
 }
 
-// mayDispatchTypeNow reports whether an agent that has credit may receive a job of type typ. If the
-// agent has a free slot, any type is allowed. Otherwise the job would be prefetched, so the type
-// must be known to be short.
-func (cr *creditTracker) mayDispatchTypeNow(a *agent, typ string) bool {
-	return a.inflightJobs() < a.registration.Slots || cr.avgJobDurations.isShort(typ)
+// mayDispatchNow reports whether an agent that has credit may receive a job with the given type and
+// constraints. If the agent has a free slot, any job is allowed. Otherwise the job would be
+// prefetched, so its type must be known to be short.
+//
+// A rate-limited job is never prefetched. Such jobs could accumulate behind busy slots and then
+// start together.
+func (cr *creditTracker) mayDispatchNow(a *agent, typ string, c *dispatchConstraints) bool {
+	return a.hasFreeSlot() || cr.avgJobDurations.isShort(typ) && !c.isRateLimited()
 }
 
 // updateAvailability updates the agent's position in the heaps of its class and pools after its

@@ -351,6 +351,10 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 // the agent can receive the job, there is no reason and ok is true.
 func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r WaitReason, ok bool) {
 	now := ex.clock.now()
+	var constraints *dispatchConstraints
+	if g := ex.readyGroups.groups[groupKeyOf(row)]; g != nil {
+		constraints = g.constraints
+	}
 	switch av := ex.rejectBackoffs.byJob[row.ID]; {
 	case a.registration.PendingStop != nil:
 		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested", a.id, a.registration.PendingStop.Action)}, false
@@ -361,7 +365,7 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 	case av != nil && av.untilByAgent[a.id] > now:
 		retryIn := job.DurationOf(av.untilByAgent[a.id] - now).Duration().Round(time.Second)
 		return WaitReason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false
-	case ex.credits.availableCredit(a) > 0 && ex.credits.mayDispatchTypeNow(a, row.Type):
+	case ex.credits.availableCredit(a) > 0 && ex.credits.mayDispatchNow(a, row.Type, constraints):
 		return WaitReason{}, true
 	case ex.credits.trippedBreakerStatus(a) != nil:
 		return WaitReason{Kind: AgentHeldBack, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false

@@ -16,11 +16,14 @@ type fakeStore struct {
 	stickyAgents   map[model.Key]string
 }
 
-func (s *fakeStore) NextRateStartMicros(key model.Key) int64 { return s.nextRateStarts[key] }
-func (s *fakeStore) StickyAgent(key model.Key) string        { return s.stickyAgents[key] }
-func (*fakeStore) Type(model.Key) *model.Type                { return nil }
-func (*fakeStore) LastEntryTime() job.Time                   { return 0 }
-func (*fakeStore) SchemaVersion() int                        { return snoozeSchemaVersion }
+func (s *fakeStore) RateLimiter(key model.Key) record.RateLimiterRow {
+	return record.RateLimiterRow{NextStartMicros: s.nextRateStarts[key]}
+}
+
+func (s *fakeStore) StickyAgent(key model.Key) string { return s.stickyAgents[key] }
+func (*fakeStore) Type(model.Key) *model.Type         { return nil }
+func (*fakeStore) LastEntryTime() job.Time            { return 0 }
+func (*fakeStore) SchemaVersion() int                 { return snoozeSchemaVersion }
 
 func (*fakeStore) Queue(model.Key) (record.QueueInfo, error) { return record.QueueInfo{}, nil }
 

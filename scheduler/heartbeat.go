@@ -56,15 +56,28 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	if hb.HighestDispatchSeq < a.seenSeqs.welcomeSeq {
 		return // don't renew the lease: the agent sent this heartbeat before it received this session's Welcome message
 	}
-	session, seq, seen := env.Session, hb.Seq, hb.HighestDispatchSeq
+	session, seq, seen, arrivedAt := env.Session, hb.Seq, hb.HighestDispatchSeq, max(now, 1)
 	t.leaderConfirmQueue.afterConfirmation(func(now time.Duration, fx *deferredEffects) {
 		if a.connected && a.sessionID == session {
 			a.lease.acceptOfferIfSeen(seen)
 			t.leases.renew(a, now)
-			a.lease.lastHeartbeatAckAt = max(now, 1)
 			fx.sendToAgent(a, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: seq, RevokedAttempts: drop, DispatchSeq: t.sequencer.nextAwaitingSeen(a, now)}})
+			if a.welcomeSent && seen >= a.seenSeqs.latestWelcomeSeq { // an agent ignores acknowledgments of heartbeats from before a welcome
+				t.recordAckedHeartbeat(a, arrivedAt, now, fx)
+			}
 		}
 	})
+}
+
+// recordAckedHeartbeat records the heartbeat that start deadlines are relative to. After the first
+// heartbeat, it sends the rate-limited dispatches that sendDispatch has held back.
+func (t *leaderTerm) recordAckedHeartbeat(a *agent, arrivedAt, now time.Duration, fx *deferredEffects) {
+	first := a.lease.ackedHeartbeatAt == 0
+	if a.lease.ackedHeartbeatAt = arrivedAt; first {
+		for _, att := range a.attempts {
+			t.sendIfUndelivered(att, now, fx)
+		}
+	}
 }
 
 // reconcileHeldAttempts compares the attempts that an agent reports with the leader's records. It

@@ -32,8 +32,9 @@ type agentLease struct {
 	renewedAt time.Duration
 	// renewedAtWall is for display only.
 	renewedAtWall time.Time
-	// lastHeartbeatAckAt is when a heartbeat of the current session was last acknowledged, or zero.
-	lastHeartbeatAckAt time.Duration
+	// ackedHeartbeatAt is when the latest acknowledged heartbeat arrived. It is zero until the
+	// agent has sent a heartbeat in response to its latest welcome.
+	ackedHeartbeatAt time.Duration
 	// grantedDuration is the longest lease that the agent may be using, measured from renewedAt.
 	//
 	// expiresAt is when the last of the agent's leases expires. It can be later than renewedAt +

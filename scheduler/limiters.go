@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
@@ -19,22 +20,21 @@ import (
 type limiters struct {
 	semaphores   map[model.Key]*semaphore
 	rateLimiters map[model.Key]*rateLimiter
-	// idleRateNextStarts preserves the state of deleted rate limiters. A key's rateLimiter is
-	// deleted when no job uses the key. This map then stores the earliest time at which the key's
-	// next job may start. The entry is kept until that time has passed.
+	// idleRates preserves the state of deleted rate limiters. A key's rateLimiter is deleted when
+	// no job uses the key. The entry is kept until the key's next start time has passed.
 	//
 	// The state machine stores these times too, but its clock can jump, so this map takes
 	// precedence. The map holds at most maxIdleRateLimiters keys. For other keys, the state
 	// machine's time is used.
-	idleRateNextStarts map[model.Key]int64
-	tenants            map[tenantKey]*tenant
+	idleRates map[model.Key]record.RateLimiterRow
+	tenants   map[tenantKey]*tenant
 	// fairQueues holds the queues that use fair queuing.
 	fairQueues map[model.Key]bool
 	// lastHoldSeq is the sequence number of the latest hold. See hold.go.
 	lastHoldSeq    int64
 	declaredLimits declaredLimits
-	// rateClockOffsetMicros is the timestamp of the latest log entry when the term started, in
-	// microseconds. See rateClockMicros.
+	// rateClockOffsetMicros is the time at which the term started, in Unix microseconds. See
+	// rateClockMicros.
 	rateClockOffsetMicros int64
 	logClockSkewMicros    int64 // see updateLogClockSkew
 	// limitsToRecheck lists the limits that may now have capacity for their blocked groups.
@@ -56,7 +56,7 @@ type limiters struct {
 
 // rateStore is the part of the state machine that carries rate limits from one leader to the next.
 type rateStore interface {
-	NextRateStartMicros(key model.Key) int64
+	RateLimiter(key model.Key) record.RateLimiterRow
 	LastEntryTime() job.Time
 }
 
@@ -69,7 +69,7 @@ type stickyAndSpreadRefs interface {
 
 func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
 	return &limiters{
-		semaphores: make(map[model.Key]*semaphore), rateLimiters: make(map[model.Key]*rateLimiter), idleRateNextStarts: make(map[model.Key]int64),
+		semaphores: make(map[model.Key]*semaphore), rateLimiters: make(map[model.Key]*rateLimiter), idleRates: make(map[model.Key]record.RateLimiterRow),
 		tenants: make(map[tenantKey]*tenant), fairQueues: make(map[model.Key]bool),
 		store: cfg.store, clock: cfg.clock, feedCursor: cfg.feedCursor, timers: cfg.timers, dispatchWakeup: dispatchKick, whenFullWakeup: newWakeChannel(),
 	}
@@ -136,12 +136,11 @@ type rateLimiter struct {
 	// is the rate of the most recently created group.
 	declaredRate  *job.RateLimit
 	requestedRate job.RateLimit
-	// nextStartMicros is the earliest time at which the next job may start. Compare it with
-	// limiters.rateClockMicros.
-	nextStartMicros int64
-	limiters        *limiters
-	refCount        int
-	wakeupTimer     timerq.Timer
+	// state holds times on the rate clock. Compare them with limiters.rateClockMicros.
+	state       record.RateLimiterRow
+	limiters    *limiters
+	refCount    int
+	wakeupTimer timerq.Timer
 	dispatchBlocker
 }
 
@@ -154,24 +153,26 @@ type committedReservation struct {
 type limitReservation struct {
 	constraints *dispatchConstraints
 	spreadZone  *spreadZone // nil when the job is not spread
+	// rateCostsMicros holds, for each rate claim, how far the dispatch advanced the next start time.
+	// It is nil if the job is not rate limited.
+	rateCostsMicros []int64
 }
 
-// rateClockMicros returns the current time for rate limits, in microseconds. When the term starts,
-// this clock is set to the timestamp of the latest log entry. The clock then advances
-// monotonically, so a change to the wall clock cannot make a job start early.
+// rateClockMicros returns the current time for rate limits, in microseconds. The clock is set when
+// the term starts. It then advances monotonically, so a change to the wall clock during the term
+// cannot make a job start early.
 func (li *limiters) rateClockMicros() int64 {
 	return li.rateClockOffsetMicros + li.clock.now().Microseconds()
 }
 
-// initRateClock sets the rate clock to the timestamp of the latest log entry. The rate clock
-// therefore never starts ahead of the log. After an idle period, it starts behind the wall clock.
-func (li *limiters) initRateClock(log job.Time) {
-	li.rateClockOffsetMicros = int64(log)*1000 - li.clock.now().Microseconds()
+// initRateClock sets the rate clock. Pass the timestamp that a log entry would get now, so that the
+// time since the latest entry counts toward every limit.
+func (li *limiters) initRateClock(now job.Time) {
+	li.rateClockOffsetMicros = int64(now)*1000 - li.clock.now().Microseconds()
 }
 
 // updateLogClockSkew returns how far the timestamps of log entries are ahead of rateClockMicros, in
-// microseconds. They get ahead when a term starts after an idle period or an outage, and when the
-// wall clock is set forward.
+// microseconds. They get ahead when the wall clock is set forward.
 //
 // The result is the largest difference seen so far. A single measurement can be too low, because
 // the log's latest timestamp advances only when an entry is written.
@@ -213,11 +214,13 @@ func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
 	for _, r := range c.Rate {
 		c := rateClaim{li.retainRateLimiter(model.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Limit(), r.WhenFull}
 		c.requestedRate = c.rateFromJob
+		s.rateClaims = append(s.rateClaims, c)
+		s.hasWhenFullPolicy = s.hasWhenFullPolicy || r.WhenFull != job.QueueWhenFull
+	}
+	for _, c := range s.rateClaims {
 		if c.refCount == 1 {
 			c.clampNextStartToRate(c.effectiveRate()) // the rate may have changed since the key was last used
 		}
-		s.rateClaims = append(s.rateClaims, c)
-		s.hasWhenFullPolicy = s.hasWhenFullPolicy || r.WhenFull != job.QueueWhenFull
 	}
 	if !s.hasWhenFullPolicy {
 		// A group waits for the first full key, and a large job drains the key that it waits for.
@@ -245,12 +248,15 @@ func (li *limiters) retainSemaphore(key model.Key) *semaphore {
 func (li *limiters) retainRateLimiter(key model.Key) *rateLimiter {
 	limiter := li.rateLimiters[key]
 	if limiter == nil {
-		next, ok := li.idleRateNextStarts[key]
+		state, ok := li.idleRates[key]
 		if !ok {
-			next = li.store.NextRateStartMicros(key) - li.updateLogClockSkew()
+			state = li.store.RateLimiter(key)
+			skew := li.updateLogClockSkew()
+			state.NextStartMicros -= skew
+			state.LastStartMicros -= skew
 		}
-		delete(li.idleRateNextStarts, key)
-		limiter = &rateLimiter{key: key, limiters: li, nextStartMicros: next}
+		delete(li.idleRates, key)
+		limiter = &rateLimiter{key: key, limiters: li, state: state}
 		limiter.limiter = limiter
 		limiter.wakeupTimer.Owner = limiter
 		if l := li.declaredLimits.find(key); l != nil {
@@ -264,14 +270,16 @@ func (li *limiters) retainRateLimiter(key model.Key) *rateLimiter {
 
 // clampNextStartToRate caps the wait for the next start at the longest wait that the given rate can
 // require. For example, if a key's rate is raised from one job per hour to one per second, the next
-// job should not have to wait out the rest of the hour.
+// job should not have to wait out the rest of the hour. If the rate has not changed, the call has
+// no effect.
 func (l *rateLimiter) clampNextStartToRate(rate job.RateLimit) {
 	if interval := model.RateIntervalMicros(rate); interval > 0 {
-		l.nextStartMicros = min(l.nextStartMicros, l.limiters.rateClockMicros()+model.EffectiveBurst(rate)*interval)
+		s := &l.state
+		s.NextStartMicros = min(s.NextStartMicros, s.LastStartMicros+max(model.EffectiveBurst(rate), s.LastUnits)*interval)
 	}
 }
 
-// maxIdleRateLimiters is the maximum number of entries in limiters.idleRateNextStarts. It keeps the
+// maxIdleRateLimiters is the maximum number of entries in limiters.idleRates. It keeps the
 // map's size to a few MiB.
 const maxIdleRateLimiters = 10_000
 
@@ -290,8 +298,8 @@ func (li *limiters) unrefConstraints(s *dispatchConstraints) {
 			li.timers.Stop(&c.wakeupTimer)
 			delete(li.rateLimiters, c.rateLimiter.key)
 			li.updateLogClockSkew() // a good time to measure, because a log entry has just been applied
-			if c.nextStartMicros > li.rateClockMicros() && len(li.idleRateNextStarts) < maxIdleRateLimiters {
-				li.idleRateNextStarts[c.rateLimiter.key] = c.nextStartMicros
+			if c.state.NextStartMicros > li.rateClockMicros() && len(li.idleRates) < maxIdleRateLimiters {
+				li.idleRates[c.rateLimiter.key] = c.state
 			}
 		}
 	}
@@ -311,15 +319,20 @@ func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReser
 	if s == nil {
 		return res, nil
 	}
-	res = limitReservation{s, s.spreadZones.countJobInAgentZone(to)}
+	res = limitReservation{constraints: s, spreadZone: s.spreadZones.countJobInAgentZone(to)}
 	s.refCount++
 	for _, c := range s.semaphoreClaims {
 		c.reservedUnits += c.unitsPerJob
 	}
-	for _, c := range s.rateClaims {
-		if interval := c.intervalMicros(); interval > 0 {
-			c.nextStartMicros = max(c.nextStartMicros, li.rateClockMicros()) + c.unitsPerJob*interval
-			charges = append(charges, command.RateLimitUpdate{Key: c.rateLimiter.key, DelayMicros: c.nextStartMicros - li.rateClockMicros()})
+	if s.isRateLimited() {
+		now := li.rateClockMicros()
+		for _, c := range s.rateClaims {
+			cost := c.unitsPerJob * c.intervalMicros()
+			if res.rateCostsMicros = append(res.rateCostsMicros, cost); cost > 0 {
+				next := max(c.state.NextStartMicros, now) + cost
+				c.state = record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: c.unitsPerJob}
+				charges = append(charges, command.RateLimitUpdate{Key: c.rateLimiter.key, DelayMicros: next - now, Units: c.unitsPerJob})
+			}
 		}
 	}
 	li.addTenantUnits(s, 1)
@@ -337,7 +350,20 @@ func (li *limiters) settleReservation(r limitReservation, index uint64) {
 	case index > li.feedCursor.logIndex:
 		li.committedReservations = append(li.committedReservations, committedReservation{index, r})
 	default:
+		if index == 0 {
+			li.refundRates(r)
+		}
 		li.releaseReservation(r)
+	}
+}
+
+// refundRates returns the units that were charged for a dispatch that did not happen. For example,
+// a duplicate submission must not use up a limit of one job per hour.
+func (li *limiters) refundRates(r limitReservation) {
+	for i, cost := range r.rateCostsMicros {
+		c := &r.constraints.rateClaims[i]
+		c.state.NextStartMicros -= cost
+		li.queueRecheck(&c.dispatchBlocker)
 	}
 }
 

@@ -65,7 +65,8 @@ func TestRateLimiterOutlivesItsLastGroup(t *testing.T) {
 		if len(charges) != 1 || charges[0].DelayMicros != time.Second.Microseconds() {
 			t.Fatalf("charges = %+v", charges)
 		}
-		l.settleReservation(r, 0)
+		l.feedCursor.logIndex = 1
+		l.settleReservation(r, 1)
 		l.unrefConstraints(g.constraints)
 
 		g = newGroupWithLimits(l, spec)
@@ -74,6 +75,21 @@ func TestRateLimiterOutlivesItsLastGroup(t *testing.T) {
 		}
 		if time.Sleep(time.Second); l.blockerFor(g) != nil {
 			t.Error("group is still blocked after the interval")
+		}
+	})
+}
+
+func TestRateIsRefundedIfTheDispatchIsNotCommitted(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := newTestLimiters(new(fakeStore))
+		g := newGroupWithLimits(l, model.Spec{Rate: []job.Rate{{Key: "api", N: 1, Per: job.Hour}}})
+		r, _ := l.reserveForDispatch(g, nil)
+		if l.blockerFor(g) == nil {
+			t.Error("a proposed dispatch did not use up the rate")
+		}
+		if l.settleReservation(r, 0); l.blockerFor(g) != nil {
+			t.Error("a dispatch that was not committed used up the rate")
 		}
 	})
 }

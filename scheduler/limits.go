@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -25,11 +26,11 @@ type limiter interface {
 	armWakeup(s *dispatchConstraints)
 }
 
-// pruneIdleRates deletes each entry of idleRateNextStarts whose next start time has passed. It
+// pruneIdleRates deletes each entry of idleRates whose next start time has passed. It
 // returns the current time in microseconds, adjusted to the clock that timestamps log entries.
 func (li *limiters) pruneIdleRates() int64 {
 	now := li.rateClockMicros()
-	maps.DeleteFunc(li.idleRateNextStarts, func(_ model.Key, next int64) bool { return next <= now })
+	maps.DeleteFunc(li.idleRates, func(_ model.Key, s record.RateLimiterRow) bool { return s.NextStartMicros <= now })
 	return now + li.updateLogClockSkew()
 }
 
@@ -85,13 +86,20 @@ func (c *rateClaim) effectiveRate() job.RateLimit {
 
 func (c *rateClaim) intervalMicros() int64 { return model.RateIntervalMicros(c.effectiveRate()) }
 
-// earliestStartMicros returns the time on the rate clock at which the next job may start.
+// isRateLimited reports whether a rate currently applies to the jobs. c may be nil.
+func (c *dispatchConstraints) isRateLimited() bool {
+	return c != nil && slices.ContainsFunc(c.rateClaims, func(claim rateClaim) bool { return claim.intervalMicros() > 0 })
+}
+
+// earliestStartMicros returns the time on the rate clock at which the next job may start. A job
+// that needs more units than the burst starts when the whole burst is available. The jobs after it
+// then wait for the remainder.
 func (c *rateClaim) earliestStartMicros() int64 {
 	l := c.effectiveRate()
 	if model.RateIntervalMicros(l) == 0 {
 		return 0
 	}
-	return c.nextStartMicros + (c.unitsPerJob-model.EffectiveBurst(l))*model.RateIntervalMicros(l)
+	return c.state.NextStartMicros - max(0, model.EffectiveBurst(l)-c.unitsPerJob)*model.RateIntervalMicros(l)
 }
 
 func (l *rateLimiter) claimOf(c *dispatchConstraints) *rateClaim {

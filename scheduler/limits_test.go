@@ -353,6 +353,7 @@ func TestRateLimits(t *testing.T) {
 			h.advanceClock(time.Hour)
 			h.restartTerm()
 			a.announceSession()
+			a.sendHeartbeat()
 			for i := range 3 {
 				id := h.submitJob(rate(1, job.Second, 0))
 				if started(h, []job.ID{id}) != 1 {
@@ -363,33 +364,78 @@ func TestRateLimits(t *testing.T) {
 			}
 		})
 	})
-	t.Run("only the first dispatch has a start deadline, measured from the last heartbeat", func(t *testing.T) {
+	t.Run("every attempt has a start deadline, measured from the last heartbeat", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("a", 100)
+			a.skipHeartbeats = true
 			h.advanceClock(time.Second)
 			a.sendHeartbeat()
 			h.advanceClock(time.Second)
-			plain, paced := h.submitJob(model.Spec{}), h.submitJob(rate(100, job.Second, 0))
-			within := func(id job.ID) int64 {
-				t.Helper()
-				for _, d := range a.takeDispatches() {
-					if d.Job == id {
-						a.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
-						return d.StartWithinMillis
-					}
+			h.submitJob(rate(100, job.Second, 0))
+			for _, want := range []int64{2000, 2000 + minRejectBackoff.Milliseconds()} {
+				d := a.takeDispatches()[0]
+				if d.StartWithinMillis != want {
+					t.Errorf("StartWithinMillis = %d, want %d", d.StartWithinMillis, want)
 				}
-				t.Fatalf("job %d was not dispatched", id)
-				return 0
+				a.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
+				h.advanceClock(minRejectBackoff)
 			}
-			if got := within(paced); got != 3000 {
-				t.Errorf("StartWithinMillis = %d, want 3000", got)
+		})
+	})
+	t.Run("a fairness key without a declared rate sets no start deadline", func(t *testing.T) {
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			a.sendHeartbeat()
+			h.submitJob(model.Spec{FairnessKey: "acme"})
+			if d := a.acceptOnlyDispatch(); d.StartWithinMillis != 0 {
+				t.Errorf("StartWithinMillis = %d, want 0", d.StartWithinMillis)
 			}
-			h.advanceClock(2 * time.Second)
-			if got := within(paced); got != 0 {
-				t.Errorf("StartWithinMillis of the second dispatch = %d, want 0", got)
+		})
+	})
+	t.Run("a dispatch waits for the first heartbeat, and the wait counts toward its deadline", func(t *testing.T) {
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 1)
+			a.skipHeartbeats = true
+			h.submitJob(rate(1, job.Second, 0))
+			h.advanceClock(3 * time.Second)
+			if early := a.takeDispatches(); len(early) > 0 {
+				t.Fatalf("got %+v before the first heartbeat", early[0])
 			}
-			if row := h.getJob(plain); row.State != job.Dispatched {
-				t.Errorf("the job without a rate limit is %s, want dispatched", row.State)
+			a.sendHeartbeat()
+			if d := a.acceptOnlyDispatch(); d.StartWithinMillis != -2000 {
+				t.Errorf("StartWithinMillis = %d, want -2000", d.StartWithinMillis)
+			}
+		})
+	})
+	t.Run("idle time before a leader change counts toward the wait", func(t *testing.T) {
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 100)
+			a.sendHeartbeat()
+			ids := []job.ID{h.submitJob(rate(1, job.Minute, 0)), h.submitJob(rate(1, job.Minute, 0))}
+			a.completeAttempt(a.acceptOnlyDispatch())
+			h.advanceClock(50 * time.Second)
+			h.restartTerm()
+			a.announceSession()
+			for _, want := range []int{1, 2} {
+				if h.advanceClock(6 * time.Second); started(h, ids) != want {
+					t.Errorf("%d jobs started, want %d", started(h, ids), want)
+				}
+			}
+		})
+	})
+	t.Run("units above the burst delay the next job, even after an edit and a leader change", func(t *testing.T) {
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 100)
+			large := rate(1, job.Second, 0)
+			large.Rate[0].Units = 10
+			ids := []job.ID{h.submitJob(large), h.submitJob(rate(1, job.Second, 0))}
+			h.mustApply(&command.SetLimit{Limit: model.Limit{Key: "other", Concurrency: 1}})
+			h.restartTerm()
+			a.announceSession()
+			for _, want := range []int{1, 2} {
+				if h.advanceClock(5500 * time.Millisecond); started(h, ids) != want {
+					t.Errorf("%d jobs started, want %d", started(h, ids), want)
+				}
 			}
 		})
 	})
@@ -397,11 +443,11 @@ func TestRateLimits(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			h.connectAgent("a", 100)
 			h.submitJob(rate(1, job.Second, 0))
-			if h.machine.NextRateStartMicros("r") == 0 {
+			if h.machine.RateLimiter("r").NextStartMicros == 0 {
 				t.Error("the next start time was not stored")
 			}
 			h.advanceClock(time.Minute)
-			if h.machine.NextRateStartMicros("r") != 0 {
+			if h.machine.RateLimiter("r").NextStartMicros != 0 {
 				t.Error("the next start time is still stored after it has passed")
 			}
 		})

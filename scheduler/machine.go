@@ -34,7 +34,7 @@ type stateMachineReader interface {
 	Agent(key model.Key) (*model.Agent, error)
 	Settings() *model.SettingsRow
 	Limits() []*model.Limit
-	NextRateStartMicros(key model.Key) int64
+	RateLimiter(key model.Key) record.RateLimiterRow
 	HasPrunableRates(next int64) bool
 	StickyAgent(key model.Key) string
 	LastEntryTime() job.Time

@@ -82,7 +82,7 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 		if g != nil && len(c.availableAgents.entries) > 0 {
 			g = mt.preferEarlierGroup(g, c)
 		}
-		if g == nil || len(c.availableAgents.entries) == 0 || !mt.credits.mayDispatchTypeNow(c.availableAgents.entries[0].agent, g.key.jobType) {
+		if g == nil || len(c.availableAgents.entries) == 0 || !mt.credits.mayDispatchNow(c.availableAgents.entries[0].agent, g.key.jobType, g.constraints) {
 			c.queuedForMatching = false
 			mt.readyGroups.classesToMatch = mt.readyGroups.classesToMatch[:len(mt.readyGroups.classesToMatch)-1]
 			continue
@@ -145,10 +145,10 @@ func (mt *dispatchMatcher) chooseAgent(g *readyGroup, id job.ID) *agent {
 	if av := mt.rejectBackoffs.byJob[id]; av != nil {
 		now := mt.clock.now()
 		return g.bestAgentWhere(func(a *agent) bool {
-			return av.untilByAgent[a.id] <= now && mt.credits.mayDispatchTypeNow(a, g.key.jobType)
+			return av.untilByAgent[a.id] <= now && mt.credits.mayDispatchNow(a, g.key.jobType, g.constraints)
 		})
 	}
-	if a := g.bestAgent(); a != nil && mt.credits.mayDispatchTypeNow(a, g.key.jobType) {
+	if a := g.bestAgent(); a != nil && mt.credits.mayDispatchNow(a, g.key.jobType, g.constraints) {
 		return a
 	}
 	return nil

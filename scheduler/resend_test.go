@@ -63,9 +63,9 @@ func TestDispatchLostInTransit(t *testing.T) {
 			h.advanceClock(8 * time.Second)
 			// A rate-limited job must start within maxRateLimitedStartDelay of the original
 			// dispatch, and resending does not extend that deadline. The deadline has passed by
-			// now, so the resent dispatch has the smallest possible StartWithinMillis.
-			if d := a.acceptOnlyDispatch(); d.StartWithinMillis != 1 {
-				t.Errorf("StartWithinMillis of the resent dispatch = %d, want 1", d.StartWithinMillis)
+			// now, so the resent dispatch has a negative StartWithinMillis.
+			if d := a.acceptOnlyDispatch(); d.StartWithinMillis >= 0 {
+				t.Errorf("StartWithinMillis of the resent dispatch = %d, want a negative value", d.StartWithinMillis)
 			}
 		})
 	})

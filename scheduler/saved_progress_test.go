@@ -79,6 +79,7 @@ func TestWakingCountsTowardRateLimit(t *testing.T) {
 		t.Run(policy.String(), func(t *testing.T) {
 			runWithHarness(t, Config{}, func(h *harness) {
 				a := h.connectAgent("a", 10)
+				a.sendHeartbeat()
 				id := h.submitJob(model.Spec{Rate: []job.Rate{{Key: "k", N: 1, Per: 5 * job.Second, WhenFull: policy}}})
 				a.suspendFor(a.acceptOnlyDispatch(), job.Second)
 				h.advanceClock(4 * time.Second)

@@ -14,6 +14,9 @@ type messageSequencer struct{ lastSeq uint64 }
 
 // agentSeenSeqs tracks which of the leader's messages an agent has received, by sequence number.
 type agentSeenSeqs struct {
+	// latestWelcomeSeq is the sequence number of the welcome that followed the session's latest
+	// announcement. It differs from welcomeSeq after a leader change.
+	latestWelcomeSeq uint64
 	// welcomeSeq is the sequence number that was sent in the session's first welcome message. It is
 	// zero if the leader learned of the session when a node re-announced it.
 	welcomeSeq uint64

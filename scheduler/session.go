@@ -87,7 +87,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		a.connectedAt = time.Now()
 	}
 	a.sessionID, a.nodeID, a.connected, a.welcomeSent, a.leaseExpired, a.byeReceived = env.Session, env.Node, true, false, false, false
-	a.seenSeqs.welcomeSeq, a.seenSeqs.firstUnseenSeq, a.lease.lastHeartbeatAckAt, a.sentStopOrderIndex = 0, 0, 0, 0
+	a.seenSeqs.welcomeSeq, a.seenSeqs.firstUnseenSeq, a.sentStopOrderIndex = 0, 0, 0
 	t.sequencer.skipPastSeenSeq(a, env.OpenSessionHello.HighestDispatchSeq)
 	a.twinSync = newTwinSync(env.OpenSessionHello)
 	a.scheduleSync.subscribed = false // the agent subscribes again after each welcome
@@ -269,6 +269,7 @@ func sameRegistration(a, b *model.Agent) bool {
 func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAttempt, fx *deferredEffects) {
 	a.welcomeSent = true
 	number := t.sendWelcomeWithLease(a, drop, fx)
+	a.seenSeqs.latestWelcomeSeq, a.lease.ackedHeartbeatAt = number, 0
 	if !reannounced {
 		a.seenSeqs.welcomeSeq = number
 	}
@@ -277,14 +278,10 @@ func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAtt
 		if att.dispatchSeq == 0 && att.phase != phaseUnsent {
 			att.dispatchSeq = t.sequencer.highestIssued(a) // an earlier leader sent the dispatch, so number it as if it were sent with this welcome
 		}
-		switch {
-		case att.phase == phaseUnsent:
-			t.sendDispatch(att, att.unsentJob, now, fx)
-		case att.phase == phaseLostInTransit:
-			t.resendDispatch(att, fx)
-		case att.cancelRequested:
-			t.sendCancel(att, now, fx)
+		if att.cancelRequested && att.phase != phaseUnsent {
+			t.sendCancel(att, now, fx) // the agent may hold even an attempt that appears to be lost in transit
 		}
+		t.sendIfUndelivered(att, now, fx)
 	}
 	t.sendTwin(a, fx)
 	if a.registrationRejected || a.registration.Status != job.AgentReady || !a.registration.AcceptsJobs() {

@@ -185,7 +185,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 		t.gates.installDiskGate()
 		t.pollDiskSpace(t.clock.now())
 	}
-	t.limiters.initRateClock(m.LastEntryTime())
+	t.limiters.initRateClock(max(m.LastEntryTime(), wallNow()))
 	t.loadLimits()
 	for _, q := range m.Queues() {
 		if q.Paused {

@@ -99,6 +99,8 @@ type RateLimitUpdate struct {
 	// DelayMicros is the time from the log entry's timestamp until the next job may start, in
 	// microseconds. It is ignored if the key's next start is already set to a later time.
 	DelayMicros int64 `msg:"n"`
+	// Units is the number of units that the job uses.
+	Units int64 `msg:"u,omitempty"`
 }
 
 // Assignable is a command in which the leader may have assigned jobs to agents.

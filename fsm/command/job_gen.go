@@ -184,13 +184,31 @@ func (z *Assignment) MarshalMsg(b []byte) (o []byte, err error) {
 				return nil, msgp.ErrLimitExceeded
 			}
 			for za0001 := range z.RateCharges {
-				// map header, size 2
-				// string "k"
-				o = append(o, 0x82, 0xa1, 0x6b)
-				o = msgp.AppendString(o, string(z.RateCharges[za0001].Key))
-				// string "n"
-				o = append(o, 0xa1, 0x6e)
-				o = msgp.AppendInt64(o, z.RateCharges[za0001].DelayMicros)
+				// check for omitted fields
+				zb0002Len := uint32(3)
+				var zb0002Mask uint8 /* 3 bits */
+				_ = zb0002Mask
+				if z.RateCharges[za0001].Units == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x4
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					// string "k"
+					o = append(o, 0xa1, 0x6b)
+					o = msgp.AppendString(o, string(z.RateCharges[za0001].Key))
+					// string "n"
+					o = append(o, 0xa1, 0x6e)
+					o = msgp.AppendInt64(o, z.RateCharges[za0001].DelayMicros)
+					if (zb0002Mask & 0x4) == 0 { // if not omitted
+						// string "u"
+						o = append(o, 0xa1, 0x75)
+						o = msgp.AppendInt64(o, z.RateCharges[za0001].Units)
+					}
+				}
 			}
 		}
 	}
@@ -288,6 +306,12 @@ func (z *Assignment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							err = msgp.WrapError(err, "RateCharges", za0001, "DelayMicros")
 							return
 						}
+					case "u":
+						z.RateCharges[za0001].Units, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "RateCharges", za0001, "Units")
+							return
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -313,7 +337,7 @@ func (z *Assignment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 func (z *Assignment) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.RateCharges {
-		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.RateCharges[za0001].Key)) + 2 + msgp.Int64Size
+		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.RateCharges[za0001].Key)) + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	}
 	return
 }
@@ -1529,13 +1553,31 @@ func (z Promote) Msgsize() (s int) {
 // MarshalMsg implements msgp.Marshaler
 func (z RateLimitUpdate) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 2
-	// string "k"
-	o = append(o, 0x82, 0xa1, 0x6b)
-	o = msgp.AppendString(o, string(z.Key))
-	// string "n"
-	o = append(o, 0xa1, 0x6e)
-	o = msgp.AppendInt64(o, z.DelayMicros)
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Units == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "k"
+		o = append(o, 0xa1, 0x6b)
+		o = msgp.AppendString(o, string(z.Key))
+		// string "n"
+		o = append(o, 0xa1, 0x6e)
+		o = msgp.AppendInt64(o, z.DelayMicros)
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendInt64(o, z.Units)
+		}
+	}
 	return
 }
 
@@ -1577,6 +1619,12 @@ func (z *RateLimitUpdate) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "DelayMicros")
 				return
 			}
+		case "u":
+			z.Units, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Units")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1591,7 +1639,7 @@ func (z *RateLimitUpdate) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z RateLimitUpdate) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(string(z.Key)) + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.StringPrefixSize + len(string(z.Key)) + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 

@@ -123,6 +123,11 @@ type RateLimiterRow struct {
 	// NextStartMicros is the earliest start time of the next job, in Unix microseconds. It uses the
 	// same clock as the timestamps of log entries.
 	NextStartMicros int64 `msg:"n"`
+	// LastStartMicros is when the latest job with the key was dispatched, on the same clock.
+	// LastUnits is the number of units that this job used. The two fields bound the wait for the
+	// next job after the rate is raised.
+	LastStartMicros int64 `msg:"l,omitempty"`
+	LastUnits       int64 `msg:"u,omitempty"`
 }
 
 // StickyRow stores the agent that a sticky placement key is assigned to.

@@ -841,10 +841,37 @@ func (z *QueueInfo) Msgsize() (s int) {
 // MarshalMsg implements msgp.Marshaler
 func (z RateLimiterRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 1
-	// string "n"
-	o = append(o, 0x81, 0xa1, 0x6e)
-	o = msgp.AppendInt64(o, z.NextStartMicros)
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.LastStartMicros == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.LastUnits == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "n"
+		o = append(o, 0xa1, 0x6e)
+		o = msgp.AppendInt64(o, z.NextStartMicros)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "l"
+			o = append(o, 0xa1, 0x6c)
+			o = msgp.AppendInt64(o, z.LastStartMicros)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendInt64(o, z.LastUnits)
+		}
+	}
 	return
 }
 
@@ -872,6 +899,18 @@ func (z *RateLimiterRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "NextStartMicros")
 				return
 			}
+		case "l":
+			z.LastStartMicros, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LastStartMicros")
+				return
+			}
+		case "u":
+			z.LastUnits, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LastUnits")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -886,7 +925,7 @@ func (z *RateLimiterRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z RateLimiterRow) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 

@@ -180,7 +180,7 @@ type Dispatch struct {
 	//
 	// To compute the deadline when this message arrives, the agent finds its most recently
 	// acknowledged heartbeat. The deadline is the time at which the agent sent that heartbeat, plus
-	// StartWithinMillis.
+	// StartWithinMillis. The value is negative if the deadline passed before that heartbeat.
 	StartWithinMillis int64 `json:"start_within_ms,omitempty" msg:"start_within_ms,omitempty"`
 	// Checkpoint is the latest checkpoint that an earlier attempt saved.
 	Checkpoint []byte `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`

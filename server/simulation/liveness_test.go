@@ -271,7 +271,7 @@ func (v *unfinishedWorkView) pendingJobWaitCauses(j *model.Job) (causes []string
 	}
 	for _, r := range j.Rate {
 		pausablePaths = append(pausablePaths, "/v1/limits/"+url.PathEscape(r.Key))
-		if v.currentNode.Load().machine.NextRateStartMicros(model.KeyOf(j.Namespace, r.Key)) > time.Now().Add(time.Minute).UnixMicro() {
+		if v.currentNode.Load().machine.RateLimiter(model.KeyOf(j.Namespace, r.Key)).NextStartMicros > time.Now().Add(time.Minute).UnixMicro() {
 			causes = append(causes, r.Key)
 		}
 	}

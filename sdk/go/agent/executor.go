@@ -94,6 +94,8 @@ func (e *executor) handleDispatch(d *wire.Dispatch) {
 	at.receivedAt = e.now()
 	if d.StartWithinMillis > 0 {
 		at.startDeadline = e.lease.renewedAt.Add(durationFromMillis(d.StartWithinMillis))
+	} else if d.StartWithinMillis < 0 {
+		at.startDeadline = e.lease.renewedAt.Add(-durationFromMillis(-d.StartWithinMillis))
 	}
 	// A new attempt means that the cluster has abandoned all older attempts of the job, so revoke
 	// those that have not finished. If an older handler is still running, make the new attempt wait

@@ -87,7 +87,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "pace", removedSafeguard: "a new leader ignores the stored state of rate limits",
 		detectingInvariants: "15", chaosFaults: "transfer", chaosRunDuration: "20s",
-		sourceEdits: []sourceEdit{{"scheduler/limiters.go", "li.store.NextRateStartMicros(key) -", "0*li.store.NextRateStartMicros(key) -"}},
+		sourceEdits: []sourceEdit{{"scheduler/limiters.go", "li.store.RateLimiter(key)", `li.store.RateLimiter("")`}},
 	},
 	{
 		name: "callback", removedSafeguard: "a batch fires its callbacks again when it ends a second time",
