@@ -237,6 +237,24 @@ describe("Agent", () => {
 		}
 	});
 
+	it("rejects a rate-limited job that a blocked event loop has delayed", async () => {
+		const rate = [{ key: "blocked-loop", n: 2, per: "1s", burst: 2 }];
+		await client.submit({ type: "limited", payload: "block", rate });
+		const second = await client.submit({ type: "limited", rate, max_attempts: 1 });
+		await withAgent(
+			(agent) =>
+				agent.handle("limited", (job) => {
+					if (job.payload === "block") {
+						Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500);
+					}
+				}),
+			async () => {
+				const outcomes = (await client.wait(second.id)).attempts!.map((a) => a.outcome);
+				assert.deepEqual([outcomes[0], outcomes.at(-1)], ["revoked", "completed"]);
+			},
+		);
+	});
+
 	it("passes the last checkpoint to the next attempt", async () => {
 		let late: Promise<string> | undefined;
 		await withAgent(

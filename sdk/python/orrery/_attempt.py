@@ -39,6 +39,9 @@ class AttemptState:
         self.received_at, self.started_at = received_at, 0.0
         # The latest time at which the handler may start, or None if there is no deadline.
         self.start_deadline: float | None = None
+        # True while an attempt with a start deadline has a slot, but the application's event loop
+        # has not called its handler yet. Heartbeats list such an attempt as waiting.
+        self.awaiting_loop = False
         self.start_sent = self.lease_lost = False
         # The time at which the attempt was revoked, or None if it has not been revoked. The agent
         # sends no result or progress for a revoked attempt.

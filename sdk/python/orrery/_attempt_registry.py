@@ -108,7 +108,7 @@ class AttemptRegistry:
         """
         held: list[dict[str, Any]] = []
         for attempt in self:
-            if attempt.phase is Phase.QUEUED:
+            if attempt.phase is Phase.QUEUED or (attempt.awaiting_loop and not attempt.revoked):
                 held.append({**attempt.key, "waiting": True})
             elif attempt.phase is Phase.RUNNING and (
                 attempt.revoked_at is None or _clock.now() - attempt.revoked_at < margin

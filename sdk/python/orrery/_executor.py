@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import functools
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
@@ -13,18 +14,21 @@ from . import _clock, _result, _text
 from ._attempt import AttemptState, Phase, job_from_dispatch
 from ._attempt_registry import AttemptRegistry
 from ._chunks import CREDIT_WINDOW, EncodedChunk
-from ._lease import Lease, ms_to_seconds
+from ._lease import Lease
 from ._log import log
 from ._log_buffer import MAX_PROGRESS_BYTES, LogUsage
 from ._notifier import Notifier
 from ._runner import Handler, HandlerRun, HandlerRunner
 from ._send_queue import SendQueue
 from ._timeout import with_timeout
+from .job import Job
 from .outcomes import StopReason
 
 # How long to wait for an acknowledgment before resending a checkpoint, in seconds. A checkpoint
 # message can be lost in a disconnect or leader change.
 _CHECKPOINT_RETRY_INTERVAL = 1.0
+
+_MISSED_START_DEADLINE = "the attempt missed the start deadline set by its rate limit"
 
 
 class Executor:
@@ -93,7 +97,7 @@ class Executor:
         attempt = AttemptState(d, self._log_usage, _clock.now())
         attempt.job = job_from_dispatch(d, _AttemptSink(self, attempt))
         if (start_within_ms := d.get("start_within_ms")) and self.lease.renewed_at is not None:
-            attempt.start_deadline = self.lease.renewed_at + ms_to_seconds(start_within_ms)
+            attempt.start_deadline = self.lease.renewed_at + start_within_ms / 1000
         # The cluster has abandoned all older attempts of this job, so revoke the unfinished ones.
         # If an older attempt is still running, the new attempt waits until the older attempt's
         # handler returns. This keeps the job from running twice concurrently.
@@ -144,7 +148,7 @@ class Executor:
                 # The job is rate limited and had to start before a deadline, but this process or
                 # the node stalled. Other jobs may have started in the meantime, so starting this
                 # job now could exceed the rate limit. Hand the attempt back to the cluster.
-                self._reject(attempt, "the attempt missed the start deadline set by its rate limit")
+                self._reject(attempt, _MISSED_START_DEADLINE)
                 continue
             attempt.phase, attempt.started_at = Phase.RUNNING, now
             self.last_start_at = now
@@ -156,10 +160,25 @@ class Executor:
         return None
 
     def _create_run(self, attempt: AttemptState) -> HandlerRun:
-        attempt.run = HandlerRun(
-            self._handlers[attempt.job.type], attempt.job, lambda value, error: self._finish(attempt, value, error)
-        )
+        handler = self._handlers[attempt.job.type]
+        if attempt.start_deadline is not None:
+            attempt.awaiting_loop = True
+            handler = functools.partial(self._call_before_deadline, attempt, attempt.start_deadline, handler)
+        attempt.run = HandlerRun(handler, attempt.job, lambda value, error: self._finish(attempt, value, error))
         return attempt.run
+
+    async def _call_before_deadline(self, attempt: AttemptState, deadline: float, handler: Handler, job: Job) -> Any:
+        """Calls the handler of a rate-limited job, or rejects the attempt if it is too late.
+
+        Attempts accumulate while the application's event loop is blocked. Without this second
+        check of the deadline, they would all start together.
+        """
+        with self.lock:
+            attempt.awaiting_loop = False
+            if _clock.now() > deadline:
+                self._reject(attempt, _MISSED_START_DEADLINE)
+                return None
+        return await handler(job)
 
     def _finish(self, attempt: AttemptState, value: Any, error: BaseException | None) -> None:
         """Finishes an attempt whose handler has returned. It runs on the application's event
@@ -169,6 +188,7 @@ class Executor:
         outcome = _result.build_outcome(value, error, attempt.run.stop_cause, attempt.run.reason)
         with self.lock:
             attempt.log_buffer.close()
+            attempt.awaiting_loop = False
             self.running -= 1
             successor, attempt.successor = attempt.successor, None
             if attempt.abandoned:

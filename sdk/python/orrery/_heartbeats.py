@@ -90,7 +90,7 @@ class Heartbeats:
         e = self._executor
         if not attempt.lease_lost and not e.lease.valid(attempt.lease, now):
             e.expire_lease(attempt)
-        elapsed = now - attempt.started_at
+        elapsed = 0 if attempt.awaiting_loop else now - attempt.started_at
         if e.connected and not attempt.start_sent and elapsed >= _REPORT_START_AFTER and not attempt.revoked:
             attempt.start_sent = True
             e.send_queue.send("start", **attempt.key, running_ms=int(elapsed * 1000))

@@ -174,6 +174,20 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         job = await self.run_job("block")
         self.assertEqual((job.result, job.data["lost"]), (1, 0))
 
+    async def test_blocked_event_loop_does_not_cause_a_burst_of_rate_limited_jobs(self) -> None:
+        @self.agent.handler("limited")
+        async def limited(job: orrery.Job) -> None:
+            if job.payload == "block":
+                time.sleep(2)  # the second job is dispatched meanwhile, and misses its start deadline
+
+        rate = [{"key": self.queue, "n": 2, "per": "1s"}]
+        await self.submit("limited", "block", rate=rate)
+        second = await self.submit("limited", rate=rate, max_attempts=1)
+        await self.start_agent()
+        job = await asyncio.wait_for(self.client.wait(second.id), TIMEOUT)
+        outcomes = [attempt["outcome"] for attempt in job.data["attempts"]]
+        self.assertEqual((outcomes[0], outcomes[-1]), ("revoked", "completed"))
+
     async def test_logs_are_complete_before_result(self) -> None:
         count = 20_000
 

@@ -22,6 +22,7 @@ const maxOutboxBytes = 64 << 20;
 const maxRecentAttempts = 4096;
 /** The longest delay that setTimeout supports, in milliseconds (about 24 days). */
 const maxTimerDelay = 2 ** 31 - 1;
+const missedStartDeadline = "the attempt missed the start deadline set by its rate limit";
 
 /** Callbacks from the executor to the agent. */
 export interface ExecutorEvents {
@@ -182,7 +183,7 @@ export class Executor implements AttemptHost {
 				// The job is rate limited and had to start before a deadline, but this process or
 				// the node stalled. Other jobs may have started in the meantime, so starting this
 				// job now could exceed the rate limit. Hand the attempt back to the cluster.
-				this.reject(attempt, "the attempt missed the start deadline set by its rate limit");
+				this.reject(attempt, missedStartDeadline);
 				this.revoke(attempt);
 				continue;
 			}
@@ -197,6 +198,11 @@ export class Executor implements AttemptHost {
 
 	async #execute(attempt: Attempt): Promise<void> {
 		const details = attempt.jobDetails();
+		if (this.now() > attempt.startDeadline) {
+			// Another handler has blocked the event loop since fillSlots checked the deadline.
+			this.reject(attempt, missedStartDeadline);
+			this.revoke(attempt);
+		}
 		let timer: NodeJS.Timeout | undefined;
 		if (details.timeout !== undefined && details.timeout <= maxTimerDelay) {
 			timer = setTimeout(() => attempt.stop("timeout"), details.timeout);
