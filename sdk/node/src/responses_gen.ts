@@ -1050,9 +1050,11 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
+            /** @description The failure that the handler recorded for the step. For a wait that received no signal, the kind is `timeout`. */
+            error?: components["schemas"]["Failure"];
             /** @description The name of the step. */
             name: string;
-            /** @description The value that the step returned. Omitted if the step only waited or if the job has completed. */
+            /** @description The value that the step returned, or the payload of its signal. Omitted for a sleep, for a failure and once the job has completed. */
             result?: unknown;
         };
         StepRef: {
@@ -1086,8 +1088,10 @@ export interface components {
             done?: components["schemas"]["Step"][];
             /** @description Signals that have been received but not yet consumed by a step. */
             signals?: components["schemas"]["Signal"][];
-            /** @description The sleep or signal that the job is waiting for. Omitted if no step is waiting. */
-            wait?: components["schemas"]["StepWait"];
+            /** @description True from the time an attempt ends because of `waits` until the next attempt begins. */
+            suspended?: boolean;
+            /** @description The sleeps and waits that have started and not yet ended. */
+            waits?: components["schemas"]["StepWait"][];
         };
         Subject: {
             /**

@@ -3376,9 +3376,11 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
+            /** @description The failure that the handler recorded for the step. For a wait that received no signal, the kind is `timeout`. */
+            error?: components["schemas"]["Failure"];
             /** @description The name of the step. */
             name: string;
-            /** @description The value that the step returned. Omitted if the step only waited or if the job has completed. */
+            /** @description The value that the step returned, or the payload of its signal. Omitted for a sleep, for a failure and once the job has completed. */
             result?: unknown;
         };
         StepRef: {
@@ -3412,8 +3414,10 @@ export interface components {
             done?: components["schemas"]["Step"][];
             /** @description Signals that have been received but not yet consumed by a step. */
             signals?: components["schemas"]["Signal"][];
-            /** @description The sleep or signal that the job is waiting for. Omitted if no step is waiting. */
-            wait?: components["schemas"]["StepWait"];
+            /** @description True from the time an attempt ends because of `waits` until the next attempt begins. */
+            suspended?: boolean;
+            /** @description The sleeps and waits that have started and not yet ended. */
+            waits?: components["schemas"]["StepWait"][];
         };
         Subject: {
             /**
@@ -3818,7 +3822,7 @@ export interface components {
             agent: string;
             /** @description The state that the agent should reach. */
             desired: components["schemas"]["TwinState"];
-            /** @description A JSON merge patch that would make the reported state match the desired state. Absent if the reported state already matches. */
+            /** @description The desired fields that the agent is not known to have, as a JSON merge patch. Absent if and only if the twin has converged. */
             difference?: unknown;
             /** @description Why the agent could not apply its desired state (the version in the observed_version field). Omitted if there was no error. */
             error?: string;
@@ -3826,12 +3830,12 @@ export interface components {
             namespace?: string;
             /**
              * Format: int64
-             * @description The desired-state version that the agent had when it sent its last report.
+             * @description The latest version of the desired state that the agent has applied or failed to apply since it last connected.
              */
             observed_version?: number;
             /** @description The state that the agent last reported. */
             reported: components["schemas"]["TwinState"];
-            /** @description True after a restore or recovery, until the agent has confirmed its reported state. Until then, the difference contains every desired field. */
+            /** @description True after the agent connects, and after a restore or recovery, until the agent has confirmed its reported state. Until then, the difference contains every desired field. */
             unconfirmed?: boolean;
         };
         TwinList: {
@@ -3864,13 +3868,13 @@ export interface components {
              * @description The version of the desired state. Absent if no desired state is set.
              */
             desired_version?: number;
-            /** @description True if the reported state does not match all of the desired state, or is unconfirmed after a restore or recovery. */
+            /** @description True if the twin has not converged: the agent has not applied and confirmed the current desired state, or its reported state differs. */
             differs: boolean;
             /** @description The reason why the agent could not apply the desired state. */
             error?: string;
             /**
              * Format: int64
-             * @description The version of the desired state that the agent had when it last reported its own state.
+             * @description The latest version of the desired state that the agent has applied or failed to apply since it last connected.
              */
             observed_version?: number;
             /**
