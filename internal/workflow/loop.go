@@ -105,7 +105,7 @@ func (ev *evaluator) selectAgents(s *step) (job.JSON, *evalError) {
 		description = fmt.Sprintf("both %s and the requires option %q", description, text)
 	}
 	if len(agents) == 0 {
-		return nil, &evalError{kind: "no_agents", message: "no connected agent matches " + description}
+		return nil, &evalError{kind: "no_agents", message: "no available agent matches " + description}
 	}
 	agents = agents[:min(int64(len(agents)), max(s.loop.targetAgentCount.ceilOf(int64(len(agents))), 1))]
 	raw, err := json.Marshal(agents)

@@ -400,16 +400,24 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 		l.agentSelector = p.readSelector(agents, at, joinPath(path, "agents"))
 		return
 	}
+	readAgentCount := func(v *yaml.Node, path string) countOrPercent {
+		problems := len(p.problems)
+		count := p.readCountOrPercent(v, path)
+		if count == (countOrPercent{}) && len(p.problems) == problems && !p.options.AlreadyStored {
+			p.errorf(v, path, `%s must be greater than zero; to turn the step off, use "if"`, path)
+		}
+		return count
+	}
 	p.forEachField(agents, joinPath(path, "agents"), "agents", []string{"match", "target", "batch", "tolerate", "unreachable_after"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "match":
 			l.agentSelector = p.readSelector(v, at, path)
 		case "target":
-			l.targetAgentCount = p.readCountOrPercent(v, path)
+			l.targetAgentCount = readAgentCount(v, path)
 		case "unreachable_after":
 			l.unreachableAfter = p.readDuration(v, path)
 		case "batch":
-			l.batchSize = p.readCountOrPercent(v, path)
+			l.batchSize = readAgentCount(v, path)
 		case "tolerate":
 			l.toleratedFailures = p.readCountOrPercent(v, path)
 		}

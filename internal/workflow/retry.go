@@ -127,6 +127,11 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 			return err
 		}
 	}
+	if i := slices.IndexFunc(ev.def.steps, ev.keepsComputedAgents); changesInput && i >= 0 {
+		id := ev.def.steps[i].id
+		return job.Errorf(job.Conflict, "input_fixed", "the input of run %d cannot change, because step %s would keep the agents that it selected with the old input", ev.run.ID, id).
+			WithHint("retry from step %s to select the agents again, or start a new run", id)
+	}
 	ev.reopenLists(ev.def.mainSteps)
 	ev.clearLists(ev.def.finallySteps)
 	ev.reopenRun(job.RunRunning)
@@ -149,6 +154,27 @@ func (d *Definition) mayRequireApproval() bool {
 		}
 	}
 	return false
+}
+
+// keepsComputedAgents reports whether a retry could resume s with agents that an expression selected.
+func (ev *evaluator) keepsComputedAgents(s *step) bool {
+	st := ev.stepState(s)
+	return st != nil && !s.inFinally && st.State != job.StepCompleted && (st.Loop != nil || st.Run != 0) && s.computesAgents()
+}
+
+// computesAgents reports whether s, or a step in its loop body, selects agents with an expression.
+func (s *step) computesAgents() bool {
+	isComputed := func(t *template) bool {
+		if t == nil {
+			return false
+		}
+		_, isConstant := t.constantValue()
+		return !isConstant
+	}
+	if s.loop != nil && (isComputed(s.loop.agentSelector) || isComputed(s.loop.requires)) {
+		return true
+	}
+	return s.loopBody() != nil && slices.ContainsFunc(s.loopBody().steps, (*step).computesAgents)
 }
 
 func (ev *evaluator) reopenLists(lists []branch) {
