@@ -25,7 +25,10 @@ func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
 		return nil // duplicate
 	}
 	wait, isPending := steps.PendingWait(c.Name)
-	steps.Waits = withoutWait(steps.Waits, c.Name)
+	if i := slices.IndexFunc(steps.AbandonedWaits, func(w job.StepWait) bool { return w.Step == c.Name }); i >= 0 {
+		wait, isPending = steps.AbandonedWaits[i], true
+	}
+	steps.Waits, steps.AbandonedWaits = withoutWait(steps.Waits, c.Name), withoutWait(steps.AbandonedWaits, c.Name)
 	if c.IsWait {
 		wait.Step, wait.Signal = c.Name, c.Signal
 		if !isPending && (c.Timeout > 0 || c.Signal == "") {
@@ -77,7 +80,7 @@ func (a *entryApplier) endWait(steps *job.Steps, w job.StepWait) {
 
 func checkDurableStepLimits(s *job.Steps) error {
 	switch size := model.DurableStepsSize(s); {
-	case len(s.Done)+len(s.Waits) > job.MaxSteps:
+	case model.DurableStepCount(s) > job.MaxSteps:
 		return reject(job.Errorf(job.TooLarge, "too_many_steps", "a job can have at most %d steps, including sleeps and waits", job.MaxSteps))
 	case size > job.MaxStepsSize:
 		return reject(job.Errorf(job.TooLarge, "too_many_steps", "the job's step results and stored signals would total %d bytes, but the limit is %d", size, job.MaxStepsSize))
@@ -97,7 +100,7 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error 
 	j := new(*old)
 	j.Steps = model.CopyDurableSteps(old)
 	if unclaimedSignalCount(j.Steps, c.Name) > job.MaxSignals {
-		return reject(job.Errorf(job.TooLarge, "too_many_steps", "job %d already has %d signals that it is not waiting for, which is the limit", old.ID, job.MaxSignals))
+		return reject(job.Errorf(job.TooLarge, "too_many_signals", "job %d already has %d signals that it is not waiting for, which is the limit", old.ID, job.MaxSignals))
 	}
 	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.now, By: a.actor})
 	if err := checkDurableStepLimits(j.Steps); err != nil {
@@ -130,7 +133,7 @@ func unclaimedSignalCount(s *job.Steps, added string) int {
 }
 
 // suspendJob makes j, which has not been stored yet, wait until the first of the named waits can end.
-// It discards the job's other waits, which the handler has abandoned.
+// The job's other waits become abandoned.
 func (a *entryApplier) suspendJob(j *model.Job, names []string) {
 	steps, isNamed := model.CopyDurableSteps(j), make(map[string]bool, len(names))
 	for _, name := range names {
@@ -140,6 +143,7 @@ func (a *entryApplier) suspendJob(j *model.Job, names []string) {
 	j.Steps, j.ReadyAt, steps.Waits = steps, 0, nil
 	for _, w := range waits {
 		if !isNamed[w.Step] {
+			steps.AbandonedWaits = append(steps.AbandonedWaits, w)
 			continue
 		}
 		steps.Waits, canEnd = append(steps.Waits, w), canEnd || model.IsWaitOver(steps, w, a.leaderClock)

@@ -119,6 +119,18 @@ func TestArrivalTimeDecidesBetweenSignalAndTimeout(t *testing.T) {
 	f.wantWait("next", "b", job.Minute, "2")
 }
 
+func TestAbandonedWaitKeepsItsDeadline(t *testing.T) {
+	f := newStepsFixture(t)
+	f.wantWait("old", "", job.Minute, "pending")
+	f.wantWait("new", "", job.Hour, "pending")
+	if f.suspend("new"); f.job(f.id).ReadyAt < f.now.Add(30*job.Minute) {
+		t.Errorf("the abandoned wait wakes the job at %s", f.job(f.id).ReadyAt)
+	}
+	f.now = f.now.Add(2 * job.Hour)
+	f.dispatch()
+	f.wantWait("old", "", job.Minute, "")
+}
+
 func TestOnlyPromotionEndsSleepEarly(t *testing.T) {
 	f := newStepsFixture(t)
 	f.wantWait("nap", "", job.Hour, "pending")
@@ -142,7 +154,7 @@ func TestStepAndSignalLimits(t *testing.T) {
 	for range job.MaxSignals {
 		f.signal("junk", "0")
 	}
-	f.mustReject(&command.SignalJob{Job: f.id, Name: "junk", Payload: job.JSON(`0`)}, "too_many_steps")
+	f.mustReject(&command.SignalJob{Job: f.id, Name: "junk", Payload: job.JSON(`0`)}, "too_many_signals")
 	f.signal("go", "1") // an awaited signal is accepted anyway
 	fence := f.job(f.id).Fence
 	for i := range job.MaxSteps - 1 {

@@ -185,7 +185,8 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
 		CorrelationID: row.CorrelationID, Traceparent: row.Traceparent, Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
 		Batch: row.Batch, CallbackOfBatch: row.CallbackOf,
-		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(), CompletedSteps: completedStepsToWire(row), DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis,
+		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(), CompletedSteps: completedStepsToWire(row), PendingWaits: pendingWaitNames(row),
+		DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis,
 	}})
 	if att.cancelRequested {
 		t.sendCancel(att, now, fx)

@@ -82,6 +82,15 @@ func completedStepsToWire(row *model.Job) []wire.CompletedStep {
 	return done
 }
 
+func pendingWaitNames(row *model.Job) (names []string) {
+	if row.Steps != nil {
+		for _, w := range row.Steps.Waits {
+			names = append(names, w.Step)
+		}
+	}
+	return names
+}
+
 // finishAsSuspended returns the FinishAttempt command for an attempt that ended because its handler is
 // sleeping or waiting for a signal. The attempt counts neither as a failure nor toward max_snoozes.
 func finishAsSuspended(att *attempt, waits []string) *command.FinishAttempt {

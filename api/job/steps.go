@@ -25,6 +25,10 @@ type Steps struct {
 	Done []Step `json:"done,omitempty" msg:"d,omitempty"`
 	// Waits lists the sleeps and waits that have started and not yet ended.
 	Waits []StepWait `json:"waits,omitempty" msg:"ws,omitempty"`
+	// AbandonedWaits lists the unfinished sleeps and waits that the handler was not waiting for when
+	// the job was last suspended. They do not wake the job. They keep their deadlines, in case a later
+	// attempt reaches them again.
+	AbandonedWaits []StepWait `json:"abandoned_waits,omitempty" msg:"aw,omitempty"`
 	// Suspended is true from the time an attempt ends because of Waits until the next attempt
 	// begins. A suspended job does not occupy an agent.
 	Suspended bool `json:"suspended,omitempty" msg:"su,omitempty"`

@@ -340,8 +340,8 @@ func (z StepWait) Msgsize() (s int) {
 func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
 	if len(z.Done) == 0 {
 		zb0001Len--
@@ -351,13 +351,17 @@ func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Suspended == false {
+	if len(z.AbandonedWaits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Signals) == 0 {
+	if z.Suspended == false {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if len(z.Signals) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -389,18 +393,30 @@ func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "aw"
+			o = append(o, 0xa2, 0x61, 0x77)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.AbandonedWaits)))
+			for za0003 := range z.AbandonedWaits {
+				o, err = z.AbandonedWaits[za0003].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "AbandonedWaits", za0003)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "su"
 			o = append(o, 0xa2, 0x73, 0x75)
 			o = msgp.AppendBool(o, z.Suspended)
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
-			for za0003 := range z.Signals {
-				o, err = z.Signals[za0003].MarshalMsg(o)
+			for za0004 := range z.Signals {
+				o, err = z.Signals[za0004].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Signals", za0003)
+					err = msgp.WrapError(err, "Signals", za0004)
 					return
 				}
 			}
@@ -465,6 +481,25 @@ func (z *Steps) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "aw":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AbandonedWaits")
+				return
+			}
+			if cap(z.AbandonedWaits) >= int(zb0004) {
+				z.AbandonedWaits = (z.AbandonedWaits)[:zb0004]
+			} else {
+				z.AbandonedWaits = make([]StepWait, zb0004)
+			}
+			for za0003 := range z.AbandonedWaits {
+				bts, err = z.AbandonedWaits[za0003].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "AbandonedWaits", za0003)
+					return
+				}
+			}
 		case "su":
 			z.Suspended, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -472,21 +507,21 @@ func (z *Steps) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "s":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Signals")
 				return
 			}
-			if cap(z.Signals) >= int(zb0004) {
-				z.Signals = (z.Signals)[:zb0004]
+			if cap(z.Signals) >= int(zb0005) {
+				z.Signals = (z.Signals)[:zb0005]
 			} else {
-				z.Signals = make([]Signal, zb0004)
+				z.Signals = make([]Signal, zb0005)
 			}
-			for za0003 := range z.Signals {
-				bts, err = z.Signals[za0003].UnmarshalMsg(bts)
+			for za0004 := range z.Signals {
+				bts, err = z.Signals[za0004].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Signals", za0003)
+					err = msgp.WrapError(err, "Signals", za0004)
 					return
 				}
 			}
@@ -512,9 +547,13 @@ func (z *Steps) Msgsize() (s int) {
 	for za0002 := range z.Waits {
 		s += z.Waits[za0002].Msgsize()
 	}
+	s += 3 + msgp.ArrayHeaderSize
+	for za0003 := range z.AbandonedWaits {
+		s += z.AbandonedWaits[za0003].Msgsize()
+	}
 	s += 3 + msgp.BoolSize + 2 + msgp.ArrayHeaderSize
-	for za0003 := range z.Signals {
-		s += z.Signals[za0003].Msgsize()
+	for za0004 := range z.Signals {
+		s += z.Signals[za0004].Msgsize()
 	}
 	return
 }

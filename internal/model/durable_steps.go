@@ -14,7 +14,17 @@ func CopyDurableSteps(j *Job) *job.Steps {
 	}
 	s := *j.Steps
 	s.Done, s.Waits, s.Signals = slices.Clip(s.Done), slices.Clip(s.Waits), slices.Clip(s.Signals)
+	s.AbandonedWaits = slices.Clip(s.AbandonedWaits)
 	return &s
+}
+
+// DurableStepCount returns the number of finished and unfinished steps, sleeps and waits in s, which
+// may be nil.
+func DurableStepCount(s *job.Steps) int {
+	if s == nil {
+		return 0
+	}
+	return len(s.Done) + len(s.Waits) + len(s.AbandonedWaits)
 }
 
 // SignalForWait returns the index of the stored signal that w would consume, or -1. A signal that
@@ -86,8 +96,10 @@ func DurableStepsSize(s *job.Steps) (n int) {
 	for i := range s.Done {
 		n += finishedStepSize(&s.Done[i])
 	}
-	for _, w := range s.Waits {
-		n += len(w.Step) + len(w.Signal)
+	for _, waits := range [][]job.StepWait{s.Waits, s.AbandonedWaits} {
+		for _, w := range waits {
+			n += len(w.Step) + len(w.Signal)
+		}
 	}
 	for i := range s.Signals {
 		n += len(s.Signals[i].Name) + len(s.Signals[i].Payload)

@@ -216,7 +216,7 @@ func (j *Job) LatestAttemptNumber() int {
 // Saved progress is valid only for the job's current payload. Policies treat a waiting job that has
 // saved progress like a running job.
 func (j *Job) HasSavedProgress() bool {
-	return j.State != job.Completed && (j.Checkpoint != nil || j.Steps != nil && len(j.Steps.Done)+len(j.Steps.Waits) > 0)
+	return j.State != job.Completed && (j.Checkpoint != nil || DurableStepCount(j.Steps) > 0)
 }
 
 // CheckPayloadChange returns an error if the job's saved progress prevents a change to its payload.

@@ -51,7 +51,7 @@ func JobHistorySize(j *Job) int {
 		n += len(j.Paused.Reason)
 	}
 	if j.Steps != nil {
-		n += 200 + 80*(len(j.Steps.Done)+len(j.Steps.Waits)+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
+		n += 200 + 80*(DurableStepCount(j.Steps)+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
 	}
 	if j.Collected != nil {
 		n += j.Collected.Bytes + 24*len(j.Collected.Payloads)

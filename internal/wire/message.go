@@ -186,6 +186,8 @@ type Dispatch struct {
 	Checkpoint []byte `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
 	// CompletedSteps are the durable steps that earlier attempts completed.
 	CompletedSteps []CompletedStep `json:"steps,omitempty" msg:"steps,omitempty"`
+	// PendingWaits names the sleeps and waits that earlier attempts were still waiting for.
+	PendingWaits []string `json:"waits,omitempty" msg:"waits,omitempty"`
 	// DispatchSeq increases with each dispatch to an agent, even across connections and leaders. It
 	// lets the leader distinguish a lost attempt from a dispatch that is still in transit.
 	//

@@ -1414,8 +1414,8 @@ func (z *Credit) Msgsize() (s int) {
 func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(25)
-	var zb0001Mask uint32 /* 25 bits */
+	zb0001Len := uint32(26)
+	var zb0001Mask uint32 /* 26 bits */
 	_ = zb0001Mask
 	if z.Priority == 0 {
 		zb0001Len--
@@ -1485,9 +1485,13 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.DispatchSeq == 0 {
+	if z.PendingWaits == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
+	}
+	if z.DispatchSeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1615,6 +1619,14 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+			// string "waits"
+			o = append(o, 0xa5, 0x77, 0x61, 0x69, 0x74, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.PendingWaits)))
+			for za0005 := range z.PendingWaits {
+				o = msgp.AppendString(o, z.PendingWaits[za0005])
+			}
+		}
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "dispatch_seq"
 			o = append(o, 0xac, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.DispatchSeq)
@@ -1853,6 +1865,25 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "waits":
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PendingWaits")
+				return
+			}
+			if cap(z.PendingWaits) >= int(zb0010) {
+				z.PendingWaits = (z.PendingWaits)[:zb0010]
+			} else {
+				z.PendingWaits = make([]string, zb0010)
+			}
+			for za0005 := range z.PendingWaits {
+				z.PendingWaits[za0005], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "PendingWaits", za0005)
+					return
+				}
+			}
 		case "dispatch_seq":
 			z.DispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -1887,6 +1918,10 @@ func (z *Dispatch) Msgsize() (s int) {
 	s += 15 + msgp.StringPrefixSize + len(z.CorrelationID) + 12 + msgp.StringPrefixSize + len(z.Traceparent) + 9 + msgp.StringPrefixSize + len(z.Schedule) + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.IntSize + 16 + msgp.Int64Size + 11 + msgp.BytesPrefixSize + len(z.Checkpoint) + 6 + msgp.ArrayHeaderSize
 	for za0004 := range z.CompletedSteps {
 		s += z.CompletedSteps[za0004].Msgsize()
+	}
+	s += 6 + msgp.ArrayHeaderSize
+	for za0005 := range z.PendingWaits {
+		s += msgp.StringPrefixSize + len(z.PendingWaits[za0005])
 	}
 	s += 13 + msgp.Uint64Size
 	return

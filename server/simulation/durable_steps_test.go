@@ -340,3 +340,33 @@ func TestRandomDurableHandlers(t *testing.T) {
 		})
 	}
 }
+
+// A goroutine that is slow to reach its sleep again must still wake at its own time.
+func TestSlowReplayKeepsItsWakeUp(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e, woke := newEpisode(t, dir, 0), make(chan struct{})
+		e.addHandlers = func(a *agent.Agent) {
+			agent.Handle(a, "slow", func(ctx context.Context, j *agent.Job[any]) (job.JSON, error) {
+				go func() {
+					if j.Attempt > 1 {
+						time.Sleep(5 * time.Second)
+					}
+					if agent.Sleep(ctx, "reminder", 10*time.Second) == nil {
+						close(woke)
+					}
+				}()
+				return agent.WaitFor(ctx, "approval", "ok")
+			})
+		}
+		e.startNode()
+		defer e.stopAndSettle()
+		e.startAgent(mainAgent)
+		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: `{"type": "slow"}`, MustSucceed: true})
+		select {
+		case <-woke:
+		case <-time.After(time.Minute):
+			t.Error("the sleep did not end")
+		}
+	})
+}

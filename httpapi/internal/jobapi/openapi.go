@@ -87,10 +87,11 @@ func jobFieldDocs() rest.FieldDocs {
 func stepFieldDocs() rest.FieldDocs {
 	return rest.FieldDocs{
 		"Steps": {
-			"done":      "The finished steps, in order.",
-			"waits":     "The sleeps and waits that have started and not yet ended.",
-			"suspended": "True from the time an attempt ends because of `waits` until the next attempt begins.",
-			"signals":   "Signals that have been received but not yet consumed by a step.",
+			"done":            "The finished steps, in order.",
+			"waits":           "The sleeps and waits that have started and not yet ended.",
+			"abandoned_waits": "Unfinished sleeps and waits that the handler was not waiting for when the job was last suspended. They keep their deadlines, but do not wake the job.",
+			"suspended":       "True from the time an attempt ends because of `waits` until the next attempt begins.",
+			"signals":         "Signals that have been received but not yet consumed by a step.",
 		},
 		"Step": {
 			"name":   "The name of the step.",

@@ -80,7 +80,7 @@ type resultDelivery struct {
 func newAttempt(d *wire.Dispatch, e *executor) *attempt {
 	at := &attempt{executor: e, sendQueue: e.sendQueue, leaseDuration: durationFromMillis(d.LeaseMillis), dispatchAck: wire.Ack{Job: d.Job, Fence: d.Fence}}
 	at.clusterEpoch = e.sendQueue.clusterEpoch.Load()
-	at.steps.completedEarlier = d.CompletedSteps
+	at.steps.completedEarlier, at.steps.pendingEarlier = d.CompletedSteps, d.PendingWaits
 	at.rawJob = newRawJob(d, at)
 	return at
 }
@@ -108,12 +108,11 @@ func (at *attempt) execute(h HandlerFunc) {
 		at.ctx = ctx
 	}
 	at.handlerCtx, at.steps.cancelHandler = attemptContext{at.ctx, at}, at.cancelHandler
+	at.steps.deadline, _ = at.ctx.Deadline()
 	var waits []string
 	runHandler(at.ctx, func() (any, error) {
 		out, err := h(&at.handlerCtx, &at.rawJob)
-		if names, stepErr := at.steps.outcome(); stepErr != nil {
-			waits, err = names, stepErr // even if the handler ignored that error
-		}
+		waits, err = at.steps.outcome(err)
 		return out, err
 	}, func(r *wire.Result) {
 		if r != nil {

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -23,6 +24,9 @@ const (
 	sequentialGracePeriod = 50 * time.Millisecond
 	// concurrentGracePeriod leaves time for the code between the steps of other goroutines.
 	concurrentGracePeriod = 2 * time.Second
+	// replayGracePeriod applies while the handler has not reached a wait that an earlier attempt was
+	// waiting for. That wait may be the reason why the job woke up.
+	replayGracePeriod = 30 * time.Second
 	// maxUnsuspendedWait is the longest remaining time for which a job is not suspended.
 	maxUnsuspendedWait = time.Second
 	// waitPollInterval is how often a running attempt asks the leader about a pending wait.
@@ -36,7 +40,9 @@ type enclosingStepKey struct{}
 type stepState struct {
 	// These fields are set before the handler is called.
 	completedEarlier []wire.CompletedStep
+	pendingEarlier   []string
 	cancelHandler    context.CancelCauseFunc
+	deadline         time.Time // when the attempt times out, or zero
 
 	mu sync.Mutex // guards the fields below
 	// recorded indexes completedEarlier by name. The maps are nil until the first step begins.
@@ -49,7 +55,9 @@ type stepState struct {
 	// isConcurrent is set once a step or wait has begun outside the handler's own goroutine.
 	isConcurrent bool
 	suspendTimer *time.Timer
-	// endErr, once set, replaces the handler's return values, and no further step begins. If it is
+	// stepErrors holds the unrecorded errors that the functions of steps have returned.
+	stepErrors []error
+	// endErr, once set, is the attempt's outcome, and no further step begins. If it is
 	// ErrSuspended, suspendedWaits holds the names of the waits that can wake the job.
 	endErr         error
 	suspendedWaits []string
@@ -118,12 +126,8 @@ func (s *stepState) restartGracePeriod() {
 	if s.endErr != nil || len(s.wakeTimes) == 0 || len(s.wakeTimes) < len(s.acks) {
 		return
 	}
-	grace := sequentialGracePeriod
-	if s.isConcurrent {
-		grace = concurrentGracePeriod
-	}
 	var timer *time.Timer
-	timer = time.AfterFunc(grace, func() {
+	timer = time.AfterFunc(s.gracePeriod(), func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.suspendTimer == timer {
@@ -133,11 +137,30 @@ func (s *stepState) restartGracePeriod() {
 	s.suspendTimer = timer
 }
 
+// gracePeriod returns how long to wait before a suspension. The caller holds s.mu.
+func (s *stepState) gracePeriod() time.Duration {
+	grace := sequentialGracePeriod
+	switch {
+	case slices.ContainsFunc(s.pendingEarlier, func(name string) bool { return !s.usedNames[name] }):
+		grace = replayGracePeriod
+	case s.isConcurrent:
+		grace = concurrentGracePeriod
+	}
+	if !s.deadline.IsZero() { // waiting must not make the attempt time out
+		grace = min(grace, time.Until(s.deadline)/2)
+	}
+	return grace
+}
+
 // suspendUnlessWakingSoon suspends the job, unless a wait is about to end. The end of that wait then
 // restarts the grace period. The caller holds s.mu.
 func (s *stepState) suspendUnlessWakingSoon() {
+	soon := maxUnsuspendedWait
+	if !s.deadline.IsZero() {
+		soon = min(soon, time.Until(s.deadline)/2)
+	}
 	for _, at := range s.wakeTimes {
-		if !at.IsZero() && time.Until(at) <= maxUnsuspendedWait {
+		if !at.IsZero() && time.Until(at) <= soon {
 			return
 		}
 	}
@@ -168,12 +191,34 @@ func (s *stepState) endAttemptLocked(err error) {
 	}
 }
 
-// outcome returns the error that replaces the handler's return values, or nil. For a suspension, it
-// also returns the names of the pending waits.
-func (s *stepState) outcome() (waits []string, err error) {
+// noteStepError records an error that a step's function returned and that the cluster does not store.
+func (s *stepState) noteStepError(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.suspendedWaits, s.endErr
+	s.stepErrors = append(s.stepErrors, err)
+}
+
+// outcome returns the error with which the attempt ends, given the handler's error. For a suspension,
+// it also returns the names of the pending waits.
+//
+// A goroutine can fail while another one waits. The handler then returns that failure only after the
+// suspension, so the failure takes precedence.
+func (s *stepState) outcome(handlerErr error) (waits []string, err error) {
+	s.mu.Lock()
+	waits, err = s.suspendedWaits, s.endErr
+	isConcurrent, stepErrors := s.isConcurrent, s.stepErrors
+	s.mu.Unlock() // the error's methods are user code
+	if err == nil {
+		return nil, handlerErr
+	}
+	if waits != nil && isConcurrent && handlerErr != nil {
+		handlerErr = usableError(handlerErr)
+		contains := func(target error) bool { return errors.Is(handlerErr, target) }
+		if slices.ContainsFunc(stepErrors, contains) || !contains(ErrSuspended) && !contains(context.Canceled) {
+			return nil, handlerErr
+		}
+	}
+	return waits, err
 }
 
 func (s *stepState) acksFor(name string) <-chan *wire.StepAck {

@@ -13,8 +13,8 @@ import (
 
 var (
 	// ErrSuspended is returned by [Sleep] and [WaitFor] when the job is suspended. It is also the
-	// cancellation cause of the handler's context. The handler must return, and its return values
-	// are ignored. A later attempt continues the job.
+	// cancellation cause of the handler's context. The handler must return that error, and
+	// may wrap it. A later attempt continues the job.
 	ErrSuspended = errors.New("the job is suspended until a sleep or wait ends")
 	// ErrNoSignal is returned by [WaitForTimeout] if no signal arrives in time. Both [WaitFor] and
 	// WaitForTimeout also return it if someone promotes the suspended job.
@@ -102,8 +102,10 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 //		receipt, err = agent.Step(ctx, "send invoice", sendInvoice)
 //	}
 //
-// If ctx ends before the outcome is recorded, the attempt ends, so that no fallback can run. To limit
-// the step's duration, create the timeout inside fn. A panic in fn is not recorded.
+// If ctx ends because of its own deadline or because of another step's StepError, TryStep records that
+// as a failure too. If ctx ends for any other reason, or fn returns [Snooze], nothing is recorded. The
+// attempt then ends, so that no fallback can run. Once fn has returned, TryStep waits for the cluster
+// for up to five seconds after ctx has ended. A panic in fn is not recorded.
 func TryStep[T any](ctx context.Context, name string, fn func(ctx context.Context) (T, error)) (T, error) {
 	return runStep(ctx, name, true, fn)
 }
@@ -131,7 +133,7 @@ func runStep[T any](ctx context.Context, name string, recordsFailure bool, fn fu
 	defer at.steps.finish(name)
 	out, err := executeStep(ctx, at, name, recordsFailure, fn)
 	if _, isRecorded := err.(*StepError); err != nil && recordsFailure && !isRecorded { //nolint:errorlint // a wrapped StepError belongs to another step
-		err = at.steps.endAttempt(fmt.Errorf("agent: step %q was interrupted before its outcome was recorded: %w", name, err))
+		err = at.steps.endAttempt(fmt.Errorf("agent: step %q ended before its outcome was recorded: %w", name, err))
 	}
 	return out, err
 }
@@ -139,20 +141,26 @@ func runStep[T any](ctx context.Context, name string, recordsFailure bool, fn fu
 // executeStep calls fn and records its outcome.
 func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFailure bool, fn func(ctx context.Context) (T, error)) (T, error) {
 	var zero T
+	var out T
+	var err error
 	if ctx.Err() != nil {
-		return zero, fmt.Errorf("agent: the context has ended: %w", context.Cause(ctx))
+		err = fmt.Errorf("agent: the context has ended: %w", context.Cause(ctx))
+	} else {
+		out, err = fn(context.WithValue(ctx, enclosingStepKey{}, name))
 	}
 	m := wire.Step{Name: name}
-	out, err := fn(context.WithValue(ctx, enclosingStepKey{}, name))
 	switch err = usableError(err); {
 	case err == nil:
 		if m.Result, err = encodeStepResult(out); err != nil {
 			return zero, at.steps.failJob("the result of step %q %w", name, err)
 		}
 	case !recordsFailure:
+		at.steps.noteStepError(err)
 		return zero, err
-	case ctx.Err() != nil || at.ctx.Err() != nil: // the step did not fail by itself
+	case at.isInterrupted(ctx):
 		return zero, fmt.Errorf("%w (%s)", at.contextError(ctx), err.Error())
+	case errors.As(err, new(*snoozeError)):
+		return zero, err
 	default:
 		m.Error = toWireFailure(err)
 		m.Error.Stack = ""
@@ -161,10 +169,28 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 	if outErr != nil && m.Error == nil { // don't record a result that no attempt could read
 		return zero, outErr
 	}
-	if _, err := at.sendStep(ctx, m); err != nil {
+	_, err = at.sendStep(ctx, m)
+	if err != nil && recordsFailure && at.ctx.Err() == nil { // only the caller's context has ended
+		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), lateAckTimeout)
+		defer cancel()
+		_, err = at.sendStep(detached, m)
+	}
+	if err != nil {
 		return zero, err
 	}
 	return out, outErr
+}
+
+// lateAckTimeout is how long TryStep waits for its outcome to be recorded after its context has ended.
+const lateAckTimeout = 5 * time.Second
+
+// isInterrupted reports whether ctx or the attempt has ended for a reason that a later attempt might
+// not meet again. A step that fails for such a reason must be tried again.
+func (at *attempt) isInterrupted(ctx context.Context) bool {
+	if at.ctx.Err() != nil || ctx.Err() == nil {
+		return at.ctx.Err() != nil
+	}
+	return !errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.As(usableError(context.Cause(ctx)), new(*StepError))
 }
 
 // encodeStepResult encodes a result and checks the limits that a node enforces. The error's text

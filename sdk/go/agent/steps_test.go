@@ -123,13 +123,69 @@ func TestSequentialHandlerIsSuspendedPromptly(t *testing.T) {
 func TestNoFallbackAfterUnrecordedFailure(t *testing.T) {
 	t.Parallel()
 	runSteps(t, agenttest.Job{}, func(ctx context.Context) error {
-		limited, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
+		limited, cancel := context.WithCancel(ctx)
+		time.AfterFunc(time.Second, cancel)
 		_, _ = agent.TryStep(limited, "card", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
 		return constantStep(ctx, "invoice", 1)
 	}, func(t *testing.T, o agenttest.Outcome) {
 		if o.Failure == nil || o.Failure.Permanent || !strings.Contains(o.Failure.Message, "before its outcome was recorded") || len(o.Steps) > 0 {
 			t.Errorf("got failure %+v and steps %q, want a retryable failure without steps", o.Failure, o.Steps)
+		}
+	})
+}
+
+func TestFallbackRunsAfterTryStepIsStoppedPermanently(t *testing.T) {
+	t.Parallel()
+	for name, derive := range map[string]func(context.Context) (context.Context, context.CancelFunc){
+		"deadline": func(ctx context.Context) (context.Context, context.CancelFunc) {
+			return context.WithTimeout(ctx, time.Second)
+		},
+		"failure of another goroutine": func(parent context.Context) (context.Context, context.CancelFunc) {
+			ctx, cancel := context.WithCancelCause(parent)
+			time.AfterFunc(time.Second, func() { cancel(&agent.StepError{Step: "hotel"}) })
+			return ctx, func() { cancel(nil) }
+		},
+	} {
+		runSteps(t, agenttest.Job{}, func(ctx context.Context) error {
+			limited, cancel := derive(ctx)
+			defer cancel()
+			_, _ = agent.TryStep(limited, "flight", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
+			return constantStep(ctx, "refund", 1)
+		}, func(t *testing.T, o agenttest.Outcome) {
+			if o.State != "completed" || !slices.Equal(o.Steps, []string{"flight", "refund"}) {
+				t.Errorf("%s: got failure %+v and steps %q, want both steps recorded", name, o.Failure, o.Steps)
+			}
+		})
+	}
+}
+
+func TestFailureOutranksSuspensionOfAnotherGoroutine(t *testing.T) {
+	t.Parallel()
+	runSteps(t, agenttest.Job{}, func(ctx context.Context) error {
+		var wg sync.WaitGroup
+		var errs [2]error
+		wg.Go(func() { _, errs[0] = agent.WaitFor(ctx, "approval", "ok") })
+		wg.Go(func() {
+			_, errs[1] = agent.Step(ctx, "ask", func(context.Context) (int, error) { return 0, errors.New("mail is down") })
+		})
+		wg.Wait()
+		return errors.Join(errs[:]...)
+	}, func(t *testing.T, o agenttest.Outcome) {
+		if o.State != "failed" || !strings.Contains(o.Failure.Message, "mail is down") {
+			t.Errorf("got state %s and failure %+v, want the step's failure", o.State, o.Failure)
+		}
+	})
+}
+
+func TestJobIsSuspendedBeforeItsTimeout(t *testing.T) {
+	t.Parallel()
+	runSteps(t, agenttest.Job{Timeout: time.Second}, func(ctx context.Context) error {
+		result := make(chan error)
+		go func() { _, err := agent.WaitFor(ctx, "approval", "ok"); result <- err }()
+		return <-result
+	}, func(t *testing.T, o agenttest.Outcome) {
+		if o.State != "snoozed" {
+			t.Errorf("got state %s, want a suspension", o.State)
 		}
 	})
 }
