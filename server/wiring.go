@@ -33,7 +33,7 @@ func (s *Server) computeSocketLimits(ctx context.Context) (err error) {
 
 func (s *Server) loadSecrets(ctx context.Context) (err error) {
 	s.secrets, err = secrets.Load(ctx, secrets.Config{
-		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey,
+		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey, WebhookSecrets: s.cfg.WebhookSecrets,
 		Reloader: s.configReloader, Log: s.log, Registerer: s.metricsRegistry,
 	})
 	return err

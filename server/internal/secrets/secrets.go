@@ -13,11 +13,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Config specifies the secrets to load. Token, TokenFile, TLSCert and TLSKey are documented in
-// server.Config.
+// Config specifies the secrets to load. Token, TokenFile, TLSCert, TLSKey and WebhookSecrets are
+// documented in server.Config.
 type Config struct {
 	Token, TokenFile string
 	TLSCert, TLSKey  string
+	WebhookSecrets   string
 	Reloader         *reload.Registry
 	Log              *slog.Logger
 	Registerer       prometheus.Registerer
@@ -35,6 +36,11 @@ type Secrets struct {
 
 // Load reads the secrets. Its errors are written for the operator.
 func Load(ctx context.Context, cfg Config) (*Secrets, error) {
+	if cfg.WebhookSecrets != "" {
+		if err := checkWebhookSecrets(ctx, cfg.WebhookSecrets); err != nil {
+			return nil, err
+		}
+	}
 	s := &Secrets{cfg: cfg}
 	if err := s.load(ctx); err != nil {
 		return nil, err
