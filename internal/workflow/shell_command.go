@@ -25,8 +25,11 @@ const maxCommandDepth = 16
 // that it analyzes, each expression has been replaced by a placeholder; see placeholderDelimiter.
 type injectionChecker struct {
 	stdin string
-	// stdinFile is the path of the file that a script has redirected stdin to, if any.
+	// stdinFile holds the contents of the input file that a script has redirected stdin to, if any.
 	stdinFile string
+	// stdinScript holds the scripts that enclosing shells read from stdin. A command in such a script
+	// can read the rest of the script as its own input.
+	stdinScript string
 	// files holds the contents of the input files by base name, because the command may run in any
 	// directory. Files that share a base name are joined.
 	files map[string]string
@@ -96,9 +99,10 @@ func (c *injectionChecker) checkAfterUnknownOption(rest []string, posix bool) {
 	c = c.withCause("it follows a variable, an expression or an unrecognized option, which could make the program run it as code; " +
 		"write out the program's options and end them with --")
 	c.reject(rest...)
-	c.reject(c.stdin)
+	c.checkStdin(false)
 	for i, word := range rest {
-		if path.Ext(word) == "" { // checkFile covers code files that have an extension
+		// Other extensions belong to data files, or to code files that checkFile covers.
+		if extension := path.Ext(word); extension == "" || slices.Contains(shellExtensions, extension) {
 			c.checkScriptOperand(rest[i:], posix)
 		}
 	}
@@ -112,11 +116,11 @@ func (c *injectionChecker) rejectUnlessQuoted(text string) {
 	}
 }
 
-// rejectCodeAssignments looks for words of the form NAME=VALUE, where NAME is in evaluatedEnvVars. It
-// rejects any expression in the VALUE part, and checks the script that BASH_ENV names.
+// rejectCodeAssignments looks for words of the form NAME=VALUE, where NAME satisfies isEvaluatedEnvVar.
+// It rejects any expression in the VALUE part, and checks the script that BASH_ENV names.
 func (c *injectionChecker) rejectCodeAssignments(words []string) {
 	for _, word := range words {
-		if name, value, _ := strings.Cut(word, "="); slices.Contains(evaluatedEnvVars, name) {
+		if name, value, _ := strings.Cut(word, "="); isEvaluatedEnvVar(name) {
 			c.reject(value)
 			if name == "BASH_ENV" {
 				c.checkScriptOperand([]string{value}, true)
@@ -270,6 +274,7 @@ type interpreterOptions struct {
 
 var interpreters = map[string]interpreterOptions{
 	"python":    {code: "cm", valued: "WX", lastOption: true},
+	"py":        {code: "cm", valued: "WX", lastOption: true},
 	"pypy":      {code: "cm", valued: "WX", lastOption: true},
 	"perl":      {code: "eEMm", valued: "I"},
 	"ruby":      {code: "e", valued: "IrCE"},
@@ -363,7 +368,7 @@ func (c *injectionChecker) checkFile(name, content string) {
 	if extension := strings.ToLower(path.Ext(name)); slices.Contains(codeExtensions, extension) {
 		c.withCause(codeFileCause).reject(content)
 	} else if slices.Contains(shellExtensions, extension) {
-		c.checkSource(content, true)
+		c.checkScript(content)
 	}
 }
 
@@ -374,34 +379,58 @@ func (c *injectionChecker) checkExecutable(file string) {
 	first, _, _ := strings.Cut(file, "\n")
 	isShell := func(word string) bool { return slices.Contains(posixShells, programName(word)) }
 	if slices.ContainsFunc(strings.Fields(first), isShell) {
-		c.checkSource(file, true)
+		c.checkScript(file)
 		return
 	}
 	c.withCause(codeFileCause).reject(file)
+	if !strings.HasPrefix(file, "#!") { // a shell runs such a file as a script
+		c.checkScript(file)
+	}
 }
 
-// checkSource checks the code that an interpreter reads from stdin or from an input file.
-func (c *injectionChecker) checkSource(code string, posix bool) {
+// checkStdin checks the code that a POSIX shell or another interpreter reads from stdin.
+func (c *injectionChecker) checkStdin(posix bool) {
 	if !posix {
-		c.reject(code)
+		c.reject(c.stdin, c.stdinFile, c.stdinScript)
 		return
 	}
+	// Move the script out of stdin, so that a shell inside the script does not check it again.
 	inner := *c
-	inner.stdin, inner.stdinFile = "", "" // the script may itself have come from stdin; clear stdin so that the check does not recurse
-	inner.checkScript(code)
+	inner.stdin, inner.stdinFile, inner.stdinScript = "", "", c.stdinScript+c.stdin+c.stdinFile
+	c.spend(len(inner.stdinScript) / 16)
+	inner.checkScript(c.stdin)
+	inner.checkFileAsCode(c.stdinFile, true)
 }
+
+// checkFileAsCode checks the contents of an input file that a POSIX shell or another interpreter runs.
+func (c *injectionChecker) checkFileAsCode(content string, posix bool) {
+	if !posix {
+		c.reject(content)
+	} else if content != "" {
+		inner := *c
+		inner.quotesRemoved = false // the calling script does not process the file's contents
+		inner.checkScript(content)
+	}
+}
+
+// stdinPaths are the operands that make a program read stdin.
+var stdinPaths = []string{"-", "/dev/stdin", "/dev/fd/0", "/proc/self/fd/0"}
 
 // checkScriptOperand checks the script that an interpreter reads from a file or from stdin. The
 // first operand is the script's path. If there are no operands, the script comes from stdin.
 func (c *injectionChecker) checkScriptOperand(operands []string, posix bool) {
-	if len(operands) == 0 || slices.Contains([]string{"-", "/dev/stdin"}, withoutExpansions(operands[0])) {
-		c.checkSource(c.stdin, posix)
-		operands = []string{c.stdinFile}
+	if len(operands) == 0 || slices.Contains(stdinPaths, withoutExpansions(operands[0])) {
+		c.checkStdin(posix)
+	} else if file, ok := c.file(operands[0]); ok {
+		c.checkFileAsCode(file, posix)
 	}
-	if file, ok := c.file(operands[0]); ok {
-		inner := *c
-		inner.quotesRemoved = false // the calling script does not process the file's contents
-		inner.checkSource(file, posix)
+}
+
+// rejectPossibleOption rejects an operand that starts with an expression. Call it where an
+// interpreter still reads options, because a value such as -eCODE would run.
+func (c *injectionChecker) rejectPossibleOption(operand string) {
+	if strings.HasPrefix(withoutExpansions(operand), placeholderDelimiter) {
+		c.withCause("the program would read a value that starts with - as an option; put -- before it").reject(operand)
 	}
 }
 
@@ -424,13 +453,13 @@ func (c *injectionChecker) checkProgram(name string, args []string) bool {
 		c.checkAwk(args)
 	case "timeit", "pdb", "ipython": // Python modules that run their arguments
 		c.reject(args...)
-		c.reject(c.stdin)
+		c.checkStdin(false)
 	case "powershell", "pwsh":
 		c.checkPowerShell(allWithoutExpansions(args))
 	case "cmd":
 		c.reject(args...)
 		if len(args) == 0 {
-			c.reject(c.stdin)
+			c.checkStdin(false)
 		}
 	case "watch":
 		c.checkScript(strings.Join(args, " "))
@@ -440,12 +469,12 @@ func (c *injectionChecker) checkProgram(name string, args []string) bool {
 			c.checkScript(script)
 		}
 		if name == "su" && len(scripts) == 0 {
-			c.checkScriptOperand(nil, true)
+			c.checkStdin(true)
 		}
 		return false
 	case "sudo", "doas":
 		if slices.Contains(args, "-s") || slices.Contains(args, "-i") { // possibly a shell that reads stdin
-			c.checkScriptOperand(nil, true)
+			c.checkStdin(true)
 		}
 		return false
 	case "env":
@@ -521,7 +550,7 @@ func (c *injectionChecker) checkShell(args []string) {
 	case inline && len(args) > 0:
 		c.checkScript(args[0])
 	case fromStdin:
-		c.checkScriptOperand(nil, true)
+		c.checkStdin(true)
 	default:
 		c.checkScriptOperand(args, true)
 	}
@@ -554,6 +583,7 @@ func (c *injectionChecker) checkInterpreter(spec interpreterOptions, args []stri
 			}
 			return
 		case !isOption:
+			c.rejectPossibleOption(arg)
 			if !inline {
 				c.checkScriptOperand(args, false)
 			}
@@ -592,7 +622,7 @@ func (c *injectionChecker) checkInterpreter(spec interpreterOptions, args []stri
 		}
 	}
 	if !inline {
-		c.checkScriptOperand(nil, false)
+		c.checkStdin(false)
 	}
 }
 
@@ -632,7 +662,7 @@ func (c *injectionChecker) checkSSH(args []string) {
 	}
 	// In "ssh $OPTIONS host", the only word of the supposed script is the host.
 	if len(args) == 0 || host == expansionMarker && len(args) == 1 && !strings.Contains(args[0], " ") {
-		c.checkScriptOperand(nil, true)
+		c.checkStdin(true)
 	}
 	c.checkScript(strings.Join(args, " "))
 }
@@ -641,7 +671,7 @@ func (c *injectionChecker) checkSSH(args []string) {
 // file. Otherwise, the first operand is the program.
 func (c *injectionChecker) checkAwk(args []string) {
 	inner := *c
-	inner.stdin, inner.stdinFile = "", "" // awk reads its data from stdin
+	inner.stdin, inner.stdinFile, inner.stdinScript = "", "", "" // awk reads its data from stdin
 	for fromFile := false; len(args) > 0; args = args[1:] {
 		switch arg := args[0]; {
 		case arg == "-f" && len(args) > 1:
@@ -656,11 +686,15 @@ func (c *injectionChecker) checkAwk(args []string) {
 			}
 			return
 		case fromFile && !strings.HasPrefix(arg, "-"):
+			c.rejectPossibleOption(arg)
 			return
 		default:
 			c.reject(arg)
 			if strings.HasPrefix(arg, "-") || unknownOptionPattern.MatchString(arg) {
 				inner.checkAfterUnknownOption(args[1:], false)
+				for _, file := range optionValues(args, 'f', "--file") {
+					c.checkScriptOperand([]string{file}, false)
+				}
 			}
 			return
 		}
@@ -681,5 +715,5 @@ func (c *injectionChecker) checkPowerShell(args []string) {
 		}
 		c.reject(arg, c.files[path.Base(arg)])
 	}
-	c.reject(c.stdin)
+	c.checkStdin(false)
 }

@@ -16,8 +16,12 @@ import (
 // allowShellField is the step field that turns off the check for expressions in scripts.
 const allowShellField = "allow_shell_expressions"
 
-// evaluatedEnvVars are environment variables whose value a shell or an interpreter evaluates.
-var evaluatedEnvVars = []string{"BASH_ENV", "PROMPT_COMMAND", "PS4", "NODE_OPTIONS", "PERL5OPT", "GIT_SSH_COMMAND"}
+// isEvaluatedEnvVar reports whether a shell or an interpreter evaluates the value of an environment
+// variable. Bash imports a function from each variable whose name starts with BASH_FUNC_.
+func isEvaluatedEnvVar(name string) bool {
+	return strings.HasPrefix(name, "BASH_FUNC_") ||
+		slices.Contains([]string{"BASH_ENV", "PROMPT_COMMAND", "PS4", "NODE_OPTIONS", "PERL5OPT", "GIT_SSH_COMMAND"}, name)
+}
 
 // commandPayload is a step's payload that may specify a command to run. The path field locates the
 // payload in the workflow definition.
@@ -161,10 +165,10 @@ func (m *payloadMarker) check(payload commandPayload) {
 					c.files[name] += "\n" + content
 				}
 			}
-		case is("env"):
-			for _, name := range evaluatedEnvVars {
-				if value := mappingValue(v, name); value != nil {
-					assignments = append(assignments, name+"="+m.withPlaceholders(value, joinPath(at, name)))
+		case is("env") && v.Kind == yaml.MappingNode:
+			for variable := range slices.Chunk(v.Content, 2) {
+				if name := variable[0].Value; isEvaluatedEnvVar(name) {
+					assignments = append(assignments, name+"="+m.withPlaceholders(variable[1], joinPath(at, name)))
 				}
 			}
 		}
@@ -221,19 +225,16 @@ func (m *payloadMarker) report(index int, cause string) {
 		return
 	}
 	m.reported[index] = true
-	const (
-		useEnv    = `pass the value in env and read the variable, as in "$NAME" (ssh, sudo and containers do not forward env)`
-		positions = "as an argument or a variable's value in a POSIX shell script or the arguments of ssh, outside " +
-			"quotes, backticks, comments, here-documents, arithmetic, eval and nested scripts"
-	)
-	var advice string
-	switch {
-	case cause != "":
-		advice = cause + ", or " + useEnv
-	case m.isQuoteCall(index):
-		advice = "quoting has no effect in this position, and works only " + positions + "; " + useEnv
-	default:
-		advice = useEnv + "; you can also use quote() " + positions
+	// The checker does not always know whether the script evaluates the value, so the advice must be
+	// safe in every position.
+	advice := `in arithmetic, [[ -gt ]], eval, and a script's sh -c or ssh command, neither quote() nor a variable is safe, ` +
+		`so declare the input as an integer, or limit it to letters and digits with a pattern and pass it in env; ` +
+		`for a remote command, make ssh the program in argv and quote() the remote command's arguments; ` +
+		`elsewhere, pass the value in env and read it as data, as in echo "$NAME" (ssh, sudo and containers do not forward env)`
+	if cause != "" {
+		advice = cause + "; " + advice
+	} else if m.isQuoteCall(index) {
+		advice = "quote() does not protect the value in this position; " + advice
 	}
 	e := m.expressions[index]
 	m.parser.errorAt(e, 0, 0, "the value of %s could be executed as code, which allows command injection: %s; if you trust the value, set %s: true on the step",

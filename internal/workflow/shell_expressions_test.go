@@ -81,7 +81,7 @@ func TestShellExpressionsAfterUnknownOptions(t *testing.T) {
 	for _, script := range []string{
 		`bash "$DIR/run" @Q`, `python3 "$name.py" @Q`, "python3 app.py $ARGS @Q", "node --stack-size=$N app.js @Q", "perl -I$LIB a.pl @Q",
 		`awk -- "$program" @Q`, `bash -- "$script" @Q`, `python3 -- "$script" @Q`, "node -e 1 -- @Q @Q",
-		`awk -F"$sep" -v a="$A" 1 @Q`, `echo @Q | awk "$program"`, `ssh "$HOST" "cat >f" <<< @Q`, "perl -pe 1 @Q", `python3 -c "$code" @Q`,
+		`awk -F"$sep" -v a="$A" 1 @Q`, `echo @Q | awk "$program"`, `ssh "$HOST" "cat >f" <<< @Q`, "perl -pe 1 -- @Q", `python3 -c "$code" @Q`,
 	} {
 		checkShellCommands(t, false, "sh,-c,"+script)
 	}
@@ -96,6 +96,54 @@ func TestShellExpressionsInFilesLoadedIndirectly(t *testing.T) {
 		checkShellSteps(t, "{job: exec, with: {argv: [make], env: {BASH_ENV: startup}, files: {"+files+"}}}", wantRejected)
 	}
 	checkShellSteps(t, `{job: exec, with: {argv: [sh, -c, "bash $OPTS run"], files: {run: "echo @X"}}}`, true)
+}
+
+func TestShellExpressionsInStdinOfNestedScripts(t *testing.T) {
+	for with, wantRejected := range map[string]bool{
+		`argv: [sh, r.sh], files: {r.sh: "cd /; python3 -"}, stdin: "@X"`:           true,
+		`argv: [sh, r.sh], files: {r.sh: "ssh h bash -s"}, stdin: "echo @X"`:        true,
+		`argv: [./r], files: {r: "#!/bin/bash\nexec bash"}, stdin: "echo @X"`:       true,
+		`argv: [sh, -c, ./r], files: {r: "python3 -"}, stdin: "@X"`:                 true,
+		`argv: [sh, -c, "echo @Q | sh r.sh"], files: {r.sh: "python3 -"}`:           true,
+		`argv: [sh, -c, "sh r.sh < p"], files: {r.sh: "python3 -", p: "@X"}`:        true,
+		`argv: [sh, -c, "bash $O r.sh"], files: {r.sh: "python3 < p", p: "@X"}`:     true,
+		`argv: [sh, -c, "python3 $O < p"], files: {p: "@X"}`:                        true,
+		`argv: [sh, -c, "pwsh < p"], files: {p: "@X"}`:                              true,
+		`argv: [sh, -c, "python3 < p 3< q"], files: {p: "@X"}`:                      true,
+		`argv: [sh, -c, "exec < p; python3"], files: {p: "@X"}`:                     true,
+		`argv: [sh, -c, "bash < p"], files: {p: "python3 -\na=@Q"}`:                 true,
+		`argv: [bash], stdin: "python3 -\na=@Q"`:                                    true,
+		`argv: [python3, /dev/fd/0], stdin: "@X"`:                                   true,
+		`argv: [awk, -f-], stdin: "@X"`:                                             true,
+		`argv: [sh, r.sh], files: {r.sh: "cat; python3 app.py"}, stdin: "@X"`:       false,
+		`argv: [sh, -c, "ssh h bash -s < r.sh"], files: {r.sh: "echo @Q; sudo -i"}`: false,
+		`argv: [bash], stdin: "echo @Q; exec bash"`:                                 false,
+	} {
+		checkShellSteps(t, "{job: exec, with: {"+with+"}}", wantRejected)
+	}
+}
+
+func TestShellExpressionsReadAsOptions(t *testing.T) {
+	checkShellCommands(t, true, "node,-e,1,@X", "perl,-e,1,@X", "node,-e,1,@X,--", "python3,@X.py", "awk,-f,a,@X", "sh,-c,perl -pe 1 @Q")
+	checkShellCommands(t, false, "node,-e,1,--,@X", "perl,-e,1,--,@X", "node,app.js,@X", "python3,./@X.py", "awk,-f,a,--,@X")
+}
+
+func TestShellExpressionsInExportedFunctionsAndPy(t *testing.T) {
+	checkShellSteps(t, `{job: exec, with: {argv: [bash, -c, f], env: {"BASH_FUNC_f%%": "() { echo @X; }"}}}`, true)
+	checkShellCommands(t, true, "env,BASH_FUNC_f%%=() { echo @X; },bash,-c,f", "py,-3,-c,@X")
+	checkShellCommands(t, false, "py,-3,app.py,@X")
+}
+
+func TestShellExpressionAdviceForEvaluatedPositions(t *testing.T) {
+	for _, script := range []string{"[[ @Q -gt 1 ]]", "echo $((@Q))", "eval echo @Q", "sh -c @Q", "ssh h echo @Q", `ssh h "echo @X"`} {
+		script = strings.NewReplacer("@X", "${{ input.x }}", "@Q", "${{ quote(input.x) }}").Replace(script)
+		_, problems := workflow.Parse(fmt.Appendf(nil, "workflow: w\nsteps: [{job: exec, with: {argv: [bash, -c, %q]}}]", script), workflow.ParseOptions{})
+		for _, want := range []string{"neither quote() nor a variable is safe", "as an integer", "pattern", "make ssh the program in argv"} {
+			if !strings.Contains(fmt.Sprint(problems), want) {
+				t.Errorf("%s: got the problems %v, want them to contain %q", script, problems, want)
+			}
+		}
+	}
 }
 
 func TestShellExpressionsWithQuote(t *testing.T) {

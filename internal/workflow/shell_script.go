@@ -61,7 +61,8 @@ func (c *injectionChecker) checkScript(script string) {
 	}
 	if err != nil {
 		c = c.withCause(fmt.Sprintf("a script cannot be parsed as Bash (%.200s); correct the script", err))
-		c.reject(script, c.stdin)
+		c.reject(script)
+		c.checkStdin(false)
 		c.reject(slices.Sorted(maps.Values(c.files))...)
 		return
 	}
@@ -162,6 +163,7 @@ func (s *shellScript) walk(outer *injectionChecker, root syntax.Node) {
 
 // checkStatement checks a command and its redirections.
 func (s *shellScript) checkStatement(c *injectionChecker, stmt *syntax.Stmt) {
+	enclosing := c
 	for _, r := range stmt.Redirs {
 		s.walk(c, r)
 		switch r.Op {
@@ -171,8 +173,13 @@ func (s *shellScript) checkStatement(c *injectionChecker, stmt *syntax.Stmt) {
 			if _, ok := r.Word.Parts[0].(*syntax.ProcSubst); ok {
 				c = c.withInput(s.placeholdersIn(c, r.Word))
 			} else {
+				content, _ := c.file(s.wordText(c, r.Word.Parts))
+				if r.N != nil { // a redirection such as 3<file does not replace stdin
+					content = c.stdinFile + "\n" + content
+					c.spend(len(content) / 16)
+				}
 				c = c.withInput("")
-				c.stdinFile = s.wordText(c, r.Word.Parts)
+				c.stdinFile = content
 			}
 		}
 	}
@@ -181,6 +188,9 @@ func (s *shellScript) checkStatement(c *injectionChecker, stmt *syntax.Stmt) {
 		return
 	case *syntax.CallExpr:
 		s.checkCall(c, cmd.Args)
+		if len(cmd.Args) == 1 && cmd.Args[0].Lit() == "exec" { // the redirections apply to the statements that follow
+			*enclosing = *c
+		}
 		for _, r := range stmt.Redirs {
 			if r.Op == syntax.RdrAll || r.Op == syntax.AppAll { // dash ends the command at the & of &>
 				c.spend(len(cmd.Args))

@@ -83,7 +83,7 @@ func TestShellRejectionCauses(t *testing.T) {
 		`argv: [sh, -c, "[[ @Q == a || @Q == b ]]"]`:   "use a separate [[ ]]",
 		`argv: [sh, -c, 'echo "${f//\//_}"; echo @Q']`: `starting at "${f//`,
 		`argv: [sh, -c, 'bash $OPTS -c @Q']`:           "follows a variable",
-		`argv: [sh, -c, 'eval @Q']`:                    "no effect in this position",
+		`argv: [sh, -c, 'eval @Q']`:                    "does not protect the value in this position",
 		`argv: [python3, a.py], files: {a.py: "@Q"}`:   "JSON file",
 	} {
 		source := "workflow: w\nsteps: [{job: exec, with: {" + strings.ReplaceAll(with, "@Q", "${{ quote(input.x) }}") + "}}]"
@@ -115,7 +115,7 @@ func TestShellScriptListLengths(t *testing.T) {
 		"ls @L a": true, "sudo rm -- @L": true, "python3 -u app.py @L": true, "sh run.sh @L": true, "for i in @L; do :; done": true,
 		"printf %s @L": true, "$TOOL @L": true, "python3 -m pip install @L": true,
 		"sudo apt install python3 @L": true, "sudo -E apt-get -y install gawk bash @L": true, "$SUDO apk add perl @L": true,
-		"sh @L": false, "python3 -W @L app.py": false, "ssh @L uptime": false, "sudo perl @L": false,
+		"sh @L": false, "python3 -W @L app.py": false, "ssh @L uptime": false, "sudo perl -I @L a.pl": false,
 		">@L f eval @Q": false, "echo @L#@Q": false, "[ -f @L ]": false, "printf @L": false, "export A=@L": false, "case @L in esac": false,
 	} {
 		d := parseScript(script)
