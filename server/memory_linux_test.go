@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
@@ -43,6 +44,10 @@ type lowMemoryNode struct {
 	mu                   sync.Mutex
 	ackedJobIDs          []job.ID
 	rejectionCountByCode map[string]int
+
+	// mayResetConnections is set if the node is at its connection limit. It then closes connections
+	// without reading the request's body, and the reset can reach the client before the 503 does.
+	mayResetConnections bool
 }
 
 func newLowMemoryNode(t *testing.T, extraEnv ...string) *lowMemoryNode {
@@ -135,7 +140,8 @@ func (n *lowMemoryNode) postAndRecordOutcome(ctx context.Context, path, body str
 	req.Header.Set("Content-Type", "application/json")
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
-		if ctx.Err() == nil {
+		wasReset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+		if ctx.Err() == nil && (!wasReset || !n.mayResetConnections) {
 			n.testCluster.t.Errorf("POST %s: %v", path, err)
 		}
 		return
@@ -220,6 +226,7 @@ func TestLowMemorySlowReaders(t *testing.T) {
 	n := newLowMemoryNode(t)
 	one := submissionJSON("none", job.MaxPayloadBytes)
 	runConcurrently(largeJobCount/8, 4, func(int) { n.postAndRecordOutcome(t.Context(), "/v1/jobs", one) })
+	n.mayResetConnections = true
 	ctx, cancel := context.WithCancel(t.Context())
 	var slow sync.WaitGroup
 	// Start three kinds of clients: some never read the response, some never finish the request
