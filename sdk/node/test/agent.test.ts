@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { PassThrough } from "node:stream";
+import { finished } from "node:stream/promises";
 import { after, before, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -40,6 +42,46 @@ describe("Agent", () => {
 		}
 		return all;
 	};
+
+	it("logs every source of an output stream, and logs the stream's errors", async () => {
+		await withAgent(
+			(agent) =>
+				agent.handle("pipes", async (job) => {
+					const [first, second, shared] = [new PassThrough(), new PassThrough(), job.output("stdout")];
+					first.pipe(shared);
+					second.pipe(shared);
+					await finished(first.end("first\n"));
+					second.end("second\n");
+					await finished(shared);
+					job.output("stdout").end().write("late");
+					await new Promise(setImmediate);
+					job.output("stderr").destroy(new Error("broken"));
+					await new Promise(setImmediate);
+				}),
+			async () => {
+				const { id } = await client.submit({ type: "pipes" });
+				await until("the job has completed", async () => (await client.get(id)).state === "completed");
+				assert.deepEqual(
+					(await lines(id)).map((line) => line.text),
+					["first", "second", "the stdout log stream failed: write after end", "the stderr log stream failed: broken"],
+				);
+			},
+		);
+	});
+
+	it("fails a job whose result has no JSON form", async () => {
+		const values = [NaN, Infinity, () => 1, Symbol()];
+		await withAgent(
+			(agent) => agent.handle<number>("unencodable", async (job) => values[job.payload]),
+			async () => {
+				for (const payload of values.keys()) {
+					const { id } = await client.submit({ type: "unencodable", payload });
+					await until("the job has ended", async () => hasEnded((await client.get(id)).state));
+					assert.equal((await client.get(id)).error?.kind, "bad_result");
+				}
+			},
+		);
+	});
 
 	it("streams job output and call input larger than the initial credit", async () => {
 		const part = Buffer.alloc(100_000, 7);

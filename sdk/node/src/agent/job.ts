@@ -1,9 +1,9 @@
 import { StringDecoder } from "node:string_decoder";
-import { Writable } from "node:stream";
+import { Writable, type Readable } from "node:stream";
 
 import type { Progress } from "../types.js";
 import type { ID } from "../scalars.js";
-import { toWireInteger, truncate } from "./outcomes.js";
+import { describe, toWireInteger, truncate } from "./outcomes.js";
 import { maxLogLineBytes, splitLongLine, splitLines } from "./log-buffer.js";
 
 /** The level of a log line. Use "stdout" and "stderr" for the output of a subprocess. */
@@ -116,7 +116,9 @@ export class RunningJob<Payload = unknown> {
 
 	/**
 	 * Returns a stream that writes to the job's log and applies backpressure, as in
-	 * `child.stdout.pipe(job.output("stdout"))`.
+	 * `child.stdout.pipe(job.output("stdout"))`. If you pipe several sources into the stream, it
+	 * ends after the last one. A stream error, such as a write after `end()`, is written to the
+	 * job's log and does not fail the attempt.
 	 */
 	output(level: Level): Writable {
 		return new LogLineWriter(knownLevel(level), this.#sink);
@@ -196,6 +198,8 @@ const partialLineTimeout = 1000;
 
 class LogLineWriter extends Writable {
 	readonly #decoder = new StringDecoder();
+	/** The streams that are piped into this one. */
+	readonly #sources = new Set<Readable>();
 	#partial = "";
 	#timer: NodeJS.Timeout | undefined;
 
@@ -204,6 +208,23 @@ class LogLineWriter extends Writable {
 		readonly sink: HandlerSink,
 	) {
 		super({ decodeStrings: true });
+		this.on("pipe", (source: Readable) => this.#sources.add(source));
+		this.on("unpipe", (source: Readable) => this.#sources.delete(source));
+		// Without a listener, an "error" event would end the process.
+		this.on("error", (error) => {
+			for (const line of splitLines(`the ${level} log stream failed: ${describe(error)}`)) {
+				sink.writeLogLine("warn", line.text, line.continued);
+			}
+		});
+	}
+
+	/** Ignores the call that `pipe` makes at the end of a source if another source is still open. */
+	override end(...args: unknown[]): this {
+		const ended = [...this.#sources].find((source) => source.readableEnded);
+		if (ended && this.#sources.delete(ended) && this.#sources.size > 0 && args.length === 0) {
+			return this;
+		}
+		return super.end(...(args as []));
 	}
 
 	override _write(chunk: Buffer, _encoding: string, done: () => void): void {

@@ -132,6 +132,9 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 	}
 	let text: string | undefined;
 	try {
+		if (typeof value === "function" || typeof value === "symbol" || (typeof value === "number" && !Number.isFinite(value))) {
+			throw new TypeError(`it is ${typeof value === "number" ? value : `a ${typeof value}`}`);
+		}
 		text = JSON.stringify(value) as string | undefined;
 	} catch (cause) {
 		throw new JobError(`the result cannot be encoded as JSON: ${describe(cause)}`, { kind: "bad_result", permanent: true, cause });
@@ -212,7 +215,7 @@ function convertError(error: unknown, cause: StopError | undefined): Outcome | u
 export const toWireInteger = (n: number): number => Math.min(Math.max(Math.ceil(Number(n)) || 0, 0), Number.MAX_SAFE_INTEGER);
 
 /** Returns the message of any thrown value. It never throws. */
-function describe(error: unknown): string {
+export function describe(error: unknown): string {
 	try {
 		return truncate(error instanceof Error ? error.message || error.name : String(error), maxErrorMessageBytes);
 	} catch {
