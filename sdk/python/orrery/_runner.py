@@ -14,9 +14,11 @@ import inspect
 import queue
 import signal
 import threading
-from collections.abc import Awaitable, Callable
+import traceback
+from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
+from ._log import log
 from .job import BlockingJob, Job, _current_job
 from .outcomes import Stopped, StopReason
 
@@ -73,6 +75,46 @@ def _sigint_raises_here() -> bool:
     """Reports whether a KeyboardInterrupt in this thread may come from Ctrl-C instead of a handler."""
     in_main_thread = threading.current_thread() is threading.main_thread()
     return in_main_thread and signal.getsignal(signal.SIGINT) is signal.default_int_handler
+
+
+def run_on_new_loop(main: Coroutine[Any, Any, None]) -> None:
+    """Like asyncio.run, but keeps running if another task raises SystemExit or KeyboardInterrupt."""
+    loop = asyncio.new_event_loop()
+    asyncio.set_event_loop(loop)
+    try:
+        _run_until_done(loop, loop.create_task(main))
+    finally:
+        try:
+            if tasks := asyncio.all_tasks(loop):
+                for task in tasks:
+                    task.cancel()
+                _run_until_done(loop, asyncio.gather(*tasks, return_exceptions=True))
+            loop.run_until_complete(loop.shutdown_asyncgens())
+            loop.run_until_complete(loop.shutdown_default_executor())
+        finally:
+            asyncio.set_event_loop(None)
+            loop.close()
+
+
+def _run_until_done(loop: asyncio.AbstractEventLoop, future: asyncio.Future[Any]) -> None:
+    # asyncio stores these two exceptions on the task, and then also raises them from the loop. Once
+    # the loop resumes, the handler that awaits the task receives the exception.
+    while not future.done():
+        try:
+            loop.run_until_complete(future)
+        except (SystemExit, KeyboardInterrupt) as exc:
+            if _caused_by_signal(exc):
+                raise
+            log.warning("a task or callback raised %s; the agent keeps running", type(exc).__name__)
+    future.result()
+
+
+def _caused_by_signal(exc: BaseException) -> bool:
+    """Reports whether exc may come from Ctrl-C or from one of the application's signal handlers."""
+    if type(exc) is KeyboardInterrupt and _sigint_raises_here():
+        return True
+    handlers = [getattr(signal.getsignal(number), "__code__", None) for number in signal.valid_signals()]
+    return any(frame.f_code in handlers for frame, _ in traceback.walk_tb(exc.__traceback__))
 
 
 class HandlerRunner:

@@ -21,7 +21,7 @@ from ._connection import ConnectConfig, ConnectionThread
 from ._executor import Executor
 from ._heartbeats import Heartbeats
 from ._log import log
-from ._runner import DaemonThreadPool, Handler, HandlerRunner, as_handler
+from ._runner import DaemonThreadPool, Handler, HandlerRunner, as_handler, run_on_new_loop
 from ._session import FatalError
 from .job import Job
 
@@ -208,10 +208,13 @@ class Agent:
         Call it once, from the main thread. If it is called from another thread, the agent
         does not handle signals.
 
+        If a task that a handler awaits raises SystemExit or KeyboardInterrupt, only that
+        attempt fails.
+
         Raises:
             RejectedError: A node rejected the agent permanently.
         """
-        asyncio.run(self.serve())
+        run_on_new_loop(self.serve())
 
     def drain(self) -> None:
         """Starts a graceful shutdown and returns immediately.
@@ -238,6 +241,9 @@ class Agent:
         until the running handlers have returned and their results are acknowledged. Finally,
         it disconnects. Handlers that are still running after drain_timeout are cancelled and
         get 10 more seconds to return.
+
+        If a task that a handler starts raises SystemExit or KeyboardInterrupt, asyncio stops
+        your event loop. Catch these exceptions inside the task, or use run().
 
         Args:
             signals: Whether to handle SIGTERM and SIGINT. This works only on the main thread.

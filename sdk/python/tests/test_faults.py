@@ -57,6 +57,13 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
             await asyncio.sleep(0.02)
         return entries
 
+    async def test_exit_in_child_task_fails_only_the_attempt(self) -> None:
+        self.agent("exiting")
+        for payload, kind in ("exit", "SystemExit"), ("interrupt", "KeyboardInterrupt"):
+            job = await asyncio.wait_for(self.client.run(Submission("test.exit", payload, max_attempts=1)), TIMEOUT)
+            assert job.error
+            self.assertEqual(job.error["kind"], kind)
+
     def assert_no_concurrent_attempts(self, job: int) -> None:
         spans: dict[int, tuple[float, float]] = {}
         for e in self.entries():

@@ -37,6 +37,16 @@ async def work(job: orrery.Job) -> Any:
         record_event(job, "end")
 
 
+@agent.handler("test.exit")
+async def exit_in_task(job: orrery.Job) -> None:
+    """Awaits a task that raises SystemExit if the payload is "exit", and KeyboardInterrupt otherwise."""
+
+    async def child() -> None:
+        raise SystemExit(2) if job.payload == "exit" else KeyboardInterrupt()
+
+    await asyncio.gather(child())
+
+
 if __name__ == "__main__":
     logging.basicConfig(level=logging.ERROR)
     agent.run()
