@@ -155,7 +155,7 @@ func (t *leaderTerm) sendWelcomeWithLease(a *agent, drop []wire.HeldAttempt, fx 
 	s := t.settings
 	a.lease.offerDuration(s.Lease.Duration(), t.sequencer.nextAwaitingSeen(a, t.clock.now()))
 	fx.sendToAgent(a, wire.Message{Welcome: &wire.Welcome{
-		ClusterID:   t.scheduler.machine.ClusterID(),
+		ClusterID: t.scheduler.machine.ClusterID(), RestoreIndex: s.RestoreIndex,
 		LeaseMillis: int64(s.Lease), LeaseMarginMillis: int64(s.LeaseMargin()), HeartbeatIntervalMillis: int64(s.HeartbeatInterval()), RevokedAttempts: drop, DispatchSeq: a.lease.offerWelcomeSeq,
 	}})
 	return a.lease.offerWelcomeSeq

@@ -144,6 +144,9 @@ type Welcome struct {
 	// DispatchSeq is higher than the sequence number of every earlier dispatch. See
 	// Dispatch.DispatchSeq.
 	DispatchSeq uint64 `json:"dispatch_seq,omitempty" msg:"dispatch_seq,omitempty"`
+	// RestoreIndex identifies the cluster's latest restore or recovery, or is zero if there was
+	// none. A session can outlive a restore.
+	RestoreIndex uint64 `json:"restore,omitempty" msg:"restore,omitempty"`
 }
 
 // Dispatch assigns an attempt to the agent.

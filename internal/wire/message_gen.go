@@ -7266,8 +7266,8 @@ func (z TwinVersion) Msgsize() (s int) {
 func (z *Welcome) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.NodeURLs == nil {
 		zb0001Len--
@@ -7280,6 +7280,10 @@ func (z *Welcome) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.DispatchSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if z.RestoreIndex == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -7348,6 +7352,11 @@ func (z *Welcome) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "dispatch_seq"
 			o = append(o, 0xac, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.DispatchSeq)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "restore"
+			o = append(o, 0xa7, 0x72, 0x65, 0x73, 0x74, 0x6f, 0x72, 0x65)
+			o = msgp.AppendUint64(o, z.RestoreIndex)
 		}
 	}
 	return
@@ -7494,6 +7503,12 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "DispatchSeq")
 				return
 			}
+		case "restore":
+			z.RestoreIndex, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RestoreIndex")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -7512,6 +7527,6 @@ func (z *Welcome) Msgsize() (s int) {
 	for za0001 := range z.NodeURLs {
 		s += msgp.StringPrefixSize + len(z.NodeURLs[za0001])
 	}
-	s += 5 + msgp.ArrayHeaderSize + (len(z.RevokedAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 13 + msgp.Uint64Size
+	s += 5 + msgp.ArrayHeaderSize + (len(z.RevokedAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 13 + msgp.Uint64Size + 8 + msgp.Uint64Size
 	return
 }

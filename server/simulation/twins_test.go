@@ -50,6 +50,8 @@ type device struct {
 	// reportedMode is true if the device has passed its mode to Report since the handler last
 	// succeeded. Omitting the mode from the handler's result may then not remove it.
 	reportedMode bool
+	// reportedState is true if the current process has no handler and has reported its whole state.
+	reportedState bool
 }
 
 func (d *device) apply(ctx context.Context, desired job.JSON) (map[string]any, error) {
@@ -95,7 +97,7 @@ func (d *device) start(behavior string, powerLoss bool) {
 	if behavior != handlerMissing {
 		agent.HandleTwin(a, d.apply)
 	}
-	d.agent, d.behavior, d.applied, d.hanging = a, behavior, nil, false
+	d.agent, d.behavior, d.applied, d.hanging, d.reportedState = a, behavior, nil, false, false
 	if powerLoss {
 		d.state = job.JSON("{}")
 	}
@@ -114,18 +116,31 @@ func (d *device) report(patch string) {
 	}
 }
 
+// change modifies the device's state and reports the change. The first report of a process without
+// a handler contains the whole state.
+func (d *device) change(patch string) string {
+	d.mu.Lock()
+	d.state, d.reportedMode = d.state.MergePatch(job.JSON(patch)), true
+	if d.behavior == handlerMissing && !d.reportedState {
+		patch, d.reportedState = string(d.state), true
+	}
+	d.mu.Unlock()
+	d.report(patch)
+	return "the device changes and reports " + patch
+}
+
 // injectRandomFault changes the device, its twin or the cluster, and describes the change.
 func (d *device) injectRandomFault(r *rand.Rand) string {
 	e := d.episode
 	oneOf := func(options ...string) string { return options[r.IntN(len(options))] }
-	switch r.IntN(12) {
+	switch r.IntN(13) {
 	case 0, 1, 2:
 		patch := oneOf(`{"mode":"day"}`, `{"mode":"night"}`, `{"mode":null}`, `{"fan":{"speed":3,"angle":1}}`, `{"fan":{"angle":null}}`, `{"fan":null}`)
 		e.send(operation{MethodOrAction: http.MethodPatch, Path: twinPath + "/desired", Body: patch})
 		return "desire " + patch
 	case 3, 4:
 		action, powerLoss, deleteAgent := oneOf(doKillAgent, doStopAgent), r.IntN(2) == 0, r.IntN(4) == 0
-		behavior := oneOf(handlerWorks, handlerWorks, handlerWorks, handlerHasNoFan, handlerFails, handlerHangs, handlerMissing)
+		behavior := oneOf(handlerWorks, handlerWorks, handlerWorks, handlerHasNoFan, handlerFails, handlerHangs, handlerMissing, handlerMissing)
 		e.agents[deviceID].injectFault(action)
 		if deleteAgent {
 			time.Sleep(time.Second)
@@ -141,14 +156,24 @@ func (d *device) injectRandomFault(r *rand.Rand) string {
 		}
 		return "the handler now " + d.behavior
 	case 6:
-		const patch = `{"mode":"manual"}`
+		return d.change(`{"mode":"manual"}`)
+	case 9:
+		if d.behavior == handlerMissing {
+			return d.change(oneOf(`{"mode":"day"}`, `{"mode":"night"}`, `{"mode":null}`))
+		}
+		const patch = `{"mode":"repair"}`
 		d.mu.Lock()
-		d.state, d.reportedMode = d.state.MergePatch(job.JSON(patch)), true
+		d.state = d.state.MergePatch(job.JSON(patch))
 		d.mu.Unlock()
-		d.report(patch)
-		return "the device changes and reports " + patch
+		e.send(operation{MethodOrAction: http.MethodPatch, Path: twinPath + "/reported", Body: patch})
+		e.execute(operation{MethodOrAction: doDisconnect, Agent: deviceID, Duration: time.Second})
+		d.settle()
+		return "a script changes the device and reports " + patch + ", and the agent reconnects"
 	case 7:
 		e.send(operation{MethodOrAction: http.MethodDelete, Path: twinPath})
+		if d.reportedState {
+			d.report(string(d.state)) // the agent does not notice the deletion
+		}
 		return "delete the twin"
 	case 8:
 		action := oneOf(doAudit, doRestore)
@@ -189,14 +214,15 @@ func (d *device) check() {
 	defer d.mu.Unlock()
 	desired := twin.Desired.State
 	applied := desired != nil && d.applied != nil && d.applied.Equal(desired)
-	want := desired == nil || applied && d.state.Difference(desired) == nil
-	if !applied && string(desired) == "{}" && twin.Error == "" {
+	known := applied || d.reportedState
+	want := desired == nil || known && d.state.Difference(desired) == nil
+	if !known && string(desired) == "{}" && twin.Error == "" {
 		want = twin.Difference == nil // any call to Report confirms an empty desired state
 	}
 	switch {
 	case (twin.Difference == nil) != want || (len(differing) == 0) != want:
 		e.failf("got twin %s and %d differing twins, want converged=%t because the device has %s", w.Body, len(differing), want, d.state)
-	case applied && !twin.Reported.State.Equal(d.state):
+	case (applied || d.reportedState && twin.Reported.Version != 0) && !twin.Reported.State.Equal(d.state):
 		e.failf("got reported state %s, but the device has %s", twin.Reported.State, d.state)
 	case desired != nil && !applied && d.behavior == handlerWorks && !d.hanging:
 		e.failf("the handler works, but has not applied %s", desired)
@@ -224,7 +250,7 @@ func simulateDevice(t *testing.T, fn func(*episode, *device)) {
 
 // TestTwinMatchesDevice injects random faults, alone and in quick succession. After they have
 // settled, the twin must have converged if and only if the device is in the desired state and its
-// current process has applied that state.
+// current process has applied or reported that state.
 func TestTwinMatchesDevice(t *testing.T) {
 	t.Parallel()
 	for i := range uint64(testenv.NormalOrLong(2, 40)) {
@@ -276,23 +302,53 @@ func TestReportedFieldsCanBeRemoved(t *testing.T) {
 	})
 }
 
-// TestReconnectDoesNotRepeatTwinHandler checks that a process confirms its twin after a reconnect
-// without applying the same desired state again.
-func TestReconnectDoesNotRepeatTwinHandler(t *testing.T) {
+// wantTwin waits for the agent to settle, and then checks the reported state and convergence.
+func (d *device) wantTwin(when, reported string, converged bool) {
+	d.settle()
+	var twin api.Twin
+	d.episode.get("", twinPath, &twin)
+	if !twin.Reported.State.Equal(job.JSON(reported)) || (twin.Difference == nil) != converged {
+		d.episode.failf("%s: got reported state %s and difference %s, want %s and converged=%t", when, twin.Reported.State, twin.Difference, reported, converged)
+	}
+}
+
+// TestReconnectRepeatsTwinHandler checks that a handler's result counts only in its own session.
+func TestReconnectRepeatsTwinHandler(t *testing.T) {
 	t.Parallel()
 	simulateDevice(t, func(e *episode, d *device) {
 		e.send(operation{MethodOrAction: http.MethodPatch, Path: twinPath + "/desired", Body: `{"mode":"day"}`})
-		time.Sleep(time.Second)
+		d.wantTwin("at the start", `{"mode":"day"}`, true)
 		d.mu.Lock()
-		d.behavior = handlerFails
+		d.behavior = handlerHangs
 		d.mu.Unlock()
-		for _, action := range []string{doDisconnect, doFailover, doRestart} {
-			e.execute(operation{MethodOrAction: action, Agent: deviceID, Duration: time.Second})
-			d.settle()
-			var twin api.Twin
-			if e.get("", twinPath, &twin); twin.Difference != nil || twin.Error != "" {
-				e.failf("after a %s: got difference %s and error %q, want neither", action, twin.Difference, twin.Error)
-			}
-		}
+		e.send(operation{MethodOrAction: http.MethodPatch, Path: twinPath + "/reported", Body: `{"mode":"night"}`})
+		e.execute(operation{MethodOrAction: doFailover, Duration: time.Second})
+		d.wantTwin("after a failover", `{"mode":"night"}`, false)
+		e.execute(operation{MethodOrAction: doDisconnect, Agent: deviceID, Duration: time.Second})
+		d.wantTwin("after a reconnect", `{"mode":"night"}`, false)
+		d.report(`{"serial":7}`)
+		d.wantTwin("after an unrelated report", `{"serial":7}`, false)
 	})
+}
+
+// TestReportReplacesStoredState checks an agent whose state comes only from Report.
+func TestReportReplacesStoredState(t *testing.T) {
+	t.Parallel()
+	for _, behavior := range []string{handlerMissing, handlerHangs} {
+		simulateDevice(t, func(e *episode, d *device) {
+			d.report(`{"valve":"closed"}`)
+			e.send(operation{MethodOrAction: http.MethodPatch, Path: twinPath + "/desired", Body: `{"firmware":2}`})
+			e.agents[deviceID].injectFault(doKillAgent)
+			d.start(behavior, true)
+			d.settle()
+			d.report(`{"firmware":2}`)
+			d.wantTwin("in a new process", `{"firmware":2}`, true)
+			e.execute(operation{MethodOrAction: doDisconnect, Agent: deviceID, Duration: time.Second})
+			d.wantTwin("after a reconnect", `{"firmware":2}`, true)
+			e.execute(operation{MethodOrAction: doAudit})
+			d.report(`{"firmware":3}`)
+			e.execute(operation{MethodOrAction: doRestore})
+			d.wantTwin("after a restore", `{"firmware":3}`, false)
+		})
+	}
 }

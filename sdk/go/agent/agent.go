@@ -97,7 +97,7 @@ func New(cfg Config) (*Agent, error) {
 		hooks: cfg.Hooks, newestAttemptByJob: make(map[job.ID]*attempt),
 	}
 	a.callRegistry.executor = a.executor
-	a.twin.reportSlot = make(chan struct{}, 1)
+	a.twin.reportSlot, a.twin.resendNeeded = make(chan struct{}, 1), make(chan struct{}, 1)
 	a.twin.sendQueue, a.twin.desiredChanged, a.twin.reconnected = a.executor.sendQueue, make(chan struct{}, 1), make(chan struct{}, 1)
 	return a, nil
 }
@@ -163,6 +163,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer running.Wait()
 	defer end()
 	running.Go(func() { a.runHeartbeats(runCtx) })
+	running.Go(func() { a.runTwinResends(runCtx) })
 	if a.twin.handler != nil {
 		running.Go(func() { a.runTwin(runCtx) })
 	}

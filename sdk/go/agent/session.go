@@ -60,6 +60,7 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 	}
 	a.learnNodeAddrs(welcome.NodeURLs, addr)
 	a.currentSession.Store(s)
+	a.twin.handleWelcome(welcome)
 	a.executor.handleWelcome(welcome, sent)
 	chanutil.Notify(a.twin.reconnected)
 	a.forwardToLocalSchedules(&wire.Message{Welcome: welcome})
@@ -173,6 +174,7 @@ func (s *session) handleMessage(m *wire.Message) {
 		e.handleCancel(m.Cancel)
 	case m.Welcome != nil: // the leader or the lease setting has changed
 		s.agent.learnNodeAddrs(m.Welcome.NodeURLs, s.nodeAddr)
+		s.agent.twin.handleWelcome(m.Welcome)
 		e.handleNewLeader(m.Welcome)
 		chanutil.Notify(s.agent.twin.reconnected)
 		s.agent.forwardToLocalSchedules(m)

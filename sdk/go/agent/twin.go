@@ -21,18 +21,23 @@ const (
 	maxTwinBackoff = time.Minute
 )
 
+// twinEpoch identifies a period in which the cluster keeps a twin confirmed. A new session, a
+// restore and a recovery each start a new epoch. A leader change does not.
+type twinEpoch struct {
+	sessionID    string
+	restoreIndex uint64
+}
+
 // twinState holds the agent's desired state and tracks the delivery of its reported state.
 type twinState struct {
 	sendQueue *sendQueue
 	// handler is the function passed to HandleTwin, or nil. It does not change after Run starts.
 	handler func(ctx context.Context, desired job.JSON) (any, error)
-	// desiredChanged is signaled when a desired state arrives or the reported state must be resent.
-	//
-	// The "reconnected" channel is signaled after the agent reconnects. Reports that were sent on
-	// the old connection may have been lost.
-	//
-	// Both channels have a capacity of 1.
-	desiredChanged, reconnected chan struct{}
+
+	// Each of these channels has a capacity of 1.
+	desiredChanged chan struct{} // signaled when a desired state arrives
+	resendNeeded   chan struct{} // signaled when the cluster may lack a part of the reported state
+	reconnected    chan struct{} // signaled after each welcome, because the report in flight may be lost
 
 	reportSlot chan struct{} // a semaphore that limits the agent to one report in flight
 
@@ -41,19 +46,22 @@ type twinState struct {
 	desiredState   job.JSON
 	lastReportSeq  uint64
 	reportAckCh    chan *wire.TwinAck
-	// reported is everything that this process has reported, through Report or the handler.
-	// handlerResult is the handler's latest successful result. Both are nil if there is no handler.
+	// epoch is the current epoch. replacedEpoch is the latest epoch in which the agent has replaced
+	// the stored state.
+	epoch, replacedEpoch twinEpoch
+	// reported combines handlerResult with the fields that this process has passed to Report.
+	// handlerResult is the handler's latest successful result in this epoch. Either may be nil.
 	reported, handlerResult job.JSON
-	// applyingDiscarded is true if the agent has left the cluster that sent the desired state that
-	// runTwin last read. The agent then does not report the outcome of applying that state.
+	// applyingDiscarded is true if the desired state that runTwin last read is from an earlier
+	// epoch or cluster. The agent then does not report the outcome of applying that state.
 	applyingDiscarded bool
 }
 
 // HandleTwin registers fn to apply the desired state of the agent's twin. The function receives the
 // complete desired state, decoded with encoding/json.
 //
-// If the twin has a desired state, the agent calls fn once after the process first connects. The
-// agent calls fn again after every change, including changes made while the agent was offline.
+// If the twin has a desired state, the agent calls fn each time it connects, after every change,
+// and after a restore or recovery. The function must therefore be safe to repeat.
 //
 // The value that fn returns must encode to a JSON object that describes the device's actual state.
 // It replaces the twin's reported state, so an omitted field is removed. The exception is a field
@@ -95,8 +103,10 @@ func HandleTwin[Desired, Reported any](a *Agent, fn func(ctx context.Context, de
 // JSON object with encoding/json. The object is applied as a merge patch. Omitted fields are
 // unchanged, and a null value removes a field at any depth.
 //
-// If the agent has a twin handler, report the fields again in each new process. The handler's first
-// result removes the fields that earlier processes reported. See [HandleTwin].
+// The agent keeps the fields that this process has reported, and sends them again after a
+// reconnection, restore or recovery. The first report after each of these events, and the first
+// report of a process, replaces the stored state. That removes the fields that came from an earlier
+// process or over HTTP, so report every field again in each new process. See also [HandleTwin].
 //
 // Report blocks until the cluster has recorded the update. It keeps waiting even if the agent is
 // disconnected or Run has not started yet. It returns an error if the update is invalid or
@@ -111,14 +121,11 @@ func (a *Agent) Report(ctx context.Context, fields any) error {
 		return err
 	}
 	t := &a.twin
-	if t.handler == nil {
-		return t.reportUntilAcked(ctx, a.runReturned, m)
-	}
 	if err := t.updateReported(m.Reported, false); err != nil {
 		return err
 	}
 	if err = t.reportUntilAcked(ctx, a.runReturned, m); err != nil && ctx.Err() != nil {
-		chanutil.Notify(t.desiredChanged) // let runTwin deliver the update
+		chanutil.Notify(t.resendNeeded) // let runTwinResends deliver the update
 	}
 	return err
 }
@@ -128,6 +135,9 @@ func (a *Agent) Report(ctx context.Context, fields any) error {
 func (t *twinState) updateReported(patch job.JSON, fromHandler bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if fromHandler && t.applyingDiscarded {
+		return nil
+	}
 	state, result := t.reported, t.handlerResult
 	if fromHandler {
 		state, result = withoutFields(state, result), patch
@@ -173,8 +183,9 @@ func encodeReportedState(fields any) (job.JSON, error) {
 	return state, nil
 }
 
-// reportUntilAcked sends a report repeatedly until it is acknowledged. If m.ReplaceReported is set,
-// it sends the current value of t.reported, so that it never overwrites a newer update.
+// reportUntilAcked sends a report repeatedly until it is acknowledged. A patch becomes a
+// replacement if the agent has not replaced the stored state in this epoch. A replacement contains
+// the current value of t.reported, so that it never overwrites a newer update.
 func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, m wire.Twin) error {
 	select {
 	case t.reportSlot <- struct{}{}:
@@ -193,12 +204,12 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 	defer retry.Stop()
 	for {
 		t.mu.Lock()
-		obsolete := m.DesiredVersion != 0 && t.applyingDiscarded
+		report, epoch := m, t.epoch
+		if m.ReplaceReported || m.Reported != nil && t.replacedEpoch != epoch {
+			report.Reported, report.ReplaceReported = t.reported, true
+		}
+		obsolete := m.DesiredVersion != 0 && t.applyingDiscarded || m.ReplaceReported && t.reported == nil
 		if !obsolete {
-			report := m
-			if m.ReplaceReported {
-				report.Reported = t.reported
-			}
 			t.sendQueue.queueControl(wire.Message{Twin: &report})
 		}
 		t.mu.Unlock()
@@ -209,6 +220,11 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 		case ack := <-acks:
 			if ack.RejectionReason != "" {
 				return errors.New("agent: the twin's reported state was rejected: " + ack.RejectionReason)
+			}
+			if report.ReplaceReported {
+				t.mu.Lock()
+				t.replacedEpoch = epoch
+				t.mu.Unlock()
 			}
 			return nil
 		case <-ctx.Done():
@@ -244,6 +260,24 @@ func (t *twinState) handleDesired(m *wire.Twin) {
 	chanutil.Notify(t.desiredChanged)
 }
 
+// handleWelcome starts a new epoch if the session is new or the cluster was restored. The node then
+// sends the desired state again. The handler's earlier result may be out of date, so it must not
+// confirm the twin.
+func (t *twinState) handleWelcome(w *wire.Welcome) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	epoch := twinEpoch{w.SessionID, w.RestoreIndex}
+	if epoch == t.epoch {
+		return
+	}
+	t.epoch = epoch
+	t.desiredVersion, t.desiredState, t.applyingDiscarded = 0, nil, true
+	t.reported, t.handlerResult = withoutFields(t.reported, t.handlerResult), nil
+	if t.reported != nil {
+		chanutil.Notify(t.resendNeeded)
+	}
+}
+
 // discardDesired discards the desired state that came from the previous cluster. The agent's next
 // cluster will then send its own desired state.
 func (t *twinState) discardDesired() {
@@ -263,12 +297,25 @@ func (t *twinState) twinVersionForHello() *wire.TwinVersion {
 	return &wire.TwinVersion{Version: t.desiredVersion}
 }
 
-// runTwin applies each new desired state and reports the result, until ctx is done. If it receives
-// a version that it has just applied, as it does after a reconnect, it only repeats the report.
+// runTwinResends sends the whole reported state on request, until ctx is done. It is separate from
+// runTwin because the handler may be missing or may hang.
+func (a *Agent) runTwinResends(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.twin.resendNeeded:
+		}
+		if err := a.twin.reportUntilAcked(ctx, nil, wire.Twin{ReplaceReported: true}); err != nil && ctx.Err() == nil {
+			a.log.Error("cannot report the twin's state", "error", err)
+		}
+	}
+}
+
+// runTwin applies each desired state that arrives and reports the result, until ctx is done.
 func (a *Agent) runTwin(ctx context.Context) {
 	t := &a.twin
 	pause, retry := minTwinBackoff, (<-chan time.Time)(nil)
-	var appliedVersion uint64 // zero unless the latest handler call succeeded
 	for {
 		select {
 		case <-ctx.Done():
@@ -280,24 +327,17 @@ func (a *Agent) runTwin(ctx context.Context) {
 		retry = nil
 		t.mu.Lock()
 		version, desired := t.desiredVersion, t.desiredState
-		if t.applyingDiscarded {
-			appliedVersion, t.applyingDiscarded = 0, false
-		}
+		t.applyingDiscarded = false
 		t.mu.Unlock()
 		if version == 0 {
 			continue // the desired state was deleted, so there is nothing to apply
 		}
-		var err error
-		if version != appliedVersion {
-			err = isolate(func() error { return t.applyDesired(ctx, desired) })
-		}
+		err := isolate(func() error { return t.applyDesired(ctx, desired) })
 		if ctx.Err() != nil {
 			return
 		}
-		appliedVersion = version
 		m := wire.Twin{DesiredVersion: version, ReplaceReported: err == nil}
 		if err != nil {
-			appliedVersion = 0
 			a.log.Warn("cannot apply the twin's desired state", "version", version, "error", err, "retry_in", pause)
 			m.Error = cmp.Or(truncateText(err.Error(), job.MaxTwinErrorBytes/2), "the twin handler returned an error with no message")
 			retry = time.After(pause)
