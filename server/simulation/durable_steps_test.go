@@ -370,3 +370,51 @@ func TestSlowReplayKeepsItsWakeUp(t *testing.T) {
 		}
 	})
 }
+
+// After a failure has cancelled a group of goroutines and the handler has moved on, no later attempt may
+// continue the cancelled goroutines, even if it reaches them before it replays the failure.
+func TestCancelledBranchesStayCancelled(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e := newEpisode(t, dir, 0)
+		book := func(ctx context.Context, j *agent.Job[any]) error {
+			ctx, cancel := context.WithCancelCause(ctx)
+			defer cancel(nil)
+			var wg sync.WaitGroup
+			wg.Go(func() { _, err := agent.WaitFor(ctx, "payment", "paid"); cancel(err) })
+			wg.Go(func() {
+				_, err := agent.TryStep(ctx, "flight", func(ctx context.Context) (int, error) {
+					if j.Attempt > 1 {
+						t.Error("a cancelled step ran in a later attempt")
+					}
+					<-ctx.Done()
+					return 0, ctx.Err()
+				})
+				cancel(err)
+			})
+			time.Sleep(100 * time.Millisecond)
+			_, err := agent.TryStep(ctx, "hotel", func(context.Context) (int, error) { return 0, errPlanned })
+			cancel(err)
+			wg.Wait()
+			return context.Cause(ctx)
+		}
+		e.addHandlers = func(a *agent.Agent) {
+			agent.Handle(a, "trip", func(ctx context.Context, j *agent.Job[any]) (job.JSON, error) {
+				if failure, _ := errors.AsType[*agent.StepError](book(ctx, j)); failure == nil || failure.Step != "hotel" {
+					t.Errorf("attempt %d got the failure %v, want the hotel's", j.Attempt, failure)
+				}
+				return agent.WaitFor(ctx, "fallback payment", "paid")
+			})
+		}
+		e.startNode()
+		defer e.stopAndSettle()
+		e.startAgent(mainAgent)
+		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: `{"type": "trip"}`, MustSucceed: true})
+		time.Sleep(time.Minute)
+		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs/1/signals/paid", Body: "42", MustSucceed: true})
+		var row struct{ Result int }
+		if e.get("", "/v1/jobs/1?wait=1m", &row); row.Result != 42 {
+			t.Errorf("the job's result is %d, want the signal's payload", row.Result)
+		}
+	})
+}

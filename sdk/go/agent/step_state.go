@@ -33,6 +33,10 @@ const (
 	waitPollInterval = 500 * time.Millisecond
 )
 
+// maxReplayDelay limits how long new steps and waits are held back while an attempt replays the steps
+// of earlier attempts. The handler may never reach some of them, for example if its code has changed.
+const maxReplayDelay = 2 * time.Second
+
 // enclosingStepKey is the context key for the name of the step whose function received the context.
 type enclosingStepKey struct{}
 
@@ -48,6 +52,11 @@ type stepState struct {
 	// recorded indexes completedEarlier by name. The maps are nil until the first step begins.
 	recorded  map[string]*wire.CompletedStep
 	usedNames map[string]bool
+	// unreached holds the names in completedEarlier and pendingEarlier that the handler has yet to
+	// use. replayed is closed when there are none left. awaitReplay also stops waiting at replayDeadline.
+	unreached      map[string]bool
+	replayed       chan struct{}
+	replayDeadline time.Time
 	// acks has an entry for each step or wait in progress. wakeTimes has an entry for each of those
 	// that the cluster has recorded as a pending wait. The zero time means that there is no deadline.
 	acks      map[string]chan *wire.StepAck
@@ -82,10 +91,11 @@ func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep
 		return nil, s.endErr
 	}
 	if s.recorded == nil {
-		s.recorded, s.usedNames = make(map[string]*wire.CompletedStep, len(s.completedEarlier)), make(map[string]bool)
-		s.acks, s.wakeTimes = make(map[string]chan *wire.StepAck), make(map[string]time.Time)
-		for i := range s.completedEarlier {
-			s.recorded[s.completedEarlier[i].Name] = &s.completedEarlier[i]
+		s.initialize()
+	}
+	if s.unreached[name] {
+		if delete(s.unreached, name); len(s.unreached) == 0 {
+			close(s.replayed)
 		}
 	}
 	s.usedNames[name], s.isConcurrent = true, s.isConcurrent || isConcurrent
@@ -94,6 +104,49 @@ func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep
 	}
 	s.restartGracePeriod()
 	return s.recorded[name], nil
+}
+
+// initialize creates the maps. The caller holds s.mu.
+func (s *stepState) initialize() {
+	s.recorded, s.usedNames = make(map[string]*wire.CompletedStep, len(s.completedEarlier)), make(map[string]bool)
+	s.acks, s.wakeTimes = make(map[string]chan *wire.StepAck), make(map[string]time.Time)
+	s.unreached, s.replayed = make(map[string]bool), make(chan struct{})
+	for i := range s.completedEarlier {
+		step := &s.completedEarlier[i]
+		s.recorded[step.Name], s.unreached[step.Name] = step, true
+	}
+	for _, name := range s.pendingEarlier {
+		s.unreached[name] = true
+	}
+}
+
+// awaitReplay blocks a new step or wait until the handler has reached everything that earlier attempts
+// reached, or until ctx ends. A recorded outcome may have made the handler cancel the caller's
+// goroutine, which must not get further this time.
+func (s *stepState) awaitReplay(ctx context.Context) {
+	s.mu.Lock()
+	if len(s.unreached) == 0 {
+		s.mu.Unlock()
+		return
+	}
+	if s.replayDeadline.IsZero() {
+		s.replayDeadline = time.Now().Add(s.limitByTimeout(maxReplayDelay))
+	}
+	delay := time.Until(s.replayDeadline)
+	s.mu.Unlock()
+	select {
+	case <-s.replayed:
+	case <-time.After(delay):
+	case <-ctx.Done():
+	}
+}
+
+// limitByTimeout shortens a delay so that it cannot make the attempt time out.
+func (s *stepState) limitByTimeout(d time.Duration) time.Duration {
+	if s.deadline.IsZero() {
+		return d
+	}
+	return min(d, time.Until(s.deadline)/2)
 }
 
 // finish records that a step or wait is no longer in progress.
@@ -141,24 +194,18 @@ func (s *stepState) restartGracePeriod() {
 func (s *stepState) gracePeriod() time.Duration {
 	grace := sequentialGracePeriod
 	switch {
-	case slices.ContainsFunc(s.pendingEarlier, func(name string) bool { return !s.usedNames[name] }):
+	case slices.ContainsFunc(s.pendingEarlier, func(name string) bool { return s.unreached[name] }):
 		grace = replayGracePeriod
 	case s.isConcurrent:
 		grace = concurrentGracePeriod
 	}
-	if !s.deadline.IsZero() { // waiting must not make the attempt time out
-		grace = min(grace, time.Until(s.deadline)/2)
-	}
-	return grace
+	return s.limitByTimeout(grace)
 }
 
 // suspendUnlessWakingSoon suspends the job, unless a wait is about to end. The end of that wait then
 // restarts the grace period. The caller holds s.mu.
 func (s *stepState) suspendUnlessWakingSoon() {
-	soon := maxUnsuspendedWait
-	if !s.deadline.IsZero() {
-		soon = min(soon, time.Until(s.deadline)/2)
-	}
+	soon := s.limitByTimeout(maxUnsuspendedWait)
 	for _, at := range s.wakeTimes {
 		if !at.IsZero() && time.Until(at) <= soon {
 			return

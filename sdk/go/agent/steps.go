@@ -102,10 +102,11 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 //		receipt, err = agent.Step(ctx, "send invoice", sendInvoice)
 //	}
 //
-// If ctx ends because of its own deadline or because of another step's StepError, TryStep records that
-// as a failure too. If ctx ends for any other reason, or fn returns [Snooze], nothing is recorded. The
-// attempt then ends, so that no fallback can run. Once fn has returned, TryStep waits for the cluster
-// for up to five seconds after ctx has ended. A panic in fn is not recorded.
+// If ctx reaches a deadline that you set, TryStep records that as a failure too. If ctx is cancelled
+// with another step's StepError as the cause, TryStep returns that error and records nothing. If ctx
+// ends for any other reason, or fn returns [Snooze], the attempt ends, so that no fallback can run. Once
+// fn has returned, TryStep waits for the cluster for up to five seconds after ctx has ended. A panic in
+// fn is not recorded.
 func TryStep[T any](ctx context.Context, name string, fn func(ctx context.Context) (T, error)) (T, error) {
 	return runStep(ctx, name, true, fn)
 }
@@ -131,8 +132,11 @@ func runStep[T any](ctx context.Context, name string, recordsFailure bool, fn fu
 		return decodeOutcome[T](&at.steps, name, recorded.Result, recorded.Error)
 	}
 	defer at.steps.finish(name)
+	at.steps.awaitReplay(ctx)
 	out, err := executeStep(ctx, at, name, recordsFailure, fn)
-	if _, isRecorded := err.(*StepError); err != nil && recordsFailure && !isRecorded { //nolint:errorlint // a wrapped StepError belongs to another step
+	// A StepError is either this step's recorded failure, or the recorded failure that cancelled ctx.
+	// Later attempts get the same error in both cases.
+	if err != nil && recordsFailure && !errors.As(usableError(err), new(*StepError)) {
 		err = at.steps.endAttempt(fmt.Errorf("agent: step %q ended before its outcome was recorded: %w", name, err))
 	}
 	return out, err
@@ -157,7 +161,7 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 	case !recordsFailure:
 		at.steps.noteStepError(err)
 		return zero, err
-	case at.isInterrupted(ctx):
+	case at.ctx.Err() != nil || errors.Is(ctx.Err(), context.Canceled): // the step did not fail by itself
 		return zero, fmt.Errorf("%w (%s)", at.contextError(ctx), err.Error())
 	case errors.As(err, new(*snoozeError)):
 		return zero, err
@@ -183,15 +187,6 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 
 // lateAckTimeout is how long TryStep waits for its outcome to be recorded after its context has ended.
 const lateAckTimeout = 5 * time.Second
-
-// isInterrupted reports whether ctx or the attempt has ended for a reason that a later attempt might
-// not meet again. A step that fails for such a reason must be tried again.
-func (at *attempt) isInterrupted(ctx context.Context) bool {
-	if at.ctx.Err() != nil || ctx.Err() == nil {
-		return at.ctx.Err() != nil
-	}
-	return !errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.As(usableError(context.Cause(ctx)), new(*StepError))
-}
 
 // encodeStepResult encodes a result and checks the limits that a node enforces. The error's text
 // continues the phrase "the result of the step".
@@ -308,6 +303,9 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 		return waitOutcome(w, recorded.Result, recorded.Error)
 	}
 	defer at.steps.finish(name)
+	if at.steps.awaitReplay(ctx); ctx.Err() != nil {
+		return nil, at.contextError(ctx)
+	}
 	for {
 		ack, err := at.sendStep(ctx, wire.Step{Name: name, Wait: &w})
 		if err != nil {

@@ -134,29 +134,18 @@ func TestNoFallbackAfterUnrecordedFailure(t *testing.T) {
 	})
 }
 
-func TestFallbackRunsAfterTryStepIsStoppedPermanently(t *testing.T) {
+func TestTryStepRecordsItsDeadline(t *testing.T) {
 	t.Parallel()
-	for name, derive := range map[string]func(context.Context) (context.Context, context.CancelFunc){
-		"deadline": func(ctx context.Context) (context.Context, context.CancelFunc) {
-			return context.WithTimeout(ctx, time.Second)
-		},
-		"failure of another goroutine": func(parent context.Context) (context.Context, context.CancelFunc) {
-			ctx, cancel := context.WithCancelCause(parent)
-			time.AfterFunc(time.Second, func() { cancel(&agent.StepError{Step: "hotel"}) })
-			return ctx, func() { cancel(nil) }
-		},
-	} {
-		runSteps(t, agenttest.Job{}, func(ctx context.Context) error {
-			limited, cancel := derive(ctx)
-			defer cancel()
-			_, _ = agent.TryStep(limited, "flight", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
-			return constantStep(ctx, "refund", 1)
-		}, func(t *testing.T, o agenttest.Outcome) {
-			if o.State != "completed" || !slices.Equal(o.Steps, []string{"flight", "refund"}) {
-				t.Errorf("%s: got failure %+v and steps %q, want both steps recorded", name, o.Failure, o.Steps)
-			}
-		})
-	}
+	runSteps(t, agenttest.Job{}, func(ctx context.Context) error {
+		limited, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, _ = agent.TryStep(limited, "flight", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
+		return constantStep(ctx, "refund", 1)
+	}, func(t *testing.T, o agenttest.Outcome) {
+		if o.State != "completed" || !slices.Equal(o.Steps, []string{"flight", "refund"}) {
+			t.Errorf("got failure %+v and steps %q, want both steps recorded", o.Failure, o.Steps)
+		}
+	})
 }
 
 func TestFailureOutranksSuspensionOfAnotherGoroutine(t *testing.T) {
