@@ -181,6 +181,7 @@ func (s *shellScript) checkStatement(c *injectionChecker, stmt *syntax.Stmt) {
 				c = c.withInput("")
 				c.stdinFile = content
 			}
+		default:
 		}
 	}
 	switch cmd := stmt.Cmd.(type) {

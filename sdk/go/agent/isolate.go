@@ -123,8 +123,8 @@ func exceedsDepth(v reflect.Value, depth int) bool {
 	case reflect.Interface:
 		return exceedsDepth(v.Elem(), max(depth, 1))
 	case reflect.Struct:
-		for i := range v.NumField() {
-			if exceedsDepth(v.Field(i), depth+1) {
+		for _, field := range v.Fields() {
+			if exceedsDepth(field, depth+1) {
 				return true
 			}
 		}
