@@ -186,6 +186,9 @@ func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result
 			return err
 		}
 	}
+	for _, m := range c.RateRefunds {
+		a.refundRate(m, old.StartedAt)
+	}
 	j.State = next
 	switch {
 	case next.Waiting():

@@ -30,6 +30,16 @@ func (a *entryApplier) chargeRate(m command.RateLimitUpdate) {
 	a.tables.RateLimitStates.Put(m.Key, &record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: m.Units})
 }
 
+// refundRate reverses the charge of an attempt that was dispatched at the given time, unless a later
+// dispatch has used the key.
+func (a *entryApplier) refundRate(m command.RateRefund, dispatchedAt job.Time) {
+	if old, _ := a.tables.RateLimitStates.Peek(m.Key); old != nil && old.LastStartMicros == int64(dispatchedAt)*1000 {
+		row := *old
+		row.NextStartMicros = max(0, row.NextStartMicros-m.Micros)
+		a.tables.RateLimitStates.Put(m.Key, &row)
+	}
+}
+
 // pruneRates deletes rate limit state that no longer delays any job.
 func (a *entryApplier) pruneRates(c *command.PruneRateLimiters) error {
 	tables.RemoveWhere(a.tables.RateLimitStates, func(r *record.RateLimiterRow) bool { return r.NextStartMicros < c.BeforeMicros })

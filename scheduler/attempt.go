@@ -30,6 +30,9 @@ type attempt struct {
 	// may be nil.
 	constraints *dispatchConstraints
 	spreadZone  *spreadZone
+	// refundableDispatchAt is the timestamp of the dispatch's log entry. It is reset to zero when the
+	// attempt's rate charges are refunded, so that they cannot be refunded twice.
+	refundableDispatchAt job.Time
 	attemptRetryState
 
 	// unsentJob is the job's row while the phase is phaseUnsent.

@@ -229,7 +229,7 @@ func (ex *waitExplainer) explainRateLimit(l *rateLimiter) WaitReason {
 		text += " (" + l.declaredRate.String() + ")"
 	}
 	if first := l.blockedGroups.nextLink(); first != nil {
-		in := time.Duration(max(0, l.claimOf(first.group.constraints).earliestStartMicros()-ex.limiters.rateClockMicros())) * time.Microsecond
+		in := time.Duration(max(0, l.claimOf(first.group.constraints).earliestStartFor(first.group)-ex.limiters.rateClockMicros())) * time.Microsecond
 		text += fmt.Sprintf("; the next job can start in %s", job.DurationOf(in))
 	}
 	return WaitReason{Kind: RateLimited, Text: text, Key: name}

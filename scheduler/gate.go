@@ -28,6 +28,8 @@ type dispatchBlocker struct {
 	// recheckQueued is true while the blocker is in the list limiters.limitsToRecheck.
 	limiter       limiter
 	recheckQueued bool
+	// holds lists the groups that have a hold on units of the limit, oldest first.
+	holds []*readyGroup
 }
 
 func newBlocker(explain func() WaitReason) *dispatchBlocker {
@@ -45,17 +47,20 @@ func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
 		if b = rg.blockerFor(g); b == nil {
 			return true
 		}
-		if _, ok := b.limiter.(*semaphore); ok && g.needsHold() {
+		if g.needsHold(b) {
 			if g.bestAgent() == nil {
 				return true
 			}
 			rg.limiters.placeHold(g)
 		}
+		if g.holdSeq != 0 && g.isOneOfSeveralRates(b) {
+			rg.limiters.planStart(g)
+		}
 		g.blockedBy = b
 	}
 	b.blockedGroups.push(&g.blockerWaitLink, g.tenantAt(b), g.firstJob(), rg.limiters.clock.now())
 	if b.limiter != nil {
-		b.limiter.armWakeup(b.blockedGroups.nextLink().group.constraints)
+		b.limiter.armWakeup(b.blockedGroups.nextLink().group)
 		rg.limiters.queueWhenFullCheck(g)
 	}
 	if _, ok := b.limiter.(*semaphore); ok {

@@ -33,6 +33,9 @@ type readyGroup struct {
 	// is the sequence number of the group's hold, or zero if it has none. See hold.go.
 	missedTurns int
 	holdSeq     int64
+	// plannedStartMicros is the time on the rate clock for which the hold keeps the group's rate
+	// keys available, or zero.
+	plannedStartMicros int64
 	// classLinks has one entry for each class that serves the group.
 	classLinks []*groupClassLink
 	// indexInRequirementList is the group's index in readyGroups.byRequirement[requirement].

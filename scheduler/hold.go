@@ -7,7 +7,7 @@ import (
 
 // A blocked group waits for one limit at a time. A job that needs several limits, or a limit and a
 // busy agent, might therefore never find all of them available at the same time. After the group
-// has missed a few turns, it places a hold on its units of every concurrency key. (The
+// has missed a few turns, it places a hold on its units of every key. (The
 // guide calls this a reservation. In this package, that word refers to uncommitted dispatches.)
 //
 //   - Other jobs may use only the units that the holds leave over.
@@ -18,6 +18,10 @@ import (
 //
 // Holds leave units idle, which is why a group does not place one immediately. For example, the jobs
 // that wait for their own customer's key would otherwise hold most units of a shared database key.
+//
+// A rate limit's idle time is lost, so a hold on rate keys protects only one planned start: the time
+// at which all of the group's rate limits allow a start. Other jobs may start if they do not delay it.
+// If the group misses that time, for example because it has no slot, the keys are free again.
 
 const (
 	// turnsBeforeHold is the number of missed turns after which a group places a hold, if it is
@@ -27,6 +31,9 @@ const (
 	// maxRateWaitWithUnits is the longest wait for a rate limit during which a group may keep
 	// concurrency units idle.
 	maxRateWaitWithUnits = 5 * time.Second
+	// plannedStartGrace is how long a hold on rate keys lasts after the planned start. It allows for
+	// a late timer.
+	plannedStartGrace = 100 * time.Millisecond
 )
 
 // hasCapacityFor reports whether g's next job fits in the semaphore. The job must also leave room
@@ -38,7 +45,7 @@ func (c *semaphoreClaim) hasCapacityFor(g *readyGroup) bool {
 		if h == g || limit > 0 && needed > limit {
 			break
 		}
-		if held := c.claimOf(h.constraints); held.effectiveLimit() > 0 {
+		if held := c.claimOf(h.constraints); held.effectiveLimit() > 0 && !h.plansDistantStart() {
 			needed += held.cappedUnits()
 			if limit == 0 || held.effectiveLimit() < limit {
 				limit = held.effectiveLimit()
@@ -48,9 +55,57 @@ func (c *semaphoreClaim) hasCapacityFor(g *readyGroup) bool {
 	return limit == 0 || needed <= limit
 }
 
-// needsHold reports whether g, which a semaphore is about to block, should place a hold.
-func (g *readyGroup) needsHold() bool {
+// earliestStartFor returns the time on the rate clock at which g's next job may start. The job must
+// not delay the planned start of a group whose hold is older than g's own.
+func (c *rateClaim) earliestStartFor(g *readyGroup) int64 {
+	start := c.earliestStartMicros()
+	if len(c.holds) == 0 || c.intervalMicros() == 0 {
+		return start
+	}
+	now := c.limiters.rateClockMicros()
+	for _, h := range c.holds {
+		if h == g {
+			break
+		}
+		at, end := max(start, now), h.plannedStartMicros+plannedStartGrace.Microseconds()
+		if h.plannedStartMicros == 0 || end <= at {
+			continue
+		}
+		next := max(c.state.NextStartMicros, at) + c.costMicros()
+		if held := c.claimOf(h.constraints); held.intervalMicros() > 0 && next-held.burstSlackMicros() > max(h.plannedStartMicros, at) {
+			start = end
+		}
+	}
+	return start
+}
+
+// planStart sets the planned start of a group that has a hold and waits for one of several rate limits.
+func (li *limiters) planStart(g *readyGroup) {
+	g.plannedStartMicros = li.rateClockMicros()
+	for i := range g.constraints.rateClaims {
+		g.plannedStartMicros = max(g.plannedStartMicros, g.constraints.rateClaims[i].earliestStartMicros())
+	}
+}
+
+// plansDistantStart reports whether g's planned start is more than maxRateWaitWithUnits away.
+func (g *readyGroup) plansDistantStart() bool {
+	return g.plannedStartMicros != 0 &&
+		g.plannedStartMicros > g.constraints.rateClaims[0].limiters.rateClockMicros()+maxRateWaitWithUnits.Microseconds()
+}
+
+// isOneOfSeveralRates reports whether b, which blocks g, is a rate limit and more than one rate
+// applies to g's jobs.
+func (g *readyGroup) isOneOfSeveralRates(b *dispatchBlocker) bool {
+	l, ok := b.limiter.(*rateLimiter)
+	return ok && slices.ContainsFunc(g.constraints.rateClaims, func(c rateClaim) bool { return c.rateLimiter != l && c.intervalMicros() > 0 })
+}
+
+// needsHold reports whether g, which b is about to block, should place a hold.
+func (g *readyGroup) needsHold(b *dispatchBlocker) bool {
 	if g.missedTurns < turnsBeforeHold || g.holdSeq != 0 {
+		return false
+	}
+	if _, ok := b.limiter.(*semaphore); !ok && !g.isOneOfSeveralRates(b) {
 		return false
 	}
 	first, ok := g.jobWindow.Head()
@@ -68,8 +123,8 @@ func (g *readyGroup) needsHold() bool {
 func (li *limiters) placeHold(g *readyGroup) {
 	li.lastHoldSeq++
 	g.holdSeq = li.lastHoldSeq
-	for _, c := range g.constraints.semaphoreClaims {
-		c.holds = append(c.holds, g)
+	for _, t := range g.constraints.limitTenants {
+		t.limit.holds = append(t.limit.holds, g)
 	}
 	g.removeReadyLinks() // the group's sort key has changed
 }
@@ -86,10 +141,10 @@ func (li *limiters) stopWaiting(g *readyGroup) {
 	if g.holdSeq == 0 {
 		return
 	}
-	g.holdSeq = 0
-	for _, c := range g.constraints.semaphoreClaims {
-		c.holds = slices.DeleteFunc(c.holds, func(h *readyGroup) bool { return h == g })
-		li.queueRecheck(&c.dispatchBlocker)
+	g.holdSeq, g.plannedStartMicros = 0, 0
+	for _, t := range g.constraints.limitTenants {
+		t.limit.holds = slices.DeleteFunc(t.limit.holds, func(h *readyGroup) bool { return h == g })
+		li.queueRecheck(t.limit)
 	}
 	g.removeReadyLinks()
 }
@@ -106,7 +161,7 @@ func (rg *readyGroups) endTurn(g *readyGroup) {
 // slowRateBlocker returns a rate limit that will block g for longer than maxRateWaitWithUnits, or nil.
 func (li *limiters) slowRateBlocker(g *readyGroup) *dispatchBlocker {
 	for i := range g.constraints.rateClaims {
-		if c := &g.constraints.rateClaims[i]; c.earliestStartMicros() > li.rateClockMicros()+maxRateWaitWithUnits.Microseconds() {
+		if c := &g.constraints.rateClaims[i]; c.earliestStartFor(g) > li.rateClockMicros()+maxRateWaitWithUnits.Microseconds() {
 			return &c.dispatchBlocker
 		}
 	}

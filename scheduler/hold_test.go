@@ -134,3 +134,26 @@ func TestJobWithTwoKeysIsNotStarvedByOtherTenants(t *testing.T) {
 		h.wantJobState(id, job.Dispatched)
 	})
 }
+
+func TestJobWithTwoRateKeysIsNotStarved(t *testing.T) {
+	t.Parallel()
+	for _, per := range []job.Duration{job.Second, 8 * job.Second} {
+		t.Run(per.String(), func(t *testing.T) {
+			runWithHarness(t, Config{}, func(h *harness) {
+				h.connectAgent("a", 100).sendHeartbeat()
+				rates := []job.Rate{{Key: "a", N: 1, Per: per}, {Key: "b", N: 1, Per: per}}
+				for _, r := range rates { // the two keys never allow a start at the same time
+					for range 6 {
+						h.submitJob(model.Spec{Rate: []job.Rate{r}})
+					}
+					h.advanceClock(per.Duration() / 4)
+				}
+				id := h.submitJob(model.Spec{Rate: rates, Priority: 9})
+				h.advanceClock(2 * per.Duration())
+				if len(h.getJob(id).Attempts) == 0 {
+					t.Error("the job was not dispatched after it had missed two turns")
+				}
+			})
+		})
+	}
+}

@@ -68,7 +68,7 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name stri
 			}
 			addWaitingJobsToUsage(u, &l.blockedGroups)
 			if first := l.blockedGroups.nextLink(); first != nil {
-				u.StartsIn = job.DurationOf(time.Duration(max(0, l.claimOf(first.group.constraints).earliestStartMicros()-li.rateClockMicros())) * time.Microsecond)
+				u.StartsIn = job.DurationOf(time.Duration(max(0, l.claimOf(first.group.constraints).earliestStartFor(first.group)-li.rateClockMicros())) * time.Microsecond)
 			}
 		}
 	}

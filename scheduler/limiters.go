@@ -122,9 +122,7 @@ type semaphore struct {
 	// runningUnits counts the units held by attempts. reservedUnits counts the units reserved for
 	// dispatches that the event feed has not reported yet.
 	runningUnits, reservedUnits int
-	// holds lists the groups that have a hold on units of this key, oldest first.
-	holds    []*readyGroup
-	refCount int
+	refCount                    int
 	dispatchBlocker
 }
 
@@ -137,10 +135,12 @@ type rateLimiter struct {
 	declaredRate  *job.RateLimit
 	requestedRate job.RateLimit
 	// state holds times on the rate clock. Compare them with limiters.rateClockMicros.
-	state       record.RateLimiterRow
-	limiters    *limiters
-	refCount    int
-	wakeupTimer timerq.Timer
+	state record.RateLimiterRow
+	// reservations counts the dispatches with this key that the event feed has not reported yet.
+	reservations int
+	limiters     *limiters
+	refCount     int
+	wakeupTimer  timerq.Timer
 	dispatchBlocker
 }
 
@@ -324,10 +324,13 @@ func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReser
 	for _, c := range s.semaphoreClaims {
 		c.reservedUnits += c.unitsPerJob
 	}
+	for _, c := range s.rateClaims {
+		c.reservations++
+	}
 	if s.isRateLimited() {
 		now := li.rateClockMicros()
 		for _, c := range s.rateClaims {
-			cost := c.unitsPerJob * c.intervalMicros()
+			cost := c.costMicros()
 			if res.rateCostsMicros = append(res.rateCostsMicros, cost); cost > 0 {
 				next := max(c.state.NextStartMicros, now) + cost
 				c.state = record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: c.unitsPerJob}
@@ -389,6 +392,9 @@ func (li *limiters) releaseReservation(of limitReservation) {
 		c.reservedUnits -= c.unitsPerJob
 		li.queueRecheck(&c.dispatchBlocker)
 		li.recheckWhenFullWaiters(&c)
+	}
+	for _, c := range s.rateClaims {
+		c.reservations--
 	}
 	li.addTenantUnits(s, -1)
 	s.tenant.addInflight(-1, li.clock.now())

@@ -20,10 +20,9 @@ import (
 type limiter interface {
 	// hasCapacity reports whether the limiter allows the group's next job to start now.
 	hasCapacity(g *readyGroup) bool
-	// armWakeup schedules a recheck for the time when the limiter will have capacity for a job with
-	// the given constraints. For a semaphore, that time is unpredictable, so the method does
-	// nothing.
-	armWakeup(s *dispatchConstraints)
+	// armWakeup schedules a recheck for the time when the limiter will have capacity for the
+	// group's next job. For a semaphore, that time is unpredictable, so the method does nothing.
+	armWakeup(g *readyGroup)
 }
 
 // pruneIdleRates deletes each entry of idleRates whose next start time has passed. It
@@ -73,7 +72,7 @@ func (se *semaphore) hasCapacity(g *readyGroup) bool {
 	return se.claimOf(g.constraints).hasCapacityFor(g)
 }
 
-func (se *semaphore) armWakeup(*dispatchConstraints) {}
+func (se *semaphore) armWakeup(*readyGroup) {}
 
 // effectiveRate returns the rate that an operator declared, or else the job's own rate. A zero rate
 // means unlimited.
@@ -86,6 +85,9 @@ func (c *rateClaim) effectiveRate() job.RateLimit {
 
 func (c *rateClaim) intervalMicros() int64 { return model.RateIntervalMicros(c.effectiveRate()) }
 
+// costMicros returns how far the start of one job advances the key's next start time.
+func (c *rateClaim) costMicros() int64 { return c.unitsPerJob * c.intervalMicros() }
+
 // isRateLimited reports whether a rate currently applies to the jobs. c may be nil.
 func (c *dispatchConstraints) isRateLimited() bool {
 	return c != nil && slices.ContainsFunc(c.rateClaims, func(claim rateClaim) bool { return claim.intervalMicros() > 0 })
@@ -95,11 +97,15 @@ func (c *dispatchConstraints) isRateLimited() bool {
 // that needs more units than the burst starts when the whole burst is available. The jobs after it
 // then wait for the remainder.
 func (c *rateClaim) earliestStartMicros() int64 {
-	l := c.effectiveRate()
-	if model.RateIntervalMicros(l) == 0 {
+	if c.intervalMicros() == 0 {
 		return 0
 	}
-	return c.state.NextStartMicros - max(0, model.EffectiveBurst(l)-c.unitsPerJob)*model.RateIntervalMicros(l)
+	return c.state.NextStartMicros - c.burstSlackMicros()
+}
+
+// burstSlackMicros returns how long before the key's next start time the burst lets a job start.
+func (c *rateClaim) burstSlackMicros() int64 {
+	return max(0, model.EffectiveBurst(c.effectiveRate())-c.unitsPerJob) * c.intervalMicros()
 }
 
 func (l *rateLimiter) claimOf(c *dispatchConstraints) *rateClaim {
@@ -112,12 +118,12 @@ func (l *rateLimiter) claimOf(c *dispatchConstraints) *rateClaim {
 
 func (l *rateLimiter) hasCapacity(g *readyGroup) bool {
 	c := l.claimOf(g.constraints)
-	return c == nil || c.earliestStartMicros() <= l.limiters.rateClockMicros()
+	return c == nil || c.earliestStartFor(g) <= l.limiters.rateClockMicros()
 }
 
-func (l *rateLimiter) armWakeup(s *dispatchConstraints) {
-	if c := l.claimOf(s); c != nil {
-		in := time.Duration(max(0, c.earliestStartMicros()-l.limiters.rateClockMicros())) * time.Microsecond
+func (l *rateLimiter) armWakeup(g *readyGroup) {
+	if c := l.claimOf(g.constraints); c != nil {
+		in := time.Duration(max(0, c.earliestStartFor(g)-l.limiters.rateClockMicros())) * time.Microsecond
 		l.limiters.timers.Set(&l.wakeupTimer, l.limiters.clock.now()+in)
 	}
 }
@@ -140,7 +146,7 @@ func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 		}
 	}
 	for i := range s.rateClaims {
-		if c := &s.rateClaims[i]; c.earliestStartMicros() > li.rateClockMicros() || c.hasGroupBefore(g) {
+		if c := &s.rateClaims[i]; c.earliestStartFor(g) > li.rateClockMicros() || c.hasGroupBefore(g) {
 			return &c.dispatchBlocker
 		}
 	}
@@ -162,7 +168,7 @@ func (rg *readyGroups) unblockLimitWaiters() bool {
 			b.recheckQueued = false
 			limiters.limitsToRecheck = limiters.limitsToRecheck[:len(limiters.limitsToRecheck)-1]
 			if l != nil {
-				b.limiter.armWakeup(l.group.constraints)
+				b.limiter.armWakeup(l.group)
 			}
 			continue
 		}

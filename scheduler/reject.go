@@ -37,12 +37,35 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 	}
 	fin := &command.FinishAttempt{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
-		Error: &job.Failure{Kind: "rejected", Message: reason},
+		Error: &job.Failure{Kind: "rejected", Message: reason}, RateRefunds: t.limiters.refundRejected(att),
 	}
 	if att.cancelRequested {
 		fin.NextState = job.Cancelled
 	}
 	t.proposeFinish(att, fin, fx, nil)
+}
+
+// refundRejected returns the rate units of an attempt whose handler never started. Include the result
+// in the command that finishes the attempt.
+//
+// A key is refunded only if no job with that key has been dispatched since. The next job could
+// otherwise start too soon after that later job.
+func (li *limiters) refundRejected(att *attempt) (refunds []command.RateRefund) {
+	if !att.constraints.isRateLimited() || att.refundableDispatchAt == 0 {
+		return nil
+	}
+	for _, c := range att.constraints.rateClaims {
+		// Check the rate clock too, because log timestamps stand still after the wall clock is set back.
+		isLatest := c.reservations == 0 && li.store.RateLimiter(c.key).LastStartMicros == int64(att.refundableDispatchAt)*1000 &&
+			c.state.LastStartMicros <= li.rateClockOffsetMicros+att.dispatchSentAt.Microseconds()
+		if cost := c.costMicros(); cost > 0 && isLatest {
+			c.state.NextStartMicros -= cost
+			li.queueRecheck(&c.dispatchBlocker)
+			refunds = append(refunds, command.RateRefund{Key: c.key, Micros: cost})
+		}
+	}
+	att.refundableDispatchAt = 0
+	return refunds
 }
 
 // If an agent fails to accept a job, the job is not offered to the same agent again until a backoff

@@ -48,7 +48,11 @@ func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
 					if j := h.getJob(newer); !j.State.Active() || j.CancelRequested {
 						h.t.Errorf("newer job has state %s and cancel requested = %t, want it active and not cancelled", j.State, j.CancelRequested)
 					}
-					h.wantJobState(old, job.Cancelled)
+					if policy == job.KeepNewest { // this policy never cancels a job that has already run
+						h.wantJobState(old, job.Pending)
+					} else {
+						h.wantJobState(old, job.Cancelled)
+					}
 				})
 			})
 		}
@@ -92,4 +96,22 @@ func TestWhenFullAppliesToJobsThatAreNotInMemory(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestDropDoesNotCancelARetry(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		a := h.connectAgent("a", 10)
+		a.sendHeartbeat()
+		spec := model.Spec{Rate: []job.Rate{{Key: "k", N: 1, Per: 5 * job.Second, WhenFull: job.DropWhenFull}}}
+		id := h.submitJob(spec)
+		fence := a.acceptOnlyDispatch().Fence
+		a.releaseAttempt(id)
+		h.mustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Pending})
+		h.wantJobState(h.submitJob(spec), job.Cancelled)
+		h.advanceClock(4 * time.Second)
+		h.wantJobState(id, job.Pending)
+		h.advanceClock(2 * time.Second)
+		h.wantJobState(id, job.Dispatched)
+	})
 }

@@ -15,13 +15,13 @@ type WhenFull uint8
 const (
 	// QueueWhenFull makes the job wait until the limit has capacity.
 	QueueWhenFull WhenFull = iota
-	// DropWhenFull cancels the job. A job that has saved durable steps or a checkpoint waits instead.
+	// DropWhenFull cancels the job. A job whose handler has already run waits instead.
 	DropWhenFull
 	// CancelOldest makes room for the waiting job by cancelling the running job that was submitted
 	// first. It does not cancel a running job that was submitted after the waiting job.
 	CancelOldest
 	// KeepNewest makes the job wait and cancels older jobs that are waiting for the same limit. It
-	// does not cancel a job that has saved durable steps or a checkpoint.
+	// does not cancel a job whose handler has already run.
 	KeepNewest
 )
 

@@ -103,6 +103,14 @@ type RateLimitUpdate struct {
 	Units int64 `msg:"u,omitempty"`
 }
 
+// RateRefund reverses an attempt's charge to the rate limiter Key. It is ignored if a job with that
+// key was dispatched after the attempt.
+type RateRefund struct {
+	Key model.Key `msg:"k"`
+	// Micros is how much earlier the next job may start, in microseconds.
+	Micros int64 `msg:"n"`
+}
+
 // Assignable is a command in which the leader may have assigned jobs to agents.
 type Assignable interface {
 	Command
@@ -214,6 +222,8 @@ type FinishAttempt struct {
 	// If the inbox has other messages, or the run has advanced in the meantime, NextTransition is
 	// ignored and a later entry advances the run.
 	NextTransition *AdvanceRun `msg:"th,omitempty"`
+	// RateRefunds returns the rate units of an attempt whose handler never started.
+	RateRefunds []RateRefund `msg:"rr,omitempty"`
 }
 
 // Kind implements Command.

@@ -853,8 +853,8 @@ func (z Expire) Msgsize() (s int) {
 func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(13)
-	var zb0001Mask uint16 /* 13 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.RunAt == 0 {
 		zb0001Len--
@@ -891,6 +891,10 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.NextTransition == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
+	}
+	if len(z.RateRefunds) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -974,6 +978,23 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "NextTransition")
 					return
 				}
+			}
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "rr"
+			o = append(o, 0xa2, 0x72, 0x72)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.RateRefunds)))
+			if uint32(len(z.RateRefunds)) > zbb7e218elimitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0002 := range z.RateRefunds {
+				// map header, size 2
+				// string "k"
+				o = append(o, 0x82, 0xa1, 0x6b)
+				o = msgp.AppendString(o, string(z.RateRefunds[za0002].Key))
+				// string "n"
+				o = append(o, 0xa1, 0x6e)
+				o = msgp.AppendInt64(o, z.RateRefunds[za0002].Micros)
 			}
 		}
 	}
@@ -1176,6 +1197,66 @@ func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "rr":
+			var zb0011 uint32
+			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RateRefunds")
+				return
+			}
+			if zb0011 > zbb7e218elimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.RateRefunds) >= int(zb0011) {
+				z.RateRefunds = (z.RateRefunds)[:zb0011]
+			} else {
+				z.RateRefunds = make([]RateRefund, zb0011)
+			}
+			for za0002 := range z.RateRefunds {
+				var zb0012 uint32
+				zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RateRefunds", za0002)
+					return
+				}
+				if zb0012 > zbb7e218elimitMaps {
+					err = msgp.ErrLimitExceeded
+					return
+				}
+				for zb0012 > 0 {
+					zb0012--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "RateRefunds", za0002)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "k":
+						{
+							var zb0013 string
+							zb0013, bts, err = msgp.ReadStringBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "RateRefunds", za0002, "Key")
+								return
+							}
+							z.RateRefunds[za0002].Key = model.Key(zb0013)
+						}
+					case "n":
+						z.RateRefunds[za0002].Micros, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "RateRefunds", za0002, "Micros")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "RateRefunds", za0002)
+							return
+						}
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1205,6 +1286,10 @@ func (z *FinishAttempt) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += z.NextTransition.Msgsize()
+	}
+	s += 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.RateRefunds {
+		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.RateRefunds[za0002].Key)) + 2 + msgp.Int64Size
 	}
 	return
 }
@@ -1640,6 +1725,75 @@ func (z *RateLimitUpdate) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z RateLimitUpdate) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(string(z.Key)) + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z RateRefund) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 2
+	// string "k"
+	o = append(o, 0x82, 0xa1, 0x6b)
+	o = msgp.AppendString(o, string(z.Key))
+	// string "n"
+	o = append(o, 0xa1, 0x6e)
+	o = msgp.AppendInt64(o, z.Micros)
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *RateRefund) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zbb7e218elimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "k":
+			{
+				var zb0002 string
+				zb0002, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Key")
+					return
+				}
+				z.Key = model.Key(zb0002)
+			}
+		case "n":
+			z.Micros, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Micros")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z RateRefund) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(string(z.Key)) + 2 + msgp.Int64Size
 	return
 }
 

@@ -41,15 +41,20 @@ func ConstraintKeyOf(s *Spec) ConstraintKey {
 // ConstraintKey returns the encoded constraints under which the job is dispatched.
 //
 // The policies job.DropWhenFull and job.KeepNewest never cancel a running job, so they must not
-// cancel a job that has saved progress. For such a job, they are replaced with job.QueueWhenFull.
+// cancel a job that has already run. For such a job, they are replaced with job.QueueWhenFull. A rate
+// limit's policy is also replaced after a revoked attempt, which may have used up the limit itself.
+//
+// Only finished attempts count, so that a dispatch does not change the job's key.
 func (j *Job) ConstraintKey() ConstraintKey {
-	if !j.HasSavedProgress() {
+	hasRun := j.AttemptsDropped > 0 || j.HasSavedProgress() ||
+		slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool { return a.Outcome != 0 && a.Outcome != job.OutcomeRevoked })
+	if !hasRun && (len(j.Attempts) == 0 || j.Attempts[0].Outcome == 0) {
 		return ConstraintKeyOf(j.Spec)
 	}
 	s := *j.Spec
 	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
 	for i := range s.Concurrency {
-		if c := &s.Concurrency[i]; c.WhenFull != job.CancelOldest {
+		if c := &s.Concurrency[i]; hasRun && c.WhenFull != job.CancelOldest {
 			c.WhenFull = job.QueueWhenFull
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -35,6 +36,7 @@ type modelJob struct {
 	tenant   string
 	priority int
 	units    map[string]int // by concurrency key
+	rates    []job.Rate
 	duration time.Duration
 	// stream identifies the backlog that the job belongs to, or is empty.
 	stream string
@@ -162,6 +164,9 @@ func (m *slotModel) submit(j *modelJob) {
 		list, _ := body["concurrency"].([]jsonObject)
 		body["concurrency"] = slices.Insert(list, m.rand.IntN(len(list)+1), jsonObject{"key": key, "units": j.units[key]})
 	}
+	if len(j.rates) > 0 {
+		body["rate"] = j.rates
+	}
 	if j.tenant != "" {
 		body["fairness_key"] = j.tenant
 	}
@@ -270,6 +275,72 @@ func (m *slotModel) checkWaitingJobs() (wasted bool) {
 	}
 	large := slices.DeleteFunc(slices.Clone(m.waiting), func(j *modelJob) bool { return j.stream != "" })
 	return len(m.running) < m.slots && slices.ContainsFunc(m.waiting, func(j *modelJob) bool { return j.stream != "" && m.fits(j, large) })
+}
+
+// TestSeveralRatesModel keeps a backlog on every rate key, and adds jobs that need several keys.
+// These jobs must not starve, and each key must be neither exceeded nor left idle.
+func TestSeveralRatesModel(t *testing.T) {
+	t.Parallel()
+	runSlotModel(t, testenv.NormalOrLong[uint64](2, 100), func(m *slotModel, seed uint64) {
+		m.startAgents(10)
+		// A job misses two turns, or eight behind other tenants, and then waits for its slowest key.
+		const slowest = time.Second
+		tenants, maxWait := []string{"", "", ""}, 4*slowest
+		if seed%2 == 0 {
+			tenants, maxWait = []string{"x", "y", "z"}, 12*slowest
+		}
+		var streams []modelJob
+		for i, key := range []string{"a", "b", "c"} {
+			rate := job.Rate{Key: key, N: 1, Per: job.DurationOf(slowest / time.Duration(1+m.rand.IntN(2)))}
+			streams = append(streams, modelJob{stream: key, tenant: tenants[i], priority: 1, rates: []job.Rate{rate}, duration: modelTick})
+			m.refill(streams[i], 3)
+			time.Sleep(time.Duration(50+m.rand.IntN(150)) * time.Millisecond) // the keys are out of phase
+		}
+		var several *modelJob
+		from := time.Now()
+		for time.Since(from) < 30*time.Second && m.failureCount.Load() == 0 {
+			for _, s := range streams {
+				m.refill(s, 3)
+			}
+			m.mu.Lock()
+			waiting := slices.Contains(m.waiting, several)
+			m.mu.Unlock()
+			if !waiting {
+				several = &modelJob{tenant: pickOne(m.rand, tenants...), priority: 5, duration: modelTick, firstSince: time.Now()}
+				for _, i := range m.rand.Perm(len(streams))[:2+m.rand.IntN(2)] {
+					several.rates = append(several.rates, streams[i].rates...)
+				}
+				m.submit(several)
+			} else if time.Since(several.firstSince) > maxWait {
+				m.failf("a job with the rates %v has waited for %s", several.rates, maxWait)
+			}
+			time.Sleep(modelTick)
+		}
+		for _, s := range streams {
+			m.checkStartIntervals(s.rates[0])
+		}
+	})
+}
+
+// checkStartIntervals checks the time between the starts on a busy rate key with a burst of 1. A
+// reservation may keep the key idle for one interval.
+func (m *slotModel) checkStartIntervals(rate job.Rate) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var starts []time.Time
+	for _, j := range m.jobs {
+		if !j.startedAt.IsZero() && slices.Contains(j.rates, rate) {
+			starts = append(starts, j.startedAt)
+		}
+	}
+	slices.SortFunc(starts, time.Time.Compare)
+	starts = append(starts, time.Now())
+	for i := 2; i < len(starts); i++ { // the first start may have waited for a heartbeat
+		gap, interval := starts[i].Sub(starts[i-1]), rate.Per.Duration()
+		if gap > 2*interval+deliveryTolerance || gap < interval-deliveryTolerance && i < len(starts)-1 {
+			m.failf("starts on rate key %s are %s apart, want %s to %s", rate.Key, gap, interval, 2*interval)
+		}
+	}
 }
 
 // TestFairnessModel lets tenants with different weights and job durations compete for slots, for a
