@@ -65,9 +65,11 @@ func (ha *harness) checkLimits(ctx context.Context, events []job.Event, records 
 	}
 	peak := checkConcurrencyLimit(slices.DeleteFunc(slices.Clone(records), func(r executionRecord) bool { return !limited[r.Job] }), pauses, concurrencyLimit, ha.violations)
 
+	// A revoked attempt does not count as a start, because its units may have been refunded.
 	var starts []job.Time
-	for _, ev := range events {
-		if ev.Type == job.JobDispatched && ev.JobType == rateLimitedType {
+	for i, ev := range events {
+		revoked := func(o job.Event) bool { return o.Type == job.JobRevoked && o.Job == ev.Job && o.Fence == ev.Fence }
+		if ev.Type == job.JobDispatched && ev.JobType == rateLimitedType && !slices.ContainsFunc(events[i:], revoked) {
 			starts = append(starts, ev.Time)
 		}
 	}
