@@ -130,7 +130,7 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	if i := slices.IndexFunc(ev.def.steps, ev.keepsComputedAgents); changesInput && i >= 0 {
 		id := ev.def.steps[i].id
 		return job.Errorf(job.Conflict, "input_fixed", "the input of run %d cannot change, because step %s would keep the agents that it selected with the old input", ev.run.ID, id).
-			WithHint("retry from step %s to select the agents again, or start a new run", id)
+			WithHint("start a new run with the new input; a retry keeps the results that came from the old input")
 	}
 	ev.reopenLists(ev.def.mainSteps)
 	ev.clearLists(ev.def.finallySteps)

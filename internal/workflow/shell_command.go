@@ -437,7 +437,11 @@ func (c *injectionChecker) rejectPossibleOption(operand string) {
 // checkProgram checks the arguments of the named program. It returns true if the program is a shell
 // or an interpreter. The caller then does not need to look for other programs among the arguments.
 func (c *injectionChecker) checkProgram(name string, args []string) bool {
-	c.spend(1 + len(args)/4)
+	size := 0 // behind a wrapper, each word may name a program that scans all later words
+	for _, arg := range args {
+		size += 4 + len(arg)
+	}
+	c.spend(1 + size/16)
 	if spec, ok := interpreters[name]; ok {
 		c.checkInterpreter(spec, args)
 		return true
@@ -526,7 +530,7 @@ func (c *injectionChecker) checkShell(args []string) {
 	inline, fromStdin := false, false
 	for len(args) > 0 {
 		arg := args[0]
-		if unknownOptionPattern.MatchString(arg) {
+		if c.isUnknownOption(arg) {
 			c.checkAfterUnknownOption(args[1:], true)
 		}
 		if !strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "+") {
@@ -544,7 +548,10 @@ func (c *injectionChecker) checkShell(args []string) {
 			inline, fromStdin = inline || strings.Contains(arg, "c"), fromStdin || strings.Contains(arg, "s")
 			values = strings.Count(arg, "o") + strings.Count(arg, "O")
 		}
-		args = args[min(values, len(args)):]
+		if values = min(values, len(args)); slices.ContainsFunc(args[:values], c.isUnknownOption) {
+			c.checkAfterUnknownOption(args[values:], true) // the value can split into further options
+		}
+		args = args[values:]
 	}
 	switch {
 	case inline && len(args) > 0:
@@ -556,11 +563,20 @@ func (c *injectionChecker) checkShell(args []string) {
 	}
 }
 
+// isUnknownOption reports whether a word matches unknownOptionPattern, and charges for the match.
+func (c *injectionChecker) isUnknownOption(word string) bool {
+	c.spend(len(word))
+	return unknownOptionPattern.MatchString(word)
+}
+
 // checkInterpreter checks the arguments of a program in interpreters.
 func (c *injectionChecker) checkInterpreter(spec interpreterOptions, args []string) {
 	// While expectsCode is set, every word up to and including the next operand may be code, as in
 	// "node -p -e CODE". The previous option is remembered if it might take a value.
 	inline, expectsCode, previous := false, false, ""
+	if spec.lastOption && slices.Contains(args, "-i") { // Python then reads more code from stdin
+		c.checkStdin(false)
+	}
 	for ; len(args) > 0; args = args[1:] {
 		arg := args[0]
 		isOption := strings.HasPrefix(arg, "-") && arg != "-"
@@ -571,7 +587,7 @@ func (c *injectionChecker) checkInterpreter(spec interpreterOptions, args []stri
 				return
 			}
 		}
-		if unknownOptionPattern.MatchString(arg) && option == "" {
+		if c.isUnknownOption(arg) && option == "" {
 			c.checkAfterUnknownOption(args[1:], false)
 		}
 		switch {
@@ -596,7 +612,7 @@ func (c *injectionChecker) checkInterpreter(spec interpreterOptions, args []stri
 			if _, module, _ := strings.Cut(arg, "m"); module != "" {
 				args = append([]string{arg, module}, args[1:]...)
 			}
-			if len(args) > 1 && unknownOptionPattern.MatchString(args[1]) {
+			if len(args) > 1 && c.isUnknownOption(args[1]) {
 				c.checkAfterUnknownOption(args[2:], false)
 			}
 			c.checkCommand(args[1:])
@@ -690,7 +706,7 @@ func (c *injectionChecker) checkAwk(args []string) {
 			return
 		default:
 			c.reject(arg)
-			if strings.HasPrefix(arg, "-") || unknownOptionPattern.MatchString(arg) {
+			if strings.HasPrefix(arg, "-") || c.isUnknownOption(arg) {
 				inner.checkAfterUnknownOption(args[1:], false)
 				for _, file := range optionValues(args, 'f', "--file") {
 					c.checkScriptOperand([]string{file}, false)

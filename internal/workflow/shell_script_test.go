@@ -110,6 +110,26 @@ func TestShellScriptWorkLimit(t *testing.T) {
 	}
 }
 
+func TestRepeatedProgramNamesAreCharged(t *testing.T) {
+	for _, program := range []string{"perl, -I", "node, -a", "bash, -e", "su, -l", "env, -i"} {
+		source := fmt.Appendf(nil, `{workflow: w, steps: [{job: exec, with: {argv: [sudo, %s x, -%s, s.pl, "${{ input.x }}"]}}]}`,
+			strings.Repeat(program+", ", 1200), strings.Repeat("w", 400<<10))
+		if _, problems := workflow.Parse(source, workflow.ParseOptions{}); !strings.Contains(fmt.Sprint(problems), "too complex") {
+			t.Errorf("%s: got the problems %.200s, want the work limit", program, fmt.Sprint(problems))
+		}
+	}
+}
+
+func TestOptionsThatEnableMoreCode(t *testing.T) {
+	if parseScript(`bash -o $O "echo "@Q`) != nil {
+		t.Error("an expression after an unknown option value was accepted")
+	}
+	source := `{workflow: w, steps: [{job: exec, with: {argv: [python3, -i, -c, "1"], stdin: "${{ input.x }}"}}]}`
+	if d, _ := workflow.Parse([]byte(source), workflow.ParseOptions{}); d != nil {
+		t.Error("an expression in the stdin of python -i was accepted")
+	}
+}
+
 func TestShellScriptListLengths(t *testing.T) {
 	for script, anyLength := range map[string]bool{
 		"ls @L a": true, "sudo rm -- @L": true, "python3 -u app.py @L": true, "sh run.sh @L": true, "for i in @L; do :; done": true,
