@@ -1084,6 +1084,8 @@ export interface components {
             until?: string;
         };
         Steps: {
+            /** @description Unfinished sleeps and waits that the handler was not waiting for when the job was last suspended. They keep their deadlines, but do not wake the job. */
+            abandoned_waits?: components["schemas"]["StepWait"][];
             /** @description The finished steps, in order. */
             done?: components["schemas"]["Step"][];
             /** @description Signals that have been received but not yet consumed by a step. */
