@@ -39,6 +39,8 @@ type task struct {
 	depth, turn int
 	// race is the outermost race in which the task runs, or nil. See [raceEvents].
 	race *raceEvents
+	// raceDepth counts the races that enclose the task. Unlike race, it includes those of slow steps.
+	raceDepth int
 }
 
 type timer struct {
@@ -65,7 +67,7 @@ func (s *scheduler) spawnWhen(ready func() bool, body func()) (finished func() b
 	// Keep the tasks in depth-first order.
 	i := slices.Index(s.tasks, s.current) + 1
 	if parent := s.current; parent != nil {
-		t.depth, t.turn, t.race = parent.depth+1, parent.turn, parent.race
+		t.depth, t.turn, t.race, t.raceDepth = parent.depth+1, parent.turn, parent.race, parent.raceDepth
 		for i < len(s.tasks) && s.tasks[i].depth > parent.depth {
 			i++
 		}

@@ -375,8 +375,11 @@ func (at execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
 			return stoppedResult
 		}
 	case "until":
-		due := at.startTimer(&timer{left: s.Delay, isUntil: true})
-		if at.await(func() bool { return due() && !at.paused || at.scope.stopped() }); !due() || at.paused {
+		t, isInRace := &timer{left: s.Delay, isUntil: true}, at.current.raceDepth > 0
+		due := at.startTimer(t)
+		// Outside a race, an overdue timer competes with nothing. It fires in any order when the pause ends.
+		at.await(func() bool { return !at.paused && (due() || t.overdue && !isInRace) || at.scope.stopped() })
+		if at.paused || !due() && at.scope.stopped() {
 			return stoppedResult
 		}
 	case "set":
@@ -422,6 +425,9 @@ func (at execContext) race(s *Step, x *execution) result {
 		t.race = &raceEvents{slowStepEndedAt: -1}
 		defer func() { t.race = nil }()
 	}
+	owner := at.current
+	owner.raceDepth++
+	defer func() { owner.raceDepth-- }()
 	winner, counted := stoppedResult, s.Lists
 	var tasks []func() bool
 	for i, branch := range s.Lists {
