@@ -160,7 +160,11 @@ func (tb *attemptTable) armDeadlineTimer(att *attempt) {
 		// The acknowledgment, timeout and cancellation deadlines apply only while the agent is
 		// connected. The attempts of a disconnected agent end when its lease expires.
 		for _, at := range [...]time.Duration{att.ackDeadline, att.timeoutAt, att.cancelGraceDeadline} {
-			if at != 0 && (earliest == 0 || at < earliest) {
+			if at == 0 {
+				continue
+			}
+			// They are postponed while the leader waits for a result that the agent has announced.
+			if at = max(at, att.awaitResultUntil); earliest == 0 || at < earliest {
 				earliest = at
 			}
 		}

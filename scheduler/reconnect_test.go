@@ -52,6 +52,23 @@ func TestReconnect(t *testing.T) {
 		})
 	})
 
+	t.Run("a deadline that passes while the leader waits for a result is postponed", func(t *testing.T) {
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("x", 1)
+			id := h.submitJob(model.Spec{})
+			d := a.acceptOnlyDispatch()
+			a.disconnect()
+			a.releaseAttempt(id)
+			a.hello.UnackedResults = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
+			a.connect()
+			h.mustApply(&command.Cancel{Job: id})
+			h.advanceClock(14 * time.Second) // past the grace period, but within the lease
+			h.wantJobState(id, job.Dispatched)
+			a.completeAttempt(d)
+			h.wantJobState(id, job.Completed)
+		})
+	})
+
 	t.Run("an attempt missing from the hello is lost immediately", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)

@@ -22,6 +22,8 @@ func (t *leaderTerm) timerLoop(ctx context.Context) error {
 			now := t.clock.now()
 			for tm := t.timers.PopDue(now); tm != nil; tm = t.timers.PopDue(now) {
 				t.handleTimer(tm.Owner, now, fx)
+				// A handler that sets its timer to a past time must not keep this loop, and the lock, forever.
+				t.timers.PostponeIfDue(tm, now, time.Millisecond)
 			}
 			wait = t.timers.PrepareSleep(now)
 		})

@@ -45,6 +45,13 @@ func (q *Queue) Set(tm *Timer, at time.Duration) {
 	}
 }
 
+// PostponeIfDue makes tm expire after the given delay, if it is set and has already expired.
+func (q *Queue) PostponeIfDue(tm *Timer, now, delay time.Duration) {
+	if tm.InHeap() && tm.deadline <= now {
+		q.Set(tm, now+delay)
+	}
+}
+
 // Stop removes tm. It does nothing if tm is not set.
 func (q *Queue) Stop(tm *Timer) { minheap.Remove(&q.heap, tm, dueBefore) }
 

@@ -64,3 +64,17 @@ func TestOnlyAnEarlierTimerWakesTheConsumer(t *testing.T) {
 		t.Error("an earlier timer did not wake the consumer")
 	}
 }
+
+func TestPostponeIfDue(t *testing.T) {
+	t.Parallel()
+	var q Queue
+	var unset, due, later Timer
+	q.Set(&due, 5)
+	q.Set(&later, 20)
+	for _, tm := range []*Timer{&unset, &due, &later} {
+		q.PostponeIfDue(tm, 10, 1)
+	}
+	if q.PopDue(10) != nil || q.PopDue(11) != &due || q.PopDue(19) != nil || q.PopDue(20) != &later {
+		t.Error("want only the expired timer postponed")
+	}
+}
