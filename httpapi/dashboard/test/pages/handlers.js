@@ -24,12 +24,13 @@ async function takeOrders({ url, namespace }) {
       if (dispatch) send({ ack: attempt });
       if (dispatch && steps.length === 0) {
         send({ step: { ...attempt, name: "charge", result: "ch_7" } });
-      } else if (steps.length === 2) {
+      } else if (step_ack?.pending) {
+        send({ result: { ...attempt, outcome: "snoozed", waits: ["approval"] } });
+      } else if (step_ack?.name === "approval") {
         send({ chunk: { ...attempt, data: "<b>packed</b>" } });
-        send({ result: { ...attempt, outcome: "completed", result: steps[1].result } });
+        send({ result: { ...attempt, outcome: "completed", result: step_ack.result } });
       } else if (job) {
-        const wait = { step: "signal approved 1", signal: "approved" };
-        send({ result: { ...attempt, outcome: "snoozed", snooze_ms: 3_600_000, wait } });
+        send({ step: { ...attempt, name: "approval", wait: { signal: "approved", timeout_ms: 3_600_000 } } });
       }
     }
   });
