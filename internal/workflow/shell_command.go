@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"path"
 	"regexp"
 	"slices"
@@ -574,13 +575,13 @@ func (c *injectionChecker) checkInterpreter(spec interpreterOptions, args []stri
 	// While expectsCode is set, every word up to and including the next operand may be code, as in
 	// "node -p -e CODE". The previous option is remembered if it might take a value.
 	inline, expectsCode, previous := false, false, ""
-	if spec.lastOption && slices.Contains(args, "-i") { // Python then reads more code from stdin
-		c.checkStdin(false)
-	}
 	for ; len(args) > 0; args = args[1:] {
 		arg := args[0]
 		isOption := strings.HasPrefix(arg, "-") && arg != "-"
 		option, takesNext := spec.classifyOption(arg)
+		if flags, _, _ := strings.Cut(arg, cmp.Or(option, "=")); arg == "--interactive" || isOption && arg[1] != '-' && strings.Contains(flags, "i") {
+			c.checkStdin(false) // an interactive interpreter reads more code from stdin
+		}
 		if expectsCode {
 			c.reject(arg)
 			if spec.lastOption {
@@ -605,6 +606,9 @@ func (c *injectionChecker) checkInterpreter(spec interpreterOptions, args []stri
 			}
 			// The word is the script's path, unless it is the value of the previous option.
 			mayBeValue := strings.HasPrefix(previous, "--") || previous != "" && !strings.ContainsAny(arg, "./")
+			if mayBeValue && !inline {
+				c.withCause("the word after an option could be its value, so the program might read its script from stdin; put -- before the script's path").checkStdin(false)
+			}
 			if !mayBeValue || len(args) == 1 || strings.IndexAny(args[1], "-"+expansionMarker) != 0 {
 				return
 			}
@@ -631,7 +635,7 @@ func (c *injectionChecker) checkInterpreter(spec interpreterOptions, args []stri
 				return
 			}
 			expectsCode = expectsCode || takesNext
-			inline = inline || !strings.EqualFold(option, "m") // Perl's -M only loads a module
+			inline = inline || !strings.EqualFold(option, "m") && option != "--import" // these only load a module
 		}
 		if previous = ""; isOption && option == "" && !strings.Contains(arg, "=") {
 			previous = arg

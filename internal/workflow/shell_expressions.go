@@ -227,10 +227,10 @@ func (m *payloadMarker) report(index int, cause string) {
 	m.reported[index] = true
 	// The checker does not always know whether the script evaluates the value, so the advice must be
 	// safe in every position.
-	advice := `in arithmetic, [[ -gt ]], eval, and a script's sh -c or ssh command, neither quote() nor a variable is safe, ` +
-		`so declare the input as an integer, or limit it to letters and digits with a pattern and pass it in env; ` +
-		`for a remote command, make ssh the program in argv and quote() the remote command's arguments; ` +
-		`elsewhere, pass the value in env and read it as data, as in echo "$NAME" (ssh, sudo and containers do not forward env)`
+	advice := `pass the value in env and read it as data, as in echo "$NAME" (ssh, sudo and containers do not forward env); ` +
+		`in arithmetic, [[ -gt ]], eval, and a script's sh -c or ssh command, neither quote() nor a variable is safe, ` +
+		`so declare the input as an integer, or limit it to letters and digits with a pattern; ` +
+		`for a remote command, make ssh the program in argv and quote() the remote command's arguments`
 	if cause != "" {
 		advice = cause + "; " + advice
 	} else if m.isQuoteCall(index) {

@@ -124,9 +124,15 @@ func TestOptionsThatEnableMoreCode(t *testing.T) {
 	if parseScript(`bash -o $O "echo "@Q`) != nil {
 		t.Error("an expression after an unknown option value was accepted")
 	}
-	source := `{workflow: w, steps: [{job: exec, with: {argv: [python3, -i, -c, "1"], stdin: "${{ input.x }}"}}]}`
-	if d, _ := workflow.Parse([]byte(source), workflow.ParseOptions{}); d != nil {
-		t.Error("an expression in the stdin of python -i was accepted")
+	for argv, stdinIsData := range map[string]bool{
+		`python3, -i, -c, "1"`: false, "python3, -Bi, a.py": false, `node, -i, -e, "1"`: false, "node, --interactive, a.js": false,
+		"node, --input-type, module": false, "node, --env-file, a.env": false, "node, --import, fs": false,
+		"python3, -u, a.py": true, "python3, a.py, -i": true, `python3, "-cimport sys"`: true, "node, --no-warnings, --, a.js": true,
+	} {
+		source := fmt.Appendf(nil, `{workflow: w, steps: [{job: exec, with: {argv: [%s], stdin: "${{ input.x }}"}}]}`, argv)
+		if d, _ := workflow.Parse(source, workflow.ParseOptions{}); (d != nil) != stdinIsData {
+			t.Errorf("%s with an expression in stdin: got accepted = %t, want %t", argv, d != nil, stdinIsData)
+		}
 	}
 }
 
