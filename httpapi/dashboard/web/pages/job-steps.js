@@ -39,11 +39,14 @@ export function Steps({ job }) {
       )}
       ${
         !job.finished_at &&
-        waits.map((wait) => html`<li class="waits">
-          <b>${wait.step}</b> is waiting
-          ${wait.signal && html` for signal <b>${wait.signal}</b>`}${wait.until && html` until <${Time} at=${wait.until} />`}${" "}
-          ${wait.signal && hasPermission("submit") && html`<button type="button" onClick=${() => send(wait.signal ?? "")}>Send signal</button>`}
-        </li>`)
+        waits.map(
+          (wait) =>
+            html`<li class="waits">
+              <b>${wait.step}</b> is waiting
+              ${wait.signal && html` for signal <b>${wait.signal}</b>`}${wait.until && html` until <${Time} at=${wait.until} />`}${" "}
+              ${wait.signal && hasPermission("submit") && html`<button type="button" onClick=${() => send(wait.signal ?? "")}>Send signal</button>`}
+            </li>`,
+        )
       }
     </ol>
     ${signals.length > 0 && html`<p class="dim">Signals received but not yet consumed: ${signals.map((/** @type {any} */ s) => s.name).join(", ")}</p>`}
