@@ -33,10 +33,6 @@ const (
 	waitPollInterval = 500 * time.Millisecond
 )
 
-// maxReplayDelay limits how long new steps and waits are held back while an attempt replays the steps
-// of earlier attempts. The handler may never reach some of them, for example if its code has changed.
-const maxReplayDelay = 2 * time.Second
-
 // enclosingStepKey is the context key for the name of the step whose function received the context.
 type enclosingStepKey struct{}
 
@@ -52,11 +48,6 @@ type stepState struct {
 	// recorded indexes completedEarlier by name. The maps are nil until the first step begins.
 	recorded  map[string]*wire.CompletedStep
 	usedNames map[string]bool
-	// unreached holds the names in completedEarlier and pendingEarlier that the handler has yet to
-	// use. replayed is closed when there are none left. awaitReplay also stops waiting at replayDeadline.
-	unreached      map[string]bool
-	replayed       chan struct{}
-	replayDeadline time.Time
 	// acks has an entry for each step or wait in progress. wakeTimes has an entry for each of those
 	// that the cluster has recorded as a pending wait. The zero time means that there is no deadline.
 	acks      map[string]chan *wire.StepAck
@@ -93,52 +84,42 @@ func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep
 	if s.recorded == nil {
 		s.initialize()
 	}
-	if s.unreached[name] {
-		if delete(s.unreached, name); len(s.unreached) == 0 {
-			close(s.replayed)
-		}
-	}
 	s.usedNames[name], s.isConcurrent = true, s.isConcurrent || isConcurrent
 	if s.recorded[name] == nil {
 		s.acks[name] = make(chan *wire.StepAck, 1)
 	}
 	s.restartGracePeriod()
-	return s.recorded[name], nil
+	return s.recorded[name], s.recordedCancellation(s.recorded[name])
 }
 
 // initialize creates the maps. The caller holds s.mu.
 func (s *stepState) initialize() {
 	s.recorded, s.usedNames = make(map[string]*wire.CompletedStep, len(s.completedEarlier)), make(map[string]bool)
 	s.acks, s.wakeTimes = make(map[string]chan *wire.StepAck), make(map[string]time.Time)
-	s.unreached, s.replayed = make(map[string]bool), make(chan struct{})
 	for i := range s.completedEarlier {
-		step := &s.completedEarlier[i]
-		s.recorded[step.Name], s.unreached[step.Name] = step, true
-	}
-	for _, name := range s.pendingEarlier {
-		s.unreached[name] = true
+		s.recorded[s.completedEarlier[i].Name] = &s.completedEarlier[i]
 	}
 }
 
-// awaitReplay blocks a new step or wait until the handler has reached everything that earlier attempts
-// reached, or until ctx ends. A recorded outcome may have made the handler cancel the caller's
-// goroutine, which must not get further this time.
-func (s *stepState) awaitReplay(ctx context.Context) {
-	s.mu.Lock()
-	if len(s.unreached) == 0 {
-		s.mu.Unlock()
-		return
+// A step, sleep or wait that another step's recorded failure has cancelled is recorded as failed, with
+// this kind and message. Later attempts return that other step's StepError for it.
+const (
+	cancelledStepKind    = "step_cancelled"
+	cancelledStepMessage = "cancelled because step %q failed"
+)
+
+// recordedCancellation returns the StepError that cancelled a step in an earlier attempt, or nil. The
+// step may be nil. The caller holds s.mu.
+func (s *stepState) recordedCancellation(step *wire.CompletedStep) error {
+	if step == nil || step.Error == nil || step.Error.Kind != cancelledStepKind {
+		return nil
 	}
-	if s.replayDeadline.IsZero() {
-		s.replayDeadline = time.Now().Add(s.limitByTimeout(maxReplayDelay))
+	var name string
+	_, _ = fmt.Sscanf(step.Error.Message, cancelledStepMessage, &name)
+	if cause := s.recorded[name]; cause != nil && cause.Error != nil {
+		return newStepError(name, cause.Error)
 	}
-	delay := time.Until(s.replayDeadline)
-	s.mu.Unlock()
-	select {
-	case <-s.replayed:
-	case <-time.After(delay):
-	case <-ctx.Done():
-	}
+	return newStepError(step.Name, step.Error)
 }
 
 // limitByTimeout shortens a delay so that it cannot make the attempt time out.
@@ -194,7 +175,7 @@ func (s *stepState) restartGracePeriod() {
 func (s *stepState) gracePeriod() time.Duration {
 	grace := sequentialGracePeriod
 	switch {
-	case slices.ContainsFunc(s.pendingEarlier, func(name string) bool { return s.unreached[name] }):
+	case slices.ContainsFunc(s.pendingEarlier, func(name string) bool { return !s.usedNames[name] }):
 		grace = replayGracePeriod
 	case s.isConcurrent:
 		grace = concurrentGracePeriod

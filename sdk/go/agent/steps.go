@@ -103,7 +103,7 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 //	}
 //
 // If ctx reaches a deadline that you set, TryStep records that as a failure too. If ctx is cancelled
-// with another step's StepError as the cause, TryStep returns that error and records nothing. If ctx
+// with another step's StepError as the cause, the step returns that error in every attempt. If ctx
 // ends for any other reason, or fn returns [Snooze], the attempt ends, so that no fallback can run. Once
 // fn has returned, TryStep waits for the cluster for up to five seconds after ctx has ended. A panic in
 // fn is not recorded.
@@ -132,7 +132,6 @@ func runStep[T any](ctx context.Context, name string, recordsFailure bool, fn fu
 		return decodeOutcome[T](&at.steps, name, recorded.Result, recorded.Error)
 	}
 	defer at.steps.finish(name)
-	at.steps.awaitReplay(ctx)
 	out, err := executeStep(ctx, at, name, recordsFailure, fn)
 	// A StepError is either this step's recorded failure, or the recorded failure that cancelled ctx.
 	// Later attempts get the same error in both cases.
@@ -144,8 +143,7 @@ func runStep[T any](ctx context.Context, name string, recordsFailure bool, fn fu
 
 // executeStep calls fn and records its outcome.
 func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFailure bool, fn func(ctx context.Context) (T, error)) (T, error) {
-	var zero T
-	var out T
+	var zero, out T
 	var err error
 	if ctx.Err() != nil {
 		err = fmt.Errorf("agent: the context has ended: %w", context.Cause(ctx))
@@ -158,6 +156,8 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 		if m.Result, err = encodeStepResult(out); err != nil {
 			return zero, at.steps.failJob("the result of step %q %w", name, err)
 		}
+	case at.cancellingFailure(ctx) != nil:
+		return zero, at.recordCancellation(ctx, name, at.cancellingFailure(ctx))
 	case !recordsFailure:
 		at.steps.noteStepError(err)
 		return zero, err
@@ -174,10 +174,8 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 		return zero, outErr
 	}
 	_, err = at.sendStep(ctx, m)
-	if err != nil && recordsFailure && at.ctx.Err() == nil { // only the caller's context has ended
-		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), lateAckTimeout)
-		defer cancel()
-		_, err = at.sendStep(detached, m)
+	if err != nil && at.ctx.Err() == nil && (recordsFailure || at.cancellingFailure(ctx) != nil) {
+		err = at.sendStepLate(ctx, m)
 	}
 	if err != nil {
 		return zero, err
@@ -185,8 +183,39 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 	return out, outErr
 }
 
-// lateAckTimeout is how long TryStep waits for its outcome to be recorded after its context has ended.
+// lateAckTimeout is how long sendStepLate waits for the cluster.
 const lateAckTimeout = 5 * time.Second
+
+// sendStepLate records an outcome that later attempts depend on, although ctx has ended. If it cannot,
+// it ends the attempt.
+func (at *attempt) sendStepLate(ctx context.Context, m wire.Step) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lateAckTimeout)
+	defer cancel()
+	if _, err := at.sendStep(ctx, m); err != nil {
+		return at.steps.endAttempt(fmt.Errorf("agent: the outcome of step %q was not recorded: %w", m.Name, err))
+	}
+	return nil
+}
+
+// cancellingFailure returns the recorded failure with which the handler cancelled ctx, or nil. Unlike
+// other causes, such a failure recurs in every attempt.
+func (at *attempt) cancellingFailure(ctx context.Context) *StepError {
+	if at.ctx.Err() != nil {
+		return nil
+	}
+	cause, _ := errors.AsType[*StepError](usableError(context.Cause(ctx)))
+	return cause
+}
+
+// recordCancellation records that cause has cancelled the named step, so that no later attempt runs
+// the step. It returns the step's error.
+func (at *attempt) recordCancellation(ctx context.Context, name string, cause *StepError) error {
+	failure := &wire.Failure{Kind: cancelledStepKind, Message: fmt.Sprintf(cancelledStepMessage, truncateText(cause.Step, job.MaxNameBytes))}
+	if err := at.sendStepLate(ctx, wire.Step{Name: name, Error: failure}); err != nil {
+		return err
+	}
+	return cause
+}
 
 // encodeStepResult encodes a result and checks the limits that a node enforces. The error's text
 // continues the phrase "the result of the step".
@@ -293,7 +322,7 @@ func ceilMillis(d time.Duration) int64 {
 	return int64((d-1)/time.Millisecond) + 1
 }
 
-// wait implements Sleep and WaitFor. It asks the cluster about the wait until the wait has ended.
+// wait implements Sleep and WaitFor.
 func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.JSON, error) {
 	recorded, err := at.steps.begin(ctx, name)
 	if err != nil {
@@ -303,7 +332,16 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 		return waitOutcome(w, recorded.Result, recorded.Error)
 	}
 	defer at.steps.finish(name)
-	if at.steps.awaitReplay(ctx); ctx.Err() != nil {
+	result, err := at.pollWait(ctx, name, w)
+	if cause := at.cancellingFailure(ctx); cause != nil && err != nil && !errors.Is(err, ErrNoSignal) {
+		return nil, at.recordCancellation(ctx, name, cause)
+	}
+	return result, err
+}
+
+// pollWait asks the cluster about a wait until the wait or ctx has ended.
+func (at *attempt) pollWait(ctx context.Context, name string, w wire.StepWait) (job.JSON, error) {
+	if ctx.Err() != nil {
 		return nil, at.contextError(ctx)
 	}
 	for {
