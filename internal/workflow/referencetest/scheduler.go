@@ -48,7 +48,7 @@ type timer struct {
 	pausable bool
 	// isUntil is set for the timer of an "until" step. If that timer runs out during a pause, it is
 	// overdue until the pause has ended and no task is ready.
-	isUntil, overdue bool
+	isUntil, isInRace, overdue bool
 }
 
 func always() bool { return true }

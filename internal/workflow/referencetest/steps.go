@@ -75,8 +75,10 @@ func (at execContext) mayStart() bool {
 
 // sleep waits for the given time. It returns false if the scope is stopped first.
 func (at execContext) sleep(ms int64) bool {
-	due := at.after(ms, true)
-	at.await(func() bool { return due() || at.scope.stopped() })
+	due, isInRace := at.after(ms, true), at.current.raceDepth > 0
+	// Even a zero delay ends after an "until" time that passed during a pause.
+	isOverdueRival := func(t *timer) bool { return isInRace && t.isInRace && t.overdue }
+	at.await(func() bool { return due() && !slices.ContainsFunc(at.timers, isOverdueRival) || at.scope.stopped() })
 	return !at.scope.stopped()
 }
 
@@ -375,10 +377,10 @@ func (at execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
 			return stoppedResult
 		}
 	case "until":
-		t, isInRace := &timer{left: s.Delay, isUntil: true}, at.current.raceDepth > 0
+		t := &timer{left: s.Delay, isUntil: true, isInRace: at.current.raceDepth > 0}
 		due := at.startTimer(t)
 		// Outside a race, an overdue timer competes with nothing. It fires in any order when the pause ends.
-		at.await(func() bool { return !at.paused && (due() || t.overdue && !isInRace) || at.scope.stopped() })
+		at.await(func() bool { return !at.paused && (due() || t.overdue && !t.isInRace) || at.scope.stopped() })
 		if at.paused || !due() && at.scope.stopped() {
 			return stoppedResult
 		}
