@@ -39,7 +39,7 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 	if !m.Approve {
 		ev.failWait(s, job.StepFailed, "rejected", "the approval was rejected"+describeActor(m.By, m.Text))
 	} else if len(st.Votes) >= a.Count {
-		ev.completeWait(s, approvalOutputJSON(st.Votes))
+		ev.completeWait(s, a.outputJSON(st.Votes))
 	}
 }
 
@@ -49,15 +49,18 @@ func (v *runView) hasSpaceForForm(form job.JSON) bool {
 	return len(form) <= alwaysInlineOutputBytes || len(form) <= maxFormBytes && v.runSizeBytes()+len(form) <= job.MaxRunSize
 }
 
-// approvalOutputJSON returns the output of an approval step. The output has the names of all
-// approvers, the most recent reason, and the most recently submitted form data.
-func approvalOutputJSON(votes []job.Vote) job.JSON {
+// outputJSON returns the output of the step. The output has the names of all approvers, the most
+// recent reason, and the most recently submitted form data. Without votes, the form has its defaults.
+func (a *approvalStep) outputJSON(votes []job.Vote) job.JSON {
 	var out struct {
 		By     []string `json:"by"`
 		Reason string   `json:"reason"`
 		Form   job.JSON `json:"form"`
 	}
 	out.By = []string{}
+	if a.formSchema != nil {
+		out.Form = a.formSchema.applyDefaults(job.JSON("{}"))
+	}
 	for i := range votes {
 		out.By = append(out.By, votes[i].By)
 		out.Reason = firstNonEmpty(votes[i].Reason, out.Reason)
