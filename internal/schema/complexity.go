@@ -49,6 +49,11 @@ var (
 	subschemaObjectKeywords = []string{"properties", "patternProperties", "dependentSchemas", "dependencies", "$defs", "definitions"}
 )
 
+// HoldsNamedSubschemas reports whether the value of a keyword maps names to subschemas.
+func HoldsNamedSubschemas(keyword string) bool {
+	return slices.Contains(subschemaObjectKeywords, keyword)
+}
+
 func isSchema(v any) bool {
 	switch v.(type) {
 	case bool, map[string]any:

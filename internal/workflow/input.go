@@ -52,9 +52,10 @@ func (in *compiledSchema) fieldType(name string) *cel.Type {
 // readInputSchema parses either a complete JSON Schema or the short form, which maps each field
 // name to its schema.
 //
-// The "open" argument affects only the short form. If it is true, a value may contain fields that
-// the schema does not declare. Expressions still cannot refer to those fields.
-func (p *parser) readInputSchema(n *yaml.Node, path string, open bool) *compiledSchema {
+// isOutput is set for the schema of a step's output, which cannot have defaults. With the short
+// form, an output may contain fields that the schema does not declare. Expressions still cannot
+// refer to those fields.
+func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *compiledSchema {
 	if n.Kind != yaml.MappingNode {
 		p.errorf(n, path, "%s must be an object that maps each field name to its schema, such as version: {type: string}", path)
 		return nil
@@ -70,8 +71,11 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, open bool) *compiled
 	if !ok {
 		return nil
 	}
+	if isOutput && !p.options.AlreadyStored {
+		p.rejectDefaults(n, path, !whole)
+	}
 	if !whole {
-		text = p.expandShortInput(n, path, open)
+		text = p.expandShortInput(n, path, isOutput)
 	}
 	s, fieldErrs := p.compileSchema(text)
 	for _, f := range fieldErrs {
@@ -94,13 +98,34 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, open bool) *compiled
 		in.fieldNames, in.fieldTypes, in.fieldDefaults = append(in.fieldNames, unescapeJSONString(name)), append(in.fieldTypes, celTypeOfSchema(value)), append(in.fieldDefaults, def)
 	})
 	other, present := jsonField(text, "additionalProperties")
-	in.rejectsUnknownFields = present && string(other) == "false" || open && !whole
+	in.rejectsUnknownFields = present && string(other) == "false" || isOutput && !whole
 	for i, def := range in.fieldDefaults {
 		if def != nil {
 			p.checkInputFieldDefault(n, path, in.fieldNames[i], schemas[i], def)
 		}
 	}
 	return in
+}
+
+// rejectDefaults reports each "default" keyword in n, at any depth. n is a schema or a list of
+// schemas. If hasNames is set, n instead maps names to schemas.
+func (p *parser) rejectDefaults(n *yaml.Node, path string, hasNames bool) {
+	if n.Kind != yaml.MappingNode {
+		for _, element := range n.Content {
+			p.rejectDefaults(element, path, false)
+		}
+		return
+	}
+	for pair := range slices.Chunk(n.Content, 2) {
+		switch key := pair[0].Value; {
+		case hasNames:
+			p.rejectDefaults(pair[1], joinPath(path, key), false)
+		case key == "default":
+			p.errorf(pair[0], joinPath(path, key), `"returns" cannot have a default, because a step's output is never changed; remove it, and use "required: false" for an optional field`)
+		case key != "const" && key != "enum" && key != "examples": // these keywords hold values, not schemas
+			p.rejectDefaults(pair[1], joinPath(path, key), schema.HoldsNamedSubschemas(key))
+		}
+	}
 }
 
 // compileSchema compiles a schema. It caches the result, so steps with the same schema share it.

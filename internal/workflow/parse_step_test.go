@@ -56,3 +56,24 @@ func TestEmptyWebhookSecretIsRejectedUnlessStored(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultInReturnsIsRejectedUnlessStored(t *testing.T) {
+	for returns, valid := range map[string]bool{
+		`{n: {type: integer, default: 1}}`:                                 false,
+		`{type: object, properties: {n: {default: 1}}}`:                    false,
+		`{type: string, default: a}`:                                       false,
+		`{n: {type: array, items: {properties: {m: {default: 1}}}}}`:       false,
+		`{n: {anyOf: [{type: string, default: a}]}}`:                       false,
+		`{n: {type: integer, required: false}}`:                            true,
+		`{default: {type: boolean}}`:                                       true,
+		`{n: {properties: {default: {type: string}}}}`:                     true,
+		`{n: {const: {default: 1}}, m: {enum: [{default: 1}, {else: 2}]}}`: true,
+	} {
+		for _, stored := range []bool{false, true} {
+			d, problems := workflow.Parse([]byte("{workflow: w, steps: [{job: a, returns: "+returns+"}]}"), workflow.ParseOptions{AlreadyStored: stored})
+			if (d != nil) != (valid || stored) || d == nil && !strings.Contains(fmt.Sprint(problems), "required: false") {
+				t.Errorf("%s, stored = %t: got the problems %v", returns, stored, problems)
+			}
+		}
+	}
+}
