@@ -59,7 +59,7 @@ func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 
 // startAttempt starts a new attempt or repetition of a step, or resumes the step's child run.
 func (ev *evaluator) startAttempt(s *step) {
-	if old := ev.stepState(s); old.Flags.Has(model.Resumable) && old.ConsecutiveFailures == 0 {
+	if old := ev.stepState(s); old.Flags.Has(model.Resumable) && old.ConsecutiveFailures == 0 && !ev.isOfDeletedWorkflow(old.Run) {
 		ev.reopenChild(s, 0, old.Run, model.RunRetry)
 		ev.beginAttempt(s)
 		return

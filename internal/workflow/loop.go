@@ -280,7 +280,7 @@ func (ev *evaluator) retryNextItem(s *step, items *jsonArray) {
 	l.RetryFromItem++
 	switch it := ev.scanItem(s.id, n); {
 	case it == nil || !it.State.Unsuccessful():
-	case it.Flags.Has(model.Resumable):
+	case it.Flags.Has(model.Resumable) && !ev.isOfDeletedWorkflow(it.Child):
 		l.Running++
 		ev.reopenChild(s, n, it.Child, model.RunRetry)
 	default:

@@ -213,6 +213,21 @@ func (ev *evaluator) reopenStep(s *step) {
 	}
 }
 
+// DeletionEnv is an Env in which workflows can be deleted.
+type DeletionEnv interface {
+	Env
+	// IsOfDeletedWorkflow reports whether the workflow of the given run was deleted. A new workflow
+	// with the same name makes no difference.
+	IsOfDeletedWorkflow(run job.ID) bool
+}
+
+// isOfDeletedWorkflow reports whether a child run has lost its definition. A retry cannot resume
+// such a child, and starts a new one instead.
+func (ev *evaluator) isOfDeletedWorkflow(child job.ID) bool {
+	env, ok := ev.env.(DeletionEnv)
+	return ok && env.IsOfDeletedWorkflow(child)
+}
+
 // markReopened moves a finished step back to the running state, and restarts its timeout.
 func (ev *evaluator) markReopened(s *step) *model.RunStep {
 	st := ev.mutableStep(s)

@@ -181,3 +181,28 @@ func TestRollbackContinuesAfterCompensationWorkflowIsRecreated(t *testing.T) {
 		})
 	}
 }
+
+// A child run cannot be resumed after its workflow was deleted, so a plain retry replaces it.
+func TestRetryReplacesChildOfRecreatedWorkflow(t *testing.T) {
+	for name, step := range map[string]string{
+		"step":      "{workflow: other}",
+		"item":      "{workflow: other, foreach: [1]}",
+		"repeat":    `{workflow: other, repeat: {until: "${{ true }}"}}`,
+		"iteration": "{foreach: [1], steps: [{workflow: other}]}",
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTestInBothModes(t, "{workflow: w, steps: [{job: before}, "+step+"]}", func(h *harness) {
+				h.setWorkflow("other", "steps: [{job: broken}]")
+				h.failingJobTypes["broken"] = true
+				id := h.startRun("{}")
+				h.executeJobsAndWantOutcome(id, job.RunFailed, "")
+				h.MustApply(&command.DeleteWorkflow{Name: "other"})
+				h.setWorkflow("other", "steps: [{job: fixed}]")
+
+				h.retryRun(id)
+				h.executeJobsAndWant("[fixed ]")
+				h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
+			})
+		})
+	}
+}

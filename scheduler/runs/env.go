@@ -82,6 +82,16 @@ func (e *runEnv) RunWithDefinition(id job.ID) (*workflow.Definition, *model.Run,
 	return d, r, e.envFor(r)
 }
 
+// IsOfDeletedWorkflow implements workflow.DeletionEnv.
+func (e *runEnv) IsOfDeletedWorkflow(id job.ID) bool {
+	r, _ := e.Run(id)
+	if r == nil {
+		return false
+	}
+	w := e.term.Machine.Workflow(model.KeyOf(r.Namespace, r.Workflow))
+	return w == nil || !w.OwnsRun(r)
+}
+
 // Now implements workflow.Env.
 func (e *runEnv) Now() job.Time { return e.now }
 
