@@ -42,6 +42,8 @@ type orderProgress struct {
 	// cancelledStep is a step whose work was cancelled although the run has no record of requesting
 	// that. An earlier leader may have fired a timer that stops the step, so such a timer is not held.
 	cancelledStep *step
+	// ancestorTimedOut caches the result of hasTimedOutAncestor, or is nil.
+	ancestorTimedOut *bool
 }
 
 // runsLeft returns how many more runs the transition may read.
@@ -97,6 +99,48 @@ func (ev *evaluator) isTimerHeld(timer *step, deadline job.Time) bool {
 // isEventHeld reports whether the step s must not receive an event with the given time yet.
 func (ev *evaluator) isEventHeld(s *step, at job.Time) bool {
 	return (&orderCheck{ev: ev, at: at}).isHeld(s)
+}
+
+// isAttemptHeld reports whether a due retry or repetition of s must not start, because an enclosing
+// run is about to stop s. The run then remains due.
+func (ev *evaluator) isAttemptHeld(s *step) bool {
+	st := ev.stepState(s)
+	if isOnTimeRepetition := st.ConsecutiveFailures == 0 && st.Until == ev.now; isOnTimeRepetition || s.isCleanup() {
+		return false // a repeat without a delay would otherwise read all ancestors for each repetition
+	}
+	if ev.order.ancestorTimedOut == nil {
+		ev.order.ancestorTimedOut = new(ev.hasTimedOutAncestor())
+	}
+	return *ev.order.ancestorTimedOut
+}
+
+// hasTimedOutAncestor reports whether an enclosing run has an expired timeout that can stop this
+// run. After an outage, this run may advance before that timeout has fired.
+func (ev *evaluator) hasTimedOutAncestor() bool {
+	c := orderCheck{ev: ev}
+	isExpired := func(deadline job.Time) bool { return deadline > 0 && deadline <= ev.now }
+	for v := ev.runView; v.run.Parent != nil; {
+		ref := v.run.Parent
+		if v = c.otherRun(v, ref.Run); v == nil || v.status.State.Ended() || v.isPaused() {
+			return false
+		}
+		s := v.def.ownStep(ref.Step)
+		if s == nil {
+			return false
+		}
+		if isExpired(v.status.Deadline) && !s.isCleanup() {
+			return true
+		}
+		for outer := s; outer != nil; outer = outer.parentGroup {
+			if v.hasTimer(outer) && isExpired(v.stepState(outer).Until) && timerCanStop(outer, s) {
+				return true
+			}
+		}
+		if s.isCleanup() {
+			return false
+		}
+	}
+	return false
 }
 
 // orderCheck searches for work that must precede one timer or event.

@@ -20,6 +20,12 @@ import (
 func (t *leaderTerm) findBlockingRun(ctx context.Context, a *leaderAction) (*model.Run, error) {
 	load := func(id job.ID) (*model.Run, error) {
 		r, err := t.Machine.WorkflowRun(ctx, id)
+		if err == nil && r.Deadline > 0 && r.Deadline <= t.wallNow() {
+			// The timeout may not have fired yet, for example after an outage. It stops the same steps
+			// as a cancellation.
+			r = new(*r)
+			r.CancelInInbox = true
+		}
 		return r, ignoreNotFound(err) // an aborted run can be deleted while its children clean up
 	}
 	r, err := load(a.run)

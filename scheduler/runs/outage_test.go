@@ -1,0 +1,74 @@
+package runs
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// After an outage, a new leader can advance a child run before the run whose timeout has passed.
+func TestNestedRetryDoesNotStartAfterTimeout(t *testing.T) {
+	const call = `{id: send, call: t, retry: {max_attempts: 2, initial: 30s}}` // fails, because the harness has no agents to call
+	for name, tc := range map[string]struct {
+		fields      string
+		wantAttempt bool
+		want        job.RunState
+	}{
+		"loop":           {`timeout: 1m, steps: [{foreach: [1], steps: [CALL]}]`, false, job.RunTimedOut},
+		"retried group":  {`timeout: 1m, steps: [{retry: {max_attempts: 2}, steps: [CALL]}]`, false, job.RunTimedOut},
+		"child workflow": {`timeout: 1m, steps: [{foreach: [1], steps: [{workflow: other}]}]`, false, job.RunTimedOut},
+		"group timeout":  {`steps: [{timeout: 1m, steps: [{foreach: [1], steps: [CALL]}]}]`, false, job.RunFailed},
+		"later timeout":  {`timeout: 1h, steps: [{foreach: [1], steps: [CALL]}]`, true, job.RunCompleted},
+		"finally":        {`timeout: 1m, steps: [{foreach: [1], steps: [{log: a, finally: [CALL]}]}]`, true, job.RunTimedOut},
+		"outer finally":  {`timeout: 1m, steps: [{log: a, finally: [{foreach: [1], steps: [CALL]}]}]`, true, job.RunTimedOut},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTestOnce(t, "{workflow: w, "+strings.ReplaceAll(tc.fields, "CALL", call)+"}", false, func(h *harness) {
+				h.setWorkflow("other", "steps: ["+call+"]")
+				id := h.startRun("{}")
+				time.Sleep(time.Second)
+				synctest.Wait()
+				h.stopTerm()
+				time.Sleep(2 * time.Minute)
+
+				ctx, r := h.t.Context(), h.getRun(id)
+				leader := &leaderTerm{Service: h.service}
+				for r.Step("send") == nil {
+					r = h.getRun((&runEnv{term: leader, ctx: ctx, run: r}).runningChildRunIDs()[0])
+				}
+				x, err := leader.computeTransitionThatFits(ctx, r, &runEnv{term: leader, ctx: ctx, run: r, now: leader.wallNow()})
+				if started := x != nil && len(x.leaderActions) > 0; started != tc.wantAttempt || err != nil {
+					h.t.Errorf("the retry started = %t with error %v, want %t", started, err, tc.wantAttempt)
+				}
+
+				server := h.restartWithSlowServer(8)
+				close(server.reply)
+				h.wantStateSoon(id, tc.want)
+				if sent := server.requests.Load() > 0; sent != tc.wantAttempt {
+					h.t.Errorf("the retry was sent = %t, want %t", sent, tc.wantAttempt)
+				}
+			})
+		})
+	}
+}
+
+// A queued request can get a slot before the leader has recorded the run's timeout.
+func TestUnrecordedTimeoutBlocksQueuedRequest(t *testing.T) {
+	const source = `{workflow: w, timeout: 1m, steps: [{id: send, call: t}, {log: a, needs: [], finally: [{id: cleanup, call: t}]}]}`
+	runTestOnce(t, source, false, func(h *harness) {
+		h.restartWithSlowServer(1)
+		id := h.startRun("{}")
+		synctest.Wait()
+		h.stopTerm()
+		time.Sleep(2 * time.Minute)
+		for step, want := range map[string]bool{"send": true, "cleanup": false} {
+			blocker, err := (&leaderTerm{Service: h.service}).findBlockingRun(h.t.Context(), &leaderAction{run: id, stepAttempt: stepAttempt{step: step}})
+			if blocked := blocker != nil; blocked != want || err != nil {
+				h.t.Errorf("step %s is blocked = %t with error %v, want %t", step, blocked, err, want)
+			}
+		}
+	})
+}
