@@ -116,3 +116,14 @@ func TestFairnessKeyOverridesDefaultExpression(t *testing.T) {
 		t.Errorf("got jobs %+v and error %+v, want one job with only the step's key", jobs, runErr)
 	}
 }
+
+// A compensation's own requires replaces the agent, so that another machine can undo the work.
+func TestCompensationRequiresReplacesAgent(t *testing.T) {
+	t.Parallel()
+	for requires, want := range map[string]string{"env=prod": "env=prod", "id=${{ item }},disk=ok": "id=test,disk=ok"} {
+		jobs, _ := submittedJobs(t, `on_failure: compensate, steps: [{job: t, agents: id=test, compensate: {job: u, requires: "`+requires+`"}}, {fail: x}]`, `{}`)
+		if len(jobs) != 2 || jobs[1].Requires != want {
+			t.Errorf("%s: got the jobs %+v, want a compensation that requires %s", requires, jobs, want)
+		}
+	}
+}
