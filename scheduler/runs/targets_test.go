@@ -53,3 +53,25 @@ steps:
 		}
 	})
 }
+
+// A disconnected agent may keep running a job until its lease expires. The step must not continue
+// before then, whatever unreachable_after is.
+func TestUnreachableAgentKeepsLeasedJob(t *testing.T) {
+	runTestOnce(t, "{workflow: w, steps: [{agents: {unreachable_after: 1m}, job: one}]}", false, func(h *harness) {
+		id := h.startRun("{}")
+		synctest.Wait()
+		item, err := h.Machine.RunItem(h.t.Context(), job.StepRef{Run: id, Step: h.getRun(id).Steps[0].ID, Item: 1})
+		if err != nil {
+			h.t.Fatal(err)
+		}
+		finish := h.dispatchAndBuildFinish(item.Job)
+		h.MustApply(&command.SetAgent{Agent: model.Agent{ID: "a", Status: job.AgentDisconnected}})
+		time.Sleep(2 * time.Minute)
+		h.wantStateSoon(id, job.RunRunning)
+		if j, err := h.Machine.Job(h.t.Context(), item.Job); err != nil || j.CancelRequested {
+			h.t.Fatalf("job = %+v with error %v, want no cancellation request", j, err)
+		}
+		h.MustApply(finish)
+		h.wantStateSoon(id, job.RunCompleted)
+	})
+}
