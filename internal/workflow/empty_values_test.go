@@ -110,10 +110,12 @@ func TestEmptyComputedConcurrencyKeyIsRejected(t *testing.T) {
 func TestEmptyRestrictionsAreInvalid(t *testing.T) {
 	t.Parallel()
 	for source, want := range map[string]string{
-		`{workflow: w, concurrency: {key: ""}, steps: [{job: t}]}`: "key is empty",
-		`{workflow: w, steps: [{approval: {by: []}}]}`:             "no approvers",
-		`{workflow: w, steps: [{approval: {roles: []}}]}`:          "no approvers",
-		`{workflow: w, steps: [{approval: {by: {}}}]}`:             "no approvers",
+		`{workflow: w, concurrency: {key: ""}, steps: [{job: t}]}`:   "key is empty",
+		`{workflow: w, steps: [{approval: {by: []}}]}`:               "no approvers",
+		`{workflow: w, steps: [{approval: {by: ""}}]}`:               "empty or repeated",
+		`{workflow: w, steps: [{approval: {by: [a, a], count: 2}}]}`: "empty or repeated",
+		`{workflow: w, steps: [{approval: {roles: []}}]}`:            "no approvers",
+		`{workflow: w, steps: [{approval: {by: {}}}]}`:               "no approvers",
 	} {
 		_, problems := workflow.Parse([]byte(source), workflow.ParseOptions{})
 		if len(problems) != 1 || !strings.Contains(problems[0].Message, want) {

@@ -216,14 +216,20 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 		return a
 	}
 	names := func(field string, v *yaml.Node, path string) (all []string) {
+		entries := v.Content
 		if v.Kind == yaml.ScalarNode {
-			return []string{p.readString(v, path)}
+			entries = []*yaml.Node{v}
 		}
-		if len(v.Content) == 0 && !p.options.AlreadyStored {
+		if len(entries) == 0 && !p.options.AlreadyStored {
 			p.errorf(v, path, "%q lists no approvers; add one, or remove the field if you do not need this restriction", field)
 		}
-		for _, x := range v.Content {
-			all = append(all, p.readString(x, path))
+		seen := make(map[string]bool)
+		for _, x := range entries {
+			name := p.readString(x, path)
+			if (name == "" || seen[name]) && !p.options.AlreadyStored {
+				p.errorf(x, path, "%q contains the empty or repeated name %q; remove it", field, name)
+			}
+			all, seen[name] = append(all, name), true
 		}
 		return all
 	}

@@ -112,6 +112,8 @@ func (d *DefinitionCache) validateMessage(ctx context.Context, r *model.Run, m *
 		return wrongStateError(r, "cannot be resumed", d.finishedRunHint(ctx, r))
 	case m.Kind == model.RunResume && r.PausedAt == 0:
 		return wrongStateError(r, "cannot be resumed, because it is not paused", "GET /v1/runs/"+r.ID.String()+"/explain shows what the run is waiting for")
+	case m.Kind == model.RunCancel && ended:
+		return wrongStateError(r, "cannot be stopped", "the run has already finished, so no action is needed")
 	case ended:
 		return wrongStateError(r, "no longer accepts signals or commands", d.finishedRunHint(ctx, r))
 	case m.Kind == model.RunSignal:

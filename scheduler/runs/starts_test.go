@@ -118,7 +118,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 			message model.RunMessage
 			want    string // expected substring of the error; for an accepted message, expected substring of its payload
 		}{
-			{"cancellation of a compensated run", compensated, model.RunMessage{Kind: model.RunCancel}, "has failed and no longer accepts"},
+			{"cancellation of a compensated run", compensated, model.RunMessage{Kind: model.RunCancel}, "has failed and cannot be stopped"},
 			{"retry of a compensated run", compensated, retry("{}"), "its steps have been compensated"},
 			{"retry with invalid input", in(job.RunFailed), retry(`{"n":"one"}`), "the input /n"},
 			{"retry with a different concurrency key", in(job.RunFailed), retry(`{"k":"y"}`), "would change the concurrency key"},
