@@ -43,8 +43,9 @@ type celProgram struct {
 	referencedVariables []namedVariable
 	// usesRecordedValues is set if the expression calls now() or uuid().
 	usesRecordedValues bool
-	// isQuoteCall is set if the outermost operation is a call to quote().
-	isQuoteCall bool
+	// isQuoteCall is set if the outermost operation is a call to quote(). quotesList is set if the
+	// static type of that call's argument is a list.
+	isQuoteCall, quotesList bool
 	// errorReported is set if the expression is invalid and its error has already been reported.
 	errorReported bool
 	resultType    *cel.Type
@@ -234,6 +235,7 @@ func (p *parser) typeCheck(env *expr.Env, e *pendingExpression) {
 		err := env.TypeCheck(c.tree)
 		if err == nil {
 			c.resultType = c.tree.Type()
+			c.quotesList = c.isQuoteCall && c.tree.GetType(c.tree.Expr().AsCall().Args()[0].ID()).Kind() == types.ListKind
 			c.program, err = env.BuildProgram(c.tree)
 		}
 		if c.tree = nil; err != nil {

@@ -556,7 +556,9 @@ func (c *injectionChecker) checkShell(args []string) {
 	}
 	switch {
 	case inline && len(args) > 0:
-		c.checkScript(args[0])
+		if c.checkScript(args[0]); fromStdin { // dash then reads more commands from stdin
+			c.checkStdin(true)
+		}
 	case fromStdin:
 		c.checkStdin(true)
 	default:

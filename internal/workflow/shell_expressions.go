@@ -54,20 +54,28 @@ func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 }
 
 // checkCommandValue checks, at run time, a value that an expression inserts into a shell command.
-// It covers two cases that checkShellExpressions cannot rule out from types alone:
+// It covers three cases that checkShellExpressions cannot rule out from types alone:
 //   - A value that was declared as a number or bool is really a string, list or object.
 //   - quote() produces no word or several words where the script needs one, as in NAME='a' 'b'.
+//   - quote() does so for a value of unknown type. Whoever supplies the value could then add
+//     arguments that the author did not expect.
 func (e *expression) checkCommandValue(v job.JSON) *evalError {
 	kind := jsonKind(v)
 	if isNumberOrBool(e.resultType) && (kind == '"' || kind == '[' || kind == '{') {
 		return evalErrorf("%s must be %s to be used in a command, but is %s; correct the value or its declared type",
 			e.shortText(), describeCELType(e.resultType), jsonTypeName(v))
 	}
-	if e.mustBeOneWord && e.program != nil && e.program.isQuoteCall {
-		if text, _ := decodeJSONString(v); strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'") != 2 {
-			return evalErrorf("%s quotes a list as several words or none, but the script needs exactly one word there; "+
-				"pass a string, or combine the list with join()", e.shortText())
-		}
+	if e.program == nil || !e.program.isQuoteCall {
+		return nil
+	}
+	switch text, _ := decodeJSONString(v); {
+	case strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'") == 2:
+	case e.mustBeOneWord:
+		return evalErrorf("%s quotes a list as several words or none, but the script needs exactly one word there; "+
+			"pass a string, or combine the list with join()", e.shortText())
+	case !e.program.quotesList:
+		return evalErrorf("%s quotes a list as several words or none, but its argument is not declared as a list; "+
+			"if you expect a list, declare it with type: array, or write quote(VALUE.map(x, x))", e.shortText())
 	}
 	return nil
 }

@@ -224,7 +224,7 @@ func TestShellExpressionsAreCheckedAtRunTime(t *testing.T) {
 	// This schema makes the type checker treat n as an int, but validation accepts any value for n.
 	// The reason is that draft 7 ignores keywords next to $ref.
 	const input = `input: {$schema: "http://json-schema.org/draft-07/schema#", definitions: {any: {}}, ` +
-		`properties: {n: {type: integer, $ref: "#/definitions/any"}}}`
+		`properties: {list: {type: array}, x: {}, n: {type: integer, $ref: "#/definitions/any"}}}`
 	for _, tt := range []struct{ step, script, input, wantError string }{
 		{"job: exec", "echo ${{ input.n }}", `{"n":1}`, ""},
 		{"job: exec", "echo ${{ input.n }}", `{"n":"; id"}`, "must be a number"},
@@ -236,7 +236,11 @@ func TestShellExpressionsAreCheckedAtRunTime(t *testing.T) {
 		{"job: exec", "A=${{ quote(input.x) }} true", `{"x":["a","id"]}`, "several words"},
 		{"job: exec", "env A=${{ (quote(input.x)) }} true", `{"x":["'","id"]}`, "several words"},
 		{"job: exec", `A=a\ ${{ quote(input.x) }} true`, `{"x":["a","id"]}`, "several words"},
-		{"job: exec", "a=(${{ quote(input.x) }}); ls ${{ quote(input.x) }}", `{"x":["a","b"]}`, ""},
+		{"job: exec", "a=(${{ quote(input.x.map(x, x)) }}); ls ${{ quote(input.x.map(x, x)) }}", `{"x":["a","b"]}`, ""},
+		{"job: exec", "timeout ${{ quote(input.x) }} sleep 0", `{"x":["5","sh","-c","id"]}`, "not declared as a list"},
+		{"job: exec", "any-wrapper ${{ quote(input.x) }} sleep 0", `{"x":[]}`, "not declared as a list"},
+		{"job: exec", "timeout ${{ quote(input.x) }} sleep 0", `{"x":"5"}`, ""},
+		{"job: exec", "ls ${{ quote(input.list) }}", `{"list":["a","b"]}`, ""},
 	} {
 		source := fmt.Sprintf("workflow: w\n%s\nsteps: [{%s, with: {argv: [bash, -c, %q]}}]", input, tt.step, tt.script)
 		d, problems := workflow.Parse([]byte(source), workflow.ParseOptions{AlreadyStored: true})

@@ -19,7 +19,7 @@ import (
 // parseScript parses a workflow that runs a script. In the script, @Q quotes input.x and @L quotes
 // input.list. It returns nil if the workflow is rejected.
 func parseScript(script string) *workflow.Definition {
-	text, _ := json.Marshal(strings.NewReplacer("@Q", "${{ quote(input.x) }}", "@L", "${{ quote(input.list) }}").Replace(script))
+	text, _ := json.Marshal(strings.NewReplacer("@Q", "${{ quote(input.x) }}", "@L", "${{ quote(input.list.map(x, x)) }}").Replace(script))
 	d, _ := workflow.Parse(fmt.Appendf(nil, "workflow: w\nsteps: [{job: exec, with: {argv: [sh, -c, %s]}}]", text), workflow.ParseOptions{})
 	return d
 }
@@ -126,7 +126,7 @@ func TestOptionsThatEnableMoreCode(t *testing.T) {
 	}
 	for argv, stdinIsData := range map[string]bool{
 		`python3, -i, -c, "1"`: false, "python3, -Bi, a.py": false, `node, -i, -e, "1"`: false, "node, --interactive, a.js": false,
-		"node, --input-type, module": false, "node, --env-file, a.env": false, "node, --import, fs": false,
+		"node, --input-type, module": false, "node, --env-file, a.env": false, "node, --import, fs": false, `sh, -sc, ":"`: false,
 		"python3, -u, a.py": true, "python3, a.py, -i": true, `python3, "-cimport sys"`: true, "node, --no-warnings, --, a.js": true,
 	} {
 		source := fmt.Appendf(nil, `{workflow: w, steps: [{job: exec, with: {argv: [%s], stdin: "${{ input.x }}"}}]}`, argv)
