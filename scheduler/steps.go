@@ -38,7 +38,7 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffect
 			return
 		case r.Err != nil:
 			ack.RejectionReason = r.Err.Message
-		case c.IsWait:
+		case c.IsWait || c.Error != nil: // a failure can cancel a wait, unless that wait has already ended
 			ack, _ = buf.storedWaitAck(&wire.Step{Job: c.Job, Fence: c.Fence, Name: c.Name, Wait: &wire.StepWait{Signal: c.Signal}})
 		}
 		if ack != nil {

@@ -318,7 +318,7 @@ type StepAck struct {
 	// its deadline, or zero if it has none.
 	Pending         bool  `json:"pending,omitempty" msg:"pending,omitempty"`
 	RemainingMillis int64 `json:"remaining_ms,omitempty" msg:"remaining_ms,omitempty"`
-	// Result and Error are the outcome of a wait that has ended, as in CompletedStep.
+	// Result and Error are the stored outcome of a wait or a failed step, as in CompletedStep.
 	Result job.JSON `json:"result,omitempty" msg:"result,omitempty"`
 	Error  *Failure `json:"error,omitempty" msg:"error,omitempty"`
 }

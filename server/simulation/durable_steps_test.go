@@ -418,3 +418,39 @@ func TestCancelledBranchesStayCancelled(t *testing.T) {
 		}
 	})
 }
+
+// cancelOnWait is a context that is cancelled as soon as a function waits for it.
+type cancelOnWait struct {
+	context.Context //nolint:containedctx // overrides one method
+	cancel          func()
+}
+
+func (c cancelOnWait) Done() <-chan struct{} {
+	c.cancel()
+	return c.Context.Done()
+}
+
+// A wait can consume its signal while another step's failure cancels it. It must then return the signal.
+func TestWaitThatEndsDuringItsCancellation(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e := newEpisode(t, dir, 0)
+		e.addHandlers = func(a *agent.Agent) {
+			agent.Handle(a, "trip", func(ctx context.Context, _ *agent.Job[any]) (job.JSON, error) {
+				_, failure := agent.TryStep(ctx, "hotel", func(context.Context) (int, error) { return 0, errPlanned })
+				group, cancel := context.WithCancelCause(ctx)
+				defer cancel(nil)
+				return agent.WaitFor(cancelOnWait{group, func() { cancel(failure) }}, "payment", "paid")
+			})
+		}
+		e.startNode()
+		defer e.stopAndSettle()
+		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: `{"type": "trip"}`, MustSucceed: true})
+		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs/1/signals/paid", Body: "42", MustSucceed: true})
+		e.startAgent(mainAgent)
+		var row struct{ Result int }
+		if e.get("", "/v1/jobs/1?wait=1m", &row); row.Result != 42 {
+			t.Errorf("the job's result is %d, want the signal's payload", row.Result)
+		}
+	})
+}

@@ -157,7 +157,11 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 			return zero, at.steps.failJob("the result of step %q %w", name, err)
 		}
 	case at.cancellingFailure(ctx) != nil:
-		return zero, at.recordCancellation(ctx, name, at.cancellingFailure(ctx))
+		cause := at.cancellingFailure(ctx)
+		if _, err := at.recordCancellation(ctx, name, cause); err != nil {
+			return zero, err
+		}
+		return zero, cause
 	case !recordsFailure:
 		at.steps.noteStepError(err)
 		return zero, err
@@ -175,7 +179,7 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 	}
 	_, err = at.sendStep(ctx, m)
 	if err != nil && at.ctx.Err() == nil && (recordsFailure || at.cancellingFailure(ctx) != nil) {
-		err = at.sendStepLate(ctx, m)
+		_, err = at.sendStepLate(ctx, m)
 	}
 	if err != nil {
 		return zero, err
@@ -188,13 +192,17 @@ const lateAckTimeout = 5 * time.Second
 
 // sendStepLate records an outcome that later attempts depend on, although ctx has ended. If it cannot,
 // it ends the attempt.
-func (at *attempt) sendStepLate(ctx context.Context, m wire.Step) error {
+func (at *attempt) sendStepLate(ctx context.Context, m wire.Step) (*wire.StepAck, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lateAckTimeout)
 	defer cancel()
-	if _, err := at.sendStep(ctx, m); err != nil {
-		return at.steps.endAttempt(fmt.Errorf("agent: the outcome of step %q was not recorded: %w", m.Name, err))
+	for {
+		switch ack, err := at.sendStep(ctx, m); {
+		case err != nil:
+			return nil, at.steps.endAttempt(fmt.Errorf("agent: the outcome of step %q was not recorded: %w", m.Name, err))
+		case !ack.Pending: // a pending acknowledgment belongs to an earlier message
+			return ack, nil
+		}
 	}
-	return nil
 }
 
 // cancellingFailure returns the recorded failure with which the handler cancelled ctx, or nil. Unlike
@@ -208,13 +216,10 @@ func (at *attempt) cancellingFailure(ctx context.Context) *StepError {
 }
 
 // recordCancellation records that cause has cancelled the named step, so that no later attempt runs
-// the step. It returns the step's error.
-func (at *attempt) recordCancellation(ctx context.Context, name string, cause *StepError) error {
+// the step. The acknowledgment holds the stored outcome, which differs if a wait has already ended.
+func (at *attempt) recordCancellation(ctx context.Context, name string, cause *StepError) (*wire.StepAck, error) {
 	failure := &wire.Failure{Kind: cancelledStepKind, Message: fmt.Sprintf(cancelledStepMessage, truncateText(cause.Step, job.MaxNameBytes))}
-	if err := at.sendStepLate(ctx, wire.Step{Name: name, Error: failure}); err != nil {
-		return err
-	}
-	return cause
+	return at.sendStepLate(ctx, wire.Step{Name: name, Error: failure})
 }
 
 // encodeStepResult encodes a result and checks the limits that a node enforces. The error's text
@@ -333,10 +338,18 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 	}
 	defer at.steps.finish(name)
 	result, err := at.pollWait(ctx, name, w)
-	if cause := at.cancellingFailure(ctx); cause != nil && err != nil && !errors.Is(err, ErrNoSignal) {
-		return nil, at.recordCancellation(ctx, name, cause)
+	cause := at.cancellingFailure(ctx)
+	if cause == nil || err == nil || errors.Is(err, ErrNoSignal) {
+		return result, err
 	}
-	return result, err
+	switch ack, err := at.recordCancellation(ctx, name, cause); {
+	case err != nil:
+		return nil, err
+	case ack.Error != nil && ack.Error.Kind == cancelledStepKind:
+		return nil, cause
+	default:
+		return waitOutcome(w, ack.Result, ack.Error)
+	}
 }
 
 // pollWait asks the cluster about a wait until the wait or ctx has ended.

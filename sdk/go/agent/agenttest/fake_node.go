@@ -230,13 +230,12 @@ func (n *fakeNode) recordLogLines(lines []wire.LogLine) {
 	}
 }
 
-// recordResult records the first result and ignores later ones.
 // recordStep ends a step, unless it waits without a timeout for a signal that the test did not supply.
 func (n *fakeNode) recordStep(m *wire.Step) *wire.StepAck {
 	if i := slices.Index(n.recordedOutcome.Steps, m.Name); i >= 0 {
 		return n.stepAcks[i]
 	}
-	ack := &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name}
+	ack := &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name, Error: m.Error}
 	if w := m.Wait; w != nil && w.Signal != "" {
 		switch i := slices.IndexFunc(n.signals, func(s job.Signal) bool { return s.Name == w.Signal }); {
 		case i >= 0:
@@ -253,6 +252,7 @@ func (n *fakeNode) recordStep(m *wire.Step) *wire.StepAck {
 	return ack
 }
 
+// recordResult records the first result and ignores later ones.
 func (n *fakeNode) recordResult(r *wire.Result) {
 	if n.hasResult {
 		return
