@@ -81,6 +81,8 @@ type agentWorkload struct {
 	// lastDispatchLogIndex is the log index of the latest committed dispatch.
 	reservedDispatches, uncommittedDispatches int
 	lastDispatchLogIndex                      uint64
+	// heldSlots counts the slots that are kept free for rate-limited jobs. See slot_hold.go.
+	heldSlots int
 	// startedAttempts counts the attempts whose handler is known to have started.
 	startedAttempts int
 	// reservedKiB is the total size of the reserved dispatches. unackedKiB is the total size of the
@@ -125,8 +127,9 @@ func (a *agent) inflightJobs() int {
 // maxInflightJobs returns the maximum number of jobs that the agent may hold, including prefetched
 // jobs.
 func (a *agent) maxInflightJobs(maxPrefetch int) int {
-	if a.avgJobDuration <= 0 || a.avgJobDuration >= shortJobThreshold {
-		return a.registration.Slots
+	// A prefetched job would start in a held slot.
+	if a.heldSlots > 0 || a.avgJobDuration <= 0 || a.avgJobDuration >= shortJobThreshold {
+		return a.registration.Slots - a.heldSlots
 	}
 	slots, depth := a.registration.Slots, max(1, int(prefetchWorkTarget/a.avgJobDuration))
 	if maxPrefetch == 0 {

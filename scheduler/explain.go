@@ -370,7 +370,11 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 	case ex.credits.trippedBreakerStatus(a) != nil:
 		return WaitReason{Kind: AgentHeldBack, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
 	}
-	return WaitReason{Kind: AgentBusy, Text: fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))}, false
+	text := fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))
+	if a.heldSlots > 0 {
+		text += ", with " + textutil.FormatCount(a.heldSlots, "slot") + " reserved for rate-limited jobs"
+	}
+	return WaitReason{Kind: AgentBusy, Text: text}, false
 }
 
 // lastErrorOnAgent returns the error message of the job's latest failed attempt on the agent, or

@@ -41,10 +41,13 @@ func newBlocker(explain func() WaitReason) *dispatchBlocker {
 //
 // A group that is due for a hold passes while none of its agents is free. It then places the hold
 // only when its turn for a slot comes, and does not keep units idle until then.
+//
+// A group that needs to hold a slot passes too, to wait in line for that slot. Do not dispatch a job
+// on this result alone if readyGroup.mayAwaitSlotHold is true.
 func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
 	b := g.blockedBy
 	if b == nil {
-		if b = rg.blockerFor(g); b == nil {
+		if b = rg.blockerFor(g); b == nil || rg.limiters.needsSlotHold(g, b) {
 			return true
 		}
 		if g.needsHold(b) {
@@ -136,7 +139,7 @@ func (dg *dispatchGates) setQueuePaused(queue model.Key, paused bool) {
 	switch {
 	case paused && b == nil:
 		dg.queuePauseGate[queue] = newBlocker(func() WaitReason { return dg.explainQueuePause(queue) })
-		dg.readyGroups.limiters.recheckSemaphores()
+		dg.readyGroups.recheckAfterPause()
 	case !paused && b != nil:
 		delete(dg.queuePauseGate, queue)
 		dg.readyGroups.unblockGroups(b)

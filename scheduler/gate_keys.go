@@ -60,6 +60,7 @@ func (dg *dispatchGates) setPausedKeys(limits []*model.Limit) {
 			dg.readyGroups.unblockGroups(b)
 		}
 	}
+	dg.readyGroups.recheckAfterPause()
 }
 
 // explainKeyPause describes who paused a limit, and when.

@@ -28,7 +28,7 @@ func (dg *dispatchGates) setTypePaused(key model.Key, paused bool) {
 	switch {
 	case paused && b == nil:
 		dg.typePauseGate[key] = newBlocker(func() WaitReason { return dg.explainTypePause(key) })
-		dg.readyGroups.limiters.recheckSemaphores()
+		dg.readyGroups.recheckAfterPause()
 	case !paused && b != nil:
 		delete(dg.typePauseGate, key)
 		dg.readyGroups.unblockGroups(b)

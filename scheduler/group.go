@@ -36,6 +36,9 @@ type readyGroup struct {
 	// plannedStartMicros is the time on the rate clock for which the hold keeps the group's rate
 	// keys available, or zero.
 	plannedStartMicros int64
+	// heldAgent is the agent on which the hold keeps a slot free, or nil. It is set only while a rate
+	// limit blocks the group. See slot_hold.go.
+	heldAgent *agent
 	// classLinks has one entry for each class that serves the group.
 	classLinks []*groupClassLink
 	// indexInRequirementList is the group's index in readyGroups.byRequirement[requirement].

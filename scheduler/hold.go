@@ -22,6 +22,7 @@ import (
 // A rate limit's idle time is lost, so a hold on rate keys protects only one planned start: the time
 // at which all of the group's rate limits allow a start. Other jobs may start if they do not delay it.
 // If the group misses that time, for example because it has no slot, the keys are free again.
+// A hold can also keep a slot free for that time; see slot_hold.go.
 
 const (
 	// turnsBeforeHold is the number of missed turns after which a group places a hold, if it is
@@ -29,7 +30,7 @@ const (
 	// first of its tenant, because its tenant might never be first everywhere at the same time.
 	turnsBeforeHold, turnsBeforeHoldAcrossTenants = 2, 8
 	// maxRateWaitWithUnits is the longest wait for a rate limit during which a group may keep
-	// concurrency units idle.
+	// concurrency units idle. See also turnsBeforeLongSlotHold.
 	maxRateWaitWithUnits = 5 * time.Second
 	// plannedStartGrace is how long a hold on rate keys lasts after the planned start. It allows for
 	// a late timer.
@@ -79,7 +80,7 @@ func (c *rateClaim) earliestStartFor(g *readyGroup) int64 {
 	return start
 }
 
-// planStart sets the planned start of a group that has a hold and waits for one of several rate limits.
+// planStart sets the planned start of a group that has a hold and waits for a rate limit.
 func (li *limiters) planStart(g *readyGroup) {
 	g.plannedStartMicros = li.rateClockMicros()
 	for i := range g.constraints.rateClaims {
@@ -102,10 +103,13 @@ func (g *readyGroup) isOneOfSeveralRates(b *dispatchBlocker) bool {
 
 // needsHold reports whether g, which b is about to block, should place a hold.
 func (g *readyGroup) needsHold(b *dispatchBlocker) bool {
-	if g.missedTurns < turnsBeforeHold || g.holdSeq != 0 {
-		return false
-	}
-	if _, ok := b.limiter.(*semaphore); !ok && !g.isOneOfSeveralRates(b) {
+	_, isSemaphore := b.limiter.(*semaphore)
+	return g.holdSeq == 0 && g.isDueForHold() && (isSemaphore || g.isOneOfSeveralRates(b))
+}
+
+// isDueForHold reports whether g has missed enough turns for a hold and is first in line.
+func (g *readyGroup) isDueForHold() bool {
+	if g.missedTurns < turnsBeforeHold {
 		return false
 	}
 	first, ok := g.jobWindow.Head()
@@ -141,6 +145,7 @@ func (li *limiters) stopWaiting(g *readyGroup) {
 	if g.holdSeq == 0 {
 		return
 	}
+	li.releaseSlot(g)
 	g.holdSeq, g.plannedStartMicros = 0, 0
 	for _, t := range g.constraints.limitTenants {
 		t.limit.holds = slices.DeleteFunc(t.limit.holds, func(h *readyGroup) bool { return h == g })
@@ -188,10 +193,18 @@ func (rg *readyGroups) evictStalledGroup(s *semaphore) bool {
 	return true
 }
 
-// recheckSemaphores rechecks every semaphore that has blocked groups. Call it after a pause, which
-// may have stalled the first group in line or a group with a hold.
-func (li *limiters) recheckSemaphores() {
+// recheckAfterPause releases the slots that paused groups hold. It also rechecks every semaphore that
+// has blocked groups, because the pause may have stalled the first group in line or a group with a hold.
+func (rg *readyGroups) recheckAfterPause() {
+	li := rg.limiters
 	for _, s := range li.semaphores {
 		li.queueRecheck(&s.dispatchBlocker)
+	}
+	for _, l := range li.rateLimiters {
+		for _, g := range l.holds {
+			if b := rg.blockerFor(g); b != nil && b.limiter == nil {
+				li.releaseSlot(g)
+			}
+		}
 	}
 }

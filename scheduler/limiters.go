@@ -48,6 +48,7 @@ type limiters struct {
 
 	store                          rateStore
 	placement                      stickyAndSpreadRefs
+	credits                        *creditTracker
 	clock                          termClock
 	feedCursor                     *feedCursor
 	timers                         *timerq.Queue
@@ -138,9 +139,11 @@ type rateLimiter struct {
 	state record.RateLimiterRow
 	// reservations counts the dispatches with this key that the event feed has not reported yet.
 	reservations int
-	limiters     *limiters
-	refCount     int
-	wakeupTimer  timerq.Timer
+	// lastAgent is the agent of the latest rate-limited dispatch with this key, or nil.
+	lastAgent   *agent
+	limiters    *limiters
+	refCount    int
+	wakeupTimer timerq.Timer
 	dispatchBlocker
 }
 
@@ -334,6 +337,7 @@ func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReser
 			if res.rateCostsMicros = append(res.rateCostsMicros, cost); cost > 0 {
 				next := max(c.state.NextStartMicros, now) + cost
 				c.state = record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: c.unitsPerJob}
+				c.lastAgent = to
 				charges = append(charges, command.RateLimitUpdate{Key: c.rateLimiter.key, DelayMicros: next - now, Units: c.unitsPerJob})
 			}
 		}

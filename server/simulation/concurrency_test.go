@@ -33,6 +33,7 @@ const (
 
 // modelJob is a job as the reference model sees it.
 type modelJob struct {
+	queue    string
 	tenant   string
 	priority int
 	units    map[string]int // by concurrency key
@@ -85,30 +86,33 @@ func (m *slotModel) startAgents(slots int) {
 	m.slots = slots
 	first := 1 + m.rand.IntN(slots)
 	for i, n := range slices.DeleteFunc([]int{first, slots - first}, func(n int) bool { return n == 0 }) {
-		process := &simulatedAgent{episode: m.episode, done: make(chan struct{})}
-		name := fmt.Sprint("a", i)
-		a, err := agent.New(agent.Config{
-			ID: name, Name: name, Addrs: []string{nodeURL}, Log: slog.New(slog.DiscardHandler), Slots: n,
-			HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: process.dial}},
-		})
-		if err != nil {
-			m.t.Fatal(err)
-		}
-		agent.Handle(a, "work", func(_ context.Context, j *agent.Job[int]) (any, error) {
-			m.runJob(j.Args)
-			return true, nil
-		})
-		ctx, cancel := context.WithCancel(context.Background())
-		go func() {
-			defer close(process.done)
-			if err := a.Run(ctx); err != nil && ctx.Err() == nil {
-				m.failf("agent %s stopped: %v", name, err)
-			}
-		}()
-		process.stopAndWait = func() { cancel(); <-process.done }
-		m.agents[name] = process
+		m.startAgent(fmt.Sprint("a", i), job.DefaultQueue, n)
 	}
 	time.Sleep(modelTick)
+}
+
+func (m *slotModel) startAgent(name, queue string, slots int) {
+	process := &simulatedAgent{episode: m.episode, done: make(chan struct{})}
+	a, err := agent.New(agent.Config{
+		ID: name, Name: name, Addrs: []string{nodeURL}, Log: slog.New(slog.DiscardHandler), Slots: slots, Queues: []string{queue},
+		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: process.dial}},
+	})
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	agent.Handle(a, "work", func(_ context.Context, j *agent.Job[int]) (any, error) {
+		m.runJob(j.Args)
+		return true, nil
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		defer close(process.done)
+		if err := a.Run(ctx); err != nil && ctx.Err() == nil {
+			m.failf("agent %s stopped: %v", name, err)
+		}
+	}()
+	process.stopAndWait = func() { cancel(); <-process.done }
+	m.agents[name] = process
 }
 
 func (m *slotModel) runJob(index int) {
@@ -166,6 +170,9 @@ func (m *slotModel) submit(j *modelJob) {
 	}
 	if len(j.rates) > 0 {
 		body["rate"] = j.rates
+	}
+	if j.queue != "" {
+		body["queue"] = j.queue
 	}
 	if j.tenant != "" {
 		body["fairness_key"] = j.tenant
@@ -341,6 +348,60 @@ func (m *slotModel) checkStartIntervals(rate job.Rate) {
 			m.failf("starts on rate key %s are %s apart, want %s to %s", rate.Key, gap, interval, 2*interval)
 		}
 	}
+}
+
+// TestRateAndSlotsModel keeps a backlog on a rate key in a pool that has free slots. Two other pools
+// are always busy, and each has one more job with that key. These jobs must not starve, and the key
+// must deliver its rate.
+func TestRateAndSlotsModel(t *testing.T) {
+	t.Parallel()
+	runSlotModel(t, testenv.NormalOrLong[uint64](2, 60), func(m *slotModel, seed uint64) {
+		const length = 25 * time.Second
+		interval := time.Second / time.Duration(1+m.rand.IntN(4))
+		rate := job.Rate{Key: "api", N: 1, Per: job.DurationOf(interval)}
+		m.setLimit("own", 2)
+		streams := []modelJob{{stream: "backlog", priority: 1, rates: []job.Rate{rate}, duration: modelTick}}
+		pools := []string{"p", "q"}
+		for _, queue := range pools {
+			m.startAgent(queue, queue, 1+m.rand.IntN(2))
+			streams = append(streams, modelJob{stream: queue, queue: queue, priority: 1, duration: longestModelJob})
+		}
+		m.startAgents(4)
+		// A job misses two turns, or eight behind the other pool's job, and then takes its own turn.
+		maxWait := 9 * (longestModelJob + interval)
+		urgent := map[string]*modelJob{}
+		from := time.Now()
+		for ; time.Since(from) < length && m.failureCount.Load() == 0; time.Sleep(modelTick) {
+			for _, s := range streams {
+				m.refill(s, 3)
+			}
+			for _, queue := range pools {
+				m.mu.Lock()
+				waiting := slices.Contains(m.waiting, urgent[queue])
+				m.mu.Unlock()
+				if !waiting {
+					j := &modelJob{queue: queue, priority: 9, rates: []job.Rate{rate}, duration: modelTick, firstSince: time.Now()}
+					switch seed % 3 {
+					case 1:
+						j.units = map[string]int{"own": 1}
+					case 2:
+						j.rates = append(j.rates, job.Rate{Key: queue, N: 5, Per: job.Second})
+					}
+					urgent[queue] = j
+					m.submit(j)
+				} else if time.Since(urgent[queue].firstSince) > maxWait {
+					m.failf("a job in queue %s has waited for %s", queue, maxWait)
+				}
+			}
+		}
+		m.checkStartIntervals(rate)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		started := slices.DeleteFunc(slices.Clone(m.jobs), func(j *modelJob) bool { return j.startedAt.IsZero() || len(j.rates) == 0 })
+		if allowed := int(time.Since(from) / interval); len(started)*10 < allowed*9 {
+			m.failf("%d jobs started, but the rate allows %d", len(started), allowed)
+		}
+	})
 }
 
 // TestFairnessModel lets tenants with different weights and job durations compete for slots, for a
