@@ -265,12 +265,31 @@ func (s *stepState) handleAck(ack *wire.StepAck) {
 	}
 }
 
+// callCodec calls f, which runs the application's JSON methods, and converts a panic to an error. It
+// avoids the cost of isolate on the handler's own goroutine, where runHandler handles runtime.Goexit.
+func (s *stepState) callCodec(f func() error) (err error) {
+	s.mu.Lock()
+	isConcurrent := s.isConcurrent
+	s.mu.Unlock()
+	if isConcurrent {
+		return isolate(f)
+	}
+	defer func() {
+		if v := recover(); v != nil {
+			err = errorFromPanic(v)
+		}
+	}()
+	return usableError(f())
+}
+
 // onHandlerGoroutine reports whether the caller runs on the goroutine that called the handler.
 func onHandlerGoroutine() bool {
 	execute := runtime.FuncForPC(reflect.ValueOf((*attempt).execute).Pointer()).Entry()
 	var pcs [128]uintptr // a deeper stack counts as another goroutine, which only delays a suspension
-	return slices.ContainsFunc(pcs[:runtime.Callers(1, pcs[:])], func(pc uintptr) bool {
-		f := runtime.FuncForPC(pc - 1)
-		return f != nil && f.Entry() == execute
-	})
+	for _, pc := range slices.Backward(pcs[:runtime.Callers(1, pcs[:])]) {
+		if f := runtime.FuncForPC(pc - 1); f != nil && f.Entry() == execute {
+			return true
+		}
+	}
+	return false
 }

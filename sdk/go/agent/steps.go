@@ -153,7 +153,7 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 	m := wire.Step{Name: name}
 	switch err = usableError(err); {
 	case err == nil:
-		if m.Result, err = encodeStepResult(out); err != nil {
+		if m.Result, err = encodeStepResult(&at.steps, out); err != nil {
 			return zero, at.steps.failJob("the result of step %q %w", name, err)
 		}
 	case at.cancellingFailure(ctx) != nil:
@@ -224,8 +224,12 @@ func (at *attempt) recordCancellation(ctx context.Context, name string, cause *S
 
 // encodeStepResult encodes a result and checks the limits that a node enforces. The error's text
 // continues the phrase "the result of the step".
-func encodeStepResult(v any) (result job.JSON, err error) {
-	switch result, err = marshalJSON(v); {
+func encodeStepResult(s *stepState, v any) (result job.JSON, err error) {
+	err = s.callCodec(func() (err error) {
+		result, err = json.Marshal(v)
+		return err
+	})
+	switch {
 	case err != nil:
 		return nil, fmt.Errorf("cannot be encoded as JSON: %w", err)
 	case len(result) > job.MaxStepsSize:
@@ -242,7 +246,7 @@ func decodeOutcome[T any](s *stepState, name string, result job.JSON, failure *w
 	if failure != nil {
 		return zero, newStepError(name, failure)
 	}
-	if err := isolate(func() error { return json.Unmarshal(orJSONNull(result), &out) }); err != nil {
+	if err := s.callCodec(func() error { return json.Unmarshal(orJSONNull(result), &out) }); err != nil {
 		return zero, s.failJob("the result of step %q cannot be decoded into the step's return type: %w", name, err)
 	}
 	return out, nil
