@@ -124,7 +124,7 @@ func (j *RawJob) Logf(format string, args ...any) {
 // LogLine adds text to the job's log. The level is "debug", "info", "warn" or "error". For the
 // output of a process, use the level "stdout" or "stderr". Any other level becomes "info". Text is
 // split at newlines. A line longer than 32 KiB is split into parts, and all but the last part are
-// marked as continued.
+// marked as continued. If the text exceeds 1 MiB or 16,384 lines, only its start and end are logged.
 //
 // LogLine blocks if the handler logs faster than the connection can send. For each attempt, the
 // agent buffers up to 512 KiB of unsent lines and 512 KiB of unacknowledged lines. If the buffer

@@ -18,7 +18,7 @@ const partialLineTimeout = time.Second
 //
 // A line is logged in parts if it exceeds 32 KiB, or if it is still incomplete after one second.
 // The parts are split at character boundaries. All but the last part have job.LogLine.Continued
-// set.
+// set. If a single write exceeds 1 MiB, only its start and end are logged.
 //
 // Close logs any remaining text. The writer is safe for concurrent use and never returns an error.
 func (j *RawJob) LogWriter(level string) io.WriteCloser {
@@ -47,7 +47,11 @@ type lineWriter struct {
 func (w *lineWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for rest := p; len(rest) > 0; {
+	rest := p
+	if len(p) > maxTextBytes {
+		rest = []byte(abridge(p))
+	}
+	for len(rest) > 0 {
 		i := bytes.IndexByte(rest, '\n')
 		if i < 0 {
 			w.partialLine = append(w.partialLine, rest...)

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -26,6 +27,12 @@ const (
 	maxTotalLogBytes   = 32 << 20
 	minAttemptLogBytes = 8 << 10
 	logLineOverhead    = 64
+	// splitLines shortens text that exceeds maxTextBytes or maxTextLines, which is more than a node
+	// stores by default. It keeps at most keptTextBytes and keptTextLines of each end.
+	maxTextBytes  = 1 << 20
+	maxTextLines  = 16 << 10
+	keptTextBytes = 60 << 10
+	keptTextLines = 1000
 	// progressInterval is the minimum interval between progress messages of an attempt.
 	progressInterval        = 100 * time.Millisecond
 	maxProgressMessageBytes = 1 << 10
@@ -71,8 +78,20 @@ func (at *attempt) writeLogLines(now time.Time, level, text string) {
 	}
 }
 
-// splitLines yields the lines of text without their line endings.
+// abridge returns the start and end of a large text, with a note in place of the middle.
+func abridge[T string | []byte](text T) string {
+	n := min(keptTextBytes, len(text)/2)
+	head := strings.Split(string(text[:n]), "\n")
+	tail := strings.Split(string(text[len(text)-n:]), "\n")
+	note := fmt.Sprintf("… (the middle of this text was dropped; %d bytes total)", len(text))
+	return strings.Join(slices.Concat(head[:min(len(head), keptTextLines)], []string{note}, tail[max(0, len(tail)-keptTextLines):]), "\n")
+}
+
+// splitLines yields the lines of text without their line endings. It abridges a large text.
 func splitLines(text string) iter.Seq[string] {
+	if len(text) > maxTextBytes || strings.Count(text, "\n") > maxTextLines {
+		text = abridge(text)
+	}
 	return func(yield func(string) bool) {
 		for one := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 			if !yield(strings.TrimSuffix(one, "\r")) {

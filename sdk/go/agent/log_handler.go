@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -117,7 +116,7 @@ func appendAttr(b []byte, prefix string, a slog.Attr, depth int) []byte {
 // appendQuotedIfNeeded appends s, quoting it if it is empty or contains spaces, quotes, "=" or
 // unprintable characters.
 func appendQuotedIfNeeded(b []byte, s string) []byte {
-	plain := s != "" && !strings.ContainsAny(s, `"=`) && !slices.ContainsFunc([]rune(s), func(r rune) bool {
+	plain := s != "" && !strings.ContainsAny(s, `"=`) && !strings.ContainsFunc(s, func(r rune) bool {
 		return unicode.IsSpace(r) || !unicode.IsPrint(r)
 	})
 	if plain {

@@ -38,6 +38,7 @@ class ActiveCall:
         self.no_reply = bool(message.get("fire_and_forget"))
         self._credit: int = message.get("credit", 0)
         self._pending: deque[tuple[int, bytes]] = deque()  # (credit cost, message) for unsent log lines and the reply
+        self._pending_bytes = 0  # total credit cost of _pending
         self._dropped_lines = self._dropped_bytes = 0
         self.replied = self._logs_discarded = False
         self.run: HandlerRun | None = None
@@ -67,11 +68,13 @@ class ActiveCall:
         """Discards pending messages and prevents further sends."""
         self.replied = True
         self._pending.clear()
+        self._pending_bytes = 0
 
     def discard_unsent_logs(self) -> None:
         """Stops logging, because a cancelled call gets no more credit. The reply is still sent."""
         self._logs_discarded = True
         self._pending = deque((cost, message) for cost, message in self._pending if not cost)
+        self._pending_bytes = 0
         self._flush()
 
     def add_credit(self, credit: int) -> None:
@@ -90,7 +93,9 @@ class ActiveCall:
         while self._pending and (
             self._credit > 0 or not self._pending[0][0]
         ):  # chunks need flow control credit, but the final reply does not
-            self._send(*self._pending.popleft())
+            cost, message = self._pending.popleft()
+            self._pending_bytes -= cost
+            self._send(cost, message)
         self._changed.notify_all()
 
     def _send(self, cost: int, chunk: bytes) -> None:
@@ -117,7 +122,7 @@ class ActiveCall:
                     )
 
     def _queue_log_line(self, line: dict[str, Any], size: int) -> None:
-        if sum(cost for cost, _ in self._pending) > _MAX_PENDING_BYTES:
+        if self._pending_bytes > _MAX_PENDING_BYTES:
             self._dropped_lines += 1
             self._dropped_bytes += size
             return
@@ -125,6 +130,7 @@ class ActiveCall:
             line.update(dropped_lines=self._dropped_lines, dropped_bytes=self._dropped_bytes)
             self._dropped_lines = self._dropped_bytes = 0
         self._pending.append((size + CHUNK_OVERHEAD, _text.encode_json({"chunk": {"call": self.id, "line": line}})))
+        self._pending_bytes += size + CHUNK_OVERHEAD
         self._flush()
 
     def report_progress(self, progress: dict[str, Any]) -> None:

@@ -28,8 +28,8 @@ class EncodedChunk(NamedTuple):
         reject the value.
         """
         if isinstance(value, (bytes, bytearray, memoryview)):
+            _result.check_size(memoryview(value).nbytes)
             raw = bytes(value)
-            _result.check_size(raw)
             return cls(b'"bytes":"%s"' % base64.b64encode(raw), len(raw) + CHUNK_OVERHEAD, len(raw))
         data = _result.encode_result(value)
         return cls(b'"data":' + data, len(data) + CHUNK_OVERHEAD, len(data) + 1)

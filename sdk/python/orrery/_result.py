@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
+import itertools
 import math
 import traceback
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -50,8 +52,8 @@ def completed(value: Any) -> Outcome:
     if value is None:
         return Outcome({"outcome": "completed"})
     if isinstance(value, (bytes, bytearray, memoryview)):
+        check_size(memoryview(value).nbytes)
         raw = bytes(value)
-        check_size(raw)
         return Outcome({"outcome": "completed", "result_bytes": base64.b64encode(raw).decode()})
     return Outcome({"outcome": "completed"}, encode_result(value))
 
@@ -61,13 +63,40 @@ def encode_result(value: Any) -> bytes:
     nested.
     """
     try:
-        text = _text.encode_json(value)
+        # The encoder holds the interpreter lock until it is done, which would delay heartbeats.
+        text = _text.encode_json(value) if _space_left(value, _text.MAX_PAYLOAD, 0) >= 0 else None
     except Exception as exc:
         raise _unencodable(exc) from exc
-    check_size(text)
+    if text is None:
+        message = f"the result is larger than the limit of {_text.MAX_PAYLOAD} bytes"
+        raise Failure(message, kind="result_too_large", permanent=True)
+    check_size(len(text))
     if _text.too_deep(text):
         raise Failure(f"the result is nested deeper than {_text.MAX_DEPTH} levels", kind="bad_result", permanent=True)
     return text
+
+
+def _space_left(value: Any, space: int, depth: int) -> int:
+    """Subtracts a lower bound for the size of a value's JSON from `space`, in bytes.
+
+    It stops as soon as the difference is negative. Raises ValueError if the value is nested too
+    deeply.
+    """
+    if isinstance(value, str):
+        return space - len(value) - 2
+    if isinstance(value, int):
+        return space - 1 - value.bit_length() // 4
+    if not isinstance(value, (dict, list, tuple)):
+        return space - 1
+    if depth > _text.MAX_DEPTH:
+        raise ValueError(f"the value is nested deeper than {_text.MAX_DEPTH} levels or contains itself")
+    space -= 1 + len(value)
+    items: Iterable[Any] = itertools.chain.from_iterable(value.items()) if isinstance(value, dict) else value
+    for item in items:
+        if space < 0:
+            break
+        space = _space_left(item, space, depth + 1)
+    return space
 
 
 def _unencodable(cause: BaseException) -> Failure:
@@ -82,9 +111,9 @@ def _describe(error: BaseException) -> str:
         return f"the message of {type(error).__name__} cannot be read: str() raised {type(exc).__name__}"
 
 
-def check_size(raw: bytes) -> None:
-    if len(raw) > _text.MAX_PAYLOAD:
-        message = f"the result is {len(raw)} bytes; the limit is {_text.MAX_PAYLOAD}"
+def check_size(size: int) -> None:
+    if size > _text.MAX_PAYLOAD:
+        message = f"the result is {size} bytes; the limit is {_text.MAX_PAYLOAD}"
         raise Failure(message, kind="result_too_large", permanent=True)
 
 
@@ -173,5 +202,15 @@ def _format_traceback(error: BaseException) -> str:
     If the traceback is too long, only its end is kept, because the end shows where the error
     was raised.
     """
-    text = "".join(traceback.format_exception(type(error), error, error.__traceback__)).encode("utf-8", "replace")
+    report = traceback.TracebackException(type(error), error, error.__traceback__, compact=True)
+    # Formatting splits each message into lines, so shorten the messages first. There is no public
+    # attribute for them.
+    pending = [report]
+    while pending:
+        fields = vars(pending.pop())
+        fields["_str"] = _text.truncate(fields.get("_str", ""), _MAX_MESSAGE)
+        if isinstance(notes := fields.get("__notes__"), list):
+            fields["__notes__"] = [_text.truncate(n, _MAX_MESSAGE) if isinstance(n, str) else n for n in notes[-100:]]
+        pending += filter(None, [fields.get("__cause__"), fields.get("__context__"), *(fields.get("exceptions") or ())])
+    text = "".join(report.format()).encode("utf-8", "replace")
     return text[-_MAX_STACK:].decode("utf-8", "ignore")

@@ -11,6 +11,13 @@ from typing import Any
 # The maximum length of a log line in bytes. Longer lines are split.
 MAX_LINE = 32 << 10
 
+# split_lines shortens text that exceeds either of these limits, which are twice what a log buffer
+# holds. It keeps at most _KEPT_LENGTH characters and _KEPT_LINES lines of each end.
+_MAX_TEXT_LENGTH = 1 << 20
+_MAX_TEXT_LINES = 16 << 10
+_KEPT_LENGTH = 60 << 10
+_KEPT_LINES = 1000
+
 # MAX_DEPTH is the maximum nesting depth of JSON. MAX_PAYLOAD is the maximum size of a payload or
 # result, in bytes.
 MAX_DEPTH = 64
@@ -71,15 +78,24 @@ def to_valid_utf8(text: str) -> str:
     return text
 
 
+def _utf8_size(text: str) -> int:
+    """Returns the size of text in bytes, without encoding all of it at once."""
+    if str.isascii(text):
+        return str.__len__(text)
+    step = 1 << 16
+    return sum(len(text[i : i + step].encode("utf-8", "replace")) for i in range(0, len(text), step))
+
+
 def truncate(text: str, limit: int) -> str:
     """Shortens text to at most `limit` bytes.
 
     If the text is shortened, the result ends with a note that gives the original size.
     """
-    raw = str.encode(text, "utf-8", "replace")
-    if len(raw) <= limit:
+    size = _utf8_size(text)
+    raw = str.__getitem__(text, slice(limit)).encode("utf-8", "replace")
+    if size <= limit:
         return raw.decode()
-    suffix = f"… ({len(raw)} bytes total)"
+    suffix = f"… ({size} bytes total)"
     return raw[: limit - len(suffix.encode())].decode("utf-8", "ignore") + suffix
 
 
@@ -97,5 +113,12 @@ def split_long_line(line: str) -> Iterator[tuple[str, bool]]:
 
 
 def split_lines(text: str) -> list[str]:
-    """Splits text at LF or CRLF, ignoring a trailing newline."""
+    """Splits text at LF or CRLF, ignoring a trailing newline.
+
+    If the text is far too large for a log buffer, a note replaces its middle.
+    """
+    if len(text) > _MAX_TEXT_LENGTH or text.count("\n") > _MAX_TEXT_LINES:
+        head = text[:_KEPT_LENGTH].split("\n")[:_KEPT_LINES]
+        tail = text[-_KEPT_LENGTH:].split("\n")[-_KEPT_LINES:]
+        text = "\n".join([*head, f"… (the middle of this text was dropped; {_utf8_size(text)} bytes total)", *tail])
     return [line.removesuffix("\r") for line in text.removesuffix("\n").split("\n")]

@@ -110,6 +110,7 @@ class Attempt:
 
         Lines are buffered until the cluster has stored them. If the buffer overflows, lines
         in the middle of the buffer are dropped, and the log records how many were dropped.
+        If the text exceeds about 1 MiB or 16,384 lines, only its start and end are logged.
 
         Args:
             text: The text to log. Each line becomes a separate log entry.
@@ -139,11 +140,11 @@ class Attempt:
             self._sink.report_progress({"percent": percent, "step": number, "steps": of, "message": message})
 
     async def _save_checkpoint(self, data: bytes) -> None:
-        data = bytes(memoryview(data))  # len() counts the items of an array, not its bytes
-        if len(data) > MAX_CHECKPOINT:
-            raise ValueError(f"the checkpoint is {len(data)} bytes; the limit is {MAX_CHECKPOINT}")
+        size = memoryview(data).nbytes  # len() counts the items of an array, not its bytes
+        if size > MAX_CHECKPOINT:
+            raise ValueError(f"the checkpoint is {size} bytes; the limit is {MAX_CHECKPOINT}")
         if self._sink:
-            await self._sink.save_checkpoint(data)
+            await self._sink.save_checkpoint(bytes(memoryview(data)))
 
     async def _send(self, part: Any) -> None:
         if self._sink:

@@ -139,16 +139,19 @@ export class Attempt implements AttemptRef, HandlerSink {
 	/** Yields nothing, because only calls have input. */
 	async *input(): AsyncGenerator<unknown> {}
 
-	checkpoint(data: Buffer): Promise<void> {
+	checkpoint(data: string | Uint8Array): Promise<void> {
+		const size = typeof data === "string" ? Buffer.byteLength(data) : (data.byteLength ?? data.length);
+		// Copy the data now, because the handler may change it, but only if it can be saved.
+		const copy = size > maxCheckpointBytes ? undefined : Buffer.from(data as Uint8Array);
 		// Chain the saves so that only one checkpoint is in flight.
-		const save = this.#checkpointChain.then(() => this.#saveCheckpoint(data));
+		const save = this.#checkpointChain.then(() => this.#saveCheckpoint(copy, copy?.length ?? size));
 		this.#checkpointChain = save.catch(() => undefined);
 		return save;
 	}
 
-	async #saveCheckpoint(data: Buffer): Promise<void> {
-		if (data.length > maxCheckpointBytes) {
-			throw new RangeError(`the checkpoint is ${data.length} bytes; the limit is ${maxCheckpointBytes}`);
+	async #saveCheckpoint(data: Buffer | undefined, size: number): Promise<void> {
+		if (!data || size > maxCheckpointBytes) {
+			throw new RangeError(`the checkpoint is ${size} bytes; the limit is ${maxCheckpointBytes}`);
 		}
 		const { signal } = this;
 		signal.throwIfAborted();

@@ -4,7 +4,7 @@ import { Writable, type Readable } from "node:stream";
 import type { Progress } from "../types.js";
 import type { ID } from "../scalars.js";
 import { describe, toWireInteger, truncate } from "./outcomes.js";
-import { maxLogLineBytes, splitLongLine, splitLines } from "./log-buffer.js";
+import { abridge, maxLogLineBytes, splitLongLine, splitLines } from "./log-buffer.js";
 
 /** The level of a log line. Use "stdout" and "stderr" for the output of a subprocess. */
 export type Level = "debug" | "info" | "warn" | "error" | "stdout" | "stderr";
@@ -27,7 +27,7 @@ export interface HandlerSink {
 	/** Resolves when the log buffer has space for more lines. */
 	waitForLogSpace(): Promise<void>;
 	progress(progress: Progress): void;
-	checkpoint(data: Buffer): Promise<void>;
+	checkpoint(data: string | Uint8Array): Promise<void>;
 	leaseLeft(): number;
 	/** Aborts the handler if its lease has expired. */
 	checkLease(): void;
@@ -106,10 +106,11 @@ export class RunningJob<Payload = unknown> {
 	 * Writes text to the job's log, one entry per line. The default level is "info".
 	 *
 	 * Lines are buffered until the cluster has stored them. If the buffer overflows, lines in the
-	 * middle of the buffer are dropped, and the log records how many were dropped.
+	 * middle of the buffer are dropped, and the log records how many were dropped. If the text
+	 * exceeds about 1 MiB or 16,384 lines, only its start and end are logged.
 	 */
 	log(text: string, level: Level = "info"): void {
-		for (const line of splitLines(String(text))) {
+		for (const line of splitLines(String(abridge(Buffer.isBuffer(text) ? text : String(text))))) {
 			this.#sink.writeLogLine(knownLevel(level), line.text, line.continued);
 		}
 	}
@@ -117,8 +118,9 @@ export class RunningJob<Payload = unknown> {
 	/**
 	 * Returns a stream that writes to the job's log and applies backpressure, as in
 	 * `child.stdout.pipe(job.output("stdout"))`. If you pipe several sources into the stream, it
-	 * ends after the last one. A stream error, such as a write after `end()`, is written to the
-	 * job's log and does not fail the attempt.
+	 * ends after the last one. A stream error, such as a write after `end()` or a chunk that is
+	 * neither text nor bytes, is written to the job's log and does not fail the attempt. Each chunk
+	 * has the same size limit as the text of {@link log}.
 	 */
 	output(level: Level): Writable {
 		return new LogLineWriter(knownLevel(level), this.#sink);
@@ -148,7 +150,7 @@ export class RunningJob<Payload = unknown> {
 	 * @throws Error if the cluster rejects the checkpoint or the handler has already returned.
 	 */
 	checkpoint(data: string | Uint8Array): Promise<void> {
-		return this.#sink.checkpoint(Buffer.from(data as Uint8Array));
+		return this.#sink.checkpoint(data);
 	}
 
 	/**
@@ -207,7 +209,7 @@ class LogLineWriter extends Writable {
 		readonly level: Level,
 		readonly sink: HandlerSink,
 	) {
-		super({ decodeStrings: true });
+		super({ decodeStrings: false });
 		this.on("pipe", (source: Readable) => this.#sources.add(source));
 		this.on("unpipe", (source: Readable) => this.#sources.delete(source));
 		// Without a listener, an "error" event would end the process.
@@ -216,6 +218,23 @@ class LogLineWriter extends Writable {
 				sink.writeLogLine("warn", line.text, line.continued);
 			}
 		});
+	}
+
+	/**
+	 * Reports an invalid chunk as a stream error. Writable throws instead, and an exception inside
+	 * `pipe` would end the process.
+	 */
+	override write(...args: unknown[]): boolean {
+		try {
+			return super.write(...(args as [unknown]));
+		} catch (error) {
+			this.destroy(error as Error);
+			const callback = args.at(-1);
+			if (args.length > 1 && typeof callback === "function") {
+				process.nextTick(callback, error);
+			}
+			return false;
+		}
 	}
 
 	/** Ignores the call that `pipe` makes at the end of a source if another source is still open. */
@@ -227,8 +246,9 @@ class LogLineWriter extends Writable {
 		return super.end(...(args as []));
 	}
 
-	override _write(chunk: Buffer, _encoding: string, done: () => void): void {
-		const lines = (this.#partial + this.#decoder.write(chunk)).split("\n");
+	override _write(chunk: string | Buffer, encoding: BufferEncoding, done: () => void): void {
+		const text = abridge(typeof chunk === "string" && encoding !== "utf8" ? Buffer.from(chunk, encoding) : chunk);
+		const lines = (this.#partial + this.#decoder.write(typeof text === "string" ? Buffer.from(text) : text)).split("\n");
 		this.#partial = lines.pop()!;
 		for (const line of lines) {
 			this.#emitLine(line.replace(/\r$/, ""), false);

@@ -135,8 +135,11 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 		if (typeof value === "function" || typeof value === "symbol" || (typeof value === "number" && !Number.isFinite(value))) {
 			throw new TypeError(`it is ${typeof value === "number" ? value : `a ${typeof value}`}`);
 		}
-		text = JSON.stringify(value) as string | undefined;
+		text = JSON.stringify(value, sizeLimiter()) as string | undefined;
 	} catch (cause) {
+		if (cause === tooLarge) {
+			throw new JobError(`the result is larger than the limit of ${maxResultBytes} bytes`, { kind: "result_too_large", permanent: true });
+		}
 		throw new JobError(`the result cannot be encoded as JSON: ${describe(cause)}`, { kind: "bad_result", permanent: true, cause });
 	}
 	if (text === undefined || text === "null") {
@@ -147,6 +150,42 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 		throw new JobError(`the result is nested more than ${maxDepth} levels deep`, { kind: "bad_result", permanent: true });
 	}
 	return { result: text };
+}
+
+const tooLarge = Symbol("too large");
+
+/**
+ * Returns a replacer for JSON.stringify that changes nothing, but throws `tooLarge` as soon as the
+ * output is certain to exceed `maxResultBytes`.
+ */
+function sizeLimiter(): (this: unknown, key: string, value: unknown) => unknown {
+	let size = -1; // a lower bound for the output so far; the root value has no separator
+	const reserve = (bytes: number) => {
+		if (size + bytes > maxResultBytes) {
+			throw tooLarge;
+		}
+	};
+	return function (key, value) {
+		const inArray = Array.isArray(this);
+		if (!inArray && (value === undefined || typeof value === "function" || typeof value === "symbol")) {
+			return value; // the property is omitted
+		}
+		size += 1 + (inArray ? 0 : key.length) + (typeof value === "string" || value instanceof String ? value.length + 2 : 1);
+		reserve(0);
+		if (ArrayBuffer.isView(value)) {
+			reserve(5 * ((value as Uint8Array).length ?? 0)); // JSON.stringify would first list every index as a key
+		} else if (typeof value === "object" && value !== null) {
+			reserve(Array.isArray(value) ? value.length : 0);
+			// Buffer.toJSON copies the bytes into an array before the replacer sees the Buffer, so
+			// Buffers are checked from their parent.
+			for (const child of Array.isArray(value) ? value : Object.values(value)) {
+				if (Buffer.isBuffer(child) && child.toJSON === Buffer.prototype.toJSON) {
+					reserve(2 * child.length);
+				}
+			}
+		}
+		return value;
+	};
 }
 
 function checkResultSize(bytes: number): void {
@@ -274,7 +313,7 @@ export function truncate(value: string, bytes: number): string {
 		return text;
 	}
 	const suffix = `… (${size} bytes total)`;
-	return utf8Prefix(Buffer.from(text), Math.max(0, bytes - Buffer.byteLength(suffix))) + suffix;
+	return utf8Prefix(Buffer.from(text.slice(0, bytes)), Math.max(0, bytes - Buffer.byteLength(suffix))) + suffix;
 }
 
 /** Decodes at most `bytes` bytes of UTF-8 without splitting a character. */

@@ -1,0 +1,66 @@
+import assert from "node:assert/strict";
+import { Readable } from "node:stream";
+import { it } from "node:test";
+
+import type { HandlerSink, JobDetails } from "../dist/agent/job.js";
+
+// Import these modules by path, because the package does not export them.
+const importInternal = (name: string) => import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
+const { RunningJob } = (await importInternal("job")) as typeof import("../dist/agent/job.js");
+const { encodeResult, maxResultBytes } = (await importInternal("outcomes")) as typeof import("../dist/agent/outcomes.js");
+
+function recordingJob() {
+	const lines: string[] = [];
+	const sink: Partial<HandlerSink> = { writeLogLine: (_level, text) => void lines.push(text), waitForLogSpace: async () => {} };
+	return { lines, job: new RunningJob({} as JobDetails<unknown>, new AbortController().signal, sink as HandlerSink) };
+}
+
+it("logs only the start and end of a huge text", () => {
+	for (const middle of ["\n".repeat(100_000), "😀".repeat(1 << 20)]) {
+		const text = `first\nx${middle}\nlast\n`;
+		for (const write of ["log", "string", "bytes"]) {
+			const { job, lines } = recordingJob();
+			if (write === "log") {
+				job.log(text);
+			} else {
+				job.output("stdout").write(write === "string" ? text : Buffer.from(text));
+			}
+			assert.ok(lines.length <= 2001 && lines.join("").length < 128 << 10, write);
+			assert.deepEqual([lines[0], lines.at(-1)], ["first", "last"]);
+			assert.ok(lines.includes(`… (the middle of this text was dropped; ${Buffer.byteLength(text)} bytes total)`));
+		}
+	}
+});
+
+it("logs all of a text at the limit", () => {
+	const { job, lines } = recordingJob();
+	job.log("line\n".repeat(16_384));
+	assert.equal(lines.length, 16_384);
+});
+
+it("logs a warning if an object is piped into an output stream", async () => {
+	const { job, lines } = recordingJob();
+	const output = Readable.from([{ a: 1 }]).pipe(job.output("stdout"));
+	await new Promise((resolve) => output.on("close", resolve));
+	assert.match(lines.join("\n"), /^the stdout log stream failed: .*"chunk"/);
+});
+
+it("stops encoding a result that is too large", (t) => {
+	const toJSON = t.mock.method(Buffer.prototype as Buffer, "toJSON");
+	const after = { toJSON: () => assert.fail("encoding continued") };
+	let shared: unknown = "x".repeat(100);
+	for (let i = 0; i < 40; i++) {
+		shared = [shared, shared];
+	}
+	for (const value of [{ file: Buffer.alloc(1 << 20) }, new Float32Array(1 << 20), new Array(2 ** 28), "x".repeat(1 << 20), shared]) {
+		assert.throws(() => encodeResult([value, after]), { kind: "result_too_large" });
+	}
+	assert.equal(toJSON.mock.callCount(), 0);
+});
+
+it("encodes a result at the limit like JSON.stringify", () => {
+	const small = { file: Buffer.from("a"), floats: new Float32Array(1), omitted: undefined, list: [undefined], date: new Date(0) };
+	for (const value of [small, "x".repeat(maxResultBytes - 2), [10, ...new Array<number>(maxResultBytes / 2 - 2).fill(0)]]) {
+		assert.equal(encodeResult(value).result, JSON.stringify(value));
+	}
+});
