@@ -145,6 +145,9 @@ var (
 	evaluatingBuiltins = strings.Fields("eval trap let alias unset read mapfile readarray getopts compgen complete bind fc")
 	// declarationBuiltins are shell builtins whose arguments are assignments.
 	declarationBuiltins = strings.Fields("declare typeset local export readonly")
+	// integerVariables are Bash's predefined variables that evaluate an assigned value as arithmetic.
+	// Bash does not evaluate a value that it inherits from the environment.
+	integerVariables = strings.Fields("BASHPID HISTCMD MAILCHECK OPTIND RANDOM SECONDS SRANDOM")
 	// commandPrefixes are words that can precede the name of a command. An empty word stands for
 	// an expansion, such as $SUDO, which may produce no word.
 	commandPrefixes = []string{"builtin", "command", "noglob", "-p", "--", ""}
@@ -193,6 +196,7 @@ func allWithoutExpansions(words []string) []string {
 }
 
 // rejectVariableNames rejects expressions in the arguments that a shell may read as variable names.
+// It also rejects the values that a builtin assigns to integerVariables.
 func (c *injectionChecker) rejectVariableNames(name string, args []string) {
 	previous, evaluatesValues := "", false
 	for i, arg := range args {
@@ -203,7 +207,9 @@ func (c *injectionChecker) rejectVariableNames(name string, args []string) {
 		case slices.Contains(declarationBuiltins, name):
 			// The options declare an integer, a reference or an array.
 			if evaluatesValues = evaluatesValues || isOption && strings.ContainsAny(arg, "inaA"); !evaluatesValues {
-				arg, _, _ = strings.Cut(arg, "=")
+				variable, value, _ := strings.Cut(arg, "=")
+				c.rejectIntegerAssignment(variable, value)
+				arg = variable
 			}
 			c.reject(arg)
 		case name == "test", name == "[":
@@ -215,8 +221,19 @@ func (c *injectionChecker) rejectVariableNames(name string, args []string) {
 			if i == 0 && mayBeOption && len(args) > 1 || i == 1 && previous == "-v" || name == "wait" && i > 0 {
 				c.reject(arg)
 			}
+			if variable, attached := strings.CutPrefix(arg, "-v"); i == 0 && attached || i == 1 && previous == "-v" {
+				c.rejectIntegerAssignment(variable, args[i+1:]...)
+			}
 		}
 		previous = arg
+	}
+}
+
+// rejectIntegerAssignment rejects the expressions in values if variable is one of integerVariables.
+// The variable may be followed by a subscript or by the + of +=.
+func (c *injectionChecker) rejectIntegerAssignment(variable string, values ...string) {
+	if name, _, _ := strings.Cut(strings.TrimSuffix(variable, "+"), "["); slices.Contains(integerVariables, name) {
+		c.withCause("Bash evaluates a value that is assigned to " + name + " as arithmetic").reject(values...)
 	}
 }
 

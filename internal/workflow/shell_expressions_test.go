@@ -174,6 +174,19 @@ func TestShellExpressionsWithQuote(t *testing.T) {
 	checkShellCommands(t, false, "ssh,host,ls,@Q")
 }
 
+func TestShellExpressionsInIntegerVariables(t *testing.T) {
+	for _, script := range []string{
+		"RANDOM=@Q", "SRANDOM=@Q", "OPTIND=@Q", "SECONDS=@Q", "HISTCMD=@Q", "OPTIND+=@Q", "OPTIND[0]=@Q", "OPTIND=(@Q)", "OPTIND=$(echo @Q)",
+		"export OPTIND=@Q", `export "OPTIND"=@Q`, "builtin declare OPTIND+=@Q", "for RANDOM in @Q; do ls; done", "printf -v OPTIND %s @Q", "printf -vOPTIND %s @Q",
+	} {
+		checkShellCommands(t, true, "bash,-c,"+script)
+	}
+	for _, script := range []string{"RANDOM=${{ input.n }}", "RANDOM_SEED=@Q", "export OPTIND=1 A=@Q", "echo SECONDS=@Q", "printf SECONDS %s @Q"} {
+		checkShellCommands(t, false, "bash,-c,"+script)
+	}
+	checkShellCommands(t, false, "env,SECONDS=@X,bash,a.sh") // Bash does not evaluate an inherited value
+}
+
 func TestShellExpressionsInFilesOfOtherDirectories(t *testing.T) {
 	checkShellSteps(t, `{job: exec, with: {argv: [sh, a.sh], dir: d, files: {d/a.sh: "echo @X"}}}`, true)
 	checkShellSteps(t, `{job: exec, with: {argv: [sh, -c, "cd d && sh a.sh"], files: {d/a.sh: "echo @X", e/a.sh: ls}}}`, true)

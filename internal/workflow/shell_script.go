@@ -132,12 +132,14 @@ func (s *shellScript) walk(outer *injectionChecker, root syntax.Node) {
 			if !n.Naked {
 				c.rejectCodeAssignments([]string{s.assignmentText(c, n)})
 				s.allowOneWord(c, n.Value)
+				s.checkAssignedValues(c, n.Name, n)
 			}
 		case *syntax.ArrayElem:
 			c.reject(s.placeholdersIn(c, n.Index))
 			s.allowWords(c, n.Value)
 		case *syntax.WordIter:
 			s.allowWords(c, n.Items...)
+			s.checkAssignedValues(c, n.Name, n)
 		case *syntax.CaseClause:
 			s.allowOneWord(c, n.Word)
 		case *syntax.CaseItem:
@@ -159,6 +161,13 @@ func (s *shellScript) walk(outer *injectionChecker, root syntax.Node) {
 		}
 		return true
 	})
+}
+
+// checkAssignedValues rejects the expressions in a node that assigns to one of integerVariables.
+func (s *shellScript) checkAssignedValues(c *injectionChecker, name *syntax.Lit, node syntax.Node) {
+	if name != nil && slices.Contains(integerVariables, name.Value) { // avoids the cost of scanning other assignments
+		c.rejectIntegerAssignment(name.Value, s.placeholdersIn(c, node))
+	}
 }
 
 // checkStatement checks a command and its redirections.
