@@ -19,6 +19,19 @@ func (d *Definition) CheckRetry(r *model.Run, m *model.RunMessage) *job.Error {
 	return newEvaluator(d, r, nil, r.FinishedAt, 0).reopenForRetry(m)
 }
 
+// RetryMayRollBack reports whether the retry m of the top-level run r could lead to a first rollback
+// of steps that have already completed. It returns false for a retry that only repeats failed
+// compensations or the workflow's finally steps.
+func (d *Definition) RetryMayRollBack(r *model.Run, m *model.RunMessage) bool {
+	ev := newEvaluator(d, r, nil, r.FinishedAt, 0)
+	if !ev.mayRollBack() || ev.rollbackFlags() != model.HasUncompensatedWork || ev.hasStartedRollback() || r.Flags.Has(model.RollbackIncomplete) {
+		return false
+	}
+	// A failed main step would have started the rollback. An error that names a step therefore
+	// comes from the finally steps. Other errors, such as an abort, can leave main steps to resume.
+	return m.Step != "" || r.Error == nil || r.Error.Step == ""
+}
+
 // handleRetry continues a finished run from the point where it stopped. A run with a concurrency
 // key becomes pending instead, and continues when it is admitted.
 func (ev *evaluator) handleRetry(m *model.RunMessage) {

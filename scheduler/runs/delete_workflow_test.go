@@ -206,3 +206,42 @@ func TestRetryReplacesChildOfRecreatedWorkflow(t *testing.T) {
 		})
 	}
 }
+
+func TestRetryIsRejectedIfRollbackNeedsDeletedWorkflow(t *testing.T) {
+	for name, tt := range map[string]struct{ fields, want string }{
+		"child":       {"on_failure: compensate, steps: [{workflow: other}, {id: z, job: one}]", "child_workflow_deleted"},
+		"descendant":  {"on_failure: compensate, steps: [{foreach: [1], steps: [{workflow: middle}]}, {id: z, job: one}]", "child_workflow_deleted"},
+		"no rollback": {"steps: [{workflow: other}, {id: z, job: one}]", ""},
+		"rolled back": {"on_failure: compensate, steps: [{workflow: saga, on_error: continue}, {id: z, job: one}]", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTestOnce(t, "{workflow: w, finally: [{job: broken}], "+tt.fields+"}", false, func(h *harness) {
+				const other = "steps: [{job: one, compensate: {job: undo}}]"
+				h.setWorkflow("other", other)
+				h.setWorkflow("middle", "steps: [{workflow: other}]")
+				h.setWorkflow("saga", "on_failure: compensate, steps: [{workflow: other}, {fail: x}]")
+				h.failingJobTypes["broken"] = true
+				id := h.startRun("{}")
+				h.executeJobsAndWantOutcome(id, job.RunFailed, "")
+				wantCode := func(from, want string) {
+					h.t.Helper()
+					if got := h.routeErrorCode(id, model.RunMessage{Kind: model.RunRetry, Step: from}); got != want {
+						h.t.Errorf("a retry from %q returned %q, want %q", from, got, want)
+					}
+				}
+				wantCode("z", "")
+				h.MustApply(&command.DeleteWorkflow{Name: "other"})
+				wantCode("z", tt.want)
+				h.setWorkflow("other", other)
+				wantCode("z", tt.want)
+				wantCode("", "") // only the finally steps run again
+
+				aborted := *h.getRun(id)
+				aborted.Error = &job.RunError{Kind: "internal", Message: "aborted"}
+				if _, err := h.definitions.RouteMessage(h.t.Context(), &aborted, &model.RunMessage{Kind: model.RunRetry}); (err != nil) != (tt.want != "") {
+					h.t.Errorf("a retry after an abort returned %v, want the code %q", err, tt.want)
+				}
+			})
+		})
+	}
+}

@@ -168,5 +168,12 @@ func (d *DefinitionCache) validateRetry(ctx context.Context, r *model.Run, m *mo
 	if rejection := def.CheckRetry(r, m); rejection != nil {
 		return rejection
 	}
+	// A finished run does not prevent the deletion of the workflows that it retained while it was active.
+	for _, x := range r.RetainedWorkflows {
+		if w := d.machine.Workflow(model.KeyOf(r.Namespace, x.Name)); (w == nil || !w.Matches(x)) && def.RetryMayRollBack(r, m) {
+			return job.Errorf(job.Conflict, "child_workflow_deleted", "run %d cannot be resumed, because a rollback could need workflow %q, which was deleted after it ran as child run %d", r.ID, x.Name, x.Run).
+				WithHint("start a new run; a new workflow with the same name cannot roll back the old child run")
+		}
+	}
 	return nil
 }

@@ -75,6 +75,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 				"The run is pending until the retry starts, for example while its concurrency key is full. " +
 				"If the workflow's concurrency policy drops the retry, the run ends as cancelled, and its reason field explains why. " +
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +
+				"Returns 409 (child_workflow_deleted) if a rollback could need the workflow of a child run, and that workflow was deleted. " +
 				"Returns 409 (input_fixed) if the request changes the input and the workflow contains an approval step or a workflow step, " +
 				"or if the retry would resume an agents step whose selector is computed. " + loopIterationDoc,
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
