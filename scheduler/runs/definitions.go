@@ -168,7 +168,8 @@ func (d *DefinitionCache) ForRun(ctx context.Context, r *model.Run) (*workflow.D
 	}
 	key := model.KeyOf(r.Namespace, r.Workflow)
 	if w := d.machine.Workflow(key); w != nil && !w.OwnsRun(r) {
-		return nil, job.Errorf(job.NotFound, "workflow_not_found", "the run's workflow %q was deleted, and a new workflow was created with the same name", r.Workflow)
+		return nil, job.Errorf(job.NotFound, "workflow_not_found", "the run's workflow %q was deleted, and a new workflow was created with the same name", r.Workflow).
+			WithHint("start a new run; a run of the deleted workflow cannot be retried")
 	}
 	def, err := d.Get(ctx, key, r.Version)
 	if err != nil || r.LoopStep == "" {

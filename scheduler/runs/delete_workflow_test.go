@@ -1,6 +1,8 @@
 package runs
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -244,4 +246,17 @@ func TestRetryIsRejectedIfRollbackNeedsDeletedWorkflow(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRetryOfRunOfDeletedWorkflowSuggestsNewRun(t *testing.T) {
+	runTestOnce(t, "{workflow: w, steps: [{fail: x}]}", false, func(h *harness) {
+		id := h.startRun("{}")
+		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
+		h.MustApply(&command.DeleteWorkflow{Name: "w"})
+		h.setWorkflow("w", "steps: [{job: one}]")
+		_, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &model.RunMessage{Kind: model.RunRetry})
+		if e, ok := errors.AsType[*job.Error](err); !ok || !strings.Contains(e.Hint, "start a new run") {
+			h.t.Errorf("error = %#v, want a hint to start a new run", err)
+		}
+	})
 }
