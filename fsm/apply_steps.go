@@ -83,7 +83,7 @@ func checkDurableStepLimits(s *job.Steps) error {
 	case model.DurableStepCount(s) > job.MaxSteps:
 		return reject(job.Errorf(job.TooLarge, "too_many_steps", "a job can have at most %d steps, including sleeps and waits", job.MaxSteps))
 	case size > job.MaxStepsSize:
-		return reject(job.Errorf(job.TooLarge, "too_many_steps", "the job's step results and stored signals would total %d bytes, but the limit is %d", size, job.MaxStepsSize))
+		return reject(job.Errorf(job.TooLarge, "steps_too_large", "the job's step results and stored signals would total %d bytes, but the limit is %d", size, job.MaxStepsSize))
 	}
 	return nil
 }

@@ -48,10 +48,10 @@ type stepState struct {
 	// recorded indexes completedEarlier by name. The maps are nil until the first step begins.
 	recorded  map[string]*wire.CompletedStep
 	usedNames map[string]bool
-	// acks has an entry for each step or wait in progress. wakeTimes has an entry for each of those
-	// that the cluster has recorded as a pending wait. The zero time means that there is no deadline.
-	acks      map[string]chan *wire.StepAck
-	wakeTimes map[string]time.Time
+	// acks has an entry for each step or wait in progress. pendingWaits has an entry for each of those
+	// that the cluster has recorded as a pending wait.
+	acks         map[string]*stepAcks
+	pendingWaits map[string]pendingWait
 	// isConcurrent is set once a step or wait has begun outside the handler's own goroutine.
 	isConcurrent bool
 	suspendTimer *time.Timer
@@ -61,6 +61,21 @@ type stepState struct {
 	// ErrSuspended, suspendedWaits holds the names of the waits that can wake the job.
 	endErr         error
 	suspendedWaits []string
+}
+
+// stepAcks receives the acknowledgments of one step or wait.
+type stepAcks struct {
+	latest chan *wire.StepAck
+	// unanswered is the number of messages that were sent but not acknowledged.
+	unanswered int
+}
+
+// pendingWait is a sleep or wait that the cluster has stored.
+type pendingWait struct {
+	// wakeAt is zero if the wait has no deadline.
+	wakeAt time.Time
+	// contextErr is the Err method of the wait's context.
+	contextErr func() error
 }
 
 // begin claims a name for a step or wait, and returns the outcome that an earlier attempt recorded
@@ -86,7 +101,7 @@ func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep
 	}
 	s.usedNames[name], s.isConcurrent = true, s.isConcurrent || isConcurrent
 	if s.recorded[name] == nil {
-		s.acks[name] = make(chan *wire.StepAck, 1)
+		s.acks[name] = &stepAcks{latest: make(chan *wire.StepAck, 1)}
 	}
 	s.restartGracePeriod()
 	return s.recorded[name], s.recordedCancellation(s.recorded[name])
@@ -95,7 +110,7 @@ func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep
 // initialize creates the maps. The caller holds s.mu.
 func (s *stepState) initialize() {
 	s.recorded, s.usedNames = make(map[string]*wire.CompletedStep, len(s.completedEarlier)), make(map[string]bool)
-	s.acks, s.wakeTimes = make(map[string]chan *wire.StepAck), make(map[string]time.Time)
+	s.acks, s.pendingWaits = make(map[string]*stepAcks), make(map[string]pendingWait)
 	for i := range s.completedEarlier {
 		s.recorded[s.completedEarlier[i].Name] = &s.completedEarlier[i]
 	}
@@ -135,17 +150,17 @@ func (s *stepState) finish(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.acks, name)
-	delete(s.wakeTimes, name)
+	delete(s.pendingWaits, name)
 	s.restartGracePeriod()
 }
 
 // markWaiting records that the cluster has stored a pending wait. Only the first call for a name has
 // an effect.
-func (s *stepState) markWaiting(name string, wakeAt time.Time) {
+func (s *stepState) markWaiting(ctx context.Context, name string, wakeAt time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, ok := s.wakeTimes[name]; !ok {
-		s.wakeTimes[name] = wakeAt
+	if _, ok := s.pendingWaits[name]; !ok {
+		s.pendingWaits[name] = pendingWait{wakeAt, ctx.Err}
 		s.restartGracePeriod()
 	}
 }
@@ -157,7 +172,7 @@ func (s *stepState) restartGracePeriod() {
 		s.suspendTimer.Stop()
 		s.suspendTimer = nil
 	}
-	if s.endErr != nil || len(s.wakeTimes) == 0 || len(s.wakeTimes) < len(s.acks) {
+	if s.endErr != nil || len(s.pendingWaits) == 0 || len(s.pendingWaits) < len(s.acks) {
 		return
 	}
 	var timer *time.Timer
@@ -183,17 +198,17 @@ func (s *stepState) gracePeriod() time.Duration {
 	return s.limitByTimeout(grace)
 }
 
-// suspendUnlessWakingSoon suspends the job, unless a wait is about to end. The end of that wait then
-// restarts the grace period. The caller holds s.mu.
+// suspendUnlessWakingSoon suspends the job, unless a wait is about to end or has been cancelled. The
+// end of that wait then restarts the grace period. The caller holds s.mu.
 func (s *stepState) suspendUnlessWakingSoon() {
 	soon := s.limitByTimeout(maxUnsuspendedWait)
-	for _, at := range s.wakeTimes {
-		if !at.IsZero() && time.Until(at) <= soon {
+	for _, w := range s.pendingWaits {
+		if w.contextErr() != nil || !w.wakeAt.IsZero() && time.Until(w.wakeAt) <= soon {
 			return
 		}
 	}
 	if s.endErr == nil {
-		s.suspendedWaits = slices.Sorted(maps.Keys(s.wakeTimes))
+		s.suspendedWaits = slices.Sorted(maps.Keys(s.pendingWaits))
 		s.endAttemptLocked(ErrSuspended)
 	}
 }
@@ -249,20 +264,44 @@ func (s *stepState) outcome(handlerErr error) (waits []string, err error) {
 	return waits, err
 }
 
-func (s *stepState) acksFor(name string) <-chan *wire.StepAck {
+// expectAck counts a message that is about to be sent for a step or wait in progress. It returns the
+// channel that receives the acknowledgments.
+func (s *stepState) expectAck(name string) <-chan *wire.StepAck {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.acks[name]
+	acks := s.acks[name]
+	acks.unanswered++
+	return acks.latest
+}
+
+// outstandingAcks returns the channel that receives the acknowledgments of a step or wait in progress.
+// It returns nil if all messages were acknowledged and the acknowledgments have been read.
+func (s *stepState) outstandingAcks(name string) <-chan *wire.StepAck {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if acks := s.acks[name]; acks.unanswered > 0 || len(acks.latest) > 0 {
+		return acks.latest
+	}
+	return nil
 }
 
 // handleAck delivers an acknowledgement to its step or wait, if that is still in progress.
 func (s *stepState) handleAck(ack *wire.StepAck) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	select {
-	case s.acks[ack.Name] <- ack:
-	default: // the step has finished, or has yet to read an earlier acknowledgement
+	acks := s.acks[ack.Name]
+	if acks == nil {
+		return
 	}
+	acks.unanswered--
+	select {
+	case unread := <-acks.latest:
+		if !unread.Pending { // never replace an outcome
+			ack = unread
+		}
+	default:
+	}
+	acks.latest <- ack
 }
 
 // callCodec calls f, which runs the application's JSON methods, and converts a panic to an error. It

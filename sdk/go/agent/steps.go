@@ -209,7 +209,7 @@ func (at *attempt) sendStepLate(ctx context.Context, m wire.Step) (*wire.StepAck
 // other causes, such a failure recurs in every attempt.
 func (at *attempt) cancellingFailure(ctx context.Context) *StepError {
 	if at.ctx.Err() != nil {
-		return nil
+		return nil //nolint:nilerr // the attempt has ended, so the handler did not cancel ctx
 	}
 	cause, _ := errors.AsType[*StepError](usableError(context.Cause(ctx)))
 	return cause
@@ -299,7 +299,9 @@ func Sleep(ctx context.Context, name string, d time.Duration) error {
 //
 // The rules of [Step] for names and nesting apply. Like [Sleep], WaitFor can suspend the job and
 // return [ErrSuspended]. A deadline on ctx does not outlast a suspension, so use [WaitForTimeout] to
-// limit the wait. In the handler of a call and in the job of a local schedule, WaitFor returns an
+// limit the wait. If ctx ends while the cluster may be delivering a signal, WaitFor waits up to one
+// second for that signal. If the cluster does not answer, the attempt ends, so that the signal is not
+// lost. In the handler of a call and in the job of a local schedule, WaitFor returns an
 // error.
 func WaitFor(ctx context.Context, name, signal string) (job.JSON, error) {
 	return waitForSignal(ctx, name, wire.StepWait{Signal: signal})
@@ -342,9 +344,12 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 	}
 	defer at.steps.finish(name)
 	result, err := at.pollWait(ctx, name, w)
-	cause := at.cancellingFailure(ctx)
-	if cause == nil || err == nil || errors.Is(err, ErrNoSignal) {
+	if err == nil || errors.Is(err, ErrNoSignal) {
 		return result, err
+	}
+	cause := at.cancellingFailure(ctx)
+	if cause == nil {
+		return at.awaitUnansweredPolls(name, w, err)
 	}
 	switch ack, err := at.recordCancellation(ctx, name, cause); {
 	case err != nil:
@@ -354,6 +359,29 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 	default:
 		return waitOutcome(w, ack.Result, ack.Error)
 	}
+}
+
+// unansweredPollTimeout is how long awaitUnansweredPolls waits for the cluster.
+const unansweredPollTimeout = time.Second
+
+// awaitUnansweredPolls finishes a wait whose context has ended with the given cause. The cluster can
+// consume a signal for any poll that it has not answered, so the handler must not continue before all
+// answers have arrived. If they do not arrive, the attempt ends, and the next one gets the signal.
+func (at *attempt) awaitUnansweredPolls(name string, w wire.StepWait, cause error) (job.JSON, error) {
+	timeout := time.After(unansweredPollTimeout)
+	for acks := at.steps.outstandingAcks(name); acks != nil && w.Signal != ""; acks = at.steps.outstandingAcks(name) {
+		select {
+		case ack := <-acks:
+			if !ack.Pending && ack.RejectionReason == "" {
+				return waitOutcome(w, ack.Result, ack.Error)
+			}
+		case <-at.ctx.Done():
+			return nil, cause
+		case <-timeout:
+			return nil, at.steps.endAttempt(fmt.Errorf("agent: wait %q may have received a signal before it was cancelled, but the cluster did not answer: %w", name, cause))
+		}
+	}
+	return nil, cause
 }
 
 // pollWait asks the cluster about a wait until the wait or ctx has ended.
@@ -374,7 +402,7 @@ func (at *attempt) pollWait(ctx context.Context, name string, w wire.StepWait) (
 			remaining := durationFromMillis(ack.RemainingMillis)
 			next, wakeAt = min(next, remaining), time.Now().Add(remaining)
 		}
-		at.steps.markWaiting(name, wakeAt)
+		at.steps.markWaiting(ctx, name, wakeAt)
 		select {
 		case <-time.After(next):
 		case <-ctx.Done():
@@ -395,10 +423,10 @@ func waitOutcome(w wire.StepWait, result job.JSON, failure *wire.Failure) (job.J
 // sendStep sends m to the cluster, and resends it until it is acknowledged.
 func (at *attempt) sendStep(ctx context.Context, m wire.Step) (*wire.StepAck, error) {
 	m.Job, m.Fence = at.id(), at.fence()
-	acks := at.steps.acksFor(m.Name)
 	resend := time.NewTicker(ackResendInterval)
 	defer resend.Stop()
 	for {
+		acks := at.steps.expectAck(m.Name)
 		at.queueUnlessAbandoned(wire.Message{Step: new(m)})
 		select {
 		case ack := <-acks:
