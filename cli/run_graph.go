@@ -49,6 +49,9 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 		if r != nil {
 			if step := r.Step(s.ID); step != nil {
 				mark, text, inner = stepStateSymbols[step.State], stepStatusText(step, winningBranchName(steps, &s, step), now), step.JobSteps
+				if inner != nil && step.State.Ended() { // a cancelled job keeps its waits
+					inner = &job.Steps{Done: inner.Done}
+				}
 			} else if text = waitingInLoopText(r, s.ID); text != "" {
 				mark = stepStateSymbols[job.StepWaiting]
 			}
