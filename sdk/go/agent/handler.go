@@ -24,6 +24,9 @@ import (
 //   - A nil value means that there is no result.
 //   - Any other value is encoded with encoding/json.
 //
+// The agent rejects a value that is far too large or nested too deeply without encoding it. This
+// check does not look inside a value that has its own MarshalJSON or MarshalText method.
+//
 // The context is cancelled when the handler should stop. Its [context.Cause] then matches
 // [ErrCancelled], [ErrTimeout], [ErrLeaseLost], [ErrDropped] or [ErrStopped].
 type HandlerFunc func(ctx context.Context, j *RawJob) (any, error)
@@ -156,7 +159,13 @@ func encodeResult(r *wire.Result, out any) error {
 		var buf bytes.Buffer
 		enc := json.NewEncoder(&buf)
 		enc.SetEscapeHTML(false)
-		if err := enc.Encode(out); err != nil {
+		err := checkJSONLimits(out, job.MaxPayloadBytes)
+		if err == nil {
+			err = enc.Encode(out)
+		} else if errors.Is(err, errJSONTooLarge) {
+			return Permanent(&Error{Kind: "result_too_large", Message: fmt.Sprintf("the result is larger than the limit of %d bytes", job.MaxPayloadBytes)})
+		}
+		if err != nil {
 			return Permanent(&Error{Kind: "bad_result", Message: "the result cannot be encoded: " + err.Error(), Err: err})
 		}
 		r.Result = bytes.TrimSuffix(buf.Bytes(), []byte("\n"))

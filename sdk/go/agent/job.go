@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -105,6 +104,9 @@ func (j *RawJob) hasSink() bool { return j != nil && j.sink != nil }
 
 // Log returns a logger that writes to the job's log. Each record is formatted as its message
 // followed by key=value attributes. All levels from slog.LevelDebug up are enabled.
+//
+// An attribute's value has the same limits as an argument of [RawJob.Logf]. Once a record exceeds
+// 16 MiB, its remaining attributes are dropped.
 func (j *RawJob) Log() *slog.Logger {
 	if !j.hasSink() {
 		return slog.New(slog.DiscardHandler)
@@ -113,9 +115,13 @@ func (j *RawJob) Log() *slog.Logger {
 }
 
 // Logf formats a line like fmt.Sprintf and adds it to the job's log at level "info".
+//
+// If the arguments contain a cycle, are nested more than 1000 levels deep or would expand to more
+// than 16 MiB, Logf logs the format and a note instead. The limits do not apply inside a value's own
+// String, Error, GoString or Format method.
 func (j *RawJob) Logf(format string, args ...any) {
-	if slices.ContainsFunc(args, isTooDeepToFormat) {
-		j.LogLine("info", format+" "+cyclicValueText)
+	if !canFormat(format, args) {
+		j.LogLine("info", format+" "+oversizedValueText)
 		return
 	}
 	j.LogLine("info", fmt.Sprintf(format, args...))

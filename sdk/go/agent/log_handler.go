@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"strconv"
@@ -75,20 +76,24 @@ func levelName(l slog.Level) string {
 	}
 }
 
-// These limits end the expansion of a slog.LogValuer whose group contains the LogValuer itself.
 const (
-	maxGroupDepth       = 32
-	maxNestedGroupBytes = 1 << 20
+	// maxGroupDepth ends the expansion of a slog.LogValuer whose group contains the LogValuer itself.
+	maxGroupDepth = 32
+	// droppedAttrsText replaces the attributes that follow the first maxFormattedBytes of a record.
+	droppedAttrsText = " (the remaining attributes were dropped)"
 )
 
 // appendAttr appends an attribute that is nested in the given number of groups.
 func appendAttr(b []byte, prefix string, a slog.Attr, depth int) []byte {
+	if len(b) > maxFormattedBytes {
+		return append(bytes.TrimSuffix(b, []byte(droppedAttrsText)), droppedAttrsText...)
+	}
 	v := a.Value.Resolve()
 	switch {
 	case v.Kind() == slog.KindAny:
 		v = slog.StringValue(formatValue(v.Any()))
-	case v.Kind() == slog.KindGroup && (depth >= maxGroupDepth || depth > 0 && len(b) > maxNestedGroupBytes):
-		v = slog.StringValue("(a group that is too large or nested too deeply)")
+	case v.Kind() == slog.KindGroup && depth >= maxGroupDepth:
+		v = slog.StringValue("(a group that is nested too deeply)")
 	}
 	if a.Key == "" && v.Kind() != slog.KindGroup {
 		if a.Equal(slog.Attr{}) {

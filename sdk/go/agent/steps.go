@@ -226,14 +226,16 @@ func (at *attempt) recordCancellation(ctx context.Context, name string, cause *S
 // continues the phrase "the result of the step".
 func encodeStepResult(s *stepState, v any) (result job.JSON, err error) {
 	err = s.callCodec(func() (err error) {
-		result, err = json.Marshal(v)
+		if err = checkJSONLimits(v, job.MaxStepsSize); err == nil {
+			result, err = json.Marshal(v)
+		}
 		return err
 	})
 	switch {
+	case errors.Is(err, errJSONTooLarge), len(result) > job.MaxStepsSize:
+		return nil, fmt.Errorf("is too large: the limit is %d bytes; store it elsewhere and return a reference", job.MaxStepsSize)
 	case err != nil:
 		return nil, fmt.Errorf("cannot be encoded as JSON: %w", err)
-	case len(result) > job.MaxStepsSize:
-		return nil, fmt.Errorf("is %d bytes, but the limit is %d; store it elsewhere and return a reference", len(result), job.MaxStepsSize)
 	case !result.Valid() || result.Depth() > job.MaxJSONDepth:
 		return nil, fmt.Errorf("must be valid UTF-8 and nested at most %d levels deep", job.MaxJSONDepth)
 	}

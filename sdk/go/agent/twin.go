@@ -173,7 +173,16 @@ func withoutFields(state, fields job.JSON) job.JSON {
 }
 
 func encodeReportedState(fields any) (job.JSON, error) {
-	state, err := marshalJSON(fields)
+	var state job.JSON
+	err := isolate(func() (err error) {
+		if err = checkJSONLimits(fields, job.MaxTwinStateBytes); err == nil {
+			state, err = json.Marshal(fields)
+		}
+		return err
+	})
+	if errors.Is(err, errJSONTooLarge) {
+		return nil, fmt.Errorf("agent: the twin's reported state is too large; the limit is %d bytes", job.MaxTwinStateBytes)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("agent: encode the twin's reported state: %w", err)
 	}
