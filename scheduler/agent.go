@@ -81,8 +81,10 @@ type agentWorkload struct {
 	// lastDispatchLogIndex is the log index of the latest committed dispatch.
 	reservedDispatches, uncommittedDispatches int
 	lastDispatchLogIndex                      uint64
-	// heldSlots counts the slots that are kept free for rate-limited jobs. See slot_hold.go.
-	heldSlots int
+	// slotHolder is the group for which one slot is kept free, or nil. slotHoldTimer limits how long
+	// the slot stays free. See slot_hold.go.
+	slotHolder    *readyGroup
+	slotHoldTimer timerq.Timer
 	// startedAttempts counts the attempts whose handler is known to have started.
 	startedAttempts int
 	// reservedKiB is the total size of the reserved dispatches. unackedKiB is the total size of the
@@ -128,8 +130,8 @@ func (a *agent) inflightJobs() int {
 // jobs.
 func (a *agent) maxInflightJobs(maxPrefetch int) int {
 	// A prefetched job would start in a held slot.
-	if a.heldSlots > 0 || a.avgJobDuration <= 0 || a.avgJobDuration >= shortJobThreshold {
-		return a.registration.Slots - a.heldSlots
+	if a.slotHolder != nil || a.avgJobDuration <= 0 || a.avgJobDuration >= shortJobThreshold {
+		return a.usableSlots()
 	}
 	slots, depth := a.registration.Slots, max(1, int(prefetchWorkTarget/a.avgJobDuration))
 	if maxPrefetch == 0 {

@@ -52,7 +52,7 @@ func (ex *waitExplainer) dryRun(row *model.Job, matches selectorMatchResult) (r 
 		if queueLink == nil || !c.servesGroup(k) {
 			continue
 		}
-		if fairnessReasons := explainFairness(g, queueLink.fairQueue); len(fairnessReasons) > 0 {
+		if fairnessReasons := ex.readyGroups.explainFairness(g, queueLink.fairQueue); len(fairnessReasons) > 0 {
 			r.Reasons = append(r.Reasons, fairnessReasons...)
 			break
 		}

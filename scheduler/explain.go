@@ -144,7 +144,7 @@ func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatch
 			if l.lane == nil {
 				continue
 			}
-			if fairnessReasons := explainFairness(g, l.lane.fairQueue); len(fairnessReasons) > 0 {
+			if fairnessReasons := ex.readyGroups.explainFairness(g, l.lane.fairQueue); len(fairnessReasons) > 0 {
 				reasons = append(reasons, fairnessReasons...)
 				break
 			}
@@ -237,13 +237,15 @@ func (ex *waitExplainer) explainRateLimit(l *rateLimiter) WaitReason {
 
 // explainFairness returns a FairnessWait reason if the fair queue q would serve another tenant
 // before the tenant of g. Otherwise it returns nil.
-func explainFairness(g *readyGroup, q *fairQueue) []WaitReason {
+func (rg *readyGroups) explainFairness(g *readyGroup, q *fairQueue) []WaitReason {
 	own := g.tenant()
 	if own == nil || !q.hasGroupBefore(g, own) {
 		return nil
 	}
-	first := q.nextLink().group.tenant()
-	if first == own {
+	// A group that a limit blocks is in the queue only until it is offered a slot.
+	next := q.nextLink().group
+	first := next.tenant()
+	if first == own || rg.blockerFor(next) != nil {
 		return nil
 	}
 	return []WaitReason{{Kind: FairnessWait, Text: fmt.Sprintf("queue %s is serving other tenants first: %s has %s in progress, and %s has %d",
@@ -371,8 +373,11 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 		return WaitReason{Kind: AgentHeldBack, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
 	}
 	text := fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))
-	if a.heldSlots > 0 {
-		text += ", with " + textutil.FormatCount(a.heldSlots, "slot") + " reserved for rate-limited jobs"
+	if g := a.slotHolder; g != nil {
+		j, ok := g.jobWindow.Head()
+		if l, isRate := g.blockedBy.limiter.(*rateLimiter); ok && isRate {
+			text += fmt.Sprintf(", with 1 slot briefly reserved for job %s, which is waiting for rate limit %s", j.ID, nameWithoutNamespace(l.key))
+		}
 	}
 	return WaitReason{Kind: AgentBusy, Text: text}, false
 }

@@ -30,7 +30,7 @@ const (
 	// first of its tenant, because its tenant might never be first everywhere at the same time.
 	turnsBeforeHold, turnsBeforeHoldAcrossTenants = 2, 8
 	// maxRateWaitWithUnits is the longest wait for a rate limit during which a group may keep
-	// concurrency units idle. See also turnsBeforeLongSlotHold.
+	// concurrency units idle.
 	maxRateWaitWithUnits = 5 * time.Second
 	// plannedStartGrace is how long a hold on rate keys lasts after the planned start. It allows for
 	// a late timer.
@@ -59,7 +59,7 @@ func (c *semaphoreClaim) hasCapacityFor(g *readyGroup) bool {
 // earliestStartFor returns the time on the rate clock at which g's next job may start. The job must
 // not delay the planned start of a group whose hold is older than g's own.
 func (c *rateClaim) earliestStartFor(g *readyGroup) int64 {
-	start := c.earliestStartMicros()
+	start := c.delayForSlotWindow(g, c.earliestStartMicros())
 	if len(c.holds) == 0 || c.intervalMicros() == 0 {
 		return start
 	}

@@ -140,7 +140,9 @@ type rateLimiter struct {
 	// reservations counts the dispatches with this key that the event feed has not reported yet.
 	reservations int
 	// lastAgent is the agent of the latest rate-limited dispatch with this key, or nil.
-	lastAgent   *agent
+	lastAgent *agent
+	// slotWaiter is the latest group that called requestSlotWindows, or nil. It may have stopped waiting.
+	slotWaiter  *readyGroup
 	limiters    *limiters
 	refCount    int
 	wakeupTimer timerq.Timer

@@ -176,6 +176,7 @@ func (rg *readyGroups) unblockLimitWaiters() bool {
 		l.group.blockedBy = nil
 		limiters.releaseSlot(l.group)
 		l.group.missedTurns++ // a dispatch resets the count
+		l.group.requestSlotWindows()
 		if rg.offerGroupToClasses(l.group); len(rg.classesToMatch) > 0 {
 			return true
 		}

@@ -154,7 +154,7 @@ func (o *placementOrder) prefers(p, q *agentHeapEntry) bool {
 	return a.lessLoaded(b)
 }
 
-func (a *agent) hasFreeSlot() bool { return a.inflightJobs()+a.heldSlots < a.registration.Slots }
+func (a *agent) hasFreeSlot() bool { return a.inflightJobs() < a.usableSlots() }
 
 // gaugeRank returns the agent's rank by the gauge that o uses. Lower ranks are preferred, and an
 // agent that does not report the gauge ranks last.

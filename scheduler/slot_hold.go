@@ -1,38 +1,74 @@
 package scheduler
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // A rate-limited job needs a free slot at a time when its rates allow a start. If its agents are
-// always busy, other agents can take every start while the job waits for a slot. The job's hold (see
-// hold.go) then also keeps one slot free until the rate allows a start. Holding the rate instead
-// would leave the rate unused for as long as the running jobs take.
+// always busy, other agents can take every start while the job waits for a slot. Either the slot or
+// the rate must then be idle until the other one is available. Both waits can take hours and would
+// stall other jobs, so both are capped:
+//
+//   - If the rate allows a start soon, the job's hold (see hold.go) keeps one slot free until then.
+//   - Otherwise, the other jobs leave a short window at each start in which only this job can start.
 
-// turnsBeforeLongSlotHold is the number of missed turns after which a group may keep a slot idle for
-// longer than maxRateWaitWithUnits. Each missed turn takes an interval of the rate, so the idle time
-// is a small part of the job's wait.
-const turnsBeforeLongSlotHold = 8
+const (
+	// maxSlotHold is the longest wait for a rate limit during which a group may keep a slot idle.
+	maxSlotHold = time.Second
+	// slotWindowDivisor is the ratio of a rate's interval to the window. The key still delivers
+	// more than 90% of its rate if no window is ever used.
+	slotWindowDivisor = 10
+)
 
 // needsSlotHold reports whether g, which b would block, should hold the next slot that it is offered.
 func (li *limiters) needsSlotHold(g *readyGroup, b *dispatchBlocker) bool {
-	if _, ok := b.limiter.(*rateLimiter); !ok || g.holdSeq == 0 && !g.isDueForHold() {
+	if _, ok := b.limiter.(*rateLimiter); !ok || g.holdSeq == 0 && !g.isDueForHold() || !g.isOvertaken() {
 		return false
 	}
-	if g.missedTurns < turnsBeforeLongSlotHold && li.slowRateBlocker(g) != nil {
+	if a := g.bestAgent(); a != nil && a.slotHolder != nil {
 		return false
 	}
-	overtaken := false
-	for _, c := range g.constraints.rateClaims {
-		if c.intervalMicros() == 0 {
-			continue
-		}
+	return !slices.ContainsFunc(g.constraints.rateClaims, func(c rateClaim) bool {
 		// The key starts one job at a time, so a second slot on the same agents would only be idle.
-		if slices.ContainsFunc(c.holds, func(h *readyGroup) bool { return h.heldAgent != nil && g.isServedBy(h.heldAgent) }) {
-			return false
+		return c.intervalMicros() > 0 && (c.earliestStartFor(g) > li.rateClockMicros()+maxSlotHold.Microseconds() ||
+			slices.ContainsFunc(c.holds, func(h *readyGroup) bool { return h.heldAgent != nil && g.isServedBy(h.heldAgent) }))
+	})
+}
+
+// isOvertaken reports whether one of g's rates was last used on an agent that cannot run g's jobs.
+// A job that started on one of g's own agents was ahead of g in the line for slots.
+func (g *readyGroup) isOvertaken() bool {
+	return slices.ContainsFunc(g.constraints.rateClaims, func(c rateClaim) bool {
+		return c.intervalMicros() > 0 && c.lastAgent != nil && !g.isServedBy(c.lastAgent)
+	})
+}
+
+// requestSlotWindows asks g's rates to leave windows for it, if it keeps missing its turn. Call it
+// when a limit has unblocked g. The request applies until g is blocked again or its job starts.
+func (g *readyGroup) requestSlotWindows() {
+	if g.mayAwaitSlotHold() && g.isOvertaken() {
+		for _, c := range g.constraints.rateClaims {
+			c.slotWaiter = g
 		}
-		// A job that started on one of g's own agents was ahead of g in the line for slots.
-		overtaken = overtaken || c.lastAgent != nil && !g.isServedBy(c.lastAgent)
 	}
-	return overtaken
+}
+
+// delayForSlotWindow returns the time at which g's next job may start, given that the rate allows it
+// at start. The job waits for the end of the window if another group is waiting for a slot, and could
+// not hold one after this job has used the rate. Groups that have missed turns share the window.
+func (c *rateClaim) delayForSlotWindow(g *readyGroup, start int64) int64 {
+	w := c.slotWaiter
+	if w == nil || w.blockedBy != nil || !w.hasAgents() || !w.mayAwaitSlotHold() || g.mayAwaitSlotHold() || c.intervalMicros() == 0 {
+		return start
+	}
+	waiting := c.claimOf(w.constraints)
+	opens := max(waiting.earliestStartMicros(), w.plannedStartMicros)
+	wait := c.costMicros() + c.burstSlackMicros() - waiting.burstSlackMicros()
+	if wait <= maxSlotHold.Microseconds() || opens > max(start, c.limiters.rateClockMicros()) {
+		return start
+	}
+	return max(start, opens+wait/slotWindowDivisor)
 }
 
 // isServedBy reports whether the agent may run the group's jobs.
@@ -57,20 +93,40 @@ func (rg *readyGroups) blockAtFreeSlot(g *readyGroup) bool {
 			li.placeHold(g)
 		}
 		li.planStart(g)
-		g.blockedBy, g.heldAgent = b, g.bestAgent()
-		g.heldAgent.heldSlots++
-		li.credits.updateAvailability(g.heldAgent)
+		g.blockedBy = b
+		li.holdSlot(g, g.bestAgent())
 	}
 	rg.passGatesOrBlock(g)
 	return true
+}
+
+// holdSlot keeps a slot of the agent free for g's planned start, and charges the idle time to g's
+// tenant. The timer releases the slot if that start is delayed, for example by an older hold.
+func (li *limiters) holdSlot(g *readyGroup, a *agent) {
+	g.heldAgent, a.slotHolder, a.slotHoldTimer.Owner = a, g, g
+	li.timers.Set(&a.slotHoldTimer, li.clock.now()+maxSlotHold+plannedStartGrace)
+	li.credits.updateAvailability(a)
+
+	idle := time.Duration(max(0, g.plannedStartMicros-li.rateClockMicros())) * time.Microsecond
+	t := g.tenant()
+	t.usage += idle.Seconds() / float64(t.weight)
+	t.fixHeapPositions()
+}
+
+// usableSlots returns the number of the agent's slots that no group holds.
+func (a *agent) usableSlots() int {
+	if a.slotHolder != nil {
+		return a.registration.Slots - 1
+	}
+	return a.registration.Slots
 }
 
 // releaseSlot releases the slot that g holds, if any. A group that keeps its hold is first in line
 // for that slot.
 func (li *limiters) releaseSlot(g *readyGroup) {
 	if a := g.heldAgent; a != nil {
-		g.heldAgent = nil
-		a.heldSlots--
+		g.heldAgent, a.slotHolder = nil, nil
+		li.timers.Stop(&a.slotHoldTimer)
 		li.credits.updateAvailability(a)
 	}
 }

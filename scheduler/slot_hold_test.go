@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -70,21 +71,70 @@ func (p *busyPool) wantRunning(want int) {
 
 func TestRateLimitedJobHoldsASlot(t *testing.T) {
 	t.Parallel()
-	for interval, turns := range map[time.Duration]int{time.Second: turnsBeforeHold, 8 * time.Second: turnsBeforeLongSlotHold} {
-		t.Run(interval.String(), func(t *testing.T) {
-			runWithHarness(t, Config{}, func(h *harness) {
-				p := newBusyPool(h, 1, interval)
-				id := p.submitUrgent()
-				p.missTurns(turns - 1)
-				p.wantRunning(1)
-				p.missTurns(1)
-				p.wantRunning(0)
-				h.wantJobState(id, job.Pending)
-				h.advanceClock(interval)
-				h.wantJobState(id, job.Dispatched)
-			})
-		})
-	}
+	runWithHarness(t, Config{}, func(h *harness) {
+		p := newBusyPool(h, 1, time.Second)
+		id := p.submitUrgent()
+		p.missTurns(turnsBeforeHold - 1)
+		p.wantRunning(1)
+		p.missTurns(1)
+		p.wantRunning(0)
+		h.wantJobState(id, job.Pending)
+
+		reasons, err := h.scheduler.Explain(t.Context(), h.submitJob(model.Spec{Queue: "plain"}))
+		want := "with 1 slot briefly reserved for job " + id.String() + ", which is waiting for rate limit r"
+		if err != nil || len(reasons) != 1 || !strings.HasSuffix(reasons[0].Text, want) {
+			t.Errorf("Explain() = %+v, %v; want %q", reasons, err, want)
+		}
+		h.advanceClock(time.Second)
+		h.wantJobState(id, job.Dispatched)
+	})
+}
+
+func TestSlowRateWaitsForASlot(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		const interval = 4 * time.Second
+		p := newBusyPool(h, 1, interval)
+		id := p.submitUrgent()
+		// untilNextStart returns the time until the backlog starts its next job.
+		untilNextStart := func() (d time.Duration) {
+			for n := len(p.free.heldAttempts()); len(p.free.heldAttempts()) == n && d < 2*interval; d += interval / 20 {
+				h.advanceClock(interval / 20)
+				p.free.acceptAllDispatches()
+			}
+			return d
+		}
+		untilNextStart()
+		for range 3 {
+			p.freeSlot()
+			p.wantRunning(1)
+			untilNextStart()
+		}
+		// The backlog continues if no slot becomes free.
+		if got, want := untilNextStart(), interval+interval/10; got != want {
+			t.Errorf("the backlog started a job after %s, want %s", got, want)
+		}
+		h.advanceClock(interval)
+		h.wantJobState(id, job.Pending)
+		p.freeSlot()
+		h.wantJobState(id, job.Dispatched)
+	})
+}
+
+func TestAgentHoldsOneSlotForAllKeys(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		p := newBusyPool(h, 3, time.Second)
+		other := []job.Rate{{Key: "other", N: 1, Per: job.Second}}
+		for range 8 {
+			h.submitJob(model.Spec{Rate: other})
+		}
+		h.submitJob(model.Spec{Queue: "urgent", Rate: other, Priority: 9})
+		p.submitUrgent()
+		p.missTurns(turnsBeforeHold)
+		p.freeSlot()
+		p.wantRunning(2)
+	})
 }
 
 func TestRateKeyHoldsOneSlotOfAPool(t *testing.T) {
@@ -119,4 +169,22 @@ func TestSlotIsNotHeldForJobThatCannotRun(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSlotHoldExpires(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		setRate := func(per job.Duration, burst int) {
+			h.mustApply(&command.SetLimit{Limit: model.Limit{Key: "r", Rate: &job.RateLimit{N: 1, Per: per, Burst: burst}}})
+		}
+		setRate(job.Second, 3)
+		p := newBusyPool(h, 1, time.Second)
+		id := p.submitUrgent()
+		p.missTurns(turnsBeforeHold)
+		setRate(job.DurationOf(time.Hour), 1) // delays the next start by two seconds
+		p.wantRunning(0)
+		h.advanceClock(maxSlotHold + plannedStartGrace)
+		h.wantJobState(id, job.Pending)
+		p.wantRunning(1)
+	})
 }

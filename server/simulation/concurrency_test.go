@@ -404,6 +404,50 @@ func TestRateAndSlotsModel(t *testing.T) {
 	})
 }
 
+// TestSlowRatesAndSlotsModel keeps backlogs on several slow rate keys in a pool that has free slots.
+// Another pool is always busy, and a tenant has one job there for each key. These jobs must start,
+// the busy pool's slots must stay in use, and each key must deliver its rate.
+func TestSlowRatesAndSlotsModel(t *testing.T) {
+	t.Parallel()
+	runSlotModel(t, testenv.NormalOrLong[uint64](1, 30), func(m *slotModel, _ uint64) {
+		const slots, keys, turns = 2, 3, 10
+		interval := time.Duration(6+m.rand.IntN(3)) * time.Second
+		m.startAgent("busy", "busy", slots)
+		m.startAgents(4)
+		plain := modelJob{stream: "plain", queue: "busy", tenant: "plain", duration: longestModelJob}
+		m.refill(plain, 2*slots)
+		var rates []job.Rate
+		for i := range keys {
+			rates = append(rates, job.Rate{Key: fmt.Sprint("k", i), N: 1, Per: job.DurationOf(interval)})
+			m.refill(modelJob{stream: rates[i].Key, rates: rates[i:], duration: modelTick}, turns+1)
+			m.submit(&modelJob{queue: "busy", tenant: "limited", rates: rates[i:], duration: modelTick})
+		}
+		var idle time.Duration
+		for from := time.Now(); time.Since(from) < turns*interval && m.failureCount.Load() == 0; time.Sleep(modelTick) {
+			m.refill(plain, 2*slots)
+			m.mu.Lock()
+			running := len(slices.DeleteFunc(slices.Clone(m.running), func(j *modelJob) bool { return j.queue != "busy" }))
+			m.mu.Unlock()
+			idle += time.Duration(slots-running) * modelTick
+		}
+		if idle > keys*time.Second {
+			m.failf("the slots of the busy pool were idle for %s", idle)
+		}
+		for _, rate := range rates {
+			m.checkStartIntervals(rate)
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if slices.ContainsFunc(m.waiting, func(j *modelJob) bool { return j.tenant == "limited" }) {
+			m.failf("a rate-limited job in the busy pool has not started")
+		}
+		started := slices.DeleteFunc(slices.Clone(m.jobs), func(j *modelJob) bool { return j.startedAt.IsZero() || len(j.rates) == 0 })
+		if allowed := keys * turns; len(started)*10 < allowed*9 {
+			m.failf("%d jobs started, but the rates allow %d", len(started), allowed)
+		}
+	})
+}
+
 // TestFairnessModel lets tenants with different weights and job durations compete for slots, for a
 // concurrency key, or for both.
 func TestFairnessModel(t *testing.T) {
