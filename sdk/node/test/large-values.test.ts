@@ -58,6 +58,13 @@ it("stops encoding a result that is too large", (t) => {
 	assert.equal(toJSON.mock.callCount(), 0);
 });
 
+it("lists the keys of an object that is too large only once", (t) => {
+	const ownKeys = t.mock.fn(Reflect.ownKeys);
+	const object = Object.fromEntries(Array.from({ length: 2000 }, (_, i) => [String(i).padEnd(1000, "k"), i]));
+	assert.throws(() => encodeResult(new Proxy(object, { ownKeys })), { kind: "result_too_large" });
+	assert.equal(ownKeys.mock.callCount(), 1);
+});
+
 it("encodes a result at the limit like JSON.stringify", () => {
 	const small = { file: Buffer.from("a"), floats: new Float32Array(1), omitted: undefined, list: [undefined], date: new Date(0) };
 	for (const value of [small, "x".repeat(maxResultBytes - 2), [10, ...new Array<number>(maxResultBytes / 2 - 2).fill(0)]]) {

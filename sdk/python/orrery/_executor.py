@@ -519,8 +519,6 @@ class _AttemptSink:
     async def send(self, part: Any) -> None:
         """Sends output as soon as there is credit. Output produced while disconnected is dropped."""
         e, attempt, encoded = self._executor, self._attempt, EncodedChunk.encode(part)
-        if not e.connected or attempt.revoked:
-            await asyncio.sleep(0)  # yield, so that a handler that awaits only send() can still be cancelled
         await e.wait_until(lambda: attempt.credit > 0 or attempt.revoked or self._has_ended)
         with e.lock:
             if attempt.credit <= 0 and not attempt.revoked:

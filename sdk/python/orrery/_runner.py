@@ -174,7 +174,8 @@ class DaemonThreadPool:
             try:
                 value = function()
             except StopIteration as exc:  # an asyncio future cannot hold StopIteration
-                error = RuntimeError(f"the handler raised StopIteration({exc.value!r})")
+                error = RuntimeError("the handler raised StopIteration")
+                error.__cause__ = exc
             except BaseException as exc:
                 error = exc
             with self._lock:

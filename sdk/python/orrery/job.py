@@ -7,7 +7,7 @@ import concurrent.futures
 import contextvars
 import logging
 import threading
-from collections.abc import AsyncIterator, Coroutine, Iterator
+from collections.abc import AsyncIterator, Awaitable, Coroutine, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any, Protocol, TypeVar
@@ -155,15 +155,15 @@ class Job(Attempt):
     """The argument of an async handler.
 
     When the handler must stop, its task is cancelled with asyncio.CancelledError, and the
-    stopping property gives the reason.
+    stopping property gives the reason. From then on, drain(), checkpoint(), send() and input()
+    also raise asyncio.CancelledError, in any task. These methods always yield to the event loop.
     """
 
     async def drain(self) -> None:
         """Waits until the log buffer has space. Call it in loops that log heavily, to avoid
         dropping lines.
         """
-        if self._sink:
-            await self._sink.wait_for_log_space()
+        await self._perform(self._sink.wait_for_log_space() if self._sink else asyncio.sleep(0))
 
     async def checkpoint(self, data: bytes) -> None:
         """Saves data for the job's next attempt, and waits until the cluster has stored it.
@@ -173,8 +173,8 @@ class Job(Attempt):
         checkpoint when the job completes. If the handler is serving a call, nothing is
         stored.
 
-        After the handler has been asked to stop, this method waits for at most one second, and
-        then raises asyncio.CancelledError.
+        After the handler has been asked to stop, this method still tries to save the data for at
+        most one second. It then raises asyncio.CancelledError, even if the data was saved.
 
         Args:
             data: Up to 256 KiB.
@@ -182,7 +182,7 @@ class Job(Attempt):
         Raises:
             ValueError: The data is too large, or the cluster rejected the checkpoint.
         """
-        await self._save_checkpoint(data)
+        await self._perform(self._save_checkpoint(data))
 
     async def send(self, part: Any) -> None:
         """Streams one chunk of output to the caller of a call, or to the clients watching a job.
@@ -196,16 +196,38 @@ class Job(Attempt):
             Failure: The value is too large or cannot be encoded as JSON.
             ConnectionError: The call has already ended.
         """
-        await self._send(part)
+        await self._perform(self._send(part))
 
     async def input(self) -> AsyncIterator[Any]:
         """Yields the input that the caller streams to a call, as bytes or JSON values.
 
         Iterate over the input only once. A job has no input, so nothing is yielded for a job.
         """
-        while self._sink and (parts := await self._sink.read_input()):
+        while self._sink and (parts := await self._perform(self._sink.read_input())):
             for part in parts:
                 yield part
+                await self._yield_to_loop()
+
+    async def _perform(self, operation: Awaitable[T]) -> T:
+        """Awaits an operation, yields to the event loop, and raises CancelledError if the handler
+        must stop.
+
+        Everything that a handler can await must use this method. An operation may finish without
+        suspending, for example while the agent is disconnected. A loop of such operations would
+        block all other handlers, and could not be cancelled.
+        """
+        try:
+            result = await operation
+        except (Exception, asyncio.CancelledError):  # not GeneratorExit, after which await is an error
+            await asyncio.sleep(0)
+            raise
+        await self._yield_to_loop()
+        return result
+
+    async def _yield_to_loop(self) -> None:
+        await asyncio.sleep(0)
+        if self.stopping is not None:  # the handler caught its cancellation, or this is another task
+            raise asyncio.CancelledError
 
 
 class BlockingJob(Attempt):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import tracemalloc
 import unittest
 from collections.abc import Callable
@@ -46,3 +47,27 @@ class LargeValueTest(unittest.TestCase):
         details = self.call_with_little_memory(_result.build_outcome, None, error, None, "").fields["error"]
         self.assertTrue(details["message"].endswith("… (6000000 bytes total)"))
         self.assertIn("… (4000000 bytes total)", details["stack"])
+
+    def test_huge_exception_arguments_and_groups_are_not_formatted(self) -> None:
+        big = "x" * 4_000_000
+        errors: list[BaseException] = [
+            ValueError(bytes(4_000_000)),
+            KeyError("name", [1.5] * 2_000_000),
+            SyntaxError("invalid", ("file", 1, len(big), big)),
+            SystemExit([big]),
+        ]
+        if group := getattr(builtins, "ExceptionGroup", None):
+            shared = ValueError()
+            for _ in range(14):
+                shared = group("shared", [shared, shared])
+            errors += [shared, group("wide", [ValueError()] * 20_000)]
+        for error in errors:
+            with self.subTest(type(error).__name__):
+                outer = RuntimeError("outer")
+                outer.__cause__ = error
+                for raised in error, outer:
+                    details = self.call_with_little_memory(_result.build_outcome, None, raised, None, "").fields[
+                        "error"
+                    ]
+                    self.assertEqual(details["kind"], type(raised).__name__)
+                    self.assertIn(f"{type(error).__name__}: ", details["stack"])

@@ -141,7 +141,7 @@ class ActiveCall implements HandlerSink {
 			// Start the handler only after the agent has processed the rest of this frame. Job
 			// handlers are deferred in the same way.
 			await new Promise(setImmediate);
-			outcome = outcomeFromValue(await handler(new RunningJob(callDetails(m), this.#abort.signal, this)));
+			outcome = outcomeFromValue(await RunningJob.run(handler, new RunningJob(callDetails(m), this.#abort.signal, this)));
 			await this.waitForLogSpace();
 		} catch (error) {
 			outcome = outcomeFromError(error, this.#abort.signal.reason as StopError | undefined);
@@ -202,11 +202,9 @@ class ActiveCall implements HandlerSink {
 
 	async send(value: unknown): Promise<void> {
 		const part = encodeChunk(value);
-		this.#abort.signal.throwIfAborted();
 		if (part) {
 			await this.#queueChunk(part.field, part.size);
 		}
-		this.#abort.signal.throwIfAborted();
 	}
 
 	async *input(): AsyncGenerator<unknown> {

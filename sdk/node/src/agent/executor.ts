@@ -213,7 +213,7 @@ export class Executor implements AttemptHost {
 			const job = new RunningJob(details, attempt.signal, attempt);
 			// A handler that returns normally is reported as completed even if it was aborted. The
 			// cluster uses the fencing token to decide whether the result still counts.
-			outcome = outcomeFromValue(await this.handlers.get(attempt.type)!(job));
+			outcome = outcomeFromValue(await RunningJob.run(this.handlers.get(attempt.type)!, job));
 		} catch (error) {
 			outcome = outcomeFromError(error, attempt.stopCause);
 		}

@@ -83,11 +83,55 @@ export interface RunningJob<Payload = unknown> extends Readonly<JobDetails<Paylo
 export class RunningJob<Payload = unknown> {
 	readonly #sink: HandlerSink;
 	readonly #signal: AbortSignal;
+	/** The output streams that have a write in progress. */
+	readonly #busyOutputs = new Set<LogLineWriter>();
+	/** When the job last yielded to the event loop, as returned by `performance.now`. */
+	#yieldedAt = performance.now();
 
 	constructor(details: JobDetails<Payload>, signal: AbortSignal, sink: HandlerSink) {
 		Object.assign(this, details);
 		this.#signal = signal;
 		this.#sink = sink;
+	}
+
+	/**
+	 * Calls a handler, and then logs the text that is still queued in its output streams.
+	 *
+	 * @internal
+	 */
+	static async run(handler: (job: RunningJob) => unknown, job: RunningJob): Promise<unknown> {
+		try {
+			return await handler(job);
+		} finally {
+			[...job.#busyOutputs].forEach((output) => output.flush());
+		}
+	}
+
+	/**
+	 * Runs an operation of the sink, and then yields to the event loop if the time slice is used
+	 * up. Everything that a handler can await must use this method. An operation may settle without
+	 * any I/O, for example while the agent is disconnected. A loop of such operations would block
+	 * all timers and sockets, including those that stop the handler.
+	 */
+	async #yieldAfter<T>(operation: () => Promise<T>): Promise<T> {
+		try {
+			return await operation();
+		} finally {
+			if (performance.now() - this.#yieldedAt >= timeSlice) {
+				await new Promise(setImmediate);
+				this.#yieldedAt = performance.now();
+			}
+		}
+	}
+
+	/** Like `#yieldAfter`, but rejects if the handler is aborted. */
+	#perform<T>(operation: () => Promise<T>): Promise<T> {
+		const result = this.#yieldAfter(operation).then((value) => {
+			this.#signal.throwIfAborted();
+			return value;
+		});
+		result.catch(() => {}); // if the handler does not await the promise, an unhandled rejection would end the process
+		return result;
 	}
 
 	/**
@@ -121,9 +165,12 @@ export class RunningJob<Payload = unknown> {
 	 * ends after the last one. A stream error, such as a write after `end()` or a chunk that is
 	 * neither text nor bytes, is written to the job's log and does not fail the attempt. Each chunk
 	 * has the same size limit as the text of {@link log}.
+	 *
+	 * The stream stays open after the handler is aborted, so that a subprocess can log while it
+	 * exits. To stop a `pipeline`, pass {@link signal} to it.
 	 */
 	output(level: Level): Writable {
-		return new LogLineWriter(knownLevel(level), this.#sink);
+		return new LogLineWriter(knownLevel(level), this.#sink, () => this.#yieldAfter(() => this.#sink.waitForLogSpace()), this.#busyOutputs);
 	}
 
 	/**
@@ -150,7 +197,7 @@ export class RunningJob<Payload = unknown> {
 	 * @throws Error if the cluster rejects the checkpoint or the handler has already returned.
 	 */
 	checkpoint(data: string | Uint8Array): Promise<void> {
-		return this.#sink.checkpoint(data);
+		return this.#perform(() => this.#sink.checkpoint(data));
 	}
 
 	/**
@@ -175,19 +222,32 @@ export class RunningJob<Payload = unknown> {
 	 * @throws {@link JobError} if the value is too large or cannot be encoded.
 	 */
 	send(part: unknown): Promise<void> {
-		const sent = this.#sink.send(part);
-		sent.catch(() => {}); // if the handler does not await the promise, an unhandled rejection would end the process
-		return sent;
+		return this.#perform(() => this.#sink.send(part));
 	}
 
 	/**
 	 * Yields the input that the caller streams to a call, as Buffers or JSON values. A job has no
 	 * input, so nothing is yielded for a job.
+	 *
+	 * @throws {@link StopError} if the handler is aborted.
 	 */
-	input<Part = unknown>(): AsyncGenerator<Part> {
-		return this.#sink.input() as AsyncGenerator<Part>;
+	async *input<Part = unknown>(): AsyncGenerator<Part> {
+		const parts = this.#sink.input();
+		for (;;) {
+			const { done, value } = await this.#perform(() => parts.next());
+			if (done) {
+				return;
+			}
+			yield value as Part;
+		}
 	}
 }
+
+/**
+ * How long a job's operations may run without yielding to the event loop, in milliseconds. Yielding
+ * after every operation would send each log line in its own frame.
+ */
+const timeSlice = 1;
 
 /** Truncates a progress message to 1 KiB. */
 const truncateProgress = (message: string | undefined) => (message === undefined ? undefined : truncate(message, 1 << 10));
@@ -204,10 +264,15 @@ class LogLineWriter extends Writable {
 	readonly #sources = new Set<Readable>();
 	#partial = "";
 	#timer: NodeJS.Timeout | undefined;
+	/** The callback of the write in progress. Later chunks are queued until it is called. */
+	#writeDone: (() => void) | undefined;
 
 	constructor(
 		readonly level: Level,
 		readonly sink: HandlerSink,
+		readonly waitForSpace: () => Promise<void>,
+		/** Contains this stream while it has a write in progress. */
+		readonly busy: Set<LogLineWriter>,
 	) {
 		super({ decodeStrings: false });
 		this.on("pipe", (source: Readable) => this.#sources.add(source));
@@ -262,16 +327,41 @@ class LogLineWriter extends Writable {
 		} else {
 			this.#timer ??= setTimeout(() => this.#emitPartial(), partialLineTimeout).unref();
 		}
-		void this.sink.waitForLogSpace().then(done);
+		const writeDone = () => {
+			if (this.#writeDone === writeDone) {
+				this.#writeDone = undefined;
+				this.busy.delete(this);
+				done();
+			}
+		};
+		this.#writeDone = writeDone;
+		this.busy.add(this);
+		void this.waitForSpace().then(writeDone);
 	}
 
 	override _final(done: () => void): void {
+		this.#endLine();
+		done();
+	}
+
+	/** Logs the queued chunks and the partial line without waiting for space in the log buffer. */
+	flush(): void {
+		// Completing a write starts the next one. The last write stays in progress, so that a source
+		// does not refill the queue.
+		for (let n = (this as unknown as { writableBuffer: unknown[] }).writableBuffer.length; n > 0; n--) {
+			this.#writeDone?.();
+		}
+		this.#endLine();
+	}
+
+	/** Logs the buffered partial line as a complete line. */
+	#endLine(): void {
 		clearTimeout(this.#timer);
 		this.#partial += this.#decoder.end();
 		if (this.#partial !== "") {
 			this.#emitLine(this.#partial, false);
 		}
-		done();
+		this.#partial = "";
 	}
 
 	/** Logs the buffered partial line and marks it as continued. */

@@ -154,6 +154,9 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 
 const tooLarge = Symbol("too large");
 
+/** Reports whether JSON.stringify omits a property that has this value. */
+const isOmitted = (value: unknown) => value === undefined || typeof value === "function" || typeof value === "symbol";
+
 /**
  * Returns a replacer for JSON.stringify that changes nothing, but throws `tooLarge` as soon as the
  * output is certain to exceed `maxResultBytes`.
@@ -165,23 +168,33 @@ function sizeLimiter(): (this: unknown, key: string, value: unknown) => unknown 
 			throw tooLarge;
 		}
 	};
+	// Buffer.toJSON copies the bytes into an array before the replacer sees the Buffer, so Buffers
+	// are checked from their parent.
+	const checkBuffer = (child: unknown) => {
+		if (Buffer.isBuffer(child) && child.toJSON === Buffer.prototype.toJSON) {
+			reserve(2 * child.length);
+		}
+	};
 	return function (key, value) {
 		const inArray = Array.isArray(this);
-		if (!inArray && (value === undefined || typeof value === "function" || typeof value === "symbol")) {
-			return value; // the property is omitted
+		if (!inArray && isOmitted(value)) {
+			return value;
 		}
 		size += 1 + (inArray ? 0 : key.length) + (typeof value === "string" || value instanceof String ? value.length + 2 : 1);
 		reserve(0);
 		if (ArrayBuffer.isView(value)) {
 			reserve(5 * ((value as Uint8Array).length ?? 0)); // JSON.stringify would first list every index as a key
+		} else if (Array.isArray(value)) {
+			reserve(value.length);
+			value.forEach(checkBuffer);
 		} else if (typeof value === "object" && value !== null) {
-			reserve(Array.isArray(value) ? value.length : 0);
-			// Buffer.toJSON copies the bytes into an array before the replacer sees the Buffer, so
-			// Buffers are checked from their parent.
-			for (const child of Array.isArray(value) ? value : Object.values(value)) {
-				if (Buffer.isBuffer(child) && child.toJSON === Buffer.prototype.toJSON) {
-					reserve(2 * child.length);
-				}
+			// Listing millions of keys is slow and cannot be interrupted. Reject such an object here,
+			// before JSON.stringify lists its keys again.
+			let keyBytes = 0;
+			for (const name of Object.keys(value)) {
+				const child = (value as Record<string, unknown>)[name];
+				reserve((keyBytes += isOmitted(child) ? 0 : name.length + 4));
+				checkBuffer(child);
 			}
 		}
 		return value;

@@ -59,9 +59,6 @@ export class JobOutput {
 	async send(value: unknown): Promise<void> {
 		const { attempt, connection } = this;
 		const part = encodeChunk(value);
-		if (!connection.connected) {
-			await new Promise(setImmediate); // yield to the event loop, so that the agent can reconnect even if a handler calls send in a loop
-		}
 		while (connection.connected && this.#credit <= 0) {
 			await this.#waiters.next(attempt.signal);
 		}

@@ -1,0 +1,105 @@
+import assert from "node:assert/strict";
+import { pipeline } from "node:stream/promises";
+import { it } from "node:test";
+
+import type { AttemptHost } from "../dist/agent/attempt.js";
+import type { RunningJob as Job } from "../dist/agent/job.js";
+import type { Call, Dispatch } from "../dist/agent/protocol.js";
+
+// Import these modules by path, because the package does not export them.
+const importInternal = (name: string) => import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
+const { Attempt } = (await importInternal("attempt")) as typeof import("../dist/agent/attempt.js");
+const { CallRegistry } = (await importInternal("calls")) as typeof import("../dist/agent/calls.js");
+const { RunningJob } = (await importInternal("job")) as typeof import("../dist/agent/job.js");
+
+/** Starts a job whose messages are acknowledged immediately, so that no operation waits for I/O. */
+function startJob(state: string): Job {
+	const host: AttemptHost = {
+		logUsage: { bytes: 0 },
+		connected: state !== "disconnected",
+		send(message) {
+			const { checkpoint } = JSON.parse(message);
+			queueMicrotask(() => (checkpoint ? attempt.handleCheckpointAck(checkpoint) : attempt.output.addCredit(100)));
+		},
+		queueLogs: () => void (host.connected && attempt.logBuffer.takeLines(Infinity)),
+		leaseLeft: () => Infinity,
+	};
+	const attempt = new Attempt({ job: "1", fence: "1" } as Dispatch, "t", 0, 0, host);
+	attempt.phase = state === "returned" ? "ended" : "running";
+	if (state === "cancelled") {
+		attempt.stop("cancelled");
+	} else if (state === "returned") {
+		attempt.markReturned();
+	}
+	return new RunningJob(attempt.jobDetails(), attempt.signal, attempt);
+}
+
+async function startCall(state: string, fire_and_forget: boolean): Promise<Job> {
+	const job = await new Promise<Job>((started) => {
+		const handler = (job: Job) => {
+			if (state === "cancelled") {
+				calls.handleCancelCall({ call: 1, reason: "" });
+			} else if (state === "disconnected") {
+				calls.handleDisconnect();
+			}
+			started(job);
+			return state === "returned" || new Promise(() => {});
+		};
+		const calls = new CallRegistry(new Map([["t", handler]]), () => false, () => {}, () => {});
+		calls.start({ call: 1, type: "t", credit: 2 ** 40, fire_and_forget } as Call);
+	});
+	await new Promise(setImmediate);
+	return job;
+}
+
+const kinds: Record<string, (state: string) => Job | Promise<Job>> = {
+	job: startJob,
+	call: (state) => startCall(state, false),
+	"fire-and-forget call": (state) => startCall(state, true),
+};
+
+const tooLarge = new Uint8Array(1 << 20);
+
+const operations: Record<string, (job: Job) => Promise<unknown>> = {
+	send: (job) => job.send(1),
+	"send nothing": (job) => job.send(null),
+	"send an invalid value": (job) => job.send(NaN),
+	checkpoint: (job) => job.checkpoint("state"),
+	"checkpoint too large": (job) => job.checkpoint(tooLarge),
+	input: (job) => job.input().next(),
+	"output write": (job) => new Promise((done) => job.output("stdout").write("line\n", done)),
+	"output pipeline": (job) => pipeline(async function* () { yield "line\n"; }, job.output("stdout")),
+};
+
+for (const [name, operation] of Object.entries(operations)) {
+	for (const [kind, start] of Object.entries(kinds)) {
+		it(`a loop of "${name}" in a ${kind} lets timers run and stops with the handler`, async () => {
+			for (const state of ["connected", "disconnected", "cancelled", "returned"]) {
+				const job = await start(state);
+				let [fired, rejected] = [false, false];
+				setTimeout(() => (fired = true));
+				for (let n = 0; !fired; n++) {
+					assert.ok(n < 20_000, `the timer did not fire in state ${state}`);
+					rejected = await operation(job).then(() => false, () => true);
+				}
+				if (state === "connected" || state === "cancelled") {
+					const invalid = name === "send an invalid value" || (name === "checkpoint too large" && kind === "job");
+					assert.equal(rejected, invalid || (state === "cancelled" && !name.startsWith("output")), state);
+				}
+			}
+		});
+	}
+}
+
+it("logs the text that is queued in an output stream when the handler returns", async () => {
+	const sent: string[] = [];
+	await new Promise<void>((finished) => {
+		const handler = (job: Job) => {
+			const output = job.output("stdout");
+			["a\n", "b\n", "c\n", "d"].forEach((text) => output.write(text));
+		};
+		const send = (message: string) => void sent.push(JSON.parse(message).chunk?.line.text ?? "reply");
+		new CallRegistry(new Map([["t", handler]]), () => false, send, finished).start({ call: 1, type: "t", credit: 1000 } as Call);
+	});
+	assert.deepEqual(sent, ["a", "b", "c", "d", "reply"]);
+});

@@ -1,0 +1,90 @@
+"""Tests that everything a handler can await yields to the event loop and stops with the handler."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import unittest
+from collections.abc import Awaitable, Callable
+
+from orrery import Failure, Job, StopReason, _clock
+from orrery._calls import CallRegistry
+from orrery._executor import Executor
+from orrery._lease import LeaseTerms
+from orrery._runner import HandlerRunner
+
+
+async def read_input(job: Job) -> None:
+    async for _ in job.input():
+        pass
+
+
+OPERATIONS: dict[str, Callable[[Job], Awaitable[None]]] = {
+    "send": lambda job: job.send(1),
+    "send nothing": lambda job: job.send(None),
+    "send an invalid value": lambda job: job.send(object()),
+    "drain": lambda job: job.drain(),
+    "checkpoint": lambda job: job.checkpoint(b"state"),
+    "checkpoint too large": lambda job: job.checkpoint(bytes(1 << 20)),
+    "input": read_input,
+}
+FAILING = {"send an invalid value", "checkpoint too large"}
+
+
+class YieldingTest(unittest.IsolatedAsyncioTestCase):
+    async def test_every_operation_in_every_state(self) -> None:
+        kinds = "job", "call", "fire-and-forget call"
+        states = "connected", "disconnected", "cancelled", "returned"
+        await asyncio.gather(*(self.check(*case) for case in itertools.product(OPERATIONS, kinds, states)))
+
+    async def check(self, operation: str, kind: str, state: str) -> None:
+        """Runs an operation in a task other than the handler's, which the SDK does not cancel."""
+        loop = asyncio.get_running_loop()
+        started: asyncio.Future[Job] = loop.create_future()
+        release, returned = asyncio.Event(), asyncio.Event()
+
+        async def handler(job: Job) -> None:
+            started.set_result(job)
+            while not release.is_set():
+                with contextlib.suppress(asyncio.CancelledError):
+                    await release.wait()
+            returned.set()
+
+        runner = HandlerRunner(loop)
+        executor = Executor({"t": handler}, 1, runner, lambda: None, lambda: None)
+        calls = CallRegistry(executor, {"t": handler}, runner)
+        executor.lease.renew(LeaseTerms.from_welcome({"lease_ms": 3_600_000, "margin_ms": 1}), _clock.now())
+        executor.connected = executor.send_queue.connected = True
+        if kind == "job":
+            executor.handle_dispatch({"job": 1, "fence": 1, "type": "t"})
+        else:
+            calls.start({"call": 1, "type": "t", "credit": 1 << 20, "fire_and_forget": kind != "call"})
+        job = await started
+        if state == "disconnected":
+            executor.handle_disconnect()
+            calls.handle_disconnect()
+        elif state == "cancelled":
+            executor.handle_cancel({"job": 1, "fence": 1})
+            calls.handle_cancel_call({"call": 1})
+        elif state == "returned":
+            release.set()
+            await returned.wait()
+        await asyncio.sleep(0)  # deliver the cancellation
+
+        yielded = asyncio.Event()
+        loop.call_soon(yielded.set)
+        loop.call_soon(executor.handle_checkpoint_ack, {"job": 1, "fence": 1, "seq": 1})
+        error = None
+        try:
+            await OPERATIONS[operation](job)
+        except (asyncio.CancelledError, ConnectionError, Failure, ValueError) as exc:
+            error = exc
+        release.set()
+        with self.subTest(operation=operation, kind=kind, state=state):
+            self.assertTrue(yielded.is_set())
+            if state == "cancelled":
+                self.assertIs(job.stopping, StopReason.CANCELLED)
+                self.assertIsInstance(error, (Failure, ValueError) if operation in FAILING else asyncio.CancelledError)
+            elif state == "connected":
+                self.assertEqual(error is not None, operation in FAILING)
