@@ -322,6 +322,10 @@ func (v *unfinishedWorkView) runWaitCauses(r *model.Run) (causes []string) {
 			causes = append(causes, child.Parent.Step)
 		}
 	}
+	// An explanation names a compensation after the step that it compensates.
+	for i, step := range causes {
+		causes[i] = strings.TrimPrefix(step, job.CompensationPrefix)
+	}
 	return causes
 }
 
