@@ -1,5 +1,7 @@
 import { isIP } from "node:net";
 
+import { catchRejection } from "./promises.js";
+
 /** The default address of a node. */
 export const defaultAddress = "http://127.0.0.1:7700";
 
@@ -58,4 +60,15 @@ export function checkToken(token: string): void {
 	if (!/^[\x21-\x7e]*$/.test(token)) {
 		throw new TypeError("the token must contain only printable ASCII characters and no spaces");
 	}
+}
+
+/** Converts the token option to a function. That function throws TypeError if the option returns a promise. */
+export function tokenSource(token: string | (() => string)): () => string {
+	return () => {
+		const value = typeof token === "function" ? token() : token;
+		if (catchRejection(value)) {
+			throw new TypeError("the token function returned a promise; it must return a string");
+		}
+		return value;
+	};
 }

@@ -14,6 +14,9 @@ export function formatDuration(d: Duration): string {
 	return `${Math.ceil(d)}ms`;
 }
 
+/** The pattern in `toMilliseconds` takes quadratic time on a run of digits, so longer strings are cut. */
+const maxDurationLength = 256;
+
 const units: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /**
@@ -25,7 +28,7 @@ export function toMilliseconds(d: Duration): number {
 		return d;
 	}
 	let sum = 0;
-	for (const [, n, unit] of d.matchAll(/([0-9.]+)(ms|[smhd])/g)) {
+	for (const [, n, unit] of d.slice(0, maxDurationLength).matchAll(/([0-9.]+)(ms|[smhd])/g)) {
 		sum += Number(n) * units[unit!]!;
 	}
 	return sum;

@@ -3,7 +3,7 @@ import * as http from "node:http";
 import * as https from "node:https";
 import type { ConnectionOptions } from "node:tls";
 
-import { checkSecure, checkToken, isSecure, normalizeAddresses } from "./address.js";
+import { checkSecure, checkToken, isSecure, normalizeAddresses, tokenSource } from "./address.js";
 import { OrreryError } from "./errors.js";
 import { parseResponse } from "./json.js";
 import { deadline, sleep } from "./timers.js";
@@ -82,7 +82,7 @@ export class Transport {
 	constructor(options: ClientOptions) {
 		this.addrs = normalizeAddresses(options.addrs);
 		const token = options.token ?? "";
-		this.#token = typeof token === "function" ? token : () => token;
+		this.#token = tokenSource(token);
 		if (token !== "") {
 			checkToken(typeof token === "string" ? token : "");
 			if (!options.insecure) {

@@ -43,6 +43,22 @@ describe("Agent", () => {
 		return all;
 	};
 
+	it("survives rejections from hooks, gauges, the logger, parse and middleware", async () => {
+		const fail = () => Promise.reject(new Error("failed")) as never;
+		await withAgent(
+			(agent) =>
+				agent
+					.use((job, next) => (job.type === "unawaited" ? void next() : next()))
+					.handle("unawaited", fail)
+					.handle("async-parse", () => 1, { parse: fail }),
+			async () => {
+				assert.equal((await client.wait((await client.submit({ type: "unawaited" })).id)).state, "completed");
+				assert.equal((await client.wait((await client.submit({ type: "async-parse" })).id)).error?.kind, "bad_payload");
+			},
+			{ gauges: fail, hooks: { recorded: fail, disconnected: fail }, logger: { info: fail, warn: fail } },
+		);
+	});
+
 	it("logs every source of an output stream, and logs the stream's errors", async () => {
 		await withAgent(
 			(agent) =>

@@ -7,7 +7,7 @@ import type { HandlerSink, JobDetails } from "../dist/agent/job.js";
 // Import these modules by path, because the package does not export them.
 const importInternal = (name: string) => import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
 const { RunningJob } = (await importInternal("job")) as typeof import("../dist/agent/job.js");
-const { encodeResult, maxResultBytes } = (await importInternal("outcomes")) as typeof import("../dist/agent/outcomes.js");
+const { encodeResult, JobError, maxResultBytes, outcomeFromError } = (await importInternal("outcomes")) as typeof import("../dist/agent/outcomes.js");
 
 function recordingJob() {
 	const lines: string[] = [];
@@ -70,4 +70,51 @@ it("encodes a result at the limit like JSON.stringify", () => {
 	for (const value of [small, "x".repeat(maxResultBytes - 2), [10, ...new Array<number>(maxResultBytes / 2 - 2).fill(0)]]) {
 		assert.equal(encodeResult(value).result, JSON.stringify(value));
 	}
+});
+
+it("limits the work for values with shared references", () => {
+	const friends = Array.from({ length: 14 }, (): unknown[] => []);
+	friends.forEach((list) => list.push(...friends));
+	const { job, lines } = recordingJob();
+	for (const value of [friends, Object.assign(new Error(), { message: friends }), new Uint8Array(1 << 24), 1n << 10_000_000n]) {
+		job.log(value as never);
+		assert.ok(lines.splice(0).join("").length < 256 << 10);
+		assert.equal(outcomeFromError(value, undefined)?.outcome, "failed");
+	}
+	assert.equal(outcomeFromError(new JobError(friends as never, { retryAfter: "1".repeat(1e6) }), undefined)?.outcome, "failed");
+	assert.throws(() => encodeResult(friends), { kind: "bad_result" });
+	const omitted = Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`k${i}`, undefined]));
+	assert.throws(() => encodeResult(new Array(200_000).fill(omitted)), { kind: "result_too_large" });
+});
+
+it("converts ordinary values like String and JSON.stringify", () => {
+	const hidden = Object.defineProperty({ [Symbol()]: 1, f() {} }, "hidden", { value: 1 });
+	const deep: unknown = JSON.parse("[".repeat(64) + "]".repeat(64));
+	const { job, lines } = recordingJob();
+	for (const value of [[1, null, ["a", undefined, NaN]], new TypeError("x"), new Date(0), [Object(1), Object("s"), Object(false)], hidden, deep, [{ toJSON: (key: string) => key }]]) {
+		job.log(value as never);
+		assert.equal(lines.pop(), String(value));
+		assert.equal(encodeResult(value).result, JSON.stringify(value));
+	}
+	assert.throws(() => encodeResult([deep]), { kind: "bad_result" });
+});
+
+it("handles the rejections of promises in a value", async () => {
+	const fail = () => Promise.reject(new Error("failed"));
+	for (const value of [{ toJSON: fail }, [fail(), { nested: fail() }]]) {
+		assert.throws(() => encodeResult(value), { kind: "bad_result" });
+	}
+	outcomeFromError({ toString: fail }, undefined);
+	outcomeFromError(fail(), undefined);
+	await new Promise(setImmediate); // an unhandled rejection fails the test
+});
+
+it("queues no text in an output stream whose backpressure is ignored", () => {
+	const { job, lines } = recordingJob();
+	const output = job.output("stdout");
+	for (let i = 0; i < 3000; i++) {
+		assert.equal(output.write("line\n", i % 2 ? () => {} : undefined), false);
+	}
+	assert.equal(lines.length, 3000);
+	assert.ok(output.writableLength <= 1024);
 });

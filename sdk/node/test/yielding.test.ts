@@ -103,3 +103,24 @@ it("logs the text that is queued in an output stream when the handler returns", 
 	});
 	assert.deepEqual(sent, ["a", "b", "c", "d", "reply"]);
 });
+
+it("limits the log lines and chunks that wait for a caller", async () => {
+	let sent = 0;
+	const { job, calls } = await new Promise<{ job: Job; calls: InstanceType<typeof CallRegistry> }>((started) => {
+		const handler = (job: Job) => new Promise(() => started({ job, calls }));
+		const calls = new CallRegistry(new Map([["t", handler]]), () => false, (message) => void (sent += message.length), () => {});
+		calls.start({ call: 1, type: "t", credit: 0 } as Call);
+	});
+	for (let i = 0; i < 200; i++) {
+		job.log("x".repeat(30_000));
+	}
+	calls.handleCredit({ call: 1, bytes: 2 << 20 });
+	assert.ok(sent > 1 << 20 && sent < 1.1 * (1 << 20), `${sent} bytes were sent`);
+	await assert.rejects(Array.from({ length: 60 }, () => job.send(tooLarge)).at(-1)!, /waiting to be sent/);
+});
+
+it("limits the chunks and checkpoints that a job does not await", async () => {
+	const job = startJob("connected");
+	await assert.rejects(Array.from({ length: 60 }, () => job.send(tooLarge)).at(-1)!, /waiting to be sent/);
+	await assert.rejects(Array.from({ length: 260 }, () => job.checkpoint(tooLarge.subarray(0, 256 << 10))).at(-1)!, /waiting to be sent/);
+});

@@ -1,10 +1,11 @@
 import type { ClientOptions } from "ws";
 
+import { catchRejection } from "../promises.js";
 import { withTimeout } from "../timers.js";
 import { CallRegistry } from "./calls.js";
 import { LeaseClock } from "./clock.js";
 import { Executor, type JobHandler } from "./executor.js";
-import { JobError } from "./outcomes.js";
+import { describe, JobError } from "./outcomes.js";
 import { encodeAttemptList, type AttemptRef, type Message } from "./protocol.js";
 import { Heartbeats } from "./heartbeats.js";
 import type { RunningJob } from "./job.js";
@@ -33,9 +34,10 @@ export type Middleware = (job: RunningJob, next: () => Promise<unknown>) => unkn
 export interface HandlerOptions<Payload> {
 	/**
 	 * Validates the payload and returns the value to pass to the handler, like Zod's
-	 * `schema.parse`. If it throws, the job fails permanently with the error kind "bad_payload".
+	 * `schema.parse`. If it throws or rejects, the job fails permanently with the error kind
+	 * "bad_payload".
 	 */
-	parse?: (payload: unknown) => Payload;
+	parse?: (payload: unknown) => Payload | Promise<Payload>;
 	/** The handler's version, which is shown with the agent's capabilities. */
 	version?: string;
 }
@@ -104,12 +106,13 @@ export class Agent {
 			requestHeartbeat: () => this.#heartbeats.requestHeartbeat(),
 			workAdded: () => this.#heartbeats.resumeTicks(),
 			stateChanged: () => this.#notifyWaiters(),
-			resultAcked: (attempt, accepted) => s.hooks?.recorded?.(publicRef(attempt), accepted),
-			resultDropped: (attempt) => s.hooks?.dropped?.(publicRef(attempt)),
+			resultAcked: (attempt, accepted) => this.#callUser("the recorded hook", () => s.hooks?.recorded?.(publicRef(attempt), accepted)),
+			resultDropped: (attempt) => this.#callUser("the dropped hook", () => s.hooks?.dropped?.(publicRef(attempt))),
 			warn: (text) => s.logger.warn(text),
 		});
 		const unresponsive = () => void this.#closeIfUnresponsive(this.#session);
-		this.#heartbeats = new Heartbeats(this.#executor, () => s.gauges?.() ?? {}, unresponsive);
+		const gauges = () => Object.entries(this.#callUser("the gauges function", () => s.gauges?.()) ?? {}).filter(([, n]) => !catchRejection(n) && Number.isFinite(n));
+		this.#heartbeats = new Heartbeats(this.#executor, () => Object.fromEntries(gauges()), unresponsive);
 		this.#calls = new CallRegistry(
 			this.#executor.handlers,
 			() => this.#executor.draining,
@@ -137,12 +140,12 @@ export class Agent {
 		}
 		const { parse, version } = options;
 		this.#capabilities.push({ type, version });
-		this.#executor.handlers.set(type, (job) => {
+		this.#executor.handlers.set(type, async (job) => {
 			if (parse) {
 				try {
-					(job as { payload: unknown }).payload = parse(job.payload);
+					(job as { payload: unknown }).payload = await parse(job.payload);
 				} catch (cause) {
-					const message = `invalid payload: ${(cause as Error).message}`;
+					const message = `invalid payload: ${describe(cause)}`;
 					throw new JobError(message, { kind: "bad_payload", permanent: true, cause });
 				}
 			}
@@ -238,9 +241,26 @@ export class Agent {
 		this.#notifyWaiters();
 	}
 
+	/** Calls a function from the options without awaiting it. If it throws or rejects, the agent logs a warning. */
+	#callUser<T>(name: string, callback: () => T): T | undefined {
+		const warn = (error: unknown) => this.#settings.logger.warn(`${name} failed: ${describe(error)}`);
+		try {
+			const result = callback();
+			return catchRejection(result, warn) ? undefined : result;
+		} catch (error) {
+			warn(error);
+			return undefined;
+		}
+	}
+
 	#applyMiddleware(): void {
+		const start = (next: JobHandler, job: RunningJob) => {
+			const result = (async () => next(job))();
+			catchRejection(result); // the middleware may not await it
+			return result;
+		};
 		for (const [type, handler] of this.#executor.handlers) {
-			const wrapped = this.#middleware.reduceRight<JobHandler>((next, wrap) => (job) => wrap(job, async () => next(job)), handler);
+			const wrapped = this.#middleware.reduceRight<JobHandler>((next, wrap) => (job) => wrap(job, () => start(next, job)), handler);
 			this.#executor.handlers.set(type, wrapped);
 		}
 	}
@@ -367,7 +387,7 @@ export class Agent {
 				this.#executor.fillSlots();
 				this.#notifyWaiters();
 				s.logger.info(`connected to ${addr}`);
-				s.hooks?.connected?.(addr);
+				this.#callUser("the connected hook", () => s.hooks?.connected?.(addr));
 			},
 			(m) => this.#handleMessage(m, session),
 		);
@@ -383,7 +403,7 @@ export class Agent {
 			}
 			this.#calls.handleDisconnect();
 			this.#notifyWaiters();
-			s.hooks?.disconnected?.(addr, reason);
+			this.#callUser("the disconnected hook", () => s.hooks?.disconnected?.(addr, reason));
 		}
 		return { welcomed, reason };
 	}

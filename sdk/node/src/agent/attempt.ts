@@ -1,9 +1,12 @@
+import { types } from "node:util";
+
+import { catchRejection } from "../promises.js";
 import type { Progress } from "../types.js";
 import { StopError, type StopReason } from "./outcomes.js";
 import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "./protocol.js";
 import type { JobDetails, HandlerSink } from "./job.js";
 import { LogBuffer, type LogUsage } from "./log-buffer.js";
-import { JobOutput } from "./streams.js";
+import { Backlog, JobOutput } from "./streams.js";
 
 const maxCheckpointBytes = 256 << 10;
 /**
@@ -66,6 +69,7 @@ export class Attempt implements AttemptRef, HandlerSink {
 	#pendingCheckpoint: { seq: number; done: (ack: { reason?: string }) => void } | undefined;
 	#returned = false;
 	#checkpointChain: Promise<unknown> = Promise.resolve();
+	readonly #checkpointBacklog = new Backlog();
 	#checkpointSeq = 0;
 
 	constructor(
@@ -140,19 +144,24 @@ export class Attempt implements AttemptRef, HandlerSink {
 	async *input(): AsyncGenerator<unknown> {}
 
 	checkpoint(data: string | Uint8Array): Promise<void> {
-		const size = typeof data === "string" ? Buffer.byteLength(data) : (data.byteLength ?? data.length);
-		// Copy the data now, because the handler may change it, but only if it can be saved.
-		const copy = size > maxCheckpointBytes ? undefined : Buffer.from(data as Uint8Array);
-		// Chain the saves so that only one checkpoint is in flight.
-		const save = this.#checkpointChain.then(() => this.#saveCheckpoint(copy, copy?.length ?? size));
-		this.#checkpointChain = save.catch(() => undefined);
-		return save;
-	}
-
-	async #saveCheckpoint(data: Buffer | undefined, size: number): Promise<void> {
-		if (!data || size > maxCheckpointBytes) {
+		if (typeof data !== "string" && !types.isUint8Array(data)) {
+			catchRejection(data);
+			throw new TypeError("a checkpoint must be a string or a Uint8Array");
+		}
+		const size = Buffer.byteLength(data);
+		if (size > maxCheckpointBytes) {
 			throw new RangeError(`the checkpoint is ${size} bytes; the limit is ${maxCheckpointBytes}`);
 		}
+		return this.#checkpointBacklog.run(size, () => {
+			const copy = Buffer.from(data); // the handler may change the data
+			// Chain the saves so that only one checkpoint is in flight.
+			const save = this.#checkpointChain.then(() => this.#saveCheckpoint(copy));
+			this.#checkpointChain = save.catch(() => undefined);
+			return save;
+		});
+	}
+
+	async #saveCheckpoint(data: Buffer): Promise<void> {
 		const { signal } = this;
 		signal.throwIfAborted();
 		if (this.#returned) {

@@ -1,9 +1,10 @@
+import { catchRejection } from "../promises.js";
 import type { Progress } from "../types.js";
 import type { JobHandler } from "./executor.js";
 import { outcomeFromValue, outcomeFromError, StopError, type Outcome } from "./outcomes.js";
 import type { Call, Message } from "./protocol.js";
 import { RunningJob, type HandlerSink } from "./job.js";
-import { CallInput, chunkOverhead, encodeChunk } from "./streams.js";
+import { Backlog, CallInput, chunkOverhead, encodeChunk } from "./streams.js";
 
 const maxTimerDelay = 2 ** 31 - 1;
 
@@ -106,8 +107,8 @@ interface PendingChunk {
 	done(): void;
 }
 
-/** New log lines are dropped while this many chunks are waiting for flow control credit. */
-const maxPendingChunks = 10_000;
+/** New log lines are dropped while the lines that are waiting for credit cost this many bytes. */
+const maxPendingLogBytes = 1 << 20;
 
 /**
  * A call in progress. It forwards the handler's logs, progress and output to the caller in order.
@@ -122,6 +123,8 @@ class ActiveCall implements HandlerSink {
 	 */
 	#ended: boolean;
 	#pending: PendingChunk[] = [];
+	#pendingLogBytes = 0;
+	readonly #backlog = new Backlog();
 	readonly callInput: CallInput | undefined;
 
 	constructor(
@@ -193,17 +196,16 @@ class ActiveCall implements HandlerSink {
 		}
 	}
 
-	#queueChunk(part: string, cost: number): Promise<void> {
-		return new Promise((done) => {
-			this.#pending.push({ part, cost: chunkOverhead + cost, done });
-			this.#flush();
-		});
+	/** Queues a chunk, and calls `done` when it has been sent or discarded. */
+	#queueChunk(part: string, size: number, done: () => void = () => {}): void {
+		this.#pending.push({ part, cost: chunkOverhead + size, done });
+		this.#flush();
 	}
 
 	async send(value: unknown): Promise<void> {
 		const part = encodeChunk(value);
 		if (part) {
-			await this.#queueChunk(part.field, part.size);
+			await this.#backlog.run(part.field.length, () => new Promise((done) => this.#queueChunk(part.field, part.size, done)));
 		}
 	}
 
@@ -212,9 +214,11 @@ class ActiveCall implements HandlerSink {
 	}
 
 	writeLogLine(level: string, text: string, continued: boolean): void {
-		if (this.#pending.length < maxPendingChunks) {
+		if (this.#pendingLogBytes < maxPendingLogBytes) {
 			const line = { time_ms: Date.now(), level, text, ...(continued ? { continued } : {}) };
-			void this.#queueChunk(`"line":${JSON.stringify(line)}`, Buffer.byteLength(text));
+			const size = Buffer.byteLength(text);
+			this.#pendingLogBytes += chunkOverhead + size;
+			this.#queueChunk(`"line":${JSON.stringify(line)}`, size, () => (this.#pendingLogBytes -= chunkOverhead + size));
 		}
 	}
 
@@ -233,12 +237,14 @@ class ActiveCall implements HandlerSink {
 	 */
 	progress(progress: Progress): void {
 		if (this.#credit > 0) {
-			void this.#queueChunk(`"progress":${JSON.stringify(progress)}`, 0);
+			this.#queueChunk(`"progress":${JSON.stringify(progress)}`, 0);
 		}
 	}
 
 	/** Does nothing, because a call is never retried. */
-	async checkpoint(): Promise<void> {}
+	async checkpoint(data: unknown): Promise<void> {
+		catchRejection(data);
+	}
 
 	leaseLeft(): number {
 		return this.#ended ? 0 : Infinity;

@@ -1,8 +1,10 @@
 import { StringDecoder } from "node:string_decoder";
 import { Writable, type Readable } from "node:stream";
 
+import { catchRejection } from "../promises.js";
 import type { Progress } from "../types.js";
 import type { ID } from "../scalars.js";
+import { toNumber, toText } from "./convert.js";
 import { describe, toWireInteger, truncate } from "./outcomes.js";
 import { abridge, maxLogLineBytes, splitLongLine, splitLines } from "./log-buffer.js";
 
@@ -83,8 +85,10 @@ export interface RunningJob<Payload = unknown> extends Readonly<JobDetails<Paylo
 export class RunningJob<Payload = unknown> {
 	readonly #sink: HandlerSink;
 	readonly #signal: AbortSignal;
-	/** The output streams that have a write in progress. */
-	readonly #busyOutputs = new Set<LogLineWriter>();
+	/** The output streams that hold a partial line. */
+	readonly #partialOutputs = new Set<LogLineWriter>();
+	/** The number of output streams that are waiting for space in the log buffer. */
+	#waitingOutputs = 0;
 	/** When the job last yielded to the event loop, as returned by `performance.now`. */
 	#yieldedAt = performance.now();
 
@@ -95,7 +99,7 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	/**
-	 * Calls a handler, and then logs the text that is still queued in its output streams.
+	 * Calls a handler, and then logs the partial lines of its output streams.
 	 *
 	 * @internal
 	 */
@@ -103,7 +107,7 @@ export class RunningJob<Payload = unknown> {
 		try {
 			return await handler(job);
 		} finally {
-			[...job.#busyOutputs].forEach((output) => output.flush());
+			job.#partialOutputs.forEach((output) => output.endLine());
 		}
 	}
 
@@ -154,7 +158,7 @@ export class RunningJob<Payload = unknown> {
 	 * exceeds about 1 MiB or 16,384 lines, only its start and end are logged.
 	 */
 	log(text: string, level: Level = "info"): void {
-		for (const line of splitLines(String(abridge(Buffer.isBuffer(text) ? text : String(text))))) {
+		for (const line of splitLines(String(abridge(Buffer.isBuffer(text) ? text : toText(text))))) {
 			this.#sink.writeLogLine(knownLevel(level), line.text, line.continued);
 		}
 	}
@@ -164,13 +168,20 @@ export class RunningJob<Payload = unknown> {
 	 * `child.stdout.pipe(job.output("stdout"))`. If you pipe several sources into the stream, it
 	 * ends after the last one. A stream error, such as a write after `end()` or a chunk that is
 	 * neither text nor bytes, is written to the job's log and does not fail the attempt. Each chunk
-	 * has the same size limit as the text of {@link log}.
+	 * has the same size limit as the text of {@link log}. If you ignore backpressure, lines are
+	 * dropped as they are for {@link log}.
 	 *
 	 * The stream stays open after the handler is aborted, so that a subprocess can log while it
 	 * exits. To stop a `pipeline`, pass {@link signal} to it.
 	 */
 	output(level: Level): Writable {
-		return new LogLineWriter(knownLevel(level), this.#sink, () => this.#yieldAfter(() => this.#sink.waitForLogSpace()), this.#busyOutputs);
+		return new LogLineWriter(knownLevel(level), this.#sink, () => this.#waitForLogSpace(), this.#partialOutputs);
+	}
+
+	async #waitForLogSpace(): Promise<void> {
+		const wait = ++this.#waitingOutputs <= maxWaitingWrites;
+		await this.#yieldAfter(async () => (wait ? this.#sink.waitForLogSpace() : undefined));
+		this.#waitingOutputs--;
 	}
 
 	/**
@@ -178,7 +189,7 @@ export class RunningJob<Payload = unknown> {
 	 * Frequent updates are coalesced.
 	 */
 	progress(percent: number, message?: string): void {
-		this.#sink.progress({ percent: Math.min(Math.max(Number(percent) || 0, 0), 100), message: truncateProgress(message) });
+		this.#sink.progress({ percent: Math.min(Math.max(toNumber(percent) || 0, 0), 100), message: truncateProgress(message) });
 	}
 
 	/** Reports progress as a step count. For example, `progressStep(3, 10)` means step 3 of 10. */
@@ -192,7 +203,8 @@ export class RunningJob<Payload = unknown> {
 	 * The next attempt receives the data in `lastCheckpoint`, regardless of how this attempt ends.
 	 * Calls do not store checkpoints.
 	 *
-	 * @throws RangeError if the data is too large.
+	 * @throws TypeError if the data is neither a string nor a Uint8Array.
+	 * @throws RangeError if the data is too large, or if 64 MiB of earlier checkpoints are waiting.
 	 * @throws {@link StopError} if the handler is aborted.
 	 * @throws Error if the cluster rejects the checkpoint or the handler has already returned.
 	 */
@@ -220,6 +232,7 @@ export class RunningJob<Payload = unknown> {
 	 * MiB.
 	 * @throws {@link StopError} if the handler is aborted.
 	 * @throws {@link JobError} if the value is too large or cannot be encoded.
+	 * @throws RangeError if 64 MiB of earlier chunks are waiting. The chunk is not sent.
 	 */
 	send(part: unknown): Promise<void> {
 		return this.#perform(() => this.#sink.send(part));
@@ -258,23 +271,33 @@ const truncateProgress = (message: string | undefined) => (message === undefined
  */
 const partialLineTimeout = 1000;
 
+/**
+ * The maximum number of writes per stream, and of streams per job, that wait for space in the log
+ * buffer. Further writes complete without waiting.
+ */
+const maxWaitingWrites = 1024;
+
+/**
+ * Logs each chunk as soon as it is written, so that only the log buffer holds text. Writable has no
+ * limit on its queue. It receives a one-byte placeholder for each chunk, which provides the
+ * backpressure and the callback.
+ */
 class LogLineWriter extends Writable {
 	readonly #decoder = new StringDecoder();
 	/** The streams that are piped into this one. */
 	readonly #sources = new Set<Readable>();
 	#partial = "";
 	#timer: NodeJS.Timeout | undefined;
-	/** The callback of the write in progress. Later chunks are queued until it is called. */
-	#writeDone: (() => void) | undefined;
+	#encoding: BufferEncoding = "utf8";
 
 	constructor(
 		readonly level: Level,
 		readonly sink: HandlerSink,
 		readonly waitForSpace: () => Promise<void>,
-		/** Contains this stream while it has a write in progress. */
-		readonly busy: Set<LogLineWriter>,
+		/** Contains this stream while it holds a partial line. */
+		readonly partialOutputs: Set<LogLineWriter>,
 	) {
-		super({ decodeStrings: false });
+		super({ decodeStrings: false, highWaterMark: 1 });
 		this.on("pipe", (source: Readable) => this.#sources.add(source));
 		this.on("unpipe", (source: Readable) => this.#sources.delete(source));
 		// Without a listener, an "error" event would end the process.
@@ -289,17 +312,35 @@ class LogLineWriter extends Writable {
 	 * Reports an invalid chunk as a stream error. Writable throws instead, and an exception inside
 	 * `pipe` would end the process.
 	 */
-	override write(...args: unknown[]): boolean {
+	override write(chunk: unknown, ...args: unknown[]): boolean {
+		const callback = args.find((arg) => typeof arg === "function") as ((error?: unknown) => void) | undefined;
 		try {
-			return super.write(...(args as [unknown]));
+			if (!this.writable || (typeof chunk !== "string" && !ArrayBuffer.isView(chunk))) {
+				catchRejection(chunk);
+				// Let Writable report the error. It inspects an invalid chunk, so pass a small one.
+				return super.write(this.writable ? (typeof chunk === "object" ? {} : undefined) : "", callback);
+			}
+			const encoding = typeof args[0] === "string" && args[0] !== "" ? (args[0] as BufferEncoding) : this.#encoding;
+			this.#logChunk(typeof chunk !== "string" ? Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength) : encoding === "utf8" ? chunk : Buffer.from(chunk, encoding));
+			if (this.writableLength < (callback ? maxWaitingWrites : 1)) {
+				return super.write(".", "utf8", callback);
+			}
+			if (callback) {
+				setImmediate(callback);
+			}
 		} catch (error) {
 			this.destroy(error as Error);
-			const callback = args.at(-1);
-			if (args.length > 1 && typeof callback === "function") {
+			if (callback) {
 				process.nextTick(callback, error);
 			}
-			return false;
 		}
+		return false;
+	}
+
+	override setDefaultEncoding(encoding: BufferEncoding): this {
+		super.setDefaultEncoding(encoding);
+		this.#encoding = encoding;
+		return this;
 	}
 
 	/** Ignores the call that `pipe` makes at the end of a source if another source is still open. */
@@ -308,11 +349,18 @@ class LogLineWriter extends Writable {
 		if (ended && this.#sources.delete(ended) && this.#sources.size > 0 && args.length === 0) {
 			return this;
 		}
-		return super.end(...(args as []));
+		if (args[0] !== undefined && args[0] !== null && typeof args[0] !== "function") {
+			this.write(args[0], typeof args[1] === "string" ? args[1] : undefined);
+		}
+		return super.end(args.find((arg) => typeof arg === "function") as (() => void) | undefined);
 	}
 
-	override _write(chunk: string | Buffer, encoding: BufferEncoding, done: () => void): void {
-		const text = abridge(typeof chunk === "string" && encoding !== "utf8" ? Buffer.from(chunk, encoding) : chunk);
+	override _write(_placeholder: unknown, _encoding: BufferEncoding, done: () => void): void {
+		void this.waitForSpace().then(done);
+	}
+
+	#logChunk(chunk: string | Buffer): void {
+		const text = abridge(chunk);
 		const lines = (this.#partial + this.#decoder.write(typeof text === "string" ? Buffer.from(text) : text)).split("\n");
 		this.#partial = lines.pop()!;
 		for (const line of lines) {
@@ -322,54 +370,38 @@ class LogLineWriter extends Writable {
 			this.#emitPartial();
 		}
 		if (this.#partial === "") {
-			clearTimeout(this.#timer);
-			this.#timer = undefined;
+			this.#clearPartial();
 		} else {
 			this.#timer ??= setTimeout(() => this.#emitPartial(), partialLineTimeout).unref();
+			this.partialOutputs.add(this);
 		}
-		const writeDone = () => {
-			if (this.#writeDone === writeDone) {
-				this.#writeDone = undefined;
-				this.busy.delete(this);
-				done();
-			}
-		};
-		this.#writeDone = writeDone;
-		this.busy.add(this);
-		void this.waitForSpace().then(writeDone);
 	}
 
 	override _final(done: () => void): void {
-		this.#endLine();
+		this.endLine();
 		done();
 	}
 
-	/** Logs the queued chunks and the partial line without waiting for space in the log buffer. */
-	flush(): void {
-		// Completing a write starts the next one. The last write stays in progress, so that a source
-		// does not refill the queue.
-		for (let n = (this as unknown as { writableBuffer: unknown[] }).writableBuffer.length; n > 0; n--) {
-			this.#writeDone?.();
-		}
-		this.#endLine();
-	}
-
 	/** Logs the buffered partial line as a complete line. */
-	#endLine(): void {
-		clearTimeout(this.#timer);
+	endLine(): void {
 		this.#partial += this.#decoder.end();
 		if (this.#partial !== "") {
 			this.#emitLine(this.#partial, false);
 		}
-		this.#partial = "";
+		this.#clearPartial();
 	}
 
 	/** Logs the buffered partial line and marks it as continued. */
 	#emitPartial(): void {
+		this.#emitLine(this.#partial, true);
+		this.#clearPartial();
+	}
+
+	#clearPartial(): void {
 		clearTimeout(this.#timer);
 		this.#timer = undefined;
-		this.#emitLine(this.#partial, true);
 		this.#partial = "";
+		this.partialOutputs.delete(this);
 	}
 
 	#emitLine(text: string, continued: boolean): void {

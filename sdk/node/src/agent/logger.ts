@@ -1,7 +1,15 @@
+import { catchRejection } from "../promises.js";
+
 /** Receives the agent's own log messages. */
 export interface Logger {
 	info(text: string): void;
 	warn(text: string): void;
+}
+
+/** Wraps a user's logger. Its exceptions and rejections are ignored, because there is nowhere to report them. */
+export function guardLogger(logger: Logger): Logger {
+	const guard = (level: keyof Logger) => (text: string) => void catchRejection((async () => logger[level](text))());
+	return { info: guard("info"), warn: guard("warn") };
 }
 
 /** New warnings are dropped while the output stream has more than this many bytes buffered. */

@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { availableParallelism, hostname } from "node:os";
 
-import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
+import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses, tokenSource } from "../address.js";
 import type { ConnectOptions } from "../transport.js";
-import { streamLogger, type Logger } from "./logger.js";
+import { guardLogger, streamLogger, type Logger } from "./logger.js";
 
 /** Options for {@link Agent}. All of them are optional. */
 export interface AgentOptions extends ConnectOptions {
@@ -40,7 +40,7 @@ export interface AgentOptions extends ConnectOptions {
 	logger?: Logger;
 }
 
-/** Callbacks for an agent's events. They run on the event loop and must not block. */
+/** Callbacks for an agent's events. They run on the event loop and must not block. Their errors are logged as warnings. */
 export interface AgentHooks {
 	/** Called each time a node accepts the agent, including after a reconnect. */
 	connected?(addr: string): void;
@@ -95,8 +95,8 @@ export function resolveOptions(o: AgentOptions): ResolvedOptions {
 		queues: o.queues?.length ? o.queues : ["default"],
 		slots: o.slots || availableParallelism(),
 		drainTimeout: o.drainTimeout ?? 30_000,
-		logger: o.logger ?? streamLogger(process.stderr),
-		bearer: typeof token === "function" ? token : () => token,
+		logger: o.logger ? guardLogger(o.logger) : streamLogger(process.stderr),
+		bearer: tokenSource(token),
 	};
 	checkName("agent ID", resolved.id);
 	checkName("agent name", resolved.name);

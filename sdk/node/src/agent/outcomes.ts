@@ -1,5 +1,7 @@
 import type { Duration } from "../scalars.js";
 import { toMilliseconds } from "../encode.js";
+import { catchRejection } from "../promises.js";
+import { toJSON, toNumber, TooLargeError, toText } from "./convert.js";
 
 /** Throw a JobError from a handler to fail the attempt and control how the job is retried. */
 export class JobError extends Error {
@@ -24,7 +26,7 @@ export class JobError extends Error {
 		message: string,
 		options: { kind?: string; permanent?: boolean; retryAfter?: Duration; exitCode?: number; httpStatus?: number; cause?: unknown } = {},
 	) {
-		super(message, options.cause === undefined ? undefined : { cause: options.cause });
+		super(toText(message ?? ""), options.cause === undefined ? undefined : { cause: options.cause });
 		this.kind = options.kind ?? "error";
 		this.permanent = options.permanent ?? false;
 		this.retryAfter = options.retryAfter;
@@ -43,7 +45,7 @@ export class Snooze extends Error {
 		readonly wait: Duration,
 		reason = "snoozed",
 	) {
-		super(reason);
+		super(toText(reason));
 	}
 }
 
@@ -102,12 +104,8 @@ export interface Outcome {
 const maxErrorKindBytes = 100;
 export const maxErrorMessageBytes = 8 << 10;
 const maxStackBytes = 32 << 10;
-/**
- * `maxResultBytes` is the maximum size of a result. `maxDepth` is the maximum nesting depth of a
- * result's JSON.
- */
+/** The maximum size of a result. */
 export const maxResultBytes = 1 << 20;
-const maxDepth = 64;
 
 /**
  * Returns the outcome of a handler that returned `value`. If the value cannot be encoded, the
@@ -135,10 +133,10 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 		if (typeof value === "function" || typeof value === "symbol" || (typeof value === "number" && !Number.isFinite(value))) {
 			throw new TypeError(`it is ${typeof value === "number" ? value : `a ${typeof value}`}`);
 		}
-		text = JSON.stringify(value, sizeLimiter()) as string | undefined;
+		text = toJSON(value, maxResultBytes);
 	} catch (cause) {
-		if (cause === tooLarge) {
-			throw new JobError(`the result is larger than the limit of ${maxResultBytes} bytes`, { kind: "result_too_large", permanent: true });
+		if (cause instanceof TooLargeError) {
+			throw new JobError(`the result ${cause.message}`, { kind: "result_too_large", permanent: true });
 		}
 		throw new JobError(`the result cannot be encoded as JSON: ${describe(cause)}`, { kind: "bad_result", permanent: true, cause });
 	}
@@ -146,81 +144,13 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 		return {};
 	}
 	checkResultSize(Buffer.byteLength(text));
-	if (jsonDepth(text) > maxDepth) {
-		throw new JobError(`the result is nested more than ${maxDepth} levels deep`, { kind: "bad_result", permanent: true });
-	}
 	return { result: text };
-}
-
-const tooLarge = Symbol("too large");
-
-/** Reports whether JSON.stringify omits a property that has this value. */
-const isOmitted = (value: unknown) => value === undefined || typeof value === "function" || typeof value === "symbol";
-
-/**
- * Returns a replacer for JSON.stringify that changes nothing, but throws `tooLarge` as soon as the
- * output is certain to exceed `maxResultBytes`.
- */
-function sizeLimiter(): (this: unknown, key: string, value: unknown) => unknown {
-	let size = -1; // a lower bound for the output so far; the root value has no separator
-	const reserve = (bytes: number) => {
-		if (size + bytes > maxResultBytes) {
-			throw tooLarge;
-		}
-	};
-	// Buffer.toJSON copies the bytes into an array before the replacer sees the Buffer, so Buffers
-	// are checked from their parent.
-	const checkBuffer = (child: unknown) => {
-		if (Buffer.isBuffer(child) && child.toJSON === Buffer.prototype.toJSON) {
-			reserve(2 * child.length);
-		}
-	};
-	return function (key, value) {
-		const inArray = Array.isArray(this);
-		if (!inArray && isOmitted(value)) {
-			return value;
-		}
-		size += 1 + (inArray ? 0 : key.length) + (typeof value === "string" || value instanceof String ? value.length + 2 : 1);
-		reserve(0);
-		if (ArrayBuffer.isView(value)) {
-			reserve(5 * ((value as Uint8Array).length ?? 0)); // JSON.stringify would first list every index as a key
-		} else if (Array.isArray(value)) {
-			reserve(value.length);
-			value.forEach(checkBuffer);
-		} else if (typeof value === "object" && value !== null) {
-			// Listing millions of keys is slow and cannot be interrupted. Reject such an object here,
-			// before JSON.stringify lists its keys again.
-			let keyBytes = 0;
-			for (const name of Object.keys(value)) {
-				const child = (value as Record<string, unknown>)[name];
-				reserve((keyBytes += isOmitted(child) ? 0 : name.length + 4));
-				checkBuffer(child);
-			}
-		}
-		return value;
-	};
 }
 
 function checkResultSize(bytes: number): void {
 	if (bytes > maxResultBytes) {
 		throw new JobError(`the result is ${bytes} bytes; the limit is ${maxResultBytes}`, { kind: "result_too_large", permanent: true });
 	}
-}
-
-/**
- * Returns the nesting depth of encoded JSON. If the text is too short to be nested deeper than
- * `maxDepth`, the function skips the scan and returns 0.
- */
-function jsonDepth(text: string): number {
-	let [depth, deepest] = [0, 0];
-	for (const [token] of text.length > 2 * maxDepth ? text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]/g) : []) {
-		if (token === "[" || token === "{") {
-			deepest = Math.max(deepest, ++depth);
-		} else if (token === "]" || token === "}") {
-			depth--;
-		}
-	}
-	return deepest;
 }
 
 /**
@@ -264,12 +194,12 @@ function convertError(error: unknown, cause: StopError | undefined): Outcome | u
 }
 
 /** Rounds `n` up to a non-negative integer that a node can decode. NaN becomes 0. */
-export const toWireInteger = (n: number): number => Math.min(Math.max(Math.ceil(Number(n)) || 0, 0), Number.MAX_SAFE_INTEGER);
+export const toWireInteger = (n: number): number => Math.min(Math.max(Math.ceil(toNumber(n)) || 0, 0), Number.MAX_SAFE_INTEGER);
 
 /** Returns the message of any thrown value. It never throws. */
 export function describe(error: unknown): string {
 	try {
-		return truncate(error instanceof Error ? error.message || error.name : String(error), maxErrorMessageBytes);
+		return truncate(error instanceof Error ? error.message || error.name : error, maxErrorMessageBytes);
 	} catch {
 		return `a thrown ${typeof error} that cannot be converted to a string`;
 	}
@@ -282,7 +212,8 @@ function toWireFailure(error: unknown): Failure {
 		kind: truncate(details?.kind.trim() || "error", maxErrorKindBytes),
 		message: describe(error),
 	};
-	if (error instanceof Error && error.stack && !details) {
+	// The first read of `stack` may convert the name and message to strings.
+	if (error instanceof Error && !details && typeof error.name === "string" && typeof error.message === "string" && error.stack) {
 		failure.stack = truncate(error.stack, maxStackBytes);
 	}
 	if (details?.permanent) {
@@ -308,6 +239,7 @@ function toWireFailure(error: unknown): Failure {
  */
 function findCause<T extends Error>(error: unknown, kind: abstract new (...args: never[]) => T): T | undefined {
 	for (let e = error, n = 0; e instanceof Error && n < 10; e = e.cause, n++) {
+		catchRejection(e.cause);
 		if (e instanceof kind) {
 			return e;
 		}
@@ -319,8 +251,8 @@ function findCause<T extends Error>(error: unknown, kind: abstract new (...args:
  * Shortens text to at most `bytes` bytes of UTF-8. If the text is shortened, the result ends with a
  * note that gives the original size.
  */
-export function truncate(value: string, bytes: number): string {
-	const text = String(value); // a handler can pass any type
+export function truncate(value: unknown, bytes: number): string {
+	const text = toText(value);
 	const size = Buffer.byteLength(text);
 	if (size <= bytes) {
 		return text;

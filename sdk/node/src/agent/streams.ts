@@ -25,6 +25,29 @@ export function encodeChunk(part: unknown): { field: string; size: number; json:
 	return bytes ? { field: `"bytes":"${bytes}"`, size: Buffer.byteLength(bytes, "base64"), json: false } : undefined;
 }
 
+/** The limit of a `Backlog`, and the memory that each operation uses besides its data, in bytes. */
+const maxBacklogBytes = 64 << 20;
+const operationOverhead = 1 << 10;
+
+/** Limits the memory held by operations that a handler starts without awaiting the earlier ones. */
+export class Backlog {
+	#bytes = 0;
+
+	/** Runs an operation that holds `bytes` bytes until it settles. Rejects with RangeError if the backlog is full. */
+	async run(bytes: number, operation: () => Promise<void>): Promise<void> {
+		const cost = bytes + operationOverhead;
+		if (this.#bytes + cost > maxBacklogBytes) {
+			throw new RangeError(`more than ${maxBacklogBytes} bytes are waiting to be sent; await each send or checkpoint before you start the next`);
+		}
+		this.#bytes += cost;
+		try {
+			await operation();
+		} finally {
+			this.#bytes -= cost;
+		}
+	}
+}
+
 /** Wakes waiters in FIFO order when the state changes. */
 class Notifier {
 	readonly #waiting: (() => void)[] = [];
@@ -45,6 +68,7 @@ export class JobOutput {
 	/** The size of the output so far, in bytes. */
 	length = 0;
 	#credit = creditWindow;
+	readonly #backlog = new Backlog();
 	readonly #waiters = new Notifier();
 
 	constructor(
@@ -56,9 +80,13 @@ export class JobOutput {
 	 * Sends a chunk as soon as there is credit. Output produced while disconnected is dropped, and
 	 * watchers see a gap.
 	 */
-	async send(value: unknown): Promise<void> {
-		const { attempt, connection } = this;
+	send(value: unknown): Promise<void> {
 		const part = encodeChunk(value);
+		return this.#backlog.run(part?.field.length ?? 0, () => this.#sendChunk(part));
+	}
+
+	async #sendChunk(part: ReturnType<typeof encodeChunk>): Promise<void> {
+		const { attempt, connection } = this;
 		while (connection.connected && this.#credit <= 0) {
 			await this.#waiters.next(attempt.signal);
 		}
