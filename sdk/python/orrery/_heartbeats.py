@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from . import _clock
+from . import _clock, _describe
 from ._attempt import AttemptState, Phase
 from ._executor import Executor
 from ._lease import LeaseTerms
@@ -165,8 +165,8 @@ class Heartbeats:
             return {}
         try:
             values = [(name, float(value)) for name, value in self._gauges().items()]
-        except Exception:
-            log.exception("the gauges callback failed")
+        except Exception as exc:
+            log.error("the gauges callback failed\n%s", _describe.stack(exc))
             return {}
         return dict([(name, value) for name, value in values if math.isfinite(value)][:_MAX_GAUGES])
 

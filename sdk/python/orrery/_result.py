@@ -4,26 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import builtins
 import contextlib
 import itertools
 import math
-import traceback
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from . import _text
+from . import _describe, _text
 from .outcomes import Failure, Snooze, Stopped, StopReason
 
-# Size limits for the fields of an error, in bytes.
+# The maximum size of an error's kind, in bytes.
 _MAX_KIND = 100
-_MAX_MESSAGE = 8 << 10
-_MAX_STACK = 32 << 10
-
-# A traceback that would contain more than _MAX_EXCEPTIONS exceptions lists only _KEPT_EXCEPTIONS.
-_MAX_EXCEPTIONS = 1000
-_KEPT_EXCEPTIONS = 10
 
 # The longest snooze or retry delay that the agent sends: 100 years.
 _MAX_DELAY_SECONDS = 100 * 365 * 86400
@@ -105,34 +97,8 @@ def _space_left(value: Any, space: int, depth: int) -> int:
 
 
 def _unencodable(cause: BaseException) -> Failure:
-    return Failure(f"the result cannot be encoded as JSON: {_describe(cause)}", kind="bad_result", permanent=True)
-
-
-def _is_huge(value: Any) -> bool:
-    """Reports whether repr(value) would hold the interpreter lock long enough to delay heartbeats."""
-    try:
-        return _space_left(value, _text.MAX_PAYLOAD, 0) < 0
-    except ValueError:  # repr() detects cycles and excessive nesting itself
-        return False
-
-
-def _has_huge_arguments(error: BaseException) -> bool:
-    # str() returns a single string argument without copying it.
-    return not (len(error.args) == 1 and isinstance(error.args[0], str)) and _is_huge(error.args)
-
-
-def _safe_repr(value: Any) -> str:
-    return f"<{type(value).__name__} too large to display>" if _is_huge(value) else repr(value)
-
-
-def _describe(error: BaseException) -> str:
-    """Returns an exception's message, or its class name if it has no readable message."""
-    try:
-        if type(error).__str__ in (BaseException.__str__, KeyError.__str__) and _has_huge_arguments(error):
-            return _text.truncate(", ".join(map(_safe_repr, error.args[:10])), _MAX_MESSAGE)
-        return _text.truncate(str(error) or type(error).__name__, _MAX_MESSAGE)
-    except BaseException as exc:
-        return f"the message of {type(error).__name__} cannot be read: str() raised {type(exc).__name__}"
+    message = f"the result cannot be encoded as JSON: {_describe.message(cause)}"
+    return Failure(message, kind="bad_result", permanent=True)
 
 
 def check_size(size: int) -> None:
@@ -159,9 +125,8 @@ def build_outcome(value: Any, error: BaseException | None, cause: StopReason | N
     except BaseException as exc:
         if error is None:
             return _failed(exc if type(exc) is Failure else _unencodable(exc), None, "")
-        return _failed(
-            Failure(f"{_describe(error)} (the exception has an invalid field: {_describe(exc)})"), cause, reason
-        )
+        message = f"{_describe.message(error)} (the exception has an invalid field: {_describe.message(exc)})"
+        return _failed(Failure(message), cause, reason)
 
 
 def _failed(error: BaseException, cause: StopReason | None, reason: str) -> Outcome | None:
@@ -181,9 +146,8 @@ def _failed(error: BaseException, cause: StopReason | None, reason: str) -> Outc
 
 def cancelled(reason: str) -> Outcome:
     message = f"{StopReason.CANCELLED.value}: {reason}" if reason else StopReason.CANCELLED.value
-    return Outcome(
-        {"outcome": "cancelled", "error": {"kind": "cancelled", "message": _text.truncate(message, _MAX_MESSAGE)}}
-    )
+    message = _text.truncate(message, _describe.MAX_MESSAGE)
+    return Outcome({"outcome": "cancelled", "error": {"kind": "cancelled", "message": message}})
 
 
 def _seconds_to_ms(seconds: float) -> int:
@@ -193,7 +157,7 @@ def _seconds_to_ms(seconds: float) -> int:
 
 def _encode_error(error: BaseException) -> dict[str, Any]:
     """Converts an exception to the protocol's error object."""
-    message = _describe(error)
+    message = _describe.message(error)
     if isinstance(error, Snooze):
         return {"kind": "snoozed", "message": message}
     if isinstance(error, Failure):
@@ -212,55 +176,10 @@ def _encode_error(error: BaseException) -> dict[str, Any]:
     if isinstance(error, asyncio.CancelledError):
         return {"kind": "error", "message": "the handler was cancelled by the application"}
     if isinstance(error, SystemExit):
-        message = _text.truncate(f"the handler called sys.exit({_safe_repr(error.code)})", _MAX_MESSAGE)
+        message = f"the handler called sys.exit({_describe.safe_repr(error.code)})"
+        message = _text.truncate(message, _describe.MAX_MESSAGE)
     return {
         "kind": _text.truncate(type(error).__name__, _MAX_KIND),
         "message": message,
-        "stack": _format_traceback(error),
+        "stack": _describe.stack(error),
     }
-
-
-def _format_traceback(error: BaseException) -> str:
-    """Formats a traceback.
-
-    If the traceback is too long, only its end is kept, because the end shows where the error
-    was raised.
-    """
-    related = list(itertools.islice(_related_exceptions(error), _MAX_EXCEPTIONS + 1))
-    if len(related) > _MAX_EXCEPTIONS or any(map(_has_huge_arguments, related)):
-        lines = ["The full traceback is too large. The last exception below is the one that the handler raised.\n"]
-        for exc in reversed(related[:_KEPT_EXCEPTIONS]):
-            lines += ["\n", *traceback.format_tb(exc.__traceback__), f"{type(exc).__name__}: {_describe(exc)}\n"]
-    else:
-        lines = _full_traceback(error)
-    return "".join(lines).encode("utf-8", "replace")[-_MAX_STACK:].decode("utf-8", "ignore")
-
-
-def _related_exceptions(error: BaseException) -> Iterator[BaseException]:
-    """Yields an exception and the others in its traceback, nearest first.
-
-    Like the traceback module, it visits a cause once, but a group's member each time it occurs.
-    """
-    pending, seen = [error], {id(error)}
-    for exc in pending:
-        yield exc
-        for cause in exc.__cause__, exc.__context__:
-            if cause is not None and id(cause) not in seen:
-                seen.add(id(cause))
-                pending.append(cause)
-        if isinstance(exc, getattr(builtins, "BaseExceptionGroup", ())):  # new in Python 3.11
-            pending += getattr(exc, "exceptions")[:_MAX_EXCEPTIONS]
-
-
-def _full_traceback(error: BaseException) -> list[str]:
-    report = traceback.TracebackException(type(error), error, error.__traceback__, compact=True)
-    # Formatting splits each message into lines, so shorten the messages first. There is no public
-    # attribute for them.
-    pending = [report]
-    while pending:
-        fields = vars(pending.pop())
-        fields["_str"] = _text.truncate(fields.get("_str", ""), _MAX_MESSAGE)
-        if isinstance(notes := fields.get("__notes__"), list):
-            fields["__notes__"] = [_text.truncate(n, _MAX_MESSAGE) if isinstance(n, str) else n for n in notes[-100:]]
-        pending += filter(None, [fields.get("__cause__"), fields.get("__context__"), *(fields.get("exceptions") or ())])
-    return list(report.format())

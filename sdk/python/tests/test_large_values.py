@@ -3,12 +3,30 @@
 from __future__ import annotations
 
 import builtins
+import collections
+import dataclasses
+import subprocess
 import tracemalloc
 import unittest
 from collections.abc import Callable
 from typing import Any
+from unittest import mock
 
-from orrery import _result, _text
+from orrery import _describe, _result, _text
+
+
+@dataclasses.dataclass
+class Batch:
+    rows: Any
+
+
+class BatchError(Exception):
+    def __init__(self, rows: Any) -> None:
+        super().__init__()
+        self.rows = rows
+
+    def __str__(self) -> str:
+        return f"invalid rows: {self.rows}"
 
 
 class LargeValueTest(unittest.TestCase):
@@ -48,9 +66,40 @@ class LargeValueTest(unittest.TestCase):
         self.assertTrue(details["message"].endswith("… (6000000 bytes total)"))
         self.assertIn("… (4000000 bytes total)", details["stack"])
 
+    def test_small_exceptions_keep_their_messages(self) -> None:
+        cycle: list[Any] = [1]
+        cycle.append(cycle)
+        with_response = OSError(2, "not found")
+        vars(with_response)["response"] = bytes(4_000_000)
+        for error in (
+            ValueError("invalid", cycle, Batch([1.5]), int, len, object()),
+            RuntimeError(KeyError("name")),
+            BatchError([1]),
+            subprocess.CalledProcessError(1, ["false"]),
+            with_response,
+        ):
+            outcome = _result.build_outcome(None, error, None, "")
+            assert outcome is not None
+            self.assertEqual(outcome.fields["error"]["message"], str(error))
+
+    @mock.patch.object(_describe, "_PART_OVERHEAD", 4096)  # measuring is slow under tracemalloc
     def test_huge_exception_arguments_and_groups_are_not_formatted(self) -> None:
         big = "x" * 4_000_000
+        friends: list[list[Any]] = [[] for _ in range(10)]
+        for user in friends:
+            user += [other for other in friends if other is not user]
+        noted = ValueError()
+        vars(noted)["__notes__"] = [[big]]
         errors: list[BaseException] = [
+            ValueError("invalid user", friends[0]),
+            RuntimeError(ValueError([big])),
+            ValueError(Batch(["x" * 100_000] * 50)),
+            ValueError(collections.deque([big])),
+            ValueError({big: 1}),
+            BatchError([big]),
+            OSError(1, "failed", big),
+            SyntaxError("invalid", ("file", 1, 1, "x", 1, 4_000_000)),
+            noted,
             ValueError(bytes(4_000_000)),
             KeyError("name", [1.5] * 2_000_000),
             SyntaxError("invalid", ("file", 1, len(big), big)),

@@ -1,0 +1,159 @@
+"""Formats exceptions with a bounded amount of work.
+
+repr() and str() hold the interpreter lock until they finish, which delays heartbeats. Their output
+can be exponentially larger than a value that shares its parts. This module therefore calls them
+only on values that _is_small has measured. It does not pass exceptions to the traceback module,
+which formats their arguments, notes and other fields without a limit.
+"""
+
+from __future__ import annotations
+
+import builtins
+import gc
+import itertools
+import traceback
+import types
+from collections.abc import Iterator
+from typing import Any
+
+from . import _text
+
+# Size limits for the fields of an error, in bytes.
+MAX_MESSAGE = 8 << 10
+_MAX_STACK = 32 << 10
+
+# A value is small if its parts use at most _MAX_SIZE bytes of memory. Each part also counts as
+# _PART_OVERHEAD bytes, which limits the measurement to 4,096 parts.
+_MAX_SIZE = 1 << 20
+_PART_OVERHEAD = 256
+
+# The most fields or notes of an exception, exceptions of a traceback, and frames of an exception
+# that are shown.
+_MAX_FIELDS = 10
+_MAX_EXCEPTIONS = 16
+_MAX_FRAMES = 200
+
+# The text for these types is a name. It includes none of the objects that they refer to.
+_NAMED_TYPES = (type, types.ModuleType, types.FunctionType, types.FrameType, types.CodeType)
+
+_GROUP: Any = getattr(builtins, "BaseExceptionGroup", ())  # new in Python 3.11
+
+
+def _is_small(value: Any, space: int = _MAX_SIZE) -> bool:
+    """Reports whether all the data that repr(value) or str(value) can show fits in `space` bytes.
+
+    Like repr(), it visits a shared part once for each path to it, and ends a path at a cycle.
+    """
+    path: set[int] = set()
+
+    def fits(part: Any) -> bool:
+        nonlocal space
+        cls: Any = type(part)
+        space -= _PART_OVERHEAD
+        opaque = cls.__repr__ is object.__repr__ and cls.__str__ is object.__str__
+        if opaque or issubclass(cls, _NAMED_TYPES) or id(part) in path:
+            return space >= 0
+        space -= _shallow_size(part)
+        if space < 0 or len(path) > _text.MAX_DEPTH:
+            return False
+        path.add(id(part))
+        result = all(map(fits, _parts(part)))
+        path.remove(id(part))
+        return result
+
+    return fits(value)
+
+
+def _shallow_size(value: Any) -> int:
+    """Returns an object's own size in bytes. It skips __sizeof__ overrides, which may be slow."""
+    methods = (vars(cls).get("__sizeof__") for cls in type(value).__mro__)
+    return int(next(m for m in methods if isinstance(m, types.MethodDescriptorType))(value))
+
+
+def _parts(value: Any) -> list[Any]:
+    """Returns the objects that the text for a value can include."""
+    parts = gc.get_referents(value)
+    if issubclass(type(value), dict):
+        parts += dict.keys(value)  # the garbage collector skips string keys
+    elif issubclass(type(value), BaseException) and not _has_custom_text(value):
+        hidden = id(vars(value)), id(value.__cause__), id(value.__context__)
+        parts = [part for part in parts if id(part) not in hidden]
+    return parts
+
+
+def _has_custom_text(error: BaseException) -> bool:
+    return not all(isinstance(m, types.WrapperDescriptorType) for m in (type(error).__str__, type(error).__repr__))
+
+
+def safe_repr(value: Any) -> str:
+    """Returns repr(value) for a small value, and a short description otherwise."""
+    if _is_small(value, _MAX_SIZE // 4):
+        return _text.truncate(repr(value), MAX_MESSAGE)
+    if isinstance(value, str):
+        return _text.truncate(value, MAX_MESSAGE)
+    return f"<{type(value).__name__} too large to display>"
+
+
+def message(error: BaseException) -> str:
+    """Returns an exception's message, or its class name if it has no readable message.
+
+    If the exception is not small, the message lists its arguments and attributes instead.
+    """
+    try:
+        text = str(error) if _is_small(error) else ", ".join(itertools.islice(_fields(error), _MAX_FIELDS))
+        return _text.truncate(text or type(error).__name__, MAX_MESSAGE)
+    except BaseException as exc:
+        return f"the message of {type(error).__name__} cannot be read: str() raised {type(exc).__name__}"
+
+
+def _fields(error: BaseException) -> Iterator[str]:
+    yield from map(_safe_str, error.args)
+    if _has_custom_text(error):
+        for name, value in vars(error).items():
+            yield f"{_safe_str(name)}={safe_repr(value)}"
+
+
+def _safe_str(value: Any) -> str:
+    return _text.truncate(value, MAX_MESSAGE) if isinstance(value, str) else safe_repr(value)
+
+
+def stack(error: BaseException) -> str:
+    """Formats the traceback of an exception, after those of its causes and group members.
+
+    If the text is too long, only its end is kept, because the end shows where the error was raised.
+    """
+    sections: list[str] = []
+    pending, seen = [(error, "")], {id(error)}
+    for exc, footer in pending:
+        if len(sections) == _MAX_EXCEPTIONS:
+            sections.append("More exceptions are not shown.\n\n")
+            break
+        sections.append(_format_one(exc) + footer)
+        for other, relation in _related(exc):
+            if id(other) not in seen:
+                seen.add(id(other))
+                pending.append((other, f"\n{relation}\n\n"))
+    return "".join(reversed(sections)).encode("utf-8", "replace")[-_MAX_STACK:].decode("utf-8", "ignore")
+
+
+def _related(error: Any) -> Iterator[tuple[BaseException, str]]:
+    """Yields the exceptions that appear above `error`, each with the sentence that follows it."""
+    if isinstance(error, _GROUP):
+        for member in error.exceptions[:_MAX_EXCEPTIONS]:
+            yield member, "The above exception is a member of an exception group below."
+    if error.__cause__ is not None:
+        yield error.__cause__, "The above exception was the direct cause of an exception below."
+    elif error.__context__ is not None and not error.__suppress_context__:
+        yield error.__context__, "During handling of the above exception, an exception below occurred."
+
+
+def _format_one(error: BaseException) -> str:
+    lines = traceback.format_tb(error.__traceback__, -_MAX_FRAMES)
+    if lines:
+        lines.insert(0, "Traceback (most recent call last):\n")
+    cls = type(error)
+    module = "" if cls.__module__ in ("builtins", "__main__") else f"{_safe_str(cls.__module__)}."
+    lines.append(f"{module}{cls.__qualname__}: {message(error)}\n")
+    if isinstance(notes := vars(error).get("__notes__"), list):
+        lines += [f"{_safe_str(note)}\n" for note in notes[-_MAX_FIELDS:]]
+    return "".join(lines)
