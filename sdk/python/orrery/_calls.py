@@ -44,6 +44,7 @@ class ActiveCall:
         self.run: HandlerRun | None = None
         self._input: list[Any] = []  # input from the caller that the handler has not read yet
         self._input_ended = not message.get("input")
+        self._input_requested = False  # true if the caller was granted credit since the last read
 
     @property
     def stop_cause(self) -> StopReason | None:
@@ -149,7 +150,12 @@ class ActiveCall:
         return bool(self._pending) and not self.replied and self.stop_cause is None
 
     async def wait_for_log_space(self) -> None:
-        await self._executor.wait_until(lambda: not self.log_full)
+        while True:
+            with self._executor.lock:
+                if not self.log_full:
+                    return
+                changed = self._next_change()
+            await changed
 
     async def save_checkpoint(self, data: bytes) -> None:
         """Does nothing, because a call is never retried."""
@@ -174,16 +180,16 @@ class ActiveCall:
         At the end of the input, it returns an empty list. The caller is granted flow control
         credit to send more only after the handler has read all buffered chunks.
         """
-        credit_sent = False
         while True:
             with self._executor.lock:
                 if self._input or self._input_ended:
                     parts, self._input = self._input, []
+                    self._input_requested = False
                     return parts
                 if self.replied:
                     raise ConnectionError("cannot read input: the call has ended")
-                if not credit_sent:
-                    credit_sent = True
+                if not self._input_requested:
+                    self._input_requested = True
                     self._executor.send_queue.send("credit", call=self.id, bytes=CREDIT_WINDOW)
                 changed = self._next_change()
             await changed
@@ -226,9 +232,13 @@ class CallRegistry:
             is_call=True,
             _sink=call,
         )
-        call.run = HandlerRun(handler, job, lambda value, error: self._finish(call, value, error))
+        call.run = HandlerRun(handler, job, lambda value, error: self._finish(call, value, error), self._wake_waiters)
         self._by_id[call.id] = call
         self._runner.start([call.run])
+
+    def _wake_waiters(self) -> None:
+        with self._executor.lock:
+            self._changed.notify_all()
 
     def _finish(self, call: ActiveCall, value: Any, error: BaseException | None) -> None:
         assert call.run is not None

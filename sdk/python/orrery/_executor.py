@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import functools
 import threading
 from collections import OrderedDict
@@ -164,7 +165,7 @@ class Executor:
         if attempt.start_deadline is not None:
             attempt.awaiting_loop = True
             handler = functools.partial(self._call_before_deadline, attempt, attempt.start_deadline, handler)
-        attempt.run = HandlerRun(handler, attempt.job, lambda value, error: self._finish(attempt, value, error))
+        attempt.run = HandlerRun(handler, attempt.job, functools.partial(self._finish, attempt), self.wake_waiters)
         return attempt.run
 
     async def _call_before_deadline(self, attempt: AttemptState, deadline: float, handler: Handler, job: Job) -> Any:
@@ -294,8 +295,8 @@ class Executor:
 
     # Waiting for state changes.
 
-    def on_frame_written(self) -> None:
-        """Wakes handlers that wait for space in their log buffers."""
+    def wake_waiters(self) -> None:
+        """Makes each wait_until() call check its condition again."""
         with self.lock:
             self._changes.notify_all()
 
@@ -453,6 +454,7 @@ class _AttemptSink:
     def __init__(self, executor: Executor, attempt: AttemptState) -> None:
         self._executor = executor
         self._attempt = attempt
+        self._checkpoint_position = -1  # the position of the last checkpoint in the send queue
 
     @property
     def stop_cause(self) -> StopReason | None:
@@ -493,26 +495,28 @@ class _AttemptSink:
         return self._attempt.log_buffer.full and self._executor.connected
 
     async def wait_for_log_space(self) -> None:
-        await self._executor.wait_until(lambda: not self.log_full)
+        await self._executor.wait_until(lambda: not self.log_full or self._has_ended)
 
     async def save_checkpoint(self, data: bytes) -> None:
         """Sends a checkpoint repeatedly until the cluster acknowledges it."""
         e, attempt = self._executor, self._attempt
         encoded = base64.b64encode(data).decode()
+        deadline = _clock.now() + _CHECKPOINT_RETRY_INTERVAL  # applies only after the handler must stop
         async with attempt.checkpoint_lock:
             attempt.checkpoint_ack, attempt.checkpoint_seq = None, attempt.checkpoint_seq + 1
             while attempt.checkpoint_ack is None:
+                timeout = deadline - _clock.now() if self._has_ended else _CHECKPOINT_RETRY_INTERVAL
+                if timeout <= 0:
+                    raise asyncio.CancelledError
+                message = _text.encode_json(
+                    {"checkpoint": {**attempt.key, "seq": attempt.checkpoint_seq, "data": encoded}}
+                )
                 with e.lock:
                     if attempt.abandoned:
                         raise ValueError("the checkpoint was not saved, because the agent has moved to another cluster")
-                    e.send_queue.send("checkpoint", **attempt.key, seq=attempt.checkpoint_seq, data=encoded)
-                try:
-                    await with_timeout(
-                        _CHECKPOINT_RETRY_INTERVAL, e.wait_until(lambda: attempt.checkpoint_ack is not None)
-                    )
-                except asyncio.TimeoutError:
-                    if self._has_ended:
-                        raise asyncio.CancelledError from None
+                    self._checkpoint_position = e.send_queue.replace(self._checkpoint_position, message)
+                with contextlib.suppress(asyncio.TimeoutError):
+                    await with_timeout(timeout, e.wait_until(lambda: attempt.checkpoint_ack is not None))
             if attempt.checkpoint_ack:
                 raise ValueError(f"the checkpoint was rejected: {attempt.checkpoint_ack}")
 

@@ -30,10 +30,17 @@ Handler = Callable[[Job], Awaitable[Any]]
 class HandlerRun:
     """One execution of a handler, for a job or a call."""
 
-    def __init__(self, handler: Handler, job: Job, on_finish: Callable[[Any, BaseException | None], None]) -> None:
+    def __init__(
+        self,
+        handler: Handler,
+        job: Job,
+        on_finish: Callable[[Any, BaseException | None], None],
+        on_stop: Callable[[], None],
+    ) -> None:
         self._handler = handler
         self._job = job
         self._on_finish = on_finish
+        self._on_stop = on_stop  # wakes the handler's other tasks, which are not cancelled
         # The task that runs the handler. It is set only once execute() has started, so that
         # stop_on_loop() cannot cancel it earlier. A task that is cancelled before it starts never
         # runs, and would never call on_finish.
@@ -69,6 +76,7 @@ class HandlerRun:
             self.stop_cause, self.reason = cause, reason
         if self._task is not None:
             self._task.cancel()
+        self._on_stop()
 
 
 def _sigint_raises_here() -> bool:

@@ -48,7 +48,7 @@ class SendQueue:
         self._wake = wake
         self.connected = False
         self._control: deque[bytes] = deque()
-        # The number of control messages sent so far.
+        # The number of control messages sent or discarded so far.
         #
         # This counter keeps a job's result from overtaking the job's output, because the node
         # accepts no output after the result. Output is queued in _control. Each entry in _results
@@ -62,7 +62,7 @@ class SendQueue:
     def start_session(self, results: list[AttemptState]) -> None:
         """Starts a session and queues the unacknowledged results."""
         self.connected = True
-        self._control.clear()
+        self._discard_control()
         self.requeue_results(results)
 
     def requeue_results(self, results: list[AttemptState]) -> None:
@@ -72,8 +72,12 @@ class SendQueue:
 
     def end_session(self) -> None:
         self.connected = self._writing = False
-        self._control.clear()
+        self._discard_control()
         self._results.clear()
+
+    def _discard_control(self) -> None:
+        self._control_sent += len(self._control)
+        self._control.clear()
 
     @property
     def flushed(self) -> bool:
@@ -92,6 +96,18 @@ class SendQueue:
         if self.connected:
             self._control.append(message)
             self._wake()
+
+    def replace(self, position: int, message: bytes) -> int:
+        """Replaces the control message at `position`, or queues a new one if that message is gone.
+
+        Returns the position for the next call. Pass -1 the first time. A sender that has no flow
+        control uses this method to keep at most one message in the queue.
+        """
+        if position >= self._control_sent:
+            self._control[position - self._control_sent] = message
+            return position
+        self.send_encoded(message)
+        return self._control_sent + len(self._control) - 1
 
     def queue_result(self, attempt: AttemptState) -> None:
         if self.connected:

@@ -179,8 +179,8 @@ class Session:
                     log.debug("write failed: %s", exc)
                     self._ws.abort()
                     return
-                self._executor.on_frame_written()
-            self._executor.on_frame_written()
+                self._executor.wake_waiters()
+            self._executor.wake_waiters()
             await wake.wait()
 
     def _next_frame(self) -> bytes | None:

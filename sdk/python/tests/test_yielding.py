@@ -88,3 +88,59 @@ class YieldingTest(unittest.IsolatedAsyncioTestCase):
                 self.assertIsInstance(error, (Failure, ValueError) if operation in FAILING else asyncio.CancelledError)
             elif state == "connected":
                 self.assertEqual(error is not None, operation in FAILING)
+
+
+class UnresponsiveNodeTest(unittest.IsolatedAsyncioTestCase):
+    """Nothing takes frames from the send queue, and no credit or acknowledgment arrives."""
+
+    async def start(self, kind: str) -> Job:
+        started: asyncio.Future[Job] = asyncio.get_running_loop().create_future()
+        release = asyncio.Event()
+        self.addCleanup(release.set)
+
+        async def handler(job: Job) -> None:
+            started.set_result(job)
+            with contextlib.suppress(asyncio.CancelledError):
+                await release.wait()
+            await release.wait()
+
+        runner = HandlerRunner(asyncio.get_running_loop())
+        self.executor = executor = Executor({"t": handler}, 1, runner, lambda: None, lambda: None)
+        self.calls = CallRegistry(executor, {"t": handler}, runner)
+        executor.lease.renew(LeaseTerms.from_welcome({"lease_ms": 3_600_000, "margin_ms": 1}), _clock.now())
+        executor.connected = executor.send_queue.connected = True
+        if kind == "job":
+            executor.handle_dispatch({"job": 1, "fence": 1, "type": "t"})
+        else:
+            self.calls.start({"call": 1, "type": "t", "credit": 1, "input": True})
+        return await started
+
+    async def settle(self) -> None:
+        for _ in range(10):
+            await asyncio.sleep(0)
+
+    async def test_stopping_ends_the_waits_of_other_tasks(self) -> None:
+        for kind in "job", "call":
+            job = await self.start(kind)
+            await job.send(bytes(300_000))
+            job.log("x" * 300_000)
+            names = ["send", "drain"] + (["input"] if job.is_call else [])
+            tasks = [asyncio.ensure_future(OPERATIONS[name](job)) for name in names]
+            await self.settle()
+            self.assertFalse(any(task.done() for task in tasks))
+            self.executor.cancel_all()
+            self.calls.cancel_all()
+            await self.settle()
+            tasks += [asyncio.ensure_future(OPERATIONS[name](job)) for name in names]
+            await self.settle()
+            self.assertEqual([task.cancelled() for task in tasks], [True] * len(tasks), kind)
+
+    async def test_abandoned_operations_queue_one_message(self) -> None:
+        for kind, operation, message in ("job", "checkpoint", b'"checkpoint"'), ("call", "input", b'"credit"'):
+            job = await self.start(kind)
+            for _ in range(3):
+                task = asyncio.ensure_future(OPERATIONS[operation](job))
+                await self.settle()
+                task.cancel()
+                await self.settle()
+            self.assertEqual((self.executor.send_queue.next_frame() or b"").count(message), 1, kind)
