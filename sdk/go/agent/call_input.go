@@ -81,6 +81,9 @@ func (in *callInput) WriteTo(w io.Writer) (n int64, err error) {
 // waitForChunk waits for the next chunk of input. If the handler has read at least half of the flow
 // control window, waitForChunk first grants the node more credit.
 func (in *callInput) waitForChunk() error {
+	if err := in.call.cancellationCause(); err != nil {
+		return err // after a disconnect, credit could reach another call with the same ID
+	}
 	if in.grantedBytes-in.consumedBytes <= inputWindowBytes/2 {
 		more := inputWindowBytes - (in.grantedBytes - in.consumedBytes)
 		in.grantedBytes += more

@@ -171,6 +171,9 @@ func (c *activeCall) sendChunk(m *wire.Chunk) error {
 	}
 }
 
+// cancellationCause implements handlerSink.
+func (c *activeCall) cancellationCause() error { return context.Cause(c.ctx) }
+
 // writeLogLines implements handlerSink.
 func (c *activeCall) writeLogLines(now time.Time, level, text string) {
 	for one := range splitLines(text) {
@@ -251,13 +254,16 @@ func (cs *callRegistry) handleDisconnect() {
 //
 //   - The part cannot be encoded.
 //   - The handler has already returned.
-//   - The handler's context is cancelled while Send is blocked.
+//   - The handler's context has been cancelled. The error is the cancellation cause.
 //
 // A job's output is not stored. The cluster only buffers the most recent output for a short time.
 // If no client is watching, the cluster does not slow the handler down.
 func (j *RawJob) Send(part any) error {
 	if j == nil || j.sink == nil {
 		return nil
+	}
+	if err := j.sink.cancellationCause(); err != nil {
+		return err
 	}
 	var r wire.Result
 	if err := encodeResultWithRecover(&r, part); err != nil {

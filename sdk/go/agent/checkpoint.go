@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,11 +41,15 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 		return fmt.Errorf("agent: the checkpoint is %d bytes; the limit is %d", len(data), job.MaxCheckpointBytes)
 	}
 	if at := j.asLocalAttempt(); at != nil {
-		return at.SaveCheckpoint(data)
+		return cmp.Or(at.SaveCheckpoint(data), at.cancellationCause(), context.Cause(ctx))
+	}
+	if c, ok := j.asCall(); ok {
+		return cmp.Or(c.cancellationCause(), context.Cause(ctx))
 	}
 	if !j.hasAttempt() {
 		return nil
 	}
+	data = bytes.Clone(data) // the message may still be queued when Checkpoint returns
 	at := j.attempt
 	c := &at.checkpoints
 	c.saveSlotOnce.Do(func() { c.saveSlot = make(chan struct{}, 1) })

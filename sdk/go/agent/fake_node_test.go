@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,6 +53,8 @@ type fakeConn struct {
 	receivedHeartbeats []wire.Heartbeat
 	receivedFrameCount int
 	closedGracefully   bool
+	// thawed, if set, blocks writes until it is closed.
+	thawed atomic.Pointer[chan struct{}]
 }
 
 func (c *fakeConn) read() ([]byte, error) {
@@ -64,6 +67,12 @@ func (c *fakeConn) read() ([]byte, error) {
 }
 
 func (c *fakeConn) write(frame []byte) error {
+	if thawed := c.thawed.Load(); thawed != nil {
+		select {
+		case <-*thawed:
+		case <-c.closed:
+		}
+	}
 	select {
 	case <-c.closed:
 		return io.ErrClosedPipe

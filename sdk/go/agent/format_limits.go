@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -32,10 +33,37 @@ func formatValue(v any) (text string) {
 			text = fmt.Sprintf("(a value of type %T that panics when it is formatted)", v)
 		}
 	}()
-	if !canFormat("%v", []any{v}) {
+	operands := abridgeOperands([]any{v})
+	if !canFormat("%v", operands) {
 		return oversizedValueText
 	}
-	return fmt.Sprint(v)
+	return fmt.Sprint(operands...)
+}
+
+// abridgeOperands returns a copy of args without the middle of each large string and []byte.
+// Formatting such a value in full can take ten times its size in memory.
+func abridgeOperands(args []any) []any {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if s, ok := arg.(string); ok && len(s) > maxTextBytes {
+			args[i] = abridge(s)
+		} else if b, ok := arg.([]byte); ok && len(b) > maxTextBytes {
+			args[i] = largeBytes(b)
+		}
+	}
+	return args
+}
+
+// largeBytes is a []byte that is longer than maxTextBytes.
+type largeBytes []byte
+
+// Format formats the start and end of b, with a note that is readable for any verb.
+func (b largeBytes) Format(f fmt.State, verb rune) {
+	format := fmt.FormatString(f, verb)
+	_, _ = fmt.Fprintf(f, format, []byte(b[:keptTextBytes]))
+	if n, ok := f.Precision(); !ok || n > keptTextBytes {
+		_, _ = fmt.Fprintf(f, " "+droppedMiddleFormat+" "+format, len(b), []byte(b[len(b)-keptTextBytes:]))
+	}
 }
 
 // canFormat reports whether fmt.Sprintf(format, args...) stays within the limits.
@@ -98,14 +126,9 @@ func (b *textBudget) spend(n int) bool {
 
 // argument spends the size of an operand of package fmt.
 func (b *textBudget) argument(arg any, verb rune, depth int) bool {
-	v := reflect.ValueOf(arg)
-	switch a := arg.(type) {
-	case string, []byte:
-		if depth == 0 {
-			return true // the text is proportional to the memory in use, and the log keeps its start and end
-		}
-	case reflect.Value:
-		v = a
+	v, ok := arg.(reflect.Value)
+	if !ok {
+		v = reflect.ValueOf(arg)
 	}
 	switch k := v.Kind(); {
 	case verb == 'T', verb == 'p' && (k == reflect.Pointer || k == reflect.Map || k == reflect.Slice):

@@ -59,6 +59,7 @@ func (a *Agent) forwardToLocalSchedules(m *wire.Message) {
 // result.
 type localAttempt struct {
 	*local.Attempt
+	ctx       context.Context //nolint:containedctx // Send and Checkpoint must fail when it is cancelled
 	logBuffer logBuffer
 }
 
@@ -80,6 +81,7 @@ func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 		ctx, stop = context.WithTimeoutCause(ctx, raw.Timeout, ErrTimeout)
 		defer stop()
 	}
+	at.ctx = ctx
 	runHandler(ctx, func() (any, error) {
 		h := a.executor.handlers[spec.Type]
 		if h == nil {
@@ -119,6 +121,9 @@ func (*localAttempt) reportProgress(wire.Progress) {}
 
 // sendChunk implements handlerSink. Like reportProgress, it does nothing.
 func (*localAttempt) sendChunk(*wire.Chunk) error { return nil }
+
+// cancellationCause implements handlerSink.
+func (at *localAttempt) cancellationCause() error { return context.Cause(at.ctx) }
 
 // IsLocal reports whether the agent created the job itself from a local schedule. For such a job,
 // ID and Fence are zero, because the cluster records the job only after it finishes. Use Schedule

@@ -33,6 +33,8 @@ const (
 	maxTextLines  = 16 << 10
 	keptTextBytes = 60 << 10
 	keptTextLines = 1000
+	// droppedMiddleFormat is the note that replaces the middle of a large text.
+	droppedMiddleFormat = "… (the middle of this text was dropped; %d bytes total)"
 	// progressInterval is the minimum interval between progress messages of an attempt.
 	progressInterval        = 100 * time.Millisecond
 	maxProgressMessageBytes = 1 << 10
@@ -83,8 +85,16 @@ func abridge[T string | []byte](text T) string {
 	n := min(keptTextBytes, len(text)/2)
 	head := strings.Split(string(text[:n]), "\n")
 	tail := strings.Split(string(text[len(text)-n:]), "\n")
-	note := fmt.Sprintf("… (the middle of this text was dropped; %d bytes total)", len(text))
+	note := fmt.Sprintf(droppedMiddleFormat, len(text))
 	return strings.Join(slices.Concat(head[:min(len(head), keptTextLines)], []string{note}, tail[max(0, len(tail)-keptTextLines):]), "\n")
+}
+
+// abridgeIfLarge abridges text if it exceeds maxTextBytes.
+func abridgeIfLarge(text string) string {
+	if len(text) > maxTextBytes {
+		return abridge(text)
+	}
+	return text
 }
 
 // splitLines yields the lines of text without their line endings. It abridges a large text.

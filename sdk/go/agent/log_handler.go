@@ -3,7 +3,10 @@ package agent
 import (
 	"bytes"
 	"context"
+	"encoding"
+	"fmt"
 	"log/slog"
+	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -28,7 +31,7 @@ func (h *jobLogHandler) Enabled(_ context.Context, level slog.Level) bool {
 // Handle logs a record as one line, or as several if the message contains newlines.
 func (h *jobLogHandler) Handle(_ context.Context, r slog.Record) error {
 	b := make([]byte, 0, 128)
-	b = append(b, r.Message...)
+	b = append(b, abridgeIfLarge(r.Message)...)
 	b = append(b, h.formattedAttrs...)
 	r.Attrs(func(a slog.Attr) bool {
 		b = appendAttr(b, h.groupPrefix, a, 0)
@@ -91,7 +94,7 @@ func appendAttr(b []byte, prefix string, a slog.Attr, depth int) []byte {
 	v := a.Value.Resolve()
 	switch {
 	case v.Kind() == slog.KindAny:
-		v = slog.StringValue(formatValue(v.Any()))
+		v = slog.StringValue(formatAttrValue(v.Any()))
 	case v.Kind() == slog.KindGroup && depth >= maxGroupDepth:
 		v = slog.StringValue("(a group that is nested too deeply)")
 	}
@@ -118,9 +121,32 @@ func appendAttr(b []byte, prefix string, a slog.Attr, depth int) []byte {
 	return appendQuotedIfNeeded(b, v.String())
 }
 
+// formatAttrValue is like formatValue, but prefers MarshalText, as slog.TextHandler does.
+func formatAttrValue(v any) (text string) {
+	m, ok := v.(encoding.TextMarshaler)
+	if !ok {
+		return formatValue(v)
+	}
+	defer func() {
+		if recover() == nil {
+			return
+		}
+		text = fmt.Sprintf("(a value of type %T that panics when it is formatted)", v)
+		if p := reflect.ValueOf(v); p.Kind() == reflect.Pointer && p.IsNil() {
+			text = "<nil>"
+		}
+	}()
+	b, err := m.MarshalText()
+	if err != nil {
+		return "!ERROR:" + formatValue(err)
+	}
+	return string(b)
+}
+
 // appendQuotedIfNeeded appends s, quoting it if it is empty or contains spaces, quotes, "=" or
-// unprintable characters.
+// unprintable characters. It abridges a large string first, because quoting can quadruple the size.
 func appendQuotedIfNeeded(b []byte, s string) []byte {
+	s = abridgeIfLarge(s)
 	plain := s != "" && !strings.ContainsAny(s, `"=`) && !strings.ContainsFunc(s, func(r rune) bool {
 		return unicode.IsSpace(r) || !unicode.IsPrint(r)
 	})

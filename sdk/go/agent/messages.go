@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,10 @@ const maxInboxBytes = 4 << 20
 
 // ErrNotConnected is returned by [Agent.Publish] when the agent is not connected to a node.
 var ErrNotConnected = errors.New("agent: not connected")
+
+// ErrQueueFull is returned by [Agent.Publish] when messages are published faster than the connection
+// can send them. The message was not sent. Drop it, or publish it again later.
+var ErrQueueFull = errors.New("agent: too many published messages are waiting to be sent")
 
 // Message is a one-way message sent to the agent. See [Agent.OnMessage].
 type Message struct {
@@ -48,9 +53,11 @@ func (a *Agent) OnMessage(do func(ctx context.Context, m Message)) {
 // [RawJob.Send] and can be at most 1 MiB.
 //
 // Publish does not block. Messages are not stored, so they are lost if no client is listening.
+// They are sent in order, but with a lower priority than the agent's other traffic.
 //
-// If the agent is disconnected, Publish returns [ErrNotConnected]. It also returns an error if the
-// topic is invalid or the body cannot be encoded.
+// If the agent is disconnected or has stopped, Publish returns [ErrNotConnected]. If the unsent
+// messages would exceed 4 MiB, including a few hundred bytes of overhead each, it returns
+// [ErrQueueFull]. It also returns an error if the topic is invalid or the body cannot be encoded.
 func (a *Agent) Publish(topic string, part any) error {
 	var r wire.Result
 	if err := encodeResultWithRecover(&r, part); err != nil {
@@ -59,11 +66,7 @@ func (a *Agent) Publish(topic string, part any) error {
 	if detail := job.ValidateName(topic); topic != "" && detail != "" {
 		return fmt.Errorf("agent: the topic %q %s", topic, detail)
 	}
-	if a.executor.sendQueue.offline() {
-		return ErrNotConnected
-	}
-	a.executor.sendQueue.queueControl(wire.Message{AgentMessage: &wire.AgentMessage{Topic: topic, Data: r.Result, Bytes: r.ResultBytes}})
-	return nil
+	return a.executor.sendQueue.queuePublished(wire.Message{AgentMessage: &wire.AgentMessage{Topic: topic, Data: r.Result, Bytes: bytes.Clone(r.ResultBytes)}})
 }
 
 // messageInbox queues messages for the OnMessage callback. A single goroutine delivers the

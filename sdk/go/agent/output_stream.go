@@ -71,6 +71,9 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 	}
 }
 
+// cancellationCause implements handlerSink.
+func (at *attempt) cancellationCause() error { return context.Cause(at.ctx) }
+
 // handleOutputCredit adds flow control credit to an attempt's output stream.
 func (e *executor) handleOutputCredit(m *wire.Credit) {
 	e.mu.Lock()

@@ -9,17 +9,29 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// sendQueue holds outgoing data in three queues:
+const (
+	// maxQueuedRequestBytes limits the queued messages for which isResentUntilAcked is true.
+	maxQueuedRequestBytes = 16 << 20
+	// maxQueuedPublishBytes limits the messages that Publish has queued.
+	maxQueuedPublishBytes = 4 << 20
+)
+
+// sendQueue holds outgoing data in four queues:
 //   - Control messages.
 //   - Results.
 //   - Attempts that have log lines or progress to send.
+//   - Published messages.
+//
+// Everything that a handler can queue has a limit in bytes. The queue itself limits checkpoints,
+// steps, twin reports and published messages. Flow control credit limits output, and the logs and
+// progress of calls. The logs of jobs are limited by logBuffer, and results by resultOutbox.
 //
 // Each connection has one writer goroutine, which packs the queued data into frames. Anything
 // queued while a frame is being written goes into the next frame.
 //
-// When a session ends, its queued control messages are dropped. Results and log lines are not lost,
-// because each attempt keeps them until they are acknowledged. They are queued again for the next
-// session.
+// When a session ends, its queued control messages and published messages are dropped. Results and
+// log lines are not lost, because each attempt keeps them until they are acknowledged. They are
+// queued again for the next session.
 type sendQueue struct {
 	// writerWake wakes the writer. Its capacity is 1.
 	writerWake chan struct{}
@@ -35,6 +47,9 @@ type sendQueue struct {
 	controlMessages     []wire.Message
 	attemptsWithResults []*attempt
 	attemptsWithLogs    []*attempt
+	published           []wire.Message
+	// requestBytes counts toward maxQueuedRequestBytes, and publishedBytes toward maxQueuedPublishBytes.
+	requestBytes, publishedBytes int
 	// writeInProgress is set while the writer sends a frame. The channels in flushWaiters are
 	// closed when no write is in progress and the queue is empty.
 	writeInProgress bool
@@ -74,7 +89,7 @@ func (q *sendQueue) requeueResults(results []*attempt) {
 	}
 }
 
-// endSession marks the queue as disconnected and drops the queued control messages and results.
+// endSession marks the queue as disconnected and drops the queued messages and results.
 func (q *sendQueue) endSession() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -82,18 +97,54 @@ func (q *sendQueue) endSession() {
 		close(*p)
 	}
 	q.controlMessages, q.attemptsWithResults, q.writeInProgress = nil, nil, false
+	q.published, q.requestBytes, q.publishedBytes = nil, 0, 0
 	q.notifyIfFlushed()
 }
 
-// queueControl queues control messages. Without a connection they are dropped.
+// queueControl queues control messages. Without a connection they are dropped. A message that
+// would exceed maxQueuedRequestBytes is dropped too, and its sender resends it later.
 func (q *sendQueue) queueControl(msgs ...wire.Message) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.offline() {
 		return
 	}
-	q.controlMessages = append(q.controlMessages, msgs...)
+	for _, m := range msgs {
+		if isResentUntilAcked(&m) {
+			size := m.Msgsize()
+			if q.requestBytes+size > maxQueuedRequestBytes {
+				continue
+			}
+			q.requestBytes += size
+		}
+		if m.Bye != nil { // the node reads nothing after a bye
+			q.controlMessages = append(q.controlMessages, q.published...)
+			q.published, q.publishedBytes = nil, 0
+		}
+		q.controlMessages = append(q.controlMessages, m)
+	}
 	q.wakeWriter()
+}
+
+// isResentUntilAcked reports whether the sender of m repeats it every ackResendInterval.
+func isResentUntilAcked(m *wire.Message) bool {
+	return m.Checkpoint != nil || m.Step != nil || m.Twin != nil
+}
+
+// queuePublished queues a published message, or returns ErrNotConnected or ErrQueueFull.
+func (q *sendQueue) queuePublished(m wire.Message) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	size := m.Msgsize()
+	switch {
+	case q.offline():
+		return ErrNotConnected
+	case q.publishedBytes+size > maxQueuedPublishBytes:
+		return ErrQueueFull
+	}
+	q.published, q.publishedBytes = append(q.published, m), q.publishedBytes+size
+	q.wakeWriter()
+	return nil
 }
 
 // queueResult queues an attempt's result. If the agent is disconnected, queueResult does nothing.
@@ -171,6 +222,7 @@ func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
 //   - Control messages. They go first so that logs never delay a heartbeat.
 //   - Results. A result is added only after all output and log lines of its attempt.
 //   - The logs and progress of running attempts.
+//   - Published messages. They go last so that they never delay a job.
 func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 	f.reset()
 	q.mu.Lock()
@@ -178,13 +230,16 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 	n := 0
 	for ; n < len(q.controlMessages); n++ {
 		m, size := &q.controlMessages[n], 32
-		if m.Heartbeat != nil || m.Checkpoint != nil || m.Chunk != nil || m.Reply != nil || m.AgentMessage != nil || m.Twin != nil || m.Step != nil || m.Ticks != nil {
+		if isResentUntilAcked(m) || m.Heartbeat != nil || m.Chunk != nil || m.Reply != nil || m.AgentMessage != nil || m.Ticks != nil {
 			size = m.Msgsize()
 		}
 		if f.wouldOverflow(size) {
 			break
 		}
 		f.add(*m, size)
+		if isResentUntilAcked(m) {
+			q.requestBytes -= size
+		}
 	}
 	q.controlMessages = slices.Delete(q.controlMessages, 0, n)
 
@@ -209,6 +264,16 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 		}
 	}
 	q.attemptsWithLogs = slices.Delete(q.attemptsWithLogs, 0, n)
+
+	for n = 0; n < len(q.published); n++ {
+		size := q.published[n].Msgsize()
+		if f.wouldOverflow(size) {
+			break
+		}
+		f.add(q.published[n], size)
+		q.publishedBytes -= size
+	}
+	q.published = slices.Delete(q.published, 0, n)
 	if q.writeInProgress = len(f.msgs) > 0; !q.writeInProgress {
 		q.notifyIfFlushed()
 	}
@@ -236,7 +301,7 @@ func (q *sendQueue) whenFlushed() <-chan struct{} {
 // notifyIfFlushed closes the channels in flushWaiters if everything has been written. The caller
 // holds q.mu.
 func (q *sendQueue) notifyIfFlushed() {
-	if !q.offline() && (q.writeInProgress || len(q.controlMessages)+len(q.attemptsWithResults)+len(q.attemptsWithLogs) > 0) {
+	if !q.offline() && (q.writeInProgress || len(q.controlMessages)+len(q.attemptsWithResults)+len(q.attemptsWithLogs)+len(q.published) > 0) {
 		return
 	}
 	for _, ch := range q.flushWaiters {

@@ -319,9 +319,9 @@ func (h *execHandler) buildResult(ctx context.Context, payload *execPayload, p *
 	}
 	// Return an error if the program was stopped.
 	//
-	// For a cancelled call, return an error even if the program had already exited normally. A
-	// client that was reading slowly may not have received all of the output.
-	if cause := context.Cause(ctx); p.exitStatus.Stopped || cause != nil && p.job.IsCall() {
+	// For a cancelled call or raw output, return an error even if the program had already exited
+	// normally. The client may not have received all of the output.
+	if cause := context.Cause(ctx); p.exitStatus.Stopped || cause != nil && (p.job.IsCall() || payload.Raw) {
 		switch {
 		case errors.Is(cause, errPayloadTimeout):
 			return nil, &agent.Error{Kind: "timeout", Message: p.failureMessage(errPayloadTimeout.Error())}

@@ -205,14 +205,18 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) (any, error
 	defer p.swapJob(nil)
 	go func() { _, _ = p.stdin.Write(line) }() // write in the background, in case the program is not reading
 	done, graceExpired := ctx.Done(), (<-chan time.Time)(nil)
+	var outputErr error // set if a cancellation may have made Send drop a part
 	for {
 		select {
 		case msg := <-p.jobMessages:
 			if !msg.isFinal() {
-				msg.forwardTo(j)
+				if msg.forwardTo(j); msg.Part != nil {
+					outputErr = context.Cause(ctx)
+				}
 				continue
 			}
-			return msg.outcome()
+			result, err := msg.outcome()
+			return result, cmp.Or(err, outputErr)
 		case <-p.exited:
 			if p.exitStatus.DeadlineExceeded {
 				return nil, fmt.Errorf("the worker was stopped: %w", agent.ErrLeaseLost)
@@ -241,7 +245,7 @@ func (w *workerMessage) forwardTo(j *agent.RawJob) {
 	case w.Progress != nil:
 		j.Progress(*w.Progress, w.Message)
 	case w.Part != nil:
-		_ = j.Send(w.Part) // ignore the error; if the call's client has disconnected, the handler is cancelled anyway
+		_ = j.Send(w.Part) // runJob checks for a cancellation
 	}
 }
 

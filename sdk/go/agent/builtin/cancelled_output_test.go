@@ -1,0 +1,29 @@
+package builtin
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// Send drops output after a cancellation, so a handler that sent some must not report success.
+func TestCancelledOutputFailsAttempt(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(agent.ErrCancelled)
+
+	p := &execProcess{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{}}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder))}
+	if _, err := new(execHandler).buildResult(ctx, &execPayload{Raw: true}, p); !errors.Is(err, agent.ErrCancelled) {
+		t.Errorf("exec: got the error %v, want ErrCancelled", err)
+	}
+
+	w := &workerProcess{worker: new(Worker), jobChanged: make(chan struct{}), jobMessages: make(chan workerMessage, 2)}
+	w.worker.cfg.Grace = job.Hour.Duration()
+	w.jobMessages <- parseWorkerMessage([]byte(`{"part":1}`))
+	w.jobMessages <- parseWorkerMessage([]byte(`{"result":1}`))
+	if _, err := w.runJob(ctx, &agent.RawJob{}); !errors.Is(err, agent.ErrCancelled) {
+		t.Errorf("worker: got the error %v, want ErrCancelled", err)
+	}
+}
