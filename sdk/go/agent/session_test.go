@@ -143,7 +143,7 @@ func TestReconnect(t *testing.T) {
 			var last time.Time
 			for i := range 8 {
 				conn := n.acceptAndWelcome()
-				if pause := time.Since(last); i > 0 && pause < duplicateIDMinBackoff<<(i-1)/2 {
+				if pause := time.Since(last); i > 0 && pause < min(duplicateIDMinBackoff<<(i-1), duplicateIDMaxBackoff)/2 {
 					t.Errorf("reconnected too soon, after %s, on reconnect %d", pause, i)
 				}
 				time.Sleep(6 * time.Second) // simulate the other process backing off before it reconnects
