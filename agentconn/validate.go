@@ -52,7 +52,7 @@ func rejectionForInvalidValue(m *wire.Message) *wire.Message {
 	case m.Step != nil:
 		if problem := describeDurableStepError(m.Step); problem != "" {
 			name := m.Step.Name[:min(len(m.Step.Name), maxRejectedNameBytes)]
-			return &wire.Message{StepAck: &wire.StepAck{Job: m.Step.Job, Fence: m.Step.Fence, Name: name, RejectionReason: problem}}
+			return &wire.Message{StepAck: &wire.StepAck{Job: m.Step.Job, Fence: m.Step.Fence, Name: name, Seq: m.Step.Seq, RejectionReason: problem}}
 		}
 	case m.Twin != nil:
 		m.Twin.Error = sanitizeText(m.Twin.Error, maxTwinErrorBytes)

@@ -58,6 +58,8 @@ type attempt struct {
 	// unackedKiB is the size of the dispatch. It counts toward the bytes in flight until the agent
 	// acknowledges the dispatch.
 	unackedKiB int
+	// waitProposals is the number of proposals in flight that start or end a durable wait.
+	waitProposals int
 
 	heldListState
 	// startedAt is when the handler is known to have started, or zero.

@@ -19,7 +19,9 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffect
 	c := &command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result}
 	c.Error, _ = failureFromWire(m.Error)
 	if m.Wait != nil {
-		if ack, mayEnd := buf.storedWaitAck(m); ack != nil && !mayEnd { // polling a wait does not write to the log
+		// Polling a wait does not write to the log. The exception is a poll that follows a proposal in
+		// flight. That proposal could still consume a signal, so the poll must not overtake it.
+		if ack, mayEnd := buf.storedWaitAck(m); ack != nil && !mayEnd && att.waitProposals == 0 {
 			fx.sendToAgent(a, wire.Message{StepAck: ack})
 			return
 		}
@@ -30,16 +32,23 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffect
 		return
 	}
 	buf.usedBytes += size
+	if c.IsWait {
+		att.waitProposals++
+	}
+	seq := m.Seq
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
-		ack := &wire.StepAck{Job: c.Job, Fence: c.Fence, Name: c.Name}
+		if c.IsWait {
+			att.waitProposals--
+		}
+		ack := &wire.StepAck{Job: c.Job, Fence: c.Fence, Name: c.Name, Seq: seq}
 		switch {
 		case err != nil:
 			return
 		case r.Err != nil:
 			ack.RejectionReason = r.Err.Message
 		case c.IsWait || c.Error != nil: // a failure can cancel a wait, unless that wait has already ended
-			ack, _ = buf.storedWaitAck(&wire.Step{Job: c.Job, Fence: c.Fence, Name: c.Name, Wait: &wire.StepWait{Signal: c.Signal}})
+			ack, _ = buf.storedWaitAck(&wire.Step{Job: c.Job, Fence: c.Fence, Name: c.Name, Seq: seq, Wait: &wire.StepWait{Signal: c.Signal}})
 		}
 		if ack != nil {
 			fx.sendToAgent(a, wire.Message{StepAck: ack})
@@ -54,7 +63,7 @@ func (buf *reportProposer) storedWaitAck(m *wire.Step) (ack *wire.StepAck, mayEn
 	if err != nil || row.Steps == nil || !row.State.Active() {
 		return nil, false
 	}
-	ack = &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name}
+	ack = &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name, Seq: m.Seq}
 	if done := row.Steps.Finished(m.Name); done != nil {
 		ack.Result, ack.Error = done.Result, wire.FailureOf(done.Error)
 		return ack, false

@@ -292,6 +292,9 @@ type Step struct {
 	Job   job.ID    `json:"job" msg:"job"`
 	Fence job.Fence `json:"fence" msg:"fence"`
 	Name  string    `json:"name" msg:"name"`
+	// Seq is an optional number that the StepAck repeats. It lets an agent that sends several
+	// messages for one step recognize the response to the latest one.
+	Seq uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
 	// Wait takes precedence over Error, and Error over Result.
 	Result job.JSON  `json:"result,omitempty" msg:"result,omitempty"`
 	Error  *Failure  `json:"error,omitempty" msg:"error,omitempty"`
@@ -313,6 +316,7 @@ type StepAck struct {
 	Job             job.ID    `json:"job" msg:"job"`
 	Fence           job.Fence `json:"fence" msg:"fence"`
 	Name            string    `json:"name" msg:"name"`
+	Seq             uint64    `json:"seq,omitempty" msg:"seq,omitempty"`
 	RejectionReason string    `json:"reason,omitempty" msg:"reason,omitempty"`
 	// Pending is set if the step is a wait that has not ended. RemainingMillis is then the time until
 	// its deadline, or zero if it has none.

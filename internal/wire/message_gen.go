@@ -6428,20 +6428,24 @@ func (z *ResultAck) Msgsize() (s int) {
 func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
-	if z.Result == nil {
+	if z.Seq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Error == nil {
+	if z.Result == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Wait == nil {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.Wait == nil {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -6458,11 +6462,16 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
 		o = msgp.AppendString(o, z.Name)
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "seq"
+			o = append(o, 0xa3, 0x73, 0x65, 0x71)
+			o = msgp.AppendUint64(o, z.Seq)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "result"
 			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
 			o = msgp.AppendBytes(o, []byte(z.Result))
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "error"
 			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
 			if z.Error == nil {
@@ -6475,7 +6484,7 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "wait"
 			o = append(o, 0xa4, 0x77, 0x61, 0x69, 0x74)
 			if z.Wait == nil {
@@ -6557,6 +6566,12 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Name, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Name")
+				return
+			}
+		case "seq":
+			z.Seq, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Seq")
 				return
 			}
 		case "result":
@@ -6646,7 +6661,7 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Step) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
+	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
@@ -6665,28 +6680,32 @@ func (z *Step) Msgsize() (s int) {
 func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
-	if z.RejectionReason == "" {
+	if z.Seq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Pending == false {
+	if z.RejectionReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.RemainingMillis == 0 {
+	if z.Pending == false {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Result == nil {
+	if z.RemainingMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Error == nil {
+	if z.Result == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -6703,26 +6722,31 @@ func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
 		o = msgp.AppendString(o, z.Name)
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "seq"
+			o = append(o, 0xa3, 0x73, 0x65, 0x71)
+			o = msgp.AppendUint64(o, z.Seq)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "reason"
 			o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
 			o = msgp.AppendString(o, z.RejectionReason)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "pending"
 			o = append(o, 0xa7, 0x70, 0x65, 0x6e, 0x64, 0x69, 0x6e, 0x67)
 			o = msgp.AppendBool(o, z.Pending)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "remaining_ms"
 			o = append(o, 0xac, 0x72, 0x65, 0x6d, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.RemainingMillis)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "result"
 			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
 			o = msgp.AppendBytes(o, []byte(z.Result))
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "error"
 			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
 			if z.Error == nil {
@@ -6781,6 +6805,12 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Name, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Name")
+				return
+			}
+		case "seq":
+			z.Seq, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Seq")
 				return
 			}
 		case "reason":
@@ -6842,7 +6872,7 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StepAck) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.StringPrefixSize + len(z.RejectionReason) + 8 + msgp.BoolSize + 13 + msgp.Int64Size + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
+	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.RejectionReason) + 8 + msgp.BoolSize + 13 + msgp.Int64Size + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {

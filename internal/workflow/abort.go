@@ -89,7 +89,7 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 // runs that the step started. The run never processes the results of those children, so a retry must
 // resume them. A new child could otherwise start although the old one's rollback is incomplete.
 func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
-	const reason = "the run was aborted"
+	const reason = "the run ended before the step finished"
 	cancel := func(id, child job.ID) {
 		if id != 0 || child != 0 {
 			t.Cancellations = append(t.Cancellations, Cancellation{Step: step.ID, Job: id, Run: child, MessageKind: model.RunCancel, Reason: reason})

@@ -66,8 +66,9 @@ type stepState struct {
 // stepAcks receives the acknowledgments of one step or wait.
 type stepAcks struct {
 	latest chan *wire.StepAck
-	// unanswered is the number of messages that were sent but not acknowledged.
-	unanswered int
+	// These fields are the highest sequence numbers that were sent and acknowledged. The cluster
+	// handles messages in order, so an acknowledgment also covers the messages that were lost.
+	sentSeq, ackedSeq uint64
 }
 
 // pendingWait is a sleep or wait that the cluster has stored.
@@ -264,22 +265,22 @@ func (s *stepState) outcome(handlerErr error) (waits []string, err error) {
 	return waits, err
 }
 
-// expectAck counts a message that is about to be sent for a step or wait in progress. It returns the
+// expectAck returns the sequence number for the next message of a step or wait in progress, and the
 // channel that receives the acknowledgments.
-func (s *stepState) expectAck(name string) <-chan *wire.StepAck {
+func (s *stepState) expectAck(name string) (uint64, <-chan *wire.StepAck) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	acks := s.acks[name]
-	acks.unanswered++
-	return acks.latest
+	acks.sentSeq++
+	return acks.sentSeq, acks.latest
 }
 
 // outstandingAcks returns the channel that receives the acknowledgments of a step or wait in progress.
-// It returns nil if all messages were acknowledged and the acknowledgments have been read.
+// It returns nil if the latest message was acknowledged and the acknowledgments have been read.
 func (s *stepState) outstandingAcks(name string) <-chan *wire.StepAck {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if acks := s.acks[name]; acks.unanswered > 0 || len(acks.latest) > 0 {
+	if acks := s.acks[name]; acks.ackedSeq < acks.sentSeq || len(acks.latest) > 0 {
 		return acks.latest
 	}
 	return nil
@@ -293,7 +294,7 @@ func (s *stepState) handleAck(ack *wire.StepAck) {
 	if acks == nil {
 		return
 	}
-	acks.unanswered--
+	acks.ackedSeq = max(acks.ackedSeq, ack.Seq)
 	select {
 	case unread := <-acks.latest:
 		if !unread.Pending { // never replace an outcome

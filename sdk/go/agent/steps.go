@@ -380,7 +380,8 @@ func (at *attempt) awaitUnansweredPolls(name string, w wire.StepWait, cause erro
 		case <-at.ctx.Done():
 			return nil, cause
 		case <-timeout:
-			return nil, at.steps.endAttempt(fmt.Errorf("agent: wait %q may have received a signal before it was cancelled, but the cluster did not answer: %w", name, cause))
+			// Do not wrap cause. It may be permanent, and the job needs another attempt.
+			return nil, at.steps.endAttempt(fmt.Errorf("agent: wait %q may have received a signal before it was cancelled, but the cluster did not respond", name))
 		}
 	}
 	return nil, cause
@@ -428,7 +429,8 @@ func (at *attempt) sendStep(ctx context.Context, m wire.Step) (*wire.StepAck, er
 	resend := time.NewTicker(ackResendInterval)
 	defer resend.Stop()
 	for {
-		acks := at.steps.expectAck(m.Name)
+		var acks <-chan *wire.StepAck
+		m.Seq, acks = at.steps.expectAck(m.Name)
 		at.queueUnlessAbandoned(wire.Message{Step: new(m)})
 		select {
 		case ack := <-acks:

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -62,6 +63,7 @@ func TestWaitCancelledDuringPoll(t *testing.T) {
 		"no signal":                     {1, []wire.StepAck{pending}, `"fallback"`},
 		"signal":                        {1, []wire.StepAck{signal}, "42"},
 		"signal for the second poll":    {2, []wire.StepAck{pending, signal}, "42"},
+		"first poll lost":               {2, []wire.StepAck{{Pending: true, Seq: 2}}, `"fallback"`},
 		"no signal for either poll":     {2, []wire.StepAck{pending, pending}, `"fallback"`},
 		"no answer":                     {1, nil, ""},
 		"no answer for the second poll": {2, []wire.StepAck{pending}, ""},
@@ -71,10 +73,11 @@ func TestWaitCancelledDuringPoll(t *testing.T) {
 				cancelAfter := (tc.polls-1)*ackResendInterval + time.Millisecond
 				c := startWaitingJob(t, func(cancel context.CancelCauseFunc) {
 					time.Sleep(cancelAfter)
-					cancel(nil)
+					cancel(Permanent(errors.New("declined")))
 				})
 				time.Sleep(cancelAfter + time.Millisecond)
-				for _, ack := range tc.acks {
+				for i, ack := range tc.acks {
+					ack.Seq = cmp.Or(ack.Seq, uint64(i+1))
 					c.ackWait(ack)
 				}
 				time.Sleep(2 * time.Second)

@@ -233,9 +233,11 @@ func (n *fakeNode) recordLogLines(lines []wire.LogLine) {
 // recordStep ends a step, unless it waits without a timeout for a signal that the test did not supply.
 func (n *fakeNode) recordStep(m *wire.Step) *wire.StepAck {
 	if i := slices.Index(n.recordedOutcome.Steps, m.Name); i >= 0 {
-		return n.stepAcks[i]
+		ack := *n.stepAcks[i]
+		ack.Seq = m.Seq
+		return &ack
 	}
-	ack := &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name, Error: m.Error}
+	ack := &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name, Seq: m.Seq, Error: m.Error}
 	if w := m.Wait; w != nil && w.Signal != "" {
 		switch i := slices.IndexFunc(n.signals, func(s job.Signal) bool { return s.Name == w.Signal }); {
 		case i >= 0:
