@@ -81,6 +81,8 @@ type agentWorkload struct {
 	// lastDispatchLogIndex is the log index of the latest committed dispatch.
 	reservedDispatches, uncommittedDispatches int
 	lastDispatchLogIndex                      uint64
+	// nextSlotHoldAt is the earliest time at which a slot may be held again.
+	nextSlotHoldAt time.Duration
 	// slotHolder is the group for which one slot is kept free, or nil. slotHoldTimer limits how long
 	// the slot stays free. See slot_hold.go.
 	slotHolder    *readyGroup

@@ -16,6 +16,8 @@ import (
 const (
 	// maxSlotHold is the longest wait for a rate limit during which a group may keep a slot idle.
 	maxSlotHold = time.Second
+	// slotHoldShareDivisor is the ratio of an agent's slot time to the time that holds may leave idle.
+	slotHoldShareDivisor = 5
 	// slotWindowDivisor is the ratio of a rate's interval to the window. The key still delivers
 	// more than 90% of its rate if no window is ever used.
 	slotWindowDivisor = 10
@@ -26,7 +28,7 @@ func (li *limiters) needsSlotHold(g *readyGroup, b *dispatchBlocker) bool {
 	if _, ok := b.limiter.(*rateLimiter); !ok || g.holdSeq == 0 && !g.isDueForHold() || !g.isOvertaken() {
 		return false
 	}
-	if a := g.bestAgent(); a != nil && a.slotHolder != nil {
+	if a := g.bestAgent(); a != nil && (a.slotHolder != nil || li.clock.now() < a.nextSlotHoldAt) {
 		return false
 	}
 	return !slices.ContainsFunc(g.constraints.rateClaims, func(c rateClaim) bool {
@@ -108,6 +110,7 @@ func (li *limiters) holdSlot(g *readyGroup, a *agent) {
 	li.credits.updateAvailability(a)
 
 	idle := time.Duration(max(0, g.plannedStartMicros-li.rateClockMicros())) * time.Microsecond
+	a.nextSlotHoldAt = li.clock.now() + idle*slotHoldShareDivisor/time.Duration(max(1, a.registration.Slots))
 	t := g.tenant()
 	t.usage += idle.Seconds() / float64(t.weight)
 	t.fixHeapPositions()

@@ -188,3 +188,37 @@ func TestSlotHoldExpires(t *testing.T) {
 		p.wantRunning(1)
 	})
 }
+
+func TestConsecutiveSlotHoldsLeaveTimeForOtherJobs(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		p := newBusyPool(h, 1, time.Second)
+		for _, key := range "abcdefgh" {
+			rate := []job.Rate{{Key: string(key), N: 1, Per: job.Second}}
+			for range 30 {
+				h.submitJob(model.Spec{Rate: rate})
+				h.submitJob(model.Spec{Queue: "urgent", Rate: rate, Priority: 9})
+			}
+		}
+		const ticks = 400
+		for range ticks {
+			h.submitJob(model.Spec{Queue: "plain"})
+		}
+		idle := 0
+		for range ticks {
+			h.advanceClock(50 * time.Millisecond)
+			p.free.acceptAllDispatches()
+			for _, held := range p.free.heldAttempts() {
+				p.free.completeHeldJob(held.Job)
+			}
+			if p.busy.acceptAllDispatches(); len(p.busy.heldAttempts()) == 0 {
+				idle++
+			} else {
+				p.freeSlot()
+			}
+		}
+		if idle == 0 || idle > ticks/4 {
+			t.Errorf("the slot was idle in %d of %d samples, want some reservations but at most a quarter", idle, ticks)
+		}
+	})
+}
