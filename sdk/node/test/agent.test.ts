@@ -59,6 +59,27 @@ describe("Agent", () => {
 		);
 	});
 
+	it("reports the chunks that unawaited sends could not deliver", async () => {
+		await withAgent(
+			(agent) =>
+				agent
+					.handle("flood", async (job) => {
+						const chunk = "x".repeat(900_000);
+						await Promise.allSettled(Array.from({ length: 80 }, () => job.send(chunk)));
+					})
+					.handle("invalid", async (job) => {
+						void job.send("x".repeat(2 << 20));
+						await sleep(1);
+					}),
+			async () => {
+				const flood = await client.wait((await client.submit({ type: "flood", max_attempts: 1 })).id);
+				assert.match(flood.error?.message ?? "", /bytes are waiting to be sent/);
+				const invalid = await client.wait((await client.submit({ type: "invalid" })).id);
+				assert.match((await lines(invalid.id))[0]?.text ?? "", /^a chunk was not sent: /);
+			},
+		);
+	});
+
 	it("logs every source of an output stream, and logs the stream's errors", async () => {
 		await withAgent(
 			(agent) =>

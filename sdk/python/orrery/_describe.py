@@ -1,8 +1,8 @@
 """Formats exceptions with a bounded amount of work.
 
 repr() and str() hold the interpreter lock until they finish, which delays heartbeats. Their output
-can be exponentially larger than a value that shares its parts. This module therefore calls them
-only on values that _is_small has measured. It does not pass exceptions to the traceback module,
+can be exponentially larger than a value that shares its parts. This module therefore measures a
+value first, unless it is an exception with its own __str__. It does not pass exceptions to the traceback module,
 which formats their arguments, notes and other fields without a limit.
 """
 
@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import builtins
 import gc
-import itertools
 import traceback
 import types
 from collections.abc import Iterator
@@ -32,6 +31,8 @@ _PART_OVERHEAD = 256
 _MAX_FIELDS = 10
 _MAX_EXCEPTIONS = 16
 _MAX_FRAMES = 200
+# The most exceptions that are visited in the search for the root cause.
+_MAX_SEARCHED_EXCEPTIONS = 1000
 
 # The text for these types is a name. It includes none of the objects that they refer to.
 _NAMED_TYPES = (type, types.ModuleType, types.FunctionType, types.FrameType, types.CodeType)
@@ -97,20 +98,22 @@ def safe_repr(value: Any) -> str:
 def message(error: BaseException) -> str:
     """Returns an exception's message, or its class name if it has no readable message.
 
-    If the exception is not small, the message lists its arguments and attributes instead.
+    If str() could be slow, the message lists the exception's arguments instead. It never lists the
+    attributes, which may hold secrets.
     """
     try:
-        text = str(error) if _is_small(error) else ", ".join(itertools.islice(_fields(error), _MAX_FIELDS))
+        text = str(error) if _may_call_str(error) else ", ".join(map(_safe_str, error.args[:_MAX_FIELDS]))
         return _text.truncate(text or type(error).__name__, MAX_MESSAGE)
     except BaseException as exc:
         return f"the message of {type(error).__name__} cannot be read: str() raised {type(exc).__name__}"
 
 
-def _fields(error: BaseException) -> Iterator[str]:
-    yield from map(_safe_str, error.args)
-    if _has_custom_text(error):
-        for name, value in vars(error).items():
-            yield f"{_safe_str(name)}={safe_repr(value)}"
+def _may_call_str(error: BaseException) -> bool:
+    if not isinstance(type(error).__str__, types.WrapperDescriptorType):
+        return True  # the application's own method decides what to show
+    if isinstance(error, (UnicodeDecodeError, UnicodeEncodeError)):
+        return _is_small((error.encoding, error.reason))  # the message does not include the input
+    return _is_small(error)
 
 
 def _safe_str(value: Any) -> str:
@@ -122,17 +125,19 @@ def stack(error: BaseException) -> str:
 
     If the text is too long, only its end is kept, because the end shows where the error was raised.
     """
-    sections: list[str] = []
-    pending, seen = [(error, "")], {id(error)}
-    for exc, footer in pending:
-        if len(sections) == _MAX_EXCEPTIONS:
-            sections.append("More exceptions are not shown.\n\n")
+    found, seen = [(error, "")], {id(error)}
+    for exc, _ in found:
+        if len(found) >= _MAX_SEARCHED_EXCEPTIONS:
             break
-        sections.append(_format_one(exc) + footer)
         for other, relation in _related(exc):
             if id(other) not in seen:
                 seen.add(id(other))
-                pending.append((other, f"\n{relation}\n\n"))
+                found.append((other, f"\n{relation}\n\n"))
+    omitted = len(found) > _MAX_EXCEPTIONS
+    del found[_MAX_EXCEPTIONS - 1 : -1]  # keep the last one, which is usually the root cause
+    sections = [_format_one(exc) + footer for exc, footer in found]
+    if omitted:
+        sections.insert(-1, "More exceptions are not shown.\n\n")
     return "".join(reversed(sections)).encode("utf-8", "replace")[-_MAX_STACK:].decode("utf-8", "ignore")
 
 

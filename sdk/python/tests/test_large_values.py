@@ -29,6 +29,14 @@ class BatchError(Exception):
         return f"invalid rows: {self.rows}"
 
 
+class UploadError(Exception):
+    def __init__(self, token: str, rows: Any) -> None:
+        self.token, self.rows = token, rows
+
+    def __str__(self) -> str:
+        return "the upload failed"
+
+
 class LargeValueTest(unittest.TestCase):
     def call_with_little_memory(self, function: Callable[..., Any], *args: Any) -> Any:
         tracemalloc.start()
@@ -77,10 +85,20 @@ class LargeValueTest(unittest.TestCase):
             BatchError([1]),
             subprocess.CalledProcessError(1, ["false"]),
             with_response,
+            UploadError("secret", [1] * 10_000),
+            subprocess.CalledProcessError(1, ["false"], bytes(4_000_000)),
+            UnicodeDecodeError("utf-8", bytes(4_000_000), 0, 1, "invalid start byte"),
         ):
             outcome = _result.build_outcome(None, error, None, "")
             assert outcome is not None
             self.assertEqual(outcome.fields["error"]["message"], str(error))
+
+    def test_a_long_chain_keeps_its_root_cause(self) -> None:
+        error = ValueError("root cause")
+        for _ in range(30):
+            cause, error = error, ValueError("retry")
+            error.__cause__ = cause
+        self.assertTrue(_describe.stack(error).startswith("ValueError: root cause"))
 
     @mock.patch.object(_describe, "_PART_OVERHEAD", 4096)  # measuring is slow under tracemalloc
     def test_huge_exception_arguments_and_groups_are_not_formatted(self) -> None:
@@ -96,7 +114,7 @@ class LargeValueTest(unittest.TestCase):
             ValueError(Batch(["x" * 100_000] * 50)),
             ValueError(collections.deque([big])),
             ValueError({big: 1}),
-            BatchError([big]),
+            RuntimeError(BatchError([big])),
             OSError(1, "failed", big),
             SyntaxError("invalid", ("file", 1, 1, "x", 1, 4_000_000)),
             noted,

@@ -5,8 +5,9 @@ import { catchRejection } from "../promises.js";
 import type { Progress } from "../types.js";
 import type { ID } from "../scalars.js";
 import { toNumber, toText } from "./convert.js";
-import { describe, toWireInteger, truncate } from "./outcomes.js";
+import { describe, JobError, toWireInteger, truncate } from "./outcomes.js";
 import { abridge, maxLogLineBytes, splitLongLine, splitLines } from "./log-buffer.js";
+import { BacklogFullError } from "./streams.js";
 
 /** The level of a log line. Use "stdout" and "stderr" for the output of a subprocess. */
 export type Level = "debug" | "info" | "warn" | "error" | "stdout" | "stderr";
@@ -89,6 +90,8 @@ export class RunningJob<Payload = unknown> {
 	readonly #partialOutputs = new Set<LogLineWriter>();
 	/** The number of output streams that are waiting for space in the log buffer. */
 	#waitingOutputs = 0;
+	/** Set once a chunk was dropped because too many were waiting. No later chunk is sent. */
+	#overflow: BacklogFullError | undefined;
 	/** When the job last yielded to the event loop, as returned by `performance.now`. */
 	#yieldedAt = performance.now();
 
@@ -99,13 +102,18 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	/**
-	 * Calls a handler, and then logs the partial lines of its output streams.
+	 * Calls a handler, and then logs the partial lines of its output streams. Rejects if the handler
+	 * ignored backpressure and lost chunks.
 	 *
 	 * @internal
 	 */
 	static async run(handler: (job: RunningJob) => unknown, job: RunningJob): Promise<unknown> {
 		try {
-			return await handler(job);
+			const value = await handler(job);
+			if (job.#overflow) {
+				throw job.#overflow;
+			}
+			return value;
 		} finally {
 			job.#partialOutputs.forEach((output) => output.endLine());
 		}
@@ -168,8 +176,8 @@ export class RunningJob<Payload = unknown> {
 	 * `child.stdout.pipe(job.output("stdout"))`. If you pipe several sources into the stream, it
 	 * ends after the last one. A stream error, such as a write after `end()` or a chunk that is
 	 * neither text nor bytes, is written to the job's log and does not fail the attempt. Each chunk
-	 * has the same size limit as the text of {@link log}. If you ignore backpressure, lines are
-	 * dropped as they are for {@link log}.
+	 * has the same size limit as the text of {@link log}. If you ignore backpressure, or one chunk
+	 * has more lines than the log buffer holds, lines are dropped as they are for {@link log}.
 	 *
 	 * The stream stays open after the handler is aborted, so that a subprocess can log while it
 	 * exits. To stop a `pipeline`, pass {@link signal} to it.
@@ -232,10 +240,26 @@ export class RunningJob<Payload = unknown> {
 	 * MiB.
 	 * @throws {@link StopError} if the handler is aborted.
 	 * @throws {@link JobError} if the value is too large or cannot be encoded.
-	 * @throws RangeError if 64 MiB of earlier chunks are waiting. The chunk is not sent.
+	 * @throws RangeError if 64 MiB of earlier chunks are waiting, each counted with 1 KiB of overhead.
+	 * No further chunk is sent, and the attempt or call fails even if the handler returns normally.
 	 */
 	send(part: unknown): Promise<void> {
-		return this.#perform(() => this.#sink.send(part));
+		return this.#perform(async () => {
+			if (this.#overflow) {
+				throw this.#overflow;
+			}
+			try {
+				await this.#sink.send(part);
+			} catch (error) {
+				// The handler may not await this promise, so report the missing chunk in another way too.
+				if (error instanceof BacklogFullError) {
+					this.#overflow = error;
+				} else if (error instanceof JobError) {
+					this.log(`a chunk was not sent: ${error.message}`, "warn");
+				}
+				throw error;
+			}
+		});
 	}
 
 	/**

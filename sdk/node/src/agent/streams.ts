@@ -29,6 +29,9 @@ export function encodeChunk(part: unknown): { field: string; size: number; json:
 const maxBacklogBytes = 64 << 20;
 const operationOverhead = 1 << 10;
 
+/** Reports that a `Backlog` has rejected an operation. */
+export class BacklogFullError extends RangeError {}
+
 /** Limits the memory held by operations that a handler starts without awaiting the earlier ones. */
 export class Backlog {
 	#bytes = 0;
@@ -37,7 +40,7 @@ export class Backlog {
 	async run(bytes: number, operation: () => Promise<void>): Promise<void> {
 		const cost = bytes + operationOverhead;
 		if (this.#bytes + cost > maxBacklogBytes) {
-			throw new RangeError(`more than ${maxBacklogBytes} bytes are waiting to be sent; await each send or checkpoint before you start the next`);
+			throw new BacklogFullError(`more than ${maxBacklogBytes} bytes are waiting to be sent; await each send or checkpoint before you start the next`);
 		}
 		this.#bytes += cost;
 		try {
