@@ -246,7 +246,7 @@ func (s *stepState) noteStepError(err error) {
 // it also returns the names of the pending waits.
 //
 // A goroutine can fail while another one waits. The handler then returns that failure only after the
-// suspension, so the failure takes precedence.
+// suspension, so the failure takes precedence. It also takes precedence over errUnansweredWait.
 func (s *stepState) outcome(handlerErr error) (waits []string, err error) {
 	s.mu.Lock()
 	waits, err = s.suspendedWaits, s.endErr
@@ -255,10 +255,10 @@ func (s *stepState) outcome(handlerErr error) (waits []string, err error) {
 	if err == nil {
 		return nil, handlerErr
 	}
-	if waits != nil && isConcurrent && handlerErr != nil {
+	if (waits != nil && isConcurrent || errors.Is(err, errUnansweredWait)) && handlerErr != nil {
 		handlerErr = usableError(handlerErr)
 		contains := func(target error) bool { return errors.Is(handlerErr, target) }
-		if slices.ContainsFunc(stepErrors, contains) || !contains(ErrSuspended) && !contains(context.Canceled) {
+		if slices.ContainsFunc(stepErrors, contains) || !contains(err) && !contains(context.Canceled) {
 			return nil, handlerErr
 		}
 	}

@@ -90,3 +90,21 @@ func TestWaitCancelledDuringPoll(t *testing.T) {
 		})
 	}
 }
+
+func TestHandlerErrorTakesPrecedenceOverUnansweredWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startAgent(t, Config{}, func(a *Agent) {
+			Handle(a, "t", func(ctx context.Context, _ *Job[job.JSON]) (job.JSON, error) {
+				waitCtx, cancel := context.WithTimeout(ctx, time.Millisecond)
+				defer cancel()
+				_, _ = WaitFor(waitCtx, "w", "ok")
+				return nil, Permanent(errors.New("declined"))
+			})
+		}).acceptAndWelcome()
+		c.send(dispatchMessage(1, 10, "t"))
+		time.Sleep(2 * unansweredPollTimeout)
+		if e := c.takeOnlyResult().Error; e == nil || !e.Permanent || e.Message != "declined" {
+			t.Errorf("got the error %+v, want the handler's permanent error", e)
+		}
+	})
+}
