@@ -50,7 +50,8 @@ func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
 		if b = rg.blockerFor(g); b == nil || rg.limiters.needsSlotHold(g, b) {
 			return true
 		}
-		if g.needsHold(b) {
+		rg.limiters.postponeHold(g, b)
+		if rg.limiters.needsHold(g, b) {
 			if g.bestAgent() == nil {
 				return true
 			}

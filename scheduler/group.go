@@ -1,6 +1,8 @@
 package scheduler
 
 import (
+	"time"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/internal/minheap"
@@ -29,6 +31,8 @@ type readyGroup struct {
 	// the group is blocked, blockerWaitLink is its entry in blockedBy.blockedGroups.
 	blockedBy       *dispatchBlocker
 	blockerWaitLink groupClassLink
+	// nextHoldAt is the earliest time at which the group may hold units again; see postponeHold.
+	nextHoldAt time.Duration
 	// missedTurns counts how often a limit has unblocked the group since its last dispatch. holdSeq
 	// is the sequence number of the group's hold, or zero if it has none. See hold.go.
 	missedTurns int

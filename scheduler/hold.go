@@ -102,9 +102,9 @@ func (g *readyGroup) isOneOfSeveralRates(b *dispatchBlocker) bool {
 }
 
 // needsHold reports whether g, which b is about to block, should place a hold.
-func (g *readyGroup) needsHold(b *dispatchBlocker) bool {
+func (li *limiters) needsHold(g *readyGroup, b *dispatchBlocker) bool {
 	_, isSemaphore := b.limiter.(*semaphore)
-	return g.holdSeq == 0 && g.isDueForHold() && (isSemaphore || g.isOneOfSeveralRates(b))
+	return g.holdSeq == 0 && g.isDueForHold() && li.clock.now() >= g.nextHoldAt && (isSemaphore || g.isOneOfSeveralRates(b))
 }
 
 // isDueForHold reports whether g has missed enough turns for a hold and is first in line.

@@ -28,7 +28,7 @@ func (li *limiters) needsSlotHold(g *readyGroup, b *dispatchBlocker) bool {
 	if _, ok := b.limiter.(*rateLimiter); !ok || g.holdSeq == 0 && !g.isDueForHold() || !g.isOvertaken() {
 		return false
 	}
-	if a := g.bestAgent(); a != nil && (a.slotHolder != nil || li.clock.now() < a.nextSlotHoldAt) {
+	if a := g.bestAgent(); a != nil && !li.mayHoldSlotOf(a) {
 		return false
 	}
 	return !slices.ContainsFunc(g.constraints.rateClaims, func(c rateClaim) bool {
@@ -36,6 +36,22 @@ func (li *limiters) needsSlotHold(g *readyGroup, b *dispatchBlocker) bool {
 		return c.intervalMicros() > 0 && (c.earliestStartFor(g) > li.rateClockMicros()+maxSlotHold.Microseconds() ||
 			slices.ContainsFunc(c.holds, func(h *readyGroup) bool { return h.heldAgent != nil && g.isServedBy(h.heldAgent) }))
 	})
+}
+
+// mayHoldSlotOf reports whether the agent allows another slot hold now.
+func (li *limiters) mayHoldSlotOf(a *agent) bool {
+	return a.slotHolder == nil && li.clock.now() >= a.nextSlotHoldAt
+}
+
+// postponeHold releases g's concurrency units if g needs a slot hold, but its agent does not allow
+// one. The units would be idle until the agent does, so g places no new hold before then.
+func (li *limiters) postponeHold(g *readyGroup, b *dispatchBlocker) {
+	_, isRate := b.limiter.(*rateLimiter)
+	a := g.bestAgent()
+	if isRate && a != nil && !li.mayHoldSlotOf(a) && g.heldAgent == nil && len(g.constraints.semaphoreClaims) > 0 && g.isOvertaken() {
+		g.nextHoldAt = a.nextSlotHoldAt
+		li.stopWaiting(g)
+	}
 }
 
 // isOvertaken reports whether one of g's rates was last used on an agent that cannot run g's jobs.

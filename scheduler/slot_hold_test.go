@@ -210,6 +210,7 @@ func TestConsecutiveSlotHoldsLeaveTimeForOtherJobs(t *testing.T) {
 			p.free.acceptAllDispatches()
 			for _, held := range p.free.heldAttempts() {
 				p.free.completeHeldJob(held.Job)
+				p.free.acceptAllDispatches() // the next result would discard them
 			}
 			if p.busy.acceptAllDispatches(); len(p.busy.heldAttempts()) == 0 {
 				idle++
@@ -219,6 +220,45 @@ func TestConsecutiveSlotHoldsLeaveTimeForOtherJobs(t *testing.T) {
 		}
 		if idle == 0 || idle > ticks/4 {
 			t.Errorf("the slot was idle in %d of %d samples, want some reservations but at most a quarter", idle, ticks)
+		}
+	})
+}
+
+func TestUnitsAreNotHeldWhileNoSlotCanBeHeld(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		p := newBusyPool(h, 1, time.Second)
+		const ticks, keys = 150, "abcdefgh"
+		var urgent []job.ID
+		for _, key := range keys {
+			rate, units := []job.Rate{{Key: "rate" + string(key), N: 1, Per: job.Second}}, []job.Concurrency{{Key: "db" + string(key), Limit: 1}}
+			for range ticks {
+				h.submitJob(model.Spec{Rate: rate})
+				h.submitJob(model.Spec{Concurrency: units})
+			}
+			urgent = append(urgent, h.submitJob(model.Spec{Queue: "urgent", Rate: rate, Concurrency: units, Priority: 9}))
+		}
+		for range ticks {
+			h.submitJob(model.Spec{Queue: "plain"})
+		}
+		starts := 0
+		for range ticks {
+			h.advanceClock(310 * time.Millisecond)
+			p.free.acceptAllDispatches()
+			for _, held := range p.free.heldAttempts() {
+				starts += len(h.getJob(held.Job).Concurrency)
+				p.free.completeHeldJob(held.Job)
+				p.free.acceptAllDispatches() // the next result would discard them
+			}
+			if p.busy.acceptAllDispatches(); len(p.busy.heldAttempts()) > 0 {
+				p.freeSlot()
+			}
+		}
+		if possible := ticks * len(keys); starts < possible*3/4 {
+			t.Errorf("the concurrency keys started %d of %d possible jobs, want at least three quarters", starts, possible)
+		}
+		for _, id := range urgent {
+			h.wantJobState(id, job.Completed)
 		}
 	})
 }
