@@ -63,9 +63,12 @@ describe("Agent", () => {
 		await withAgent(
 			(agent) =>
 				agent
-					.handle("flood", async (job) => {
+					.handle("flood", (job) => {
 						const chunk = "x".repeat(900_000);
-						await Promise.allSettled(Array.from({ length: 80 }, () => job.send(chunk)));
+						Array.from({ length: 80 }, () => job.send(chunk));
+					})
+					.handle("burst", (job) => {
+						Array.from({ length: 3 }, () => job.send(Buffer.alloc(500_000)));
 					})
 					.handle("invalid", async (job) => {
 						void job.send("x".repeat(2 << 20));
@@ -74,6 +77,8 @@ describe("Agent", () => {
 			async () => {
 				const flood = await client.wait((await client.submit({ type: "flood", max_attempts: 1 })).id);
 				assert.match(flood.error?.message ?? "", /bytes are waiting to be sent/);
+				const burst = await client.wait((await client.submit({ type: "burst" })).id);
+				assert.equal(burst.attempts?.[0]?.output_size, 1_500_000);
 				const invalid = await client.wait((await client.submit({ type: "invalid" })).id);
 				assert.match((await lines(invalid.id))[0]?.text ?? "", /^a chunk was not sent: /);
 			},

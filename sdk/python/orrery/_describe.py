@@ -1,8 +1,8 @@
 """Formats exceptions with a bounded amount of work.
 
 repr() and str() hold the interpreter lock until they finish, which delays heartbeats. Their output
-can be exponentially larger than a value that shares its parts. This module therefore measures a
-value first, unless it is an exception with its own __str__. It does not pass exceptions to the traceback module,
+can be exponentially larger than a value that shares its parts. This module therefore calls them
+only on values that _is_small has measured. It does not pass exceptions to the traceback module,
 which formats their arguments, notes and other fields without a limit.
 """
 
@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import builtins
 import gc
+import itertools
 import traceback
 import types
 from collections.abc import Iterator
@@ -31,6 +32,8 @@ _PART_OVERHEAD = 256
 _MAX_FIELDS = 10
 _MAX_EXCEPTIONS = 16
 _MAX_FRAMES = 200
+# The most attributes that are copied from a large exception.
+_MAX_ATTRIBUTES = 32
 # The most exceptions that are visited in the search for the root cause.
 _MAX_SEARCHED_EXCEPTIONS = 1000
 
@@ -95,25 +98,60 @@ def safe_repr(value: Any) -> str:
     return f"<{type(value).__name__} too large to display>"
 
 
-def message(error: BaseException) -> str:
+def message(error: BaseException, nested: bool = False) -> str:
     """Returns an exception's message, or its class name if it has no readable message.
 
-    If str() could be slow, the message lists the exception's arguments instead. It never lists the
-    attributes, which may hold secrets.
+    Large values in the message are replaced with a note. `nested` is true for an exception that is
+    an argument of another.
     """
     try:
-        text = str(error) if _may_call_str(error) else ", ".join(map(_safe_str, error.args[:_MAX_FIELDS]))
-        return _text.truncate(text or type(error).__name__, MAX_MESSAGE)
+        return _text.truncate(_unlimited_message(error, nested) or type(error).__name__, MAX_MESSAGE)
     except BaseException as exc:
         return f"the message of {type(error).__name__} cannot be read: str() raised {type(exc).__name__}"
 
 
-def _may_call_str(error: BaseException) -> bool:
+def _unlimited_message(error: BaseException, nested: bool) -> str:
+    is_unicode_error = type(error) in (UnicodeDecodeError, UnicodeEncodeError)  # its message omits the input
+    if _is_small(error.args[::4] if is_unicode_error else error):
+        return str(error)
     if not isinstance(type(error).__str__, types.WrapperDescriptorType):
-        return True  # the application's own method decides what to show
-    if isinstance(error, (UnicodeDecodeError, UnicodeEncodeError)):
-        return _is_small((error.encoding, error.reason))  # the message does not include the input
-    return _is_small(error)
+        return str(_without_large_values(error))
+    args = error.args[:_MAX_FIELDS]
+    return ", ".join(message(a, True) if isinstance(a, BaseException) and not nested else _safe_str(a) for a in args)
+
+
+class _LargeValue:
+    """Replaces a large value in the copy of an exception."""
+
+    def __init__(self, value: Any) -> None:
+        self._value = value
+
+    def __repr__(self) -> str:
+        return f"<{type(self._value).__name__} too large to display>"
+
+    def __len__(self) -> int:
+        return len(self._value)
+
+
+def _without_large_values(error: BaseException) -> BaseException:
+    """Copies an exception, so that its own __str__ method can safely choose what to show.
+
+    Listing the attributes instead could reveal secrets that the method hides.
+    """
+
+    def shrink(value: Any) -> Any:
+        if _is_small(value, _MAX_SIZE // 4):
+            return value
+        return _text.truncate(value, MAX_MESSAGE) if isinstance(value, str) else _LargeValue(value)
+
+    cls: Any = type(error)
+    copy: BaseException = next(base for base in cls.__mro__ if base.__module__ == "builtins").__new__(cls)
+    object.__setattr__(copy, "args", tuple(map(shrink, error.args[:_MAX_FIELDS])))
+    for name in ("errno", "strerror", "filename") if isinstance(error, OSError) else ():
+        if (value := getattr(error, name)) is not None:
+            object.__setattr__(copy, name, shrink(value))
+    vars(copy).update((name, shrink(value)) for name, value in itertools.islice(vars(error).items(), _MAX_ATTRIBUTES))
+    return copy
 
 
 def _safe_str(value: Any) -> str:

@@ -8,6 +8,7 @@ import dataclasses
 import subprocess
 import tracemalloc
 import unittest
+import urllib.error
 from collections.abc import Callable
 from typing import Any
 from unittest import mock
@@ -87,6 +88,7 @@ class LargeValueTest(unittest.TestCase):
             with_response,
             UploadError("secret", [1] * 10_000),
             subprocess.CalledProcessError(1, ["false"], bytes(4_000_000)),
+            RuntimeError(subprocess.CalledProcessError(1, ["false"], bytes(4_000_000))),
             UnicodeDecodeError("utf-8", bytes(4_000_000), 0, 1, "invalid start byte"),
         ):
             outcome = _result.build_outcome(None, error, None, "")
@@ -114,7 +116,9 @@ class LargeValueTest(unittest.TestCase):
             ValueError(Batch(["x" * 100_000] * 50)),
             ValueError(collections.deque([big])),
             ValueError({big: 1}),
+            BatchError([big]),
             RuntimeError(BatchError([big])),
+            urllib.error.URLError([big]),  # type: ignore[arg-type]
             OSError(1, "failed", big),
             SyntaxError("invalid", ("file", 1, 1, "x", 1, 4_000_000)),
             noted,

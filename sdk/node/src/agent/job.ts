@@ -92,6 +92,7 @@ export class RunningJob<Payload = unknown> {
 	#waitingOutputs = 0;
 	/** Set once a chunk was dropped because too many were waiting. No later chunk is sent. */
 	#overflow: BacklogFullError | undefined;
+	readonly #pendingSends = new Set<Promise<void>>();
 	/** When the job last yielded to the event loop, as returned by `performance.now`. */
 	#yieldedAt = performance.now();
 
@@ -102,14 +103,15 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	/**
-	 * Calls a handler, and then logs the partial lines of its output streams. Rejects if the handler
-	 * ignored backpressure and lost chunks.
+	 * Calls a handler, waits for the sends that it did not await, and logs the partial lines of its
+	 * output streams. Rejects if the handler ignored backpressure and lost chunks.
 	 *
 	 * @internal
 	 */
 	static async run(handler: (job: RunningJob) => unknown, job: RunningJob): Promise<unknown> {
 		try {
 			const value = await handler(job);
+			await Promise.allSettled(job.#pendingSends);
 			if (job.#overflow) {
 				throw job.#overflow;
 			}
@@ -248,18 +250,23 @@ export class RunningJob<Payload = unknown> {
 			if (this.#overflow) {
 				throw this.#overflow;
 			}
-			try {
-				await this.#sink.send(part);
-			} catch (error) {
-				// The handler may not await this promise, so report the missing chunk in another way too.
-				if (error instanceof BacklogFullError) {
-					this.#overflow = error;
-				} else if (error instanceof JobError) {
-					this.log(`a chunk was not sent: ${error.message}`, "warn");
-				}
-				throw error;
-			}
+			const sent = this.#sendOrReport(part);
+			this.#pendingSends.add(sent);
+			await sent.finally(() => this.#pendingSends.delete(sent));
 		});
+	}
+
+	/** Sends a chunk. It also logs a failure, because the handler may not await the result. */
+	async #sendOrReport(part: unknown): Promise<void> {
+		try {
+			await this.#sink.send(part);
+		} catch (error) {
+			if (!this.#overflow && (error instanceof BacklogFullError || error instanceof JobError)) {
+				this.log(`a chunk was not sent: ${error.message}`, "warn");
+				this.#overflow = error instanceof BacklogFullError ? error : undefined;
+			}
+			throw error;
+		}
 	}
 
 	/**
