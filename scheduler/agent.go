@@ -83,6 +83,8 @@ type agentWorkload struct {
 	lastDispatchLogIndex                      uint64
 	// nextSlotHoldAt is the earliest time at which a slot may be held again.
 	nextSlotHoldAt time.Duration
+	// postponedGroup is the group that is next in line for a slot hold, or nil. See postponeHold.
+	postponedGroup *readyGroup
 	// slotHolder is the group for which one slot is kept free, or nil. slotHoldTimer limits how long
 	// the slot stays free. See slot_hold.go.
 	slotHolder    *readyGroup

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -28,7 +29,7 @@ func (li *limiters) needsSlotHold(g *readyGroup, b *dispatchBlocker) bool {
 	if _, ok := b.limiter.(*rateLimiter); !ok || g.holdSeq == 0 && !g.isDueForHold() || !g.isOvertaken() {
 		return false
 	}
-	if a := g.bestAgent(); a != nil && !li.mayHoldSlotOf(a) {
+	if a := g.bestAgent(); a != nil && !li.mayHoldSlot(g, a) {
 		return false
 	}
 	return !slices.ContainsFunc(g.constraints.rateClaims, func(c rateClaim) bool {
@@ -38,18 +39,32 @@ func (li *limiters) needsSlotHold(g *readyGroup, b *dispatchBlocker) bool {
 	})
 }
 
-// mayHoldSlotOf reports whether the agent allows another slot hold now.
-func (li *limiters) mayHoldSlotOf(a *agent) bool {
-	return a.slotHolder == nil && li.clock.now() >= a.nextSlotHoldAt
+// mayHoldSlot reports whether the agent allows g to hold a slot now.
+func (li *limiters) mayHoldSlot(g *readyGroup, a *agent) bool {
+	next := li.nextSlotHolder(a)
+	return a.slotHolder == nil && li.clock.now() >= a.nextSlotHoldAt && (next == nil || next == g)
+}
+
+// nextSlotHolder returns the group that has the first claim to the agent's next slot hold, or nil.
+// The claim expires if the group does not get its units back in time.
+func (li *limiters) nextSlotHolder(a *agent) *readyGroup {
+	if li.clock.now() >= a.nextSlotHoldAt+maxRateWaitWithUnits {
+		a.postponedGroup = nil
+	}
+	return a.postponedGroup
 }
 
 // postponeHold releases g's concurrency units if g needs a slot hold, but its agent does not allow
-// one. The units would be idle until the agent does, so g places no new hold before then.
+// one. The units would be idle until the agent does, so g places no new hold before then. The
+// first such group gets the next slot hold, which jobs that need no units would otherwise always take.
 func (li *limiters) postponeHold(g *readyGroup, b *dispatchBlocker) {
 	_, isRate := b.limiter.(*rateLimiter)
 	a := g.bestAgent()
-	if isRate && a != nil && !li.mayHoldSlotOf(a) && g.heldAgent == nil && len(g.constraints.semaphoreClaims) > 0 && g.isOvertaken() {
-		g.nextHoldAt = a.nextSlotHoldAt
+	if isRate && a != nil && !li.mayHoldSlot(g, a) && g.heldAgent == nil && len(g.constraints.semaphoreClaims) > 0 && g.isOvertaken() {
+		next := cmp.Or(li.nextSlotHolder(a), g)
+		if a.postponedGroup, g.nextHoldAt = next, a.nextSlotHoldAt; next != g {
+			g.nextHoldAt = max(g.nextHoldAt, li.clock.now()+maxSlotHold)
+		}
 		li.stopWaiting(g)
 	}
 }
@@ -121,7 +136,7 @@ func (rg *readyGroups) blockAtFreeSlot(g *readyGroup) bool {
 // holdSlot keeps a slot of the agent free for g's planned start, and charges the idle time to g's
 // tenant. The timer releases the slot if that start is delayed, for example by an older hold.
 func (li *limiters) holdSlot(g *readyGroup, a *agent) {
-	g.heldAgent, a.slotHolder, a.slotHoldTimer.Owner = a, g, g
+	g.heldAgent, a.slotHolder, a.slotHoldTimer.Owner, a.postponedGroup = a, g, g, nil
 	li.timers.Set(&a.slotHoldTimer, li.clock.now()+maxSlotHold+plannedStartGrace)
 	li.credits.updateAvailability(a)
 

@@ -228,7 +228,7 @@ func TestUnitsAreNotHeldWhileNoSlotCanBeHeld(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
 		p := newBusyPool(h, 1, time.Second)
-		const ticks, keys = 150, "abcdefgh"
+		const ticks, keys = 250, "abcdefgh"
 		var urgent []job.ID
 		for _, key := range keys {
 			rate, units := []job.Rate{{Key: "rate" + string(key), N: 1, Per: job.Second}}, []job.Concurrency{{Key: "db" + string(key), Limit: 1}}
@@ -240,6 +240,8 @@ func TestUnitsAreNotHeldWhileNoSlotCanBeHeld(t *testing.T) {
 		}
 		for range ticks {
 			h.submitJob(model.Spec{Queue: "plain"})
+			h.submitJob(model.Spec{Rate: p.rate})
+			h.submitJob(model.Spec{Queue: "urgent", Rate: p.rate, Priority: 7}) // competes for the slot holds
 		}
 		starts := 0
 		for range ticks {
