@@ -69,6 +69,7 @@ describe("Agent", () => {
 					})
 					.handle("burst", (job) => {
 						Array.from({ length: 3 }, () => job.send(Buffer.alloc(500_000)));
+						return { late: Promise.reject(new Error("must not end the agent")) };
 					})
 					.handle("invalid", async (job) => {
 						void job.send("x".repeat(2 << 20));
@@ -78,6 +79,7 @@ describe("Agent", () => {
 				const flood = await client.wait((await client.submit({ type: "flood", max_attempts: 1 })).id);
 				assert.match(flood.error?.message ?? "", /bytes are waiting to be sent/);
 				const burst = await client.wait((await client.submit({ type: "burst" })).id);
+				assert.equal(burst.error?.kind, "bad_result");
 				assert.equal(burst.attempts?.[0]?.output_size, 1_500_000);
 				const invalid = await client.wait((await client.submit({ type: "invalid" })).id);
 				assert.match((await lines(invalid.id))[0]?.text ?? "", /^a chunk was not sent: /);

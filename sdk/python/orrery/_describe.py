@@ -9,6 +9,7 @@ which formats their arguments, notes and other fields without a limit.
 from __future__ import annotations
 
 import builtins
+import contextlib
 import gc
 import itertools
 import traceback
@@ -115,7 +116,8 @@ def _unlimited_message(error: BaseException, nested: bool) -> str:
     if _is_small(error.args[::4] if is_unicode_error else error):
         return str(error)
     if not isinstance(type(error).__str__, types.WrapperDescriptorType):
-        return str(_without_large_values(error))
+        with contextlib.suppress(Exception):  # the method may need the real values
+            return str(_without_large_values(error, nested))
     args = error.args[:_MAX_FIELDS]
     return ", ".join(message(a, True) if isinstance(a, BaseException) and not nested else _safe_str(a) for a in args)
 
@@ -132,25 +134,35 @@ class _LargeValue:
     def __len__(self) -> int:
         return len(self._value)
 
+    def __getattr__(self, name: str) -> Any:
+        return _shrink(getattr(self._value, name))
 
-def _without_large_values(error: BaseException) -> BaseException:
+    def __getitem__(self, key: Any) -> Any:
+        return _shrink(self._value[key])
+
+    __iter__ = None  # otherwise, Python would iterate over all items with __getitem__
+
+
+def _shrink(value: Any) -> Any:
+    if _is_small(value, _MAX_SIZE // 4):
+        return value
+    return _text.truncate(value, MAX_MESSAGE) if isinstance(value, str) else _LargeValue(value)
+
+
+def _without_large_values(error: BaseException, nested: bool) -> BaseException:
     """Copies an exception, so that its own __str__ method can safely choose what to show.
 
     Listing the attributes instead could reveal secrets that the method hides.
     """
-
-    def shrink(value: Any) -> Any:
-        if _is_small(value, _MAX_SIZE // 4):
-            return value
-        return _text.truncate(value, MAX_MESSAGE) if isinstance(value, str) else _LargeValue(value)
-
     cls: Any = type(error)
     copy: BaseException = next(base for base in cls.__mro__ if base.__module__ == "builtins").__new__(cls)
-    object.__setattr__(copy, "args", tuple(map(shrink, error.args[:_MAX_FIELDS])))
+    object.__setattr__(copy, "args", tuple(map(_shrink, error.args[:_MAX_FIELDS])))
     for name in ("errno", "strerror", "filename") if isinstance(error, OSError) else ():
         if (value := getattr(error, name)) is not None:
-            object.__setattr__(copy, name, shrink(value))
-    vars(copy).update((name, shrink(value)) for name, value in itertools.islice(vars(error).items(), _MAX_ATTRIBUTES))
+            object.__setattr__(copy, name, _shrink(value))
+    vars(copy).update((name, _shrink(value)) for name, value in itertools.islice(vars(error).items(), _MAX_ATTRIBUTES))
+    if error.__cause__ is not None:
+        object.__setattr__(copy, "__cause__", Exception("…" if nested else message(error.__cause__, True)))
     return copy
 
 

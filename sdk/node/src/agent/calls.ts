@@ -1,7 +1,7 @@
 import { catchRejection } from "../promises.js";
 import type { Progress } from "../types.js";
 import type { JobHandler } from "./executor.js";
-import { outcomeFromValue, outcomeFromError, StopError, type Outcome } from "./outcomes.js";
+import { outcomeFromError, StopError, type Outcome } from "./outcomes.js";
 import type { Call, Message } from "./protocol.js";
 import { RunningJob, type HandlerSink } from "./job.js";
 import { Backlog, CallInput, chunkOverhead, encodeChunk } from "./streams.js";
@@ -144,7 +144,7 @@ class ActiveCall implements HandlerSink {
 			// Start the handler only after the agent has processed the rest of this frame. Job
 			// handlers are deferred in the same way.
 			await new Promise(setImmediate);
-			outcome = outcomeFromValue(await RunningJob.run(handler, new RunningJob(callDetails(m), this.#abort.signal, this)));
+			outcome = await RunningJob.run(handler, new RunningJob(callDetails(m), this.#abort.signal, this));
 			await this.waitForLogSpace();
 		} catch (error) {
 			outcome = outcomeFromError(error, this.#abort.signal.reason as StopError | undefined);

@@ -1,5 +1,5 @@
 import { Attempt, type AttemptHost } from "./attempt.js";
-import { outcomeFromValue, outcomeFromError, StopError, type Outcome } from "./outcomes.js";
+import { outcomeFromError, StopError, type Outcome } from "./outcomes.js";
 import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "./protocol.js";
 import { RunningJob } from "./job.js";
 import type { Lease } from "./lease.js";
@@ -213,7 +213,7 @@ export class Executor implements AttemptHost {
 			const job = new RunningJob(details, attempt.signal, attempt);
 			// A handler that returns normally is reported as completed even if it was aborted. The
 			// cluster uses the fencing token to decide whether the result still counts.
-			outcome = outcomeFromValue(await RunningJob.run(this.handlers.get(attempt.type)!, job));
+			outcome = await RunningJob.run(this.handlers.get(attempt.type)!, job);
 		} catch (error) {
 			outcome = outcomeFromError(error, attempt.stopCause);
 		}

@@ -5,7 +5,7 @@ import { catchRejection } from "../promises.js";
 import type { Progress } from "../types.js";
 import type { ID } from "../scalars.js";
 import { toNumber, toText } from "./convert.js";
-import { describe, JobError, toWireInteger, truncate } from "./outcomes.js";
+import { describe, JobError, outcomeFromValue, toWireInteger, truncate, type Outcome } from "./outcomes.js";
 import { abridge, maxLogLineBytes, splitLongLine, splitLines } from "./log-buffer.js";
 import { BacklogFullError } from "./streams.js";
 
@@ -103,22 +103,25 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	/**
-	 * Calls a handler, waits for the sends that it did not await, and logs the partial lines of its
-	 * output streams. Rejects if the handler ignored backpressure and lost chunks.
+	 * Calls a handler and encodes its result. However the handler ends, it then waits for the sends
+	 * that are still pending, and logs the partial lines of the output streams. Rejects if the handler
+	 * throws, or if its output is incomplete because it did not await its sends.
 	 *
 	 * @internal
 	 */
-	static async run(handler: (job: RunningJob) => unknown, job: RunningJob): Promise<unknown> {
+	static async run(handler: (job: RunningJob) => unknown, job: RunningJob): Promise<Outcome> {
+		let outcome: Outcome;
+		let wasStopped: boolean;
 		try {
-			const value = await handler(job);
-			await Promise.allSettled(job.#pendingSends);
-			if (job.#overflow) {
-				throw job.#overflow;
-			}
-			return value;
+			outcome = outcomeFromValue(await handler(job));
 		} finally {
 			job.#partialOutputs.forEach((output) => output.endLine());
+			wasStopped = (await Promise.allSettled(job.#pendingSends)).length > 0 && job.#signal.aborted;
 		}
+		if (wasStopped || job.#overflow) {
+			throw job.#overflow ?? job.#signal.reason;
+		}
+		return outcome;
 	}
 
 	/**
