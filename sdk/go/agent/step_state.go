@@ -45,7 +45,7 @@ type stepState struct {
 	deadline         time.Time // when the attempt times out, or zero
 
 	mu sync.Mutex // guards the fields below
-	// recorded indexes completedEarlier by name. The maps are nil until the first step begins.
+	// recorded indexes completedEarlier by name. Each map is nil until it is needed.
 	recorded  map[string]*wire.CompletedStep
 	usedNames map[string]bool
 	// acks has an entry for each step or wait in progress. pendingWaits has an entry for each of those
@@ -100,7 +100,7 @@ func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep
 		s.refusedStep = true
 		return nil, s.endErr
 	}
-	if s.recorded == nil {
+	if s.usedNames == nil {
 		s.initialize()
 	}
 	s.usedNames[name], s.isConcurrent = true, s.isConcurrent || isConcurrent
@@ -113,8 +113,10 @@ func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep
 
 // initialize creates the maps. The caller holds s.mu.
 func (s *stepState) initialize() {
-	s.recorded, s.usedNames = make(map[string]*wire.CompletedStep, len(s.completedEarlier)), make(map[string]bool)
-	s.acks, s.pendingWaits = make(map[string]*stepAcks), make(map[string]pendingWait)
+	s.usedNames, s.acks = make(map[string]bool), make(map[string]*stepAcks)
+	if len(s.completedEarlier) > 0 {
+		s.recorded = make(map[string]*wire.CompletedStep, len(s.completedEarlier))
+	}
 	for i := range s.completedEarlier {
 		s.recorded[s.completedEarlier[i].Name] = &s.completedEarlier[i]
 	}
@@ -163,6 +165,9 @@ func (s *stepState) finish(name string) {
 func (s *stepState) markWaiting(ctx context.Context, name string, wakeAt time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.pendingWaits == nil {
+		s.pendingWaits = make(map[string]pendingWait)
+	}
 	if _, ok := s.pendingWaits[name]; !ok {
 		s.pendingWaits[name] = pendingWait{wakeAt, ctx.Err}
 		s.restartGracePeriod()
@@ -329,7 +334,7 @@ func (s *stepState) callCodec(f func() error) (err error) {
 // onHandlerGoroutine reports whether the caller runs on the goroutine that called the handler.
 func onHandlerGoroutine() bool {
 	execute := runtime.FuncForPC(reflect.ValueOf((*attempt).execute).Pointer()).Entry()
-	var pcs [128]uintptr // a deeper stack counts as another goroutine, which only delays a suspension
+	var pcs [64]uintptr // a deeper stack counts as another goroutine, which only delays a suspension
 	for _, pc := range slices.Backward(pcs[:runtime.Callers(1, pcs[:])]) {
 		if f := runtime.FuncForPC(pc - 1); f != nil && f.Entry() == execute {
 			return true
