@@ -71,6 +71,10 @@ describe("Agent", () => {
 						Array.from({ length: 3 }, () => job.send(Buffer.alloc(500_000)));
 						return { late: Promise.reject(new Error("must not end the agent")) };
 					})
+					.handle("throws", (job) => {
+						Array.from({ length: 3 }, () => job.send(Buffer.alloc(500_000)));
+						throw new JobError("failed", { permanent: true, cause: Promise.reject(new Error("must not end the agent")) });
+					})
 					.handle("invalid", async (job) => {
 						void job.send("x".repeat(2 << 20));
 						await sleep(1);
@@ -81,6 +85,8 @@ describe("Agent", () => {
 				const burst = await client.wait((await client.submit({ type: "burst" })).id);
 				assert.equal(burst.error?.kind, "bad_result");
 				assert.equal(burst.attempts?.[0]?.output_size, 1_500_000);
+				const thrown = await client.wait((await client.submit({ type: "throws" })).id);
+				assert.equal(thrown.attempts?.[0]?.output_size, 1_500_000);
 				const invalid = await client.wait((await client.submit({ type: "invalid" })).id);
 				assert.match((await lines(invalid.id))[0]?.text ?? "", /^a chunk was not sent: /);
 			},

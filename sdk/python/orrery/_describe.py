@@ -9,7 +9,6 @@ which formats their arguments, notes and other fields without a limit.
 from __future__ import annotations
 
 import builtins
-import contextlib
 import gc
 import itertools
 import traceback
@@ -116,8 +115,10 @@ def _unlimited_message(error: BaseException, nested: bool) -> str:
     if _is_small(error.args[::4] if is_unicode_error else error):
         return str(error)
     if not isinstance(type(error).__str__, types.WrapperDescriptorType):
-        with contextlib.suppress(Exception):  # the method may need the real values
+        try:
             return str(_without_large_values(error, nested))
+        except Exception:  # the method needs the real values; the arguments may hold secrets that it hides
+            return f"<{type(error).__name__} too large to display>"
     args = error.args[:_MAX_FIELDS]
     return ", ".join(message(a, True) if isinstance(a, BaseException) and not nested else _safe_str(a) for a in args)
 

@@ -95,6 +95,13 @@ class LargeValueTest(unittest.TestCase):
             assert outcome is not None
             self.assertEqual(outcome.fields["error"]["message"], str(error))
 
+    def test_arguments_that_a_custom_message_hides_are_not_shown(self) -> None:
+        class CountError(Exception):
+            def __str__(self) -> str:
+                return f"invalid total {sum(self.args[1])}"
+
+        self.assertEqual(_describe.message(CountError("secret", [1] * 10_000)), "<CountError too large to display>")
+
     def test_a_long_chain_keeps_its_root_cause(self) -> None:
         error = ValueError("root cause")
         for _ in range(30):

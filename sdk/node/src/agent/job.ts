@@ -103,25 +103,23 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	/**
-	 * Calls a handler and encodes its result. However the handler ends, it then waits for the sends
-	 * that are still pending, and logs the partial lines of the output streams. Rejects if the handler
-	 * throws, or if its output is incomplete because it did not await its sends.
+	 * Calls a handler, encodes its result, and waits for the sends that it did not await. It also
+	 * logs the partial lines of the output streams. Rejects if the handler throws, or if it has
+	 * filled its backlog of chunks.
 	 *
 	 * @internal
 	 */
 	static async run(handler: (job: RunningJob) => unknown, job: RunningJob): Promise<Outcome> {
-		let outcome: Outcome;
-		let wasStopped: boolean;
 		try {
-			outcome = outcomeFromValue(await handler(job));
+			const outcome = outcomeFromValue(await handler(job));
+			await Promise.allSettled(job.#pendingSends);
+			if (job.#overflow) {
+				throw job.#overflow;
+			}
+			return outcome;
 		} finally {
 			job.#partialOutputs.forEach((output) => output.endLine());
-			wasStopped = (await Promise.allSettled(job.#pendingSends)).length > 0 && job.#signal.aborted;
 		}
-		if (wasStopped || job.#overflow) {
-			throw job.#overflow ?? job.#signal.reason;
-		}
-		return outcome;
 	}
 
 	/**

@@ -68,8 +68,10 @@ class Notifier {
 
 /** Streams a job's output to the clients that are watching it. */
 export class JobOutput {
-	/** The size of the output so far, in bytes. */
+	/** The size of the output so far, in bytes. It includes unsent chunks, so watchers see them as a gap. */
 	length = 0;
+	/** The offset of the next chunk that is sent. */
+	#offset = 0;
 	#credit = creditWindow;
 	readonly #backlog = new Backlog();
 	readonly #waiters = new Notifier();
@@ -90,6 +92,9 @@ export class JobOutput {
 
 	async #sendChunk(part: ReturnType<typeof encodeChunk>): Promise<void> {
 		const { attempt, connection } = this;
+		attempt.signal.throwIfAborted();
+		const size = part ? part.size + (part.json ? 1 : 0) : 0; // a newline follows each JSON value
+		this.length += size;
 		while (connection.connected && this.#credit <= 0) {
 			await this.#waiters.next(attempt.signal);
 		}
@@ -99,9 +104,9 @@ export class JobOutput {
 		}
 		if (connection.connected) {
 			this.#credit -= part.size + chunkOverhead;
-			connection.send(`${encodeAttemptMessage("chunk", attempt, { offset: this.length, log_seq: attempt.logBuffer.seq }).slice(0, -2)},${part.field}}}`);
+			connection.send(`${encodeAttemptMessage("chunk", attempt, { offset: this.#offset, log_seq: attempt.logBuffer.seq }).slice(0, -2)},${part.field}}}`);
 		}
-		this.length += part.size + (part.json ? 1 : 0); // a newline follows each JSON value
+		this.#offset += size;
 	}
 
 	addCredit(bytes: number): void {
