@@ -61,8 +61,6 @@ type stepState struct {
 	// ErrSuspended, suspendedWaits holds the names of the waits that can wake the job.
 	endErr         error
 	suspendedWaits []string
-	// refusedStep is set if a step or wait could not begin because of endErr.
-	refusedStep bool
 }
 
 // stepAcks receives the acknowledgments of one step or wait.
@@ -97,7 +95,6 @@ func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep
 		s.endAttemptLocked(Permanent(fmt.Errorf("agent: the name %q is used twice; give each step, sleep and wait its own name, and in a loop add an index, as in fmt.Sprintf(%q, i)", name, name+" %d")))
 	}
 	if s.endErr != nil {
-		s.refusedStep = true
 		return nil, s.endErr
 	}
 	if s.usedNames == nil {
@@ -254,20 +251,19 @@ func (s *stepState) noteStepError(err error) {
 // it also returns the names of the pending waits.
 //
 // A goroutine can fail while another one waits. The handler then returns that failure only after the
-// suspension, so the failure takes precedence. It also takes precedence over errUnansweredWait, unless
-// the handler tried to run another step, such as a compensation. That step needs another attempt.
+// suspension, so the failure takes precedence.
 func (s *stepState) outcome(handlerErr error) (waits []string, err error) {
 	s.mu.Lock()
 	waits, err = s.suspendedWaits, s.endErr
-	isConcurrent, stepErrors, refusedStep := s.isConcurrent, s.stepErrors, s.refusedStep
+	isConcurrent, stepErrors := s.isConcurrent, s.stepErrors
 	s.mu.Unlock() // the error's methods are user code
 	if err == nil {
 		return nil, handlerErr
 	}
-	if (waits != nil && isConcurrent || errors.Is(err, errUnansweredWait) && !refusedStep) && handlerErr != nil {
+	if waits != nil && isConcurrent && handlerErr != nil {
 		handlerErr = usableError(handlerErr)
 		contains := func(target error) bool { return errors.Is(handlerErr, target) }
-		if slices.ContainsFunc(stepErrors, contains) || !contains(err) && !contains(context.Canceled) {
+		if slices.ContainsFunc(stepErrors, contains) || !contains(ErrSuspended) && !contains(context.Canceled) {
 			return nil, handlerErr
 		}
 	}

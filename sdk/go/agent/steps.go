@@ -366,8 +366,6 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 // unansweredPollTimeout is how long awaitUnansweredPolls waits for the cluster.
 const unansweredPollTimeout = time.Second
 
-var errUnansweredWait = errors.New("may have received a signal before it was cancelled, but the cluster did not respond")
-
 // awaitUnansweredPolls finishes a wait whose context has ended with the given cause. The cluster can
 // consume a signal for any poll that it has not answered, so the handler must not continue before all
 // answers have arrived. If they do not arrive, the attempt ends, and the next one gets the signal.
@@ -383,7 +381,7 @@ func (at *attempt) awaitUnansweredPolls(name string, w wire.StepWait, cause erro
 			return nil, cause
 		case <-timeout:
 			// Do not wrap cause. It may be permanent, and the job needs another attempt.
-			return nil, at.steps.endAttempt(fmt.Errorf("agent: wait %q %w", name, errUnansweredWait))
+			return nil, at.steps.endAttempt(fmt.Errorf("agent: wait %q may have received a signal before it was cancelled, but the cluster did not respond", name))
 		}
 	}
 	return nil, cause

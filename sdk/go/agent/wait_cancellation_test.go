@@ -90,25 +90,3 @@ func TestWaitCancelledDuringPoll(t *testing.T) {
 		})
 	}
 }
-
-func TestPermanentErrorAfterUnansweredWait(t *testing.T) {
-	for _, compensates := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			c := startAgent(t, Config{}, func(a *Agent) {
-				Handle(a, "t", func(ctx context.Context, _ *Job[job.JSON]) (job.JSON, error) {
-					waitCtx, cancel := context.WithTimeout(ctx, time.Millisecond)
-					defer cancel()
-					if _, _ = WaitFor(waitCtx, "w", "ok"); compensates {
-						_, _ = Step(ctx, "undo", func(context.Context) (int, error) { return 0, nil })
-					}
-					return nil, Permanent(errors.New("declined"))
-				})
-			}).acceptAndWelcome()
-			c.send(dispatchMessage(1, 10, "t"))
-			time.Sleep(2 * unansweredPollTimeout)
-			if e := c.takeOnlyResult().Error; e == nil || e.Permanent == compensates {
-				t.Errorf("with a refused step: %t: got the error %+v, want a retry only for the refused step", compensates, e)
-			}
-		})
-	}
-}
