@@ -42,7 +42,14 @@ func (li *limiters) needsSlotHold(g *readyGroup, b *dispatchBlocker) bool {
 // mayHoldSlot reports whether the agent allows g to hold a slot now.
 func (li *limiters) mayHoldSlot(g *readyGroup, a *agent) bool {
 	next := li.nextSlotHolder(a)
-	return a.slotHolder == nil && li.clock.now() >= a.nextSlotHoldAt && (next == nil || next == g)
+	return a.slotHolder == nil && li.clock.now() >= a.nextSlotHoldAt && (next == nil || next == g || g.hasHigherPriorityThan(next))
+}
+
+// hasHigherPriorityThan compares the first jobs of two groups. It returns true if other has no job.
+func (g *readyGroup) hasHigherPriorityThan(other *readyGroup) bool {
+	first, _ := g.jobWindow.Head()
+	otherFirst, ok := other.jobWindow.Head()
+	return !ok || first.Priority > otherFirst.Priority
 }
 
 // nextSlotHolder returns the group that has the first claim to the agent's next slot hold, or nil.
