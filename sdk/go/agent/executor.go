@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -193,6 +194,7 @@ func (e *executor) runWorker(at *attempt) {
 			go e.runWorker(at)
 		}
 	}()
+	growStack()
 	for at != nil {
 		at.execute(e.handlers[at.rawJob.Type])
 		at = next()
@@ -455,4 +457,13 @@ func (e *executor) notifyWaiters() {
 		close(w.satisfied)
 		return true
 	})
+}
+
+// growStack makes the runtime enlarge the goroutine's stack while it has few frames to copy. Encoding
+// JSON would otherwise do that several times, deep inside the handler.
+//
+//go:noinline
+func growStack() {
+	var frame [8 << 10]byte
+	runtime.KeepAlive(&frame)
 }
