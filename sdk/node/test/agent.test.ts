@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { PassThrough } from "node:stream";
 import { finished } from "node:stream/promises";
 import { after, before, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 
 import { Agent, Client, hasEnded, JobError, Snooze, StopError, type AgentOptions, type LogLine } from "orrery";
 
@@ -57,6 +59,20 @@ describe("Agent", () => {
 			},
 			{ gauges: fail, hooks: { recorded: fail, disconnected: fail }, logger: { info: fail, warn: fail } },
 		);
+	});
+
+	it("keeps its process running after a handler's unhandled rejection", async () => {
+		const program = `import { Agent } from "orrery";
+			const agent = new Agent({ addrs: process.argv[1] });
+			agent.handle("careless", async () => {
+				Promise.reject(new Error("not awaited"));
+				await new Promise((resolve) => setTimeout(resolve, 10));
+				agent.stop();
+			});
+			await agent.run();`;
+		await client.submit({ type: "careless" });
+		const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program, node.addr]);
+		assert.match(stderr, /unhandled promise rejection.*not awaited/);
 	});
 
 	it("reports the chunks that unawaited sends could not deliver", async () => {

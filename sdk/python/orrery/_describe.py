@@ -119,8 +119,9 @@ def _unlimited_message(error: BaseException, nested: bool) -> str:
             return str(_without_large_values(error, nested))
         except Exception:  # the method needs the real values; the arguments may hold secrets that it hides
             return f"<{type(error).__name__} too large to display>"
-    args = error.args[:_MAX_FIELDS]
-    return ", ".join(message(a, True) if isinstance(a, BaseException) and not nested else _safe_str(a) for a in args)
+    if len(error.args) == 1 and isinstance(error.args[0], BaseException) and not nested:
+        return message(error.args[0], True)
+    return ", ".join(map(_safe_str, error.args[:_MAX_FIELDS]))
 
 
 class _LargeValue:

@@ -51,6 +51,12 @@ export interface RunOptions {
 	 * without waiting for `drainTimeout`. Defaults to true.
 	 */
 	handleSignals?: boolean;
+	/**
+	 * Whether an unhandled promise rejection is logged instead of ending the process. A missing
+	 * `await` in one handler would otherwise stop every job on the agent. This applies to the whole
+	 * process while the agent runs. Defaults to true.
+	 */
+	handleRejections?: boolean;
 }
 
 /** How long handlers have to return after they are aborted at shutdown, in milliseconds. */
@@ -180,7 +186,7 @@ export class Agent {
 	 * @throws {@link RejectedError} if a node rejects the agent permanently.
 	 * @throws Error if `run` or `close` has already been called.
 	 */
-	async run({ signal, handleSignals = true }: RunOptions = {}): Promise<void> {
+	async run({ signal, handleSignals = true, handleRejections = true }: RunOptions = {}): Promise<void> {
 		if (this.#started) {
 			throw new Error("run can be called only once, and not after close");
 		}
@@ -191,6 +197,10 @@ export class Agent {
 		signal?.addEventListener("abort", end, { once: true });
 		if (handleSignals) {
 			process.on("SIGTERM", interrupt).on("SIGINT", interrupt);
+		}
+		const logRejection = (error: unknown) => this.#settings.logger.warn(`unhandled promise rejection; check for a missing await: ${describe(error)}`);
+		if (handleRejections) {
+			process.on("unhandledRejection", logRejection);
 		}
 		if (signal?.aborted) {
 			end();
@@ -214,7 +224,7 @@ export class Agent {
 			await connected;
 			this.#heartbeats.stop();
 			signal?.removeEventListener("abort", end);
-			process.off("SIGTERM", interrupt).off("SIGINT", interrupt);
+			process.off("SIGTERM", interrupt).off("SIGINT", interrupt).off("unhandledRejection", logRejection);
 			this.#closing = true;
 			this.#notifyWaiters();
 		}
