@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -71,6 +72,11 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fmt.Sprintf("job %d finished with state %s", j.ID, j.State))}
 		if j.Error != nil && j.State != job.Cancelled {
 			m.Error = &job.RunError{Kind: j.Error.Kind, Message: record.TruncateEventDetail(j.Error.Message), ExitCode: j.Error.ExitCodeOrZero(), HTTPStatus: j.Error.HTTPStatus}
+		}
+		if j.State == job.Cancelled && strings.HasPrefix(j.CancelReason, model.UnreachableReasonPrefix) {
+			if m.State, m.Error.Kind = job.StepFailed, model.AgentUnreachableErrorKind; j.EverStarted() {
+				m.Error.Kind = model.AgentLostErrorKind
+			}
 		}
 		m.Error.Step, m.Error.Item = j.RunStep.Step, j.RunStep.Item
 	}

@@ -187,10 +187,9 @@ func (a *API) Close() {
 	a.backend.Close()
 }
 
-// AvailableAgentIDs returns the sorted IDs of the agents that match a selector and are ready or
-// expected to reconnect. Workflow runs use it.
-func (a *API) AvailableAgentIDs(namespace, selector string) []string {
-	return a.agentHandler.AvailableAgentIDs(namespace, selector)
+// MatchingAgentIDs returns the sorted IDs of the registered agents that match a selector.
+func (a *API) MatchingAgentIDs(namespace, selector string) []string {
+	return a.agentHandler.MatchingAgentIDs(namespace, selector)
 }
 
 // ExecuteCallStep executes a workflow step that calls agents. The call is handled in the same way

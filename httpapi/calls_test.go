@@ -248,7 +248,7 @@ func TestSelectionIncludesDisconnectedAgents(t *testing.T) {
 		}
 		end("a1", job.AgentDisconnected)
 		end("a3", job.AgentLeft)
-		if got := a.AvailableAgentIDs("", ""); !slices.Equal(got, []string{"a1", "a2"}) {
+		if got := a.MatchingAgentIDs("", ""); !slices.Equal(got, []string{"a1", "a2"}) {
 			t.Errorf("targets = %v, want a1 and a2", got)
 		}
 		if body := string(a.sendRequest("POST", "/v1/call/echo?target=all", `{}`).wantStatus(200).body); !strings.Contains(body, "agent_not_connected") {
@@ -271,7 +271,7 @@ func TestSelectionIncludesDisconnectedAgents(t *testing.T) {
 		}
 
 		end("a1", job.AgentLost)
-		if got := a.AvailableAgentIDs("", ""); !slices.Equal(got, []string{"a2"}) {
+		if got := a.MatchingAgentIDs("", ""); !slices.Equal(got, []string{"a2"}) {
 			t.Errorf("targets after the lease expired = %v, want a2", got)
 		}
 	})

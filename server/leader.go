@@ -116,7 +116,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 		Definitions:  s.workflowDefinitionCache,
 		Admitter:     s.admitter,
 		DiskLevel:    func() disk.SpaceLevel { return s.raftNode.DiskLevel() },
-		SelectAgents: func(namespace, selector string) []string { return s.httpAPI.AvailableAgentIDs(namespace, selector) },
+		SelectAgents: func(namespace, selector string) []string { return s.httpAPI.MatchingAgentIDs(namespace, selector) },
 		CallAgent: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.httpAPI.ExecuteCallStep(ctx, namespace, c)
 		},

@@ -584,6 +584,9 @@ type RunSpec struct {
 	Input JSON `json:"input,omitempty"`
 	// Parent is the step of another run that started this run, or nil.
 	Parent *StepRef `json:"parent,omitempty"`
+	// Agent is set if the run works on one target of a step with an "agents" field. Its jobs and calls
+	// then go to that agent, unless their step has "pin: false".
+	Agent *RunAgent `json:"agent,omitempty"`
 	// Cause describes what started the run.
 	Cause RunCause `json:"cause,omitzero"`
 	// Schedule is the name of the schedule that started the run, or "". Tick is the planned time of
@@ -638,7 +641,7 @@ type RunStatus struct {
 	Signals []Signal `json:"signals,omitempty"`
 	// Retries is the number of times that the run was retried from the point of failure.
 	Retries int `json:"retries,omitempty"`
-	// CompensationRequested is set if the parent run has asked this finished run to roll back, or to
+	// CompensationRequested is set if the parent run or a user has asked this finished run to roll back, or to
 	// repeat the compensations that failed.
 	CompensationRequested bool `json:"compensation_requested,omitempty"`
 }
@@ -707,9 +710,18 @@ type LoopProgress struct {
 	Failed    int64 `json:"failed"`
 	// Cancelled counts the items that were stopped because the step or the run stopped.
 	Cancelled int64 `json:"cancelled,omitempty"`
-	// Targets are the agents that a step with an "agents" field works on. They are chosen by the
-	// step's selector when the step starts.
-	Targets JSON `json:"targets,omitempty"`
+	// These fields are used only by a step with an "agents" field. They count the targets whose agent
+	// was offline, according to the step's "offline" option.
+	Unreachable int64 `json:"unreachable,omitempty"`
+	Skipped     int64 `json:"skipped,omitempty"`
+	Waiting     int64 `json:"waiting,omitempty"`
+}
+
+// RunAgent is the agent for which a step with an "agents" field started a run.
+type RunAgent struct {
+	ID string `json:"id"`
+	// Labels are the agent's labels when its work started.
+	Labels Labels `json:"labels,omitempty"`
 }
 
 // RunItem is the state of one item of a loop step.

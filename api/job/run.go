@@ -129,6 +129,8 @@ type RunError struct {
 	// Item is the number of the failed item in the innermost loop, starting at 1. It is zero if the
 	// step is not in a loop.
 	Item int64 `json:"item,omitempty" msg:"i,omitempty"`
+	// Agent is the ID of the target on which the step failed, if it is in a step with an "agents" field.
+	Agent string `json:"agent,omitempty" msg:"a,omitempty"`
 	// Kind is the Failure.Kind of the step's job, or a workflow error kind such as "expression",
 	// "timeout", "rejected", "output_too_large" or "run".
 	Kind    string `json:"kind" msg:"k"`

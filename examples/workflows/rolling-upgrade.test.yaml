@@ -10,4 +10,4 @@ cases:
     want: {state: failed, error: no space, order: ["upgrade[1]", "upgrade[2]"]}
   - name: no agents are connected
     input: {version: 3.0.1}
-    want: {state: failed, error: no available agent matches}
+    want: {state: failed, error: no agent matches}

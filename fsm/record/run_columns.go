@@ -35,7 +35,7 @@ func RunConcurrencyKeyColumn(r *model.Run) any {
 	if r.ConcurrencyKey == "" || r.State.Ended() {
 		return nil
 	}
-	return EncodeRunConcurrencyKey(model.KeyOf(r.Namespace, r.Workflow), r.ConcurrencyKey)
+	return EncodeRunConcurrencyKey(r.ConcurrencyScope(), r.ConcurrencyKey)
 }
 
 // EncodeRunConcurrencyKey returns the value of the "key" column for a workflow and a concurrency

@@ -449,6 +449,7 @@ func (r *RunSpec) publicValue() job.RunSpec {
 		LoopStep:       r.LoopStep,
 		Input:          r.Input,
 		Parent:         r.Parent,
+		Agent:          r.Agent.Public(),
 		Cause:          r.Cause.publicValue(),
 		Schedule:       r.Schedule,
 		Tick:           r.Tick,
@@ -547,12 +548,29 @@ func (r *LoopProgress) Public() *job.LoopProgress {
 
 func (r *LoopProgress) publicValue() job.LoopProgress {
 	return job.LoopProgress{
-		Total:     r.Total,
-		Running:   r.Running,
-		Completed: r.Completed,
-		Failed:    r.Failed,
-		Cancelled: r.Cancelled,
-		Targets:   r.Targets,
+		Total:       r.Total,
+		Running:     r.Running,
+		Completed:   r.Completed,
+		Failed:      r.Failed,
+		Cancelled:   r.Cancelled,
+		Unreachable: r.Unreachable,
+		Skipped:     r.Skipped,
+		Waiting:     r.Waiting,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *RunAgent) Public() *job.RunAgent {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *RunAgent) publicValue() job.RunAgent {
+	return job.RunAgent{
+		ID:     r.ID,
+		Labels: r.Labels,
 	}
 }
 

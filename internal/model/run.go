@@ -165,6 +165,9 @@ type RunSpec struct {
 	Input job.JSON `json:"input,omitempty" msg:"i,omitempty"`
 	// Parent is the step of another run that started this run, or nil.
 	Parent *job.StepRef `json:"parent,omitempty" msg:"p,omitempty"`
+	// Agent is set if the run works on one target of a step with an "agents" field. Its jobs and calls
+	// then go to that agent, unless their step has "pin: false".
+	Agent *RunAgent `json:"agent,omitempty" msg:"ag,omitempty"`
 	// Depth is how deeply the run is nested in other runs. A top-level run has depth 1.
 	Depth int `json:"-" msg:"d"`
 	// StepCount is the number of steps in the run's definition. It does not include the steps of
@@ -273,9 +276,11 @@ type RunStatus struct {
 	Retries int `json:"retries,omitempty" msg:"rt,omitempty"`
 	// QueuedRetry is set while the run is pending because a retry is waiting for the concurrency key.
 	QueuedRetry *QueuedRetry `json:"-" msg:"qr,omitempty"`
-	// CompensationRequested is set if the parent run has asked this finished run to roll back, or to
+	// CompensationRequested is set if the parent run or a user has asked this finished run to roll back, or to
 	// repeat the compensations that failed.
 	CompensationRequested bool `json:"compensation_requested,omitempty" msg:"ud,omitempty"`
+	// RollBackWhenStopped is set if a user has requested a rollback of this run before it finished.
+	RollBackWhenStopped bool `json:"-" msg:"rw,omitempty"`
 	// OutcomeBeforeRollback and ErrorBeforeRollback save the run's original Outcome and Error when
 	// a compensation fails at any depth, because that failure overwrites both fields. The saved
 	// values are restored when the failed compensations are retried.
@@ -444,17 +449,81 @@ type LoopProgress struct {
 	// RetryFromItem is set when the run is retried. Unsuccessful items with this number or higher
 	// are started again. Zero means that no items are retried.
 	RetryFromItem int64 `json:"-" msg:"a,omitempty"`
-	// Targets are the agents that a step with an "agents" field works on. They are chosen by the
-	// step's selector when the step starts.
-	//
-	// For the items of a foreach step, see ItemListRunItemNumber.
-	Targets job.JSON `json:"targets,omitempty" msg:"g,omitempty"`
+	// These fields are used only by a step with an "agents" field. They count the targets whose agent
+	// was offline, according to the step's "offline" option.
+	Unreachable int64 `json:"unreachable,omitempty" msg:"u,omitempty"`
+	Skipped     int64 `json:"skipped,omitempty" msg:"s,omitempty"`
+	Waiting     int64 `json:"waiting,omitempty" msg:"w,omitempty"`
+	// Rollout is set for a step with an "agents" field, and for the compensation of such a step.
+	Rollout *Rollout `json:"-" msg:"ro,omitempty"`
 }
 
 // UnstartedCount returns the number of items that have yet to be started or retried.
 func (l *LoopProgress) UnstartedCount() int64 {
-	return l.Total - l.Running - l.Completed - l.Failed - l.Cancelled
+	return l.Total - l.Running - l.Completed - l.Failed - l.Cancelled - l.Unreachable - l.Skipped - l.Waiting
 }
+
+// Rollout holds the options with which a step with an "agents" field started, and its position among
+// the batches. The list of its targets is stored at ItemListRunItemNumber.
+type Rollout struct {
+	// BatchSizes are the sizes of the first batches of each round. The last size repeats.
+	BatchSizes []int64 `msg:"bs,omitempty"`
+	// Tolerated and ToleratedUnreachable are the budgets for failed and unreachable targets.
+	Tolerated            int64 `msg:"tf,omitempty"`
+	ToleratedUnreachable int64 `msg:"tu,omitempty"`
+	PauseOverBudget      bool  `msg:"p,omitempty"`
+	// Offline is "fail", "skip" or "wait".
+	Offline          string       `msg:"o,omitempty"`
+	UnreachableAfter job.Duration `msg:"ua,omitempty"`
+	Lock             string       `msg:"l,omitempty"`
+
+	// Round is 1 at the start, and increases with each retry of the run.
+	Round int `msg:"r,omitempty"`
+	// Batch is the number of the current batch, or zero before the first. BatchRoom is how many more
+	// targets may start in it.
+	Batch          int64 `msg:"b,omitempty"`
+	BatchRoom      int64 `msg:"br,omitempty"`
+	BatchesInRound int   `msg:"bn,omitempty"`
+	// NeedsGate is set until the steps between batches have completed for the current batch. InGate is
+	// set once they have started. SkipsGate is set while a retry restarts targets that have run before.
+	NeedsGate bool `msg:"ng,omitempty"`
+	InGate    bool `msg:"g,omitempty"`
+	SkipsGate bool `msg:"sg,omitempty"`
+	// AwaitsResume is set if the rollout has paused its run, and has started no target since. The targets
+	// that had failed or were unreachable by then are excused, and do not count toward the budgets.
+	AwaitsResume       bool  `msg:"ar,omitempty"`
+	ExcusedFailed      int64 `msg:"ef,omitempty"`
+	ExcusedUnreachable int64 `msg:"eu,omitempty"`
+	// NamedAgents are the first few agents that were unreachable or, in a compensation, that could not be
+	// restored. Error messages list them.
+	NamedAgents []string `msg:"na,omitempty"`
+}
+
+// BeginBatch moves the rollout to its next batch.
+func (r *Rollout) BeginBatch() {
+	r.Batch, r.BatchRoom, r.NeedsGate = r.Batch+1, r.BatchSizes[min(r.BatchesInRound, len(r.BatchSizes)-1)], true
+	r.BatchesInRound++
+}
+
+// RunAgent is the agent for which a step with an "agents" field started a run.
+//
+//apigen:public
+type RunAgent struct {
+	ID string `json:"id" msg:"i"`
+	// Labels are the agent's labels when its work started.
+	Labels job.Labels `json:"labels,omitempty" msg:"l,omitempty"`
+}
+
+// Error kinds of a step whose job was cancelled because the agent of a rollout's target stayed offline.
+const (
+	// AgentUnreachableErrorKind means that none of the target's work had started.
+	AgentUnreachableErrorKind = "agent_unreachable"
+	// AgentLostErrorKind means that some had, so the state of the machine is unknown.
+	AgentLostErrorKind = "agent_lost"
+)
+
+// UnreachableReasonPrefix starts the reason with which the leader cancels such a job.
+const UnreachableReasonPrefix = "the agent has been unreachable for "
 
 // RunItem is the state of one item of a loop step.
 //
@@ -469,6 +538,8 @@ type RunItem struct {
 	FinishedAt  job.Time         `json:"finished_at,omitempty,omitzero" msg:"ea,omitempty"`
 	// OutputOmitted is true if the output was discarded because it is too large.
 	OutputOmitted bool `json:"output_omitted,omitempty" msg:"oo,omitempty"`
+	// Round is the Rollout.Round in which a target got this state.
+	Round int `json:"-" msg:"rd,omitempty"`
 	// Flags describes the item's result.
 	Flags ResultFlags `json:"-" msg:"f,omitempty"`
 	// Repetition is the number of the repetition that this row stores, counted from 0. It applies
@@ -549,7 +620,8 @@ const (
 	// RunRetry resumes an unsuccessful run from the point of failure. A non-nil Payload replaces
 	// the run's input. If Step is set, that step and the steps after it run again.
 	RunRetry
-	// RunCompensate rolls back a completed run because its parent is compensating.
+	// RunCompensate rolls back a finished child run because its parent is compensating. For a top-level
+	// run, it is a user's request, which first cancels the run if it is unfinished.
 	RunCompensate
 	// RunEvent delivers, in Payload, an event that a step was waiting for. If Error is set, the
 	// step fails instead.
@@ -572,6 +644,8 @@ const (
 	// RunRecover asks a finished child run to repeat its failed compensations and those of its
 	// descendants. Unlike RunCompensate, it does not start a rollback.
 	RunRecover
+	// RunTargetOnline reports that the agent of a rollout's waiting target, identified by Item, has connected.
+	RunTargetOnline
 )
 
 // RunMessage is a message in a run's inbox, such as a step result, a signal or a command.

@@ -199,8 +199,8 @@ func (z EventCursor) Msgsize() (s int) {
 func (z *LoopProgress) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Running == 0 {
 		zb0001Len--
@@ -226,9 +226,21 @@ func (z *LoopProgress) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if len(z.Targets) == 0 {
+	if z.Unreachable == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Skipped == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.Waiting == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.Rollout == nil {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -269,9 +281,32 @@ func (z *LoopProgress) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.RetryFromItem)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "g"
-			o = append(o, 0xa1, 0x67)
-			o = msgp.AppendBytes(o, []byte(z.Targets))
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendInt64(o, z.Unreachable)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendInt64(o, z.Skipped)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "w"
+			o = append(o, 0xa1, 0x77)
+			o = msgp.AppendInt64(o, z.Waiting)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "ro"
+			o = append(o, 0xa2, 0x72, 0x6f)
+			if z.Rollout == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Rollout.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Rollout")
+					return
+				}
+			}
 		}
 	}
 	return
@@ -337,15 +372,40 @@ func (z *LoopProgress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "RetryFromItem")
 				return
 			}
-		case "g":
-			{
-				var zb0002 []byte
-				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Targets))
+		case "u":
+			z.Unreachable, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Unreachable")
+				return
+			}
+		case "s":
+			z.Skipped, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Skipped")
+				return
+			}
+		case "w":
+			z.Waiting, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Waiting")
+				return
+			}
+		case "ro":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Targets")
 					return
 				}
-				z.Targets = job.JSON(zb0002)
+				z.Rollout = nil
+			} else {
+				if z.Rollout == nil {
+					z.Rollout = new(Rollout)
+				}
+				bts, err = z.Rollout.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Rollout")
+					return
+				}
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -361,7 +421,12 @@ func (z *LoopProgress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *LoopProgress) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len([]byte(z.Targets))
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3
+	if z.Rollout == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Rollout.Msgsize()
+	}
 	return
 }
 
@@ -696,6 +761,367 @@ func (z *RollbackRecovery) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z RollbackRecovery) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 3 + msgp.BoolSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(18)
+	var zb0001Mask uint32 /* 18 bits */
+	_ = zb0001Mask
+	if len(z.BatchSizes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Tolerated == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.ToleratedUnreachable == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.PauseOverBudget == false {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.Offline == "" {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.UnreachableAfter == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if z.Lock == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.Round == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.Batch == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.BatchRoom == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.BatchesInRound == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.NeedsGate == false {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.InGate == false {
+		zb0001Len--
+		zb0001Mask |= 0x1000
+	}
+	if z.SkipsGate == false {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if z.AwaitsResume == false {
+		zb0001Len--
+		zb0001Mask |= 0x4000
+	}
+	if z.ExcusedFailed == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
+	if z.ExcusedUnreachable == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000
+	}
+	if len(z.NamedAgents) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20000
+	}
+	// variable map header, size zb0001Len
+	o = msgp.AppendMapHeader(o, zb0001Len)
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "bs"
+			o = append(o, 0xa2, 0x62, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.BatchSizes)))
+			for za0001 := range z.BatchSizes {
+				o = msgp.AppendInt64(o, z.BatchSizes[za0001])
+			}
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "tf"
+			o = append(o, 0xa2, 0x74, 0x66)
+			o = msgp.AppendInt64(o, z.Tolerated)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "tu"
+			o = append(o, 0xa2, 0x74, 0x75)
+			o = msgp.AppendInt64(o, z.ToleratedUnreachable)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBool(o, z.PauseOverBudget)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendString(o, z.Offline)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "ua"
+			o = append(o, 0xa2, 0x75, 0x61)
+			o = msgp.AppendInt64(o, int64(z.UnreachableAfter))
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "l"
+			o = append(o, 0xa1, 0x6c)
+			o = msgp.AppendString(o, z.Lock)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendInt(o, z.Round)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendInt64(o, z.Batch)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "br"
+			o = append(o, 0xa2, 0x62, 0x72)
+			o = msgp.AppendInt64(o, z.BatchRoom)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "bn"
+			o = append(o, 0xa2, 0x62, 0x6e)
+			o = msgp.AppendInt(o, z.BatchesInRound)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "ng"
+			o = append(o, 0xa2, 0x6e, 0x67)
+			o = msgp.AppendBool(o, z.NeedsGate)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "g"
+			o = append(o, 0xa1, 0x67)
+			o = msgp.AppendBool(o, z.InGate)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "sg"
+			o = append(o, 0xa2, 0x73, 0x67)
+			o = msgp.AppendBool(o, z.SkipsGate)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "ar"
+			o = append(o, 0xa2, 0x61, 0x72)
+			o = msgp.AppendBool(o, z.AwaitsResume)
+		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+			// string "ef"
+			o = append(o, 0xa2, 0x65, 0x66)
+			o = msgp.AppendInt64(o, z.ExcusedFailed)
+		}
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+			// string "eu"
+			o = append(o, 0xa2, 0x65, 0x75)
+			o = msgp.AppendInt64(o, z.ExcusedUnreachable)
+		}
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+			// string "na"
+			o = append(o, 0xa2, 0x6e, 0x61)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.NamedAgents)))
+			for za0002 := range z.NamedAgents {
+				o = msgp.AppendString(o, z.NamedAgents[za0002])
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "bs":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "BatchSizes")
+				return
+			}
+			if cap(z.BatchSizes) >= int(zb0002) {
+				z.BatchSizes = (z.BatchSizes)[:zb0002]
+			} else {
+				z.BatchSizes = make([]int64, zb0002)
+			}
+			for za0001 := range z.BatchSizes {
+				z.BatchSizes[za0001], bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "BatchSizes", za0001)
+					return
+				}
+			}
+		case "tf":
+			z.Tolerated, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Tolerated")
+				return
+			}
+		case "tu":
+			z.ToleratedUnreachable, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ToleratedUnreachable")
+				return
+			}
+		case "p":
+			z.PauseOverBudget, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PauseOverBudget")
+				return
+			}
+		case "o":
+			z.Offline, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Offline")
+				return
+			}
+		case "ua":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "UnreachableAfter")
+					return
+				}
+				z.UnreachableAfter = job.Duration(zb0003)
+			}
+		case "l":
+			z.Lock, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Lock")
+				return
+			}
+		case "r":
+			z.Round, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Round")
+				return
+			}
+		case "b":
+			z.Batch, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Batch")
+				return
+			}
+		case "br":
+			z.BatchRoom, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "BatchRoom")
+				return
+			}
+		case "bn":
+			z.BatchesInRound, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "BatchesInRound")
+				return
+			}
+		case "ng":
+			z.NeedsGate, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "NeedsGate")
+				return
+			}
+		case "g":
+			z.InGate, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "InGate")
+				return
+			}
+		case "sg":
+			z.SkipsGate, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "SkipsGate")
+				return
+			}
+		case "ar":
+			z.AwaitsResume, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AwaitsResume")
+				return
+			}
+		case "ef":
+			z.ExcusedFailed, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ExcusedFailed")
+				return
+			}
+		case "eu":
+			z.ExcusedUnreachable, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ExcusedUnreachable")
+				return
+			}
+		case "na":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "NamedAgents")
+				return
+			}
+			if cap(z.NamedAgents) >= int(zb0004) {
+				z.NamedAgents = (z.NamedAgents)[:zb0004]
+			} else {
+				z.NamedAgents = make([]string, zb0004)
+			}
+			for za0002 := range z.NamedAgents {
+				z.NamedAgents[za0002], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "NamedAgents", za0002)
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *Rollout) Msgsize() (s int) {
+	s = 3 + 3 + msgp.ArrayHeaderSize + (len(z.BatchSizes) * (msgp.Int64Size)) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Offline) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Lock) + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.NamedAgents {
+		s += msgp.StringPrefixSize + len(z.NamedAgents[za0002])
+	}
 	return
 }
 
@@ -1141,6 +1567,80 @@ func (z *Run) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *RunAgent) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendString(o, z.ID)
+		// string "l"
+		o = append(o, 0xa1, 0x6c)
+		o, err = z.Labels.MarshalMsg(o)
+		if err != nil {
+			err = msgp.WrapError(err, "Labels")
+			return
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *RunAgent) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "l":
+			bts, err = z.Labels.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Labels")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *RunAgent) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + z.Labels.Msgsize()
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z RunCause) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -1377,8 +1877,8 @@ func (z *RunChain) Msgsize() (s int) {
 func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(16)
+	var zb0001Mask uint16 /* 16 bits */
 	_ = zb0001Mask
 	if z.Job == 0 {
 		zb0001Len--
@@ -1404,36 +1904,40 @@ func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Flags == 0 {
+	if z.Round == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Repetition == 0 {
+	if z.Flags == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.QueueNext == 0 {
+	if z.Repetition == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.AttemptID == 0 {
+	if z.QueueNext == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.QueueTail == 0 {
+	if z.AttemptID == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.QueueCursor == 0 {
+	if z.QueueTail == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Removed == false {
+	if z.QueueCursor == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
+	if z.Removed == false {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -1486,36 +1990,41 @@ func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.OutputOmitted)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "rd"
+			o = append(o, 0xa2, 0x72, 0x64)
+			o = msgp.AppendInt(o, z.Round)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendUint8(o, uint8(z.Flags))
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "rp"
 			o = append(o, 0xa2, 0x72, 0x70)
 			o = msgp.AppendInt(o, z.Repetition)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "qn"
 			o = append(o, 0xa2, 0x71, 0x6e)
 			o = msgp.AppendInt64(o, z.QueueNext)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "at"
 			o = append(o, 0xa2, 0x61, 0x74)
 			o = msgp.AppendInt(o, z.AttemptID)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "qt"
 			o = append(o, 0xa2, 0x71, 0x74)
 			o = msgp.AppendInt64(o, z.QueueTail)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "qc"
 			o = append(o, 0xa2, 0x71, 0x63)
 			o = msgp.AppendInt64(o, z.QueueCursor)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "rm"
 			o = append(o, 0xa2, 0x72, 0x6d)
 			o = msgp.AppendBool(o, z.Removed)
@@ -1621,6 +2130,12 @@ func (z *RunItem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "OutputOmitted")
 				return
 			}
+		case "rd":
+			z.Round, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Round")
+				return
+			}
 		case "f":
 			{
 				var zb0007 uint8
@@ -1681,13 +2196,13 @@ func (z *RunItem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunItem) Msgsize() (s int) {
-	s = 1 + 2 + z.StepRef.Msgsize() + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
+	s = 3 + 2 + z.StepRef.Msgsize() + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BoolSize
+	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BoolSize
 	return
 }
 
@@ -2212,8 +2727,8 @@ func (z RunMessageKind) Msgsize() (s int) {
 func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(16)
-	var zb0001Mask uint16 /* 16 bits */
+	zb0001Len := uint32(17)
+	var zb0001Mask uint32 /* 17 bits */
 	_ = zb0001Mask
 	if z.LoopStep == "" {
 		zb0001Len--
@@ -2235,37 +2750,41 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.StepCount == 0 {
+	if z.Agent == nil {
 		zb0001Len--
-		zb0001Mask |= 0x100
+		zb0001Mask |= 0x80
 	}
-	if z.Cause == (RunCause{}) {
+	if z.StepCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Schedule == "" {
+	if z.Cause == (RunCause{}) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Tick == 0 {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.ScheduledAt == 0 {
+	if z.Tick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.ConcurrencyKey == "" {
+	if z.ScheduledAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if len(z.Tags) == 0 {
+	if z.ConcurrencyKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Retention == 0 {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
+	}
+	if z.Retention == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2336,76 +2855,104 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "ag"
+			o = append(o, 0xa2, 0x61, 0x67)
+			if z.Agent == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0003Len := uint32(2)
+				var zb0003Mask uint8 /* 2 bits */
+				_ = zb0003Mask
+				// variable map header, size zb0003Len
+				o = append(o, 0x80|uint8(zb0003Len))
+
+				// skip if no fields are to be emitted
+				if zb0003Len != 0 {
+					// string "i"
+					o = append(o, 0xa1, 0x69)
+					o = msgp.AppendString(o, z.Agent.ID)
+					// string "l"
+					o = append(o, 0xa1, 0x6c)
+					o, err = z.Agent.Labels.MarshalMsg(o)
+					if err != nil {
+						err = msgp.WrapError(err, "Agent", "Labels")
+						return
+					}
+				}
+			}
+		}
 		// string "d"
 		o = append(o, 0xa1, 0x64)
 		o = msgp.AppendInt(o, z.Depth)
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o = msgp.AppendInt64(o, z.StepCount)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			// check for omitted fields
-			zb0003Len := uint32(3)
-			var zb0003Mask uint8 /* 3 bits */
-			_ = zb0003Mask
+			zb0004Len := uint32(3)
+			var zb0004Mask uint8 /* 3 bits */
+			_ = zb0004Mask
 			if z.Cause.Kind == "" {
-				zb0003Len--
-				zb0003Mask |= 0x1
+				zb0004Len--
+				zb0004Mask |= 0x1
 			}
 			if z.Cause.Name == "" {
-				zb0003Len--
-				zb0003Mask |= 0x2
+				zb0004Len--
+				zb0004Mask |= 0x2
 			}
 			if z.Cause.ID == "" {
-				zb0003Len--
-				zb0003Mask |= 0x4
+				zb0004Len--
+				zb0004Mask |= 0x4
 			}
-			// variable map header, size zb0003Len
-			o = append(o, 0x80|uint8(zb0003Len))
+			// variable map header, size zb0004Len
+			o = append(o, 0x80|uint8(zb0004Len))
 
 			// skip if no fields are to be emitted
-			if zb0003Len != 0 {
-				if (zb0003Mask & 0x1) == 0 { // if not omitted
+			if zb0004Len != 0 {
+				if (zb0004Mask & 0x1) == 0 { // if not omitted
 					// string "k"
 					o = append(o, 0xa1, 0x6b)
 					o = msgp.AppendString(o, z.Cause.Kind)
 				}
-				if (zb0003Mask & 0x2) == 0 { // if not omitted
+				if (zb0004Mask & 0x2) == 0 { // if not omitted
 					// string "n"
 					o = append(o, 0xa1, 0x6e)
 					o = msgp.AppendString(o, z.Cause.Name)
 				}
-				if (zb0003Mask & 0x4) == 0 { // if not omitted
+				if (zb0004Mask & 0x4) == 0 { // if not omitted
 					// string "i"
 					o = append(o, 0xa1, 0x69)
 					o = msgp.AppendString(o, z.Cause.ID)
 				}
 			}
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "sn"
 			o = append(o, 0xa2, 0x73, 0x6e)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "tk"
 			o = append(o, 0xa2, 0x74, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.Tick))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ScheduledAt))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendString(o, z.ConcurrencyKey)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "tg"
 			o = append(o, 0xa2, 0x74, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Tags)))
@@ -2413,7 +2960,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Tags[za0001])
 			}
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.Retention))
@@ -2537,6 +3084,52 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "ag":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Agent = nil
+			} else {
+				if z.Agent == nil {
+					z.Agent = new(RunAgent)
+				}
+				var zb0004 uint32
+				zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Agent")
+					return
+				}
+				for zb0004 > 0 {
+					zb0004--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Agent")
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "i":
+						z.Agent.ID, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Agent", "ID")
+							return
+						}
+					case "l":
+						bts, err = z.Agent.Labels.UnmarshalMsg(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Agent", "Labels")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Agent")
+							return
+						}
+					}
+				}
+			}
 		case "d":
 			z.Depth, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -2550,14 +3143,14 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "c":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Cause")
 				return
 			}
-			for zb0004 > 0 {
-				zb0004--
+			for zb0005 > 0 {
+				zb0005--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Cause")
@@ -2598,23 +3191,23 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "tk":
 			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Tick")
 					return
 				}
-				z.Tick = job.Time(zb0005)
+				z.Tick = job.Time(zb0006)
 			}
 		case "sa":
 			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "ScheduledAt")
 					return
 				}
-				z.ScheduledAt = job.Time(zb0006)
+				z.ScheduledAt = job.Time(zb0007)
 			}
 		case "k":
 			z.ConcurrencyKey, bts, err = msgp.ReadStringBytes(bts)
@@ -2623,16 +3216,16 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tg":
-			var zb0007 uint32
-			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Tags")
 				return
 			}
-			if cap(z.Tags) >= int(zb0007) {
-				z.Tags = (z.Tags)[:zb0007]
+			if cap(z.Tags) >= int(zb0008) {
+				z.Tags = (z.Tags)[:zb0008]
 			} else {
-				z.Tags = make([]string, zb0007)
+				z.Tags = make([]string, zb0008)
 			}
 			for za0001 := range z.Tags {
 				z.Tags[za0001], bts, err = msgp.ReadStringBytes(bts)
@@ -2643,13 +3236,13 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "re":
 			{
-				var zb0008 int64
-				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Retention")
 					return
 				}
-				z.Retention = job.Duration(zb0008)
+				z.Retention = job.Duration(zb0009)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -2677,6 +3270,12 @@ func (z *RunSpec) Msgsize() (s int) {
 	} else {
 		s += z.Parent.Msgsize()
 	}
+	s += 3
+	if z.Agent == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.Agent.ID) + 2 + z.Agent.Labels.Msgsize()
+	}
 	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0001])
@@ -2689,8 +3288,8 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(34)
-	var zb0001Mask uint64 /* 34 bits */
+	zb0001Len := uint32(35)
+	var zb0001Mask uint64 /* 35 bits */
 	_ = zb0001Mask
 	if z.StateVersion == 0 {
 		zb0001Len--
@@ -2808,21 +3407,25 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.OutcomeBeforeRollback == 0 {
+	if z.RollBackWhenStopped == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.ErrorBeforeRollback == nil {
+	if z.OutcomeBeforeRollback == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.Recovery == nil {
+	if z.ErrorBeforeRollback == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if len(z.Seed) == 0 {
+	if z.Recovery == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
+	}
+	if len(z.Seed) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3026,11 +3629,16 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.CompensationRequested)
 		}
 		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+			// string "rw"
+			o = append(o, 0xa2, 0x72, 0x77)
+			o = msgp.AppendBool(o, z.RollBackWhenStopped)
+		}
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.OutcomeBeforeRollback))
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "be"
 			o = append(o, 0xa2, 0x62, 0x65)
 			if z.ErrorBeforeRollback == nil {
@@ -3043,7 +3651,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "rc"
 			o = append(o, 0xa2, 0x72, 0x63)
 			if z.Recovery == nil {
@@ -3088,7 +3696,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -3426,6 +4034,12 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "CompensationRequested")
 				return
 			}
+		case "rw":
+			z.RollBackWhenStopped, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RollBackWhenStopped")
+				return
+			}
 		case "bo":
 			{
 				var zb0018 uint8
@@ -3547,7 +4161,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	} else {
 		s += z.QueuedRetry.Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3
 	if z.ErrorBeforeRollback == nil {
 		s += msgp.NilSize
 	} else {

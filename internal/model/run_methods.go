@@ -11,7 +11,7 @@ import (
 
 var runMessageKindNames = [...]string{
 	"", "step_ended", "signal", "vote", "pause", "resume", "cancel", "retry", "compensate", "event", "admit",
-	"drain", "await_signal", "abandon_signal", "signal_sync", "recover",
+	"drain", "await_signal", "abandon_signal", "signal_sync", "recover", "target_online",
 }
 
 // String returns the kind's name as used in events and logs.
@@ -121,4 +121,13 @@ func (r *Run) StepFinder(n int) func(id string) *RunStep {
 		index[r.Steps[i].ID] = &r.Steps[i]
 	}
 	return func(id string) *RunStep { return index[id] }
+}
+
+// ConcurrencyScope returns the key of the workflow within which r's ConcurrencyKey applies. The key of a
+// loop iteration is the lock of a rollout. All workflows share locks, so their scope has no workflow name.
+func (r *Run) ConcurrencyScope() Key {
+	if r.LoopStep != "" {
+		return KeyOf(r.Namespace, "")
+	}
+	return KeyOf(r.Namespace, r.Workflow)
 }

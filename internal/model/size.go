@@ -86,9 +86,6 @@ func RunStepSize(s *RunStep) int {
 	if s.Error != nil {
 		n += len(s.Error.Message)
 	}
-	if s.Loop != nil {
-		n += len(s.Loop.Targets)
-	}
 	for i := range s.Votes {
 		n += len(s.Votes[i].By) + len(s.Votes[i].Reason) + len(s.Votes[i].Form)
 	}

@@ -48,6 +48,11 @@ func RestrictToAgent(text, id string) string {
 	return "id == " + strconv.Quote(id) + " && (" + text + ")"
 }
 
+// IsRestrictedToAgent reports whether text has the form that [RestrictToAgent] gives it for this agent.
+func IsRestrictedToAgent(text, id string) bool {
+	return strings.HasPrefix(text, "id="+strconv.Quote(id)) || strings.HasPrefix(text, "id == "+strconv.Quote(id)+" && (")
+}
+
 // AgentAttributes holds the attributes of an agent that a selector can test.
 type AgentAttributes struct {
 	*model.Agent

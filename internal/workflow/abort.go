@@ -73,7 +73,7 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 	s.State, s.Outcome, s.FinishedAt, s.Error = job.RunFailed, job.RunFailed, now, cause
 	s.NeedsLeader, s.WakeAt, s.Deadline, s.PausedAt, s.PausedBy, s.Signals, s.Output = false, 0, 0, 0, "", nil, nil
 	s.PausedByParent, s.PausedByUser, s.ResumeState, s.StopLevel, s.StopReason, s.Flags = false, false, 0, 0, "", s.Flags&^model.SucceededEarly
-	s.OutputOmitted, s.QueuedRetry, s.Recovery, t.RunEnded = false, nil, nil, true
+	s.OutputOmitted, s.QueuedRetry, s.Recovery, s.RollBackWhenStopped, t.RunEnded = false, nil, nil, false, true
 	if s.OutcomeBeforeRollback != 0 || slices.ContainsFunc(r.Steps, func(st model.RunStep) bool { return st.IncompleteRollbacks > 0 }) {
 		s.Flags |= model.RollbackIncomplete
 	}

@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"cmp"
 	"strconv"
 	"strings"
 
@@ -16,7 +15,7 @@ import (
 //   - It calls agents.
 //   - It sends an HTTP request.
 //   - It waits for an event.
-//   - It watches the target agents of a step that creates one job per agent.
+//   - It watches the target agents of a rollout.
 //
 // EngineActions evaluates no templates; see RenderAction.
 func (d *Definition) EngineActions(r *model.Run, w Env) []LeaderAction {
@@ -38,11 +37,10 @@ func (v *runView) engineActions() (actions []LeaderAction) {
 			continue
 		}
 		action := LeaderAction{Step: s.id, Attempt: st.AttemptID, Unsent: st.Unsent}
+		if st.Loop != nil && s.runsPerAgent() && !v.isPaused() {
+			action.Kind = WatchAction
+		}
 		switch a := s.handler.(type) {
-		case *jobStep:
-			if st.Loop != nil && s.runsPerAgent() && !v.isPaused() {
-				action.Kind = WatchAction
-			}
 		case *callStep:
 			if st.State == job.StepRunning {
 				action.Kind, action.Stopping = CallAction, st.Stopping != 0
@@ -83,14 +81,12 @@ func (d *Definition) RenderAction(r *model.Run, w Env, stepID string, attempt in
 	// Allow maxActionCost for evaluating the templates, and the same amount again for reading the
 	// rows that they refer to.
 	v.transitionBudget = budget.WithLimit(2 * maxActionCost)
+	if st.Loop != nil && s.runsPerAgent() {
+		return &RenderedAction{AgentTargets: v.watchedTargets(s)}
+	}
 	var rendered RenderedAction
 	var evalErr *evalError
 	switch a := s.handler.(type) {
-	case *jobStep:
-		if st.Loop == nil {
-			return nil
-		}
-		rendered.AgentTargets = &AgentTargets{AgentIDsJSON: v.stepState(cmp.Or(s.compensatedStep, s)).Loop.Targets, UnreachableAfter: s.loop.unreachableAfter}
 	case *callStep:
 		if st.State != job.StepRunning { // the attempt has ended, and the step waits for the next one
 			return nil
@@ -144,6 +140,9 @@ func (d *Definition) Graph() []api.WorkflowStep {
 			}
 			if body := s.loopBody(); body != nil {
 				list(&body.mainSteps[0], s)
+			}
+			for i := range s.gate() {
+				list(&s.gate()[i], s)
 			}
 			for i := range s.catches {
 				list(&s.catches[i], s)

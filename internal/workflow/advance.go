@@ -11,7 +11,7 @@ import (
 // StateVersion is the version of the state that the engine stores in a run. Increase it if the
 // engine would misinterpret state that an earlier build stored. Advance records the version in each
 // run. Callers must not pass Advance a run that has a different version recorded.
-const StateVersion = 1
+const StateVersion = 2
 
 // Advance computes the next transition of a run. Call it when the run starts, receives a message or
 // reaches its WakeAt time. Call [Terminate] first, because Advance does not handle terminations.
@@ -46,6 +46,7 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	for again := true; again; {
 		phase := ev.status.State
 		ev.advancePhase()
+		ev.startRequestedRollback()
 		again = phase != ev.status.State || ev.offerSignals() || ev.deliverPostponedEvent()
 	}
 	ev.finishSignalExchange()
@@ -167,8 +168,8 @@ func (ev *evaluator) advanceMainSteps() {
 	status.State, status.Deadline = job.RunFinishing, 0
 	if ev.def.isLoopBody() {
 		status.EventCursor = ev.latestEventCursor(ev.def.mainSteps)
-	} else if status.Outcome != job.RunCompleted && ev.def.onFailure == compensateOnFailure {
-		status.State = job.RunCompensating
+	} else if status.Outcome != job.RunCompleted && (ev.def.onFailure == compensateOnFailure || status.RollBackWhenStopped) {
+		status.State, status.RollBackWhenStopped = job.RunCompensating, false
 		return
 	}
 	ev.reportIncompleteRollback()
@@ -237,6 +238,7 @@ func (ev *evaluator) endRun(state job.RunState) {
 	if status.OutcomeBeforeRollback != 0 || ev.latestIncompleteRollback(math.MaxInt) != nil {
 		status.Flags |= model.RollbackIncomplete
 	}
+	ev.noteLostAgent()
 	// An unsuccessful run keeps its signals for a retry, and a loop iteration returns them.
 	if state == job.RunCompleted && !ev.def.isLoopBody() {
 		status.Signals = nil

@@ -77,6 +77,8 @@ func (ev *evaluator) startAttempt(s *step) {
 	evalErr := ev.setInitialOutput(s, st)
 	switch {
 	case evalErr != nil:
+	case s.runsPerAgent():
+		evalErr = ev.startRollout(s, st)
 	case s.loop != nil:
 		evalErr = ev.startLoop(s, st)
 	default:
@@ -177,7 +179,10 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 			result.Error.Message += describeActor("", child.Reason)
 		}
 	case m.State != job.StepCompleted:
-		result.Error = errorFromMessage(s, m)
+		// An unreachable agent ran nothing, so there is nothing to undo unless an earlier try did run.
+		if result.Error = errorFromMessage(s, m); !hasRun(&result) && result.Error.Agent == "" && ev.status.Retries == 0 {
+			result.Flags &^= model.NeedsCompensation
+		}
 	case m.OutputOmitted || !outputWithinLimits(m.Payload):
 		result.OutputOmitted = true
 	default:

@@ -35,8 +35,10 @@ func (emptyEnv) NewSeed() []byte                                              { 
 func (e emptyEnv) Now() job.Time                                              { return e.now }
 
 func (emptyEnv) Item(string, int64) *model.RunItem { return nil }
-func (emptyEnv) AvailableAgentIDs(string) []string { return nil }
-func (emptyEnv) LoopCache() *workflow.LoopCache    { return nil }
+func (emptyEnv) MatchingAgentIDs(string) []string  { return nil }
+
+func (emptyEnv) Agent(string) *model.Agent      { return nil }
+func (emptyEnv) LoopCache() *workflow.LoopCache { return nil }
 
 // BenchmarkAdvance measures the four transitions of a run with three job steps.
 func BenchmarkAdvance(b *testing.B) {

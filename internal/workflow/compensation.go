@@ -66,9 +66,9 @@ func (ev *evaluator) recordExecution(s *step, result *model.RunItem) {
 	ev.countForCompensation(s, result.Flags)
 }
 
-// mayRollBack reports whether the run can ever be rolled back, by itself or by a parent workflow.
+// mayRollBack reports whether the run can ever be rolled back, by itself, by a user or by a parent workflow.
 func (v *runView) mayRollBack() bool {
-	return v.def.root.onFailure == compensateOnFailure || v.rootView().run.Parent != nil
+	return v.def.root.onFailure == compensateOnFailure || v.def.IsRollout() || v.rootView().run.Parent != nil
 }
 
 func (ev *evaluator) countForCompensation(s *step, flags model.ResultFlags) {
@@ -106,17 +106,56 @@ func (v *runView) rollbackFlags() (flags model.ResultFlags) {
 	return flags
 }
 
-// handleCompensate reopens a finished child run at the request of its parent. kind is RunCompensate
+// CheckRollback returns an error if a user cannot roll back the top-level run r.
+func (d *Definition) CheckRollback(r *model.Run) *job.Error {
+	switch v := newRunView(d, r, nil); {
+	case !d.hasCompensation || !v.mayRollBack():
+		return job.Errorf(job.Conflict, "nothing_to_roll_back", "run %d cannot be rolled back, because its workflow does not support that", r.ID).
+			WithHint("the workflow needs steps with `compensate`, and either an agents step or `on_failure: compensate`; to stop the run, cancel it")
+	case isTermination(r.Error):
+		return job.Errorf(job.Conflict, "terminated", "run %d cannot be rolled back, because it was terminated without recording the results of its running steps", r.ID)
+	case r.State.Ended() && v.rollbackFlags() != model.HasUncompensatedWork && !r.Flags.Has(model.RollbackIncomplete):
+		return job.Errorf(job.Conflict, "nothing_to_roll_back", "run %d has no completed work that is left to roll back", r.ID)
+	}
+	return nil
+}
+
+// requestRollback handles a user's request to roll back a top-level run.
+func (ev *evaluator) requestRollback(m *model.RunMessage) {
+	if !ev.status.State.Ended() && !ev.status.CompensationRequested {
+		ev.status.RollBackWhenStopped = true
+		ev.cancel(m)
+		return
+	}
+	ev.status.RollBackWhenStopped = ev.status.State.Ended()
+}
+
+// startRequestedRollback reopens the run if it has ended, and a user has requested a rollback that
+// has not happened yet.
+func (ev *evaluator) startRequestedRollback() {
+	status := ev.status
+	if !status.RollBackWhenStopped || !status.State.Ended() {
+		return
+	}
+	if status.RollBackWhenStopped = false; status.Flags.Has(model.HasUncompensatedWork|model.RollbackIncomplete) && !isTermination(status.Error) {
+		ev.handleCompensate(model.RunCompensate)
+	}
+}
+
+// handleCompensate reopens a finished run at the request of its parent or a user. kind is RunCompensate
 // or RunRecover. A run with a concurrency key becomes pending, and continues when it is admitted.
 func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 	status := ev.status
 	if !status.State.Ended() {
 		return
 	}
-	status.CompensationRequested = true
+	status.CompensationRequested, status.RollBackWhenStopped = true, false
 	status.Recovery = &model.RollbackRecovery{ThenRollBack: kind == model.RunCompensate || ev.hasStartedRollback()}
 	if status.Outcome == job.RunCompleted && !ev.def.isLoopBody() {
 		status.Outcome, status.Reason, status.Output = job.RunCancelled, "the parent run requested compensation", nil
+		if ev.run.Parent == nil {
+			status.Reason = "a user requested a rollback"
+		}
 	}
 	if ev.run.ConcurrencyKey != "" {
 		ev.reopenRun(job.RunPending)
@@ -183,6 +222,10 @@ func (ev *evaluator) startCompensation(s *step) {
 	st := ev.beginAttempt(u)
 	if u.loop != nil {
 		st.Loop = &model.LoopProgress{Total: original.CompensationCount, NextItem: lastExecutionNumber(original)}
+		if u.runsPerAgent() {
+			r := original.Loop.Rollout
+			st.Loop.NextItem, st.Loop.Rollout = 0, &model.Rollout{Batch: r.Batch, UnreachableAfter: r.UnreachableAfter, Round: 1}
+		}
 		return
 	}
 	sc := ev.scopeFor(s)
@@ -194,11 +237,12 @@ func (ev *evaluator) startCompensation(s *step) {
 	}
 }
 
-// advanceCompensationLoop compensates the items or executions of s, starting with the last one.
-func (ev *evaluator) advanceCompensationLoop(s *step) {
+// compensateItems starts compensating the items or executions of s, starting with the last one. It
+// reports whether it has started all of them.
+func (ev *evaluator) compensateItems(s *step) bool {
 	u, limit, items := s.compensation, int64(1), new(jsonArray)
 	if s.loop != nil {
-		limit, items = s.maxRunningItems(ev.stepState(s).Loop), ev.loopItems(s)
+		limit, items = s.loop.maxParallel, ev.loopItems(s)
 	}
 	l := ev.stepState(u).Loop
 	for l.Running < limit && l.UnstartedCount() > 0 && l.NextItem > 0 && ev.mayStart() {
@@ -206,10 +250,24 @@ func (ev *evaluator) advanceCompensationLoop(s *step) {
 		l.NextItem--
 		ev.compensateItem(s, ev.itemScope(s, items, l.NextItem+1))
 	}
-	if l.Running > 0 || l.UnstartedCount() > 0 && l.NextItem > 0 {
+	return l.UnstartedCount() <= 0 || l.NextItem == 0
+}
+
+// advanceCompensationLoop advances the compensation of a step that has several items or executions.
+func (ev *evaluator) advanceCompensationLoop(s *step) {
+	u, start := s.compensation, ev.compensateItems
+	if s.runsPerAgent() {
+		start = ev.compensateBatches
+	}
+	if !start(s) || ev.stepState(u).Loop.Running > 0 {
 		return
 	}
 	st := ev.mutableStep(u)
+	l := st.Loop
+	if l.Failed > 0 && s.runsPerAgent() {
+		st.Error = new(*st.Error)
+		st.Error.Message = "could not restore " + listAgents(l.Rollout, l.Failed) + "; " + st.Error.Message
+	}
 	// Set Total to the number of items that were actually compensated. Total started as
 	// CompensationCount, which is too high if the same execution of the step was recorded more than
 	// once.
@@ -318,7 +376,7 @@ func (v *runView) incompleteRollbackError() *job.RunError {
 		uncompensated, cause = []string{s.id}, v.stepState(s).Error
 	}
 	return &job.RunError{
-		Step: strings.TrimPrefix(cause.Step, job.CompensationPrefix), Item: cause.Item, Kind: model.CompensationFailedErrorKind,
+		Step: strings.TrimPrefix(cause.Step, job.CompensationPrefix), Item: cause.Item, Agent: cause.Agent, Kind: model.CompensationFailedErrorKind,
 		Message: compensationFailedText + strings.Join(uncompensated, ", ") + ": " + strings.TrimPrefix(cause.Message, compensationFailedText),
 	}
 }
@@ -354,6 +412,8 @@ func (ev *evaluator) reopenFailedCompensations() {
 		case st.IncompleteRollbacks > 0: // the compensation is a workflow, and its own rollback must complete first
 		case st.Loop == nil:
 			ev.clearStep(u)
+		case u.runsPerAgent():
+			ev.reopenLoop(u)
 		default:
 			ev.reopenLoop(u).NextItem = lastExecutionNumber(ev.stepState(u.compensatedStep))
 		}

@@ -33,11 +33,20 @@ func (ev *evaluator) handleMessage(m *model.RunMessage) {
 	case model.RunCancel:
 		ev.cancel(m)
 	case model.RunDrain:
+		if ev.status.State == job.RunPending { // the iteration is waiting for a lock
+			ev.cancel(m)
+		}
 		ev.requestStop(model.StopDrain, m.Text)
+	case model.RunTargetOnline:
+		ev.handleTargetOnline(m)
 	case model.RunRetry:
 		ev.handleRetry(m)
 	case model.RunCompensate, model.RunRecover:
-		ev.handleCompensate(m.Kind)
+		if ev.run.Parent == nil {
+			ev.requestRollback(m)
+		} else {
+			ev.handleCompensate(m.Kind)
+		}
 	case model.RunAdmit:
 		ev.startPendingRun()
 	}

@@ -49,6 +49,8 @@ type Definition struct {
 	// hasCompensation is set if any step has a compensation. A step that waits for a child workflow
 	// is always assumed to have one, because the parser does not know the child's definition.
 	hasCompensation bool
+	// isRollout is set on the top-level definition if any step runs once per agent.
+	isRollout bool
 	// hasEngineActions is set if any step can produce an Action.
 	hasEngineActions bool
 	// actionTemplateCount counts the templates in "call" and "notify" steps. Templates without

@@ -24,6 +24,8 @@
 //   - lists.go walks the tree of steps. attempts.go starts, retries, catches and ends one step.
 //   - finally.go runs the finally steps of a step.
 //   - loop.go, compensation.go and retry.go handle loops, rollbacks and retries of runs.
+//   - rollout.go runs a step on many agents in batches. rollout_options.go chooses the agents, and
+//     rollout_targets.go reports their status.
 //   - outputs.go and items.go store and read data that does not fit into the run's row.
 //   - signals.go, signal_queue.go, approvals.go and events.go deliver what waiting steps wait for.
 //   - control.go handles pauses, cancellations and timeouts.

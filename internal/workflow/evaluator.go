@@ -87,7 +87,9 @@ func (ev *evaluator) mutableStep(s *step) *model.RunStep {
 	if old != nil {
 		*st = *old
 		if old.Loop != nil {
-			st.Loop = new(*old.Loop)
+			if st.Loop = new(*old.Loop); old.Loop.Rollout != nil {
+				st.Loop.Rollout = new(*old.Loop.Rollout)
+			}
 		}
 	}
 	ev.stepStates[s.indexInDefinition] = st
@@ -169,7 +171,11 @@ func (ev *evaluator) submitJob(s *step, sc *evalScope, tmpl *model.Template) {
 
 // startChild adds a child run for a step, or for the scope's loop item, to the transition.
 func (ev *evaluator) startChild(s *step, sc *evalScope, c ChildRun) {
-	ev.chargeStart(s, len(c.Input))
+	size := len(c.Input)
+	if c.Agent != nil {
+		size += c.Agent.Msgsize()
+	}
+	ev.chargeStart(s, size)
 	c.Step, c.Item = s.id, sc.itemNumber
 	ev.transition.RunsToStart = append(ev.transition.RunsToStart, c)
 }

@@ -25,7 +25,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 	switch r.State {
 	case job.RunPending:
 		if r.CompensationRequested {
-			addLine("The parent run requested a rollback of this run, and the rollback is queued.")
+			addLine("A rollback of this run was requested, and the rollback is queued.")
 		} else if r.QueuedRetry != nil {
 			addLine("The run was retried, and the retry is queued.")
 			if r.QueuedRetry.Input != nil {
@@ -60,7 +60,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 				addLine("Its retry was cancelled before it started%s.", describeActor("", r.Reason))
 			}
 		}
-		if r.Parent == nil && d.CheckRetry(r, new(model.RunMessage)) == nil {
+		if r.Parent == nil && r.State != job.RunCompleted && d.CheckRetry(r, new(model.RunMessage)) == nil {
 			lines = append(lines, d.retryAdvice(r))
 		}
 		return lines
@@ -122,7 +122,15 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]string, open *int) bo
 		}
 		*lines = append(*lines, prefix+v.explainOpenStep(s, st))
 		if s.loopBody() != nil && !v.eachIteration(s, func(it *runView) bool {
-			return it.explainOpenSteps(fmt.Sprintf("In iteration %d of %q (run %d): ", it.run.LoopIndex+1, s.id, it.run.ID), lines, open)
+			where := fmt.Sprintf("In iteration %d of %q (run %d): ", it.run.LoopIndex+1, s.id, it.run.ID)
+			if s.runsPerAgent() {
+				where = fmt.Sprintf("On agent %s (run %d): ", it.run.Agent.ID, it.run.ID)
+			}
+			if it.run.State == job.RunPending {
+				*lines = append(*lines, fmt.Sprintf("%swaiting for another rollout to release the lock %s.", where, it.run.ConcurrencyKey))
+				*open++
+			}
+			return *open <= maxExplainedSteps && it.explainOpenSteps(where, lines, open)
 		}) {
 			return false
 		}
@@ -199,6 +207,8 @@ func (v *runView) explainOpenStep(s *step, st *model.RunStep) string {
 	switch {
 	case st.State == job.StepWaiting:
 		return name + st.Reason + ". The step runs again at " + st.Until.String() + "."
+	case st.Loop != nil && s.runsPerAgent():
+		return name + v.describeRollout(s) + stopping
 	case st.Loop != nil:
 		l := st.Loop
 		return fmt.Sprintf("%s%d of %d items completed, %d failed and %d running.%s%s", name, l.Completed, l.Total, l.Failed, l.Running, v.describeFirstRunningItem(s), stopping)

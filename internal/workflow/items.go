@@ -8,9 +8,10 @@ import (
 // Data that does not fit into a run's row is stored in model.RunItem rows. Their keys are:
 //
 //	Step       Item  Content
-//	ID         0     the list of a foreach step
+//	ID         0     the list of a foreach step, or the targets of a rollout
 //	ID         1…    a loop item, or one execution of a repeated or retried step
 //	~ID        1…    the compensation of that item or execution
+//	ID.batch   1…    the item numbers of one batch of a rollout
 //	ID.output  0     a large output
 //	ID.output  1     the small fields of that output
 //	ID.event   0     an event that a wait step has received before an earlier timer fired

@@ -232,6 +232,8 @@ func (ev *evaluator) advanceAttempt(s *step, stop stopRequest) {
 		ev.advanceRace(s, stop)
 	case len(s.branches) > 0:
 		ev.advanceGroup(s, s.selectedBranches(st), stop)
+	case s.runsPerAgent():
+		ev.advanceRollout(s, stop)
 	case s.loop != nil:
 		ev.advanceLoop(s, stop)
 	default:

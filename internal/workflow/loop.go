@@ -2,13 +2,9 @@ package workflow
 
 import (
 	"cmp"
-	"encoding/json"
-	"fmt"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/selector"
 )
 
 // LoopCache holds a run's parsed item lists between transitions, so that Advance does not parse
@@ -32,19 +28,14 @@ func (lc *LoopCache) Size() (n int) {
 	return n
 }
 
-// startLoop computes and records the list of items for a step with a "foreach" or "agents" field.
+// startLoop computes and records the list of items for a step with a "foreach" field.
 func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 	l := &model.LoopProgress{NextItem: 1}
 	if source, view := ev.sourceLoop(s); source != nil {
 		l.Total, st.Loop = view.stepState(source).Loop.Total, l
 		return nil
 	}
-	if s.loop.agentSelector != nil {
-		var evalErr *evalError
-		if l.Targets, evalErr = ev.selectAgents(s); evalErr != nil {
-			return evalErr
-		}
-	} else if _, fixed := s.loop.items.constantValue(); !fixed {
+	if _, fixed := s.loop.items.constantValue(); !fixed {
 		raw, evalErr := s.loop.items.renderLarge(ev.scopeFor(s))
 		if evalErr != nil {
 			return evalErr
@@ -85,71 +76,6 @@ func (ev *evaluator) sourceLoop(s *step) (*step, *runView) {
 	return source, view
 }
 
-// selectAgents returns the IDs of the agents that a step works on, as a JSON array.
-func (ev *evaluator) selectAgents(s *step) (job.JSON, *evalError) {
-	agents, text, evalErr := ev.matchAgents(s, s.loop.agentSelector, "agents")
-	if evalErr != nil {
-		return nil, evalErr
-	}
-	description := fmt.Sprintf("the selector %q", text)
-	if s.loop.requires != nil {
-		eligible, text, evalErr := ev.matchAgents(s, s.loop.requires, "requires")
-		if evalErr != nil {
-			return nil, evalErr
-		}
-		eligible = slices.Sorted(slices.Values(eligible))
-		agents = slices.DeleteFunc(slices.Clone(agents), func(id string) bool {
-			_, found := slices.BinarySearch(eligible, id)
-			return !found
-		})
-		description = fmt.Sprintf("both %s and the requires option %q", description, text)
-	}
-	if len(agents) == 0 {
-		return nil, &evalError{kind: "no_agents", message: "no available agent matches " + description}
-	}
-	agents = agents[:min(int64(len(agents)), max(s.loop.targetAgentCount.ceilOf(int64(len(agents))), 1))]
-	raw, err := json.Marshal(agents)
-	if err != nil || len(raw) > maxInlineOutputBytes || len(raw) > alwaysInlineOutputBytes && ev.runSizeBytes()+len(raw) > job.MaxRunSize {
-		return nil, &evalError{kind: "too_many_agents", message: fmt.Sprintf("the selector matches %d agents, which is too many for one step; use a narrower selector", len(agents))}
-	}
-	return raw, nil
-}
-
-// matchAgents evaluates the selector in the named field of a step. It returns the IDs of the
-// matching agents and the text of the selector.
-func (ev *evaluator) matchAgents(s *step, t *template, field string) (agents []string, text string, evalErr *evalError) {
-	if text, evalErr = renderSelector(t, ev.scopeFor(s), field); evalErr != nil {
-		return nil, "", evalErr
-	}
-	if len(text) > selector.MaxSelectorBytes {
-		return nil, "", evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
-	}
-	agents = ev.env.AvailableAgentIDs(text)
-	if len(agents) == 0 && inlineBudget(ev.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway
-		if _, err := selector.Parse(text); err != nil {
-			return nil, "", evalErrorf("the selector %q %v", text, err)
-		}
-	}
-	ev.transitionBudget.Spend(yieldAfterCost / 4) // charge for matching the selector against every agent
-	return agents, text, nil
-}
-
-// runsPerAgent reports whether each of the step's jobs must run on the agent that is its item.
-func (s *step) runsPerAgent() bool { return s.loop != nil && s.loop.perAgent }
-
-// itemAgentSelector returns the selector for the job of one item of an agents step.
-func (l *loopSpec) itemAgentSelector(sc *evalScope) (text string, evalErr *evalError) {
-	if l.requires != nil {
-		outer := *sc
-		outer.inOwnLoop = false // use the same variables as when the agents were selected
-		if text, evalErr = renderSelector(l.requires, &outer, "requires"); evalErr != nil {
-			return "", evalErr
-		}
-	}
-	id, _ := decodeJSONString(sc.loopItem)
-	return selector.RestrictToAgent(text, id), nil
-}
-
 // loopItems returns the list that a loop step iterates over, as it was when the step started. The
 // result is empty in two cases:
 //   - The step reads its items from another loop; see sourceLoop.
@@ -162,8 +88,8 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 	if cached := c.itemListsByStep[s.id]; cached.jsonArray != nil && cached.attemptID == st.AttemptID {
 		return cached.jsonArray
 	}
-	raw := st.Loop.Targets
-	if raw == nil {
+	var raw job.JSON
+	if s.loop.items != nil {
 		raw, _ = s.loop.items.constantValue()
 	}
 	if raw == nil {
@@ -199,14 +125,6 @@ func (ev *evaluator) itemScope(s *step, items *jsonArray, n int64) *evalScope {
 	return sc
 }
 
-// maxRunningItems returns how many items of a loop step may run concurrently.
-func (s *step) maxRunningItems(l *model.LoopProgress) int64 {
-	if s.loop.agentSelector != nil {
-		return max(s.loop.batchSize.ceilOf(l.Total), 1)
-	}
-	return s.loop.maxParallel
-}
-
 // loopHasFailed reports whether more items have failed than the step tolerates. An item's failed
 // rollback is never tolerated.
 func (s *step) loopHasFailed(st *model.RunStep) bool {
@@ -224,7 +142,7 @@ func (s *step) wantsMoreItems(st *model.RunStep) bool {
 // advanceLoop starts items up to the step's concurrency limit. It ends the step once no items are
 // running and no more can start.
 func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
-	if st := ev.stepState(s); stop.level == 0 && s.wantsMoreItems(st) && st.Loop.Running < s.maxRunningItems(st.Loop) && ev.mayStart() {
+	if st := ev.stepState(s); stop.level == 0 && s.wantsMoreItems(st) && st.Loop.Running < s.loop.maxParallel && ev.mayStart() {
 		ev.startItems(s)
 	}
 	st := ev.stepState(s)
@@ -258,14 +176,10 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 func (ev *evaluator) startItems(s *step) {
 	st, items := ev.mutableStep(s), ev.loopItems(s)
 	l := st.Loop
-	limit := s.maxRunningItems(l)
-	for l.Running < limit && s.wantsMoreItems(st) && ev.mayStart() {
+	for l.Running < s.loop.maxParallel && s.wantsMoreItems(st) && ev.mayStart() {
 		if hasItemsToRetry := l.UnstartedCount() > l.Total-l.NextItem+1; hasItemsToRetry && l.RetryFromItem < l.NextItem {
 			ev.retryNextItem(s, items)
 			continue
-		}
-		if startsBatch := s.loop.agentSelector != nil && (l.NextItem-1)%limit == 0; startsBatch && l.Running > 0 {
-			return
 		}
 		l.NextItem++
 		ev.startItem(s, ev.itemScope(s, items, l.NextItem-1))
@@ -278,14 +192,19 @@ func (ev *evaluator) retryNextItem(s *step, items *jsonArray) {
 	l := ev.mutableStep(s).Loop
 	n := l.RetryFromItem
 	l.RetryFromItem++
-	switch it := ev.scanItem(s.id, n); {
-	case it == nil || !it.State.Unsuccessful():
-	case it.Flags.Has(model.Resumable) && !ev.isOfDeletedWorkflow(it.Child):
-		l.Running++
-		ev.reopenChild(s, n, it.Child, model.RunRetry)
-	default:
-		ev.startItem(s, ev.itemScope(s, items, n))
+	if it := ev.scanItem(s.id, n); it != nil && it.State.Unsuccessful() {
+		ev.restartItem(s, items, n, it)
 	}
+}
+
+// restartItem starts item n, or resumes its child run. earlier is the item's row, or nil if it has none.
+func (ev *evaluator) restartItem(s *step, items *jsonArray, n int64, earlier *model.RunItem) {
+	if earlier != nil && earlier.Flags.Has(model.Resumable) && !ev.isOfDeletedWorkflow(earlier.Child) {
+		ev.mutableStep(s).Loop.Running++
+		ev.reopenChild(s, n, earlier.Child, model.RunRetry)
+		return
+	}
+	ev.startItem(s, ev.itemScope(s, items, n))
 }
 
 // startItem starts one item. If the item cannot start, it is recorded as failed.
@@ -323,8 +242,17 @@ func (ev *evaluator) handleItemEnded(s *step, m *model.RunMessage) {
 	ev.endItem(s, m.Item, result)
 }
 
-// endItem stores the result of item n and updates the step's counters.
+// endItem handles the result of item n.
 func (ev *evaluator) endItem(s *step, n int64, result model.RunItem) {
+	if s.runsPerAgent() {
+		ev.endTarget(s, n, result)
+	} else {
+		ev.countItem(s, n, result)
+	}
+}
+
+// countItem stores the result of item n and updates the step's counters.
+func (ev *evaluator) countItem(s *step, n int64, result model.RunItem) {
 	st := ev.mutableStep(s)
 	result.FinishedAt, st.EndOrder = ev.now, ev.nextSequence()
 	ev.putItem(s.id, n, result)

@@ -166,6 +166,8 @@ func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
 		output, evalErr = v.storedOutput(v.succeedingStep(s))
 	case st.Catch > 0:
 		output, evalErr = v.listOutput(&s.catches[st.Catch-1])
+	case s.runsPerAgent():
+		return v.targetResults(s)
 	case s.loop != nil:
 		return v.itemOutputs(s)
 	case s.kind == "parallel":

@@ -39,9 +39,10 @@ type parser struct {
 	stepNestingDepth int
 	// loopBodies are the bodies of loop and repeat steps, outermost first.
 	//
-	// The parser copies inFinally and inRunFinally into each step that it parses.
+	// The parser copies inFinally, inRunFinally, inGate and unpinned into each step that it parses.
 	loopBodies              []*Definition
 	inFinally, inRunFinally bool
+	inGate, unpinned        bool
 	deferredChecks          []func() // checks that run after all steps have been parsed
 }
 
@@ -111,18 +112,15 @@ func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definiti
 // enclosing definition's fields depend on the body's.
 func (d *Definition) computeDerivedFields() {
 	for _, s := range d.steps {
+		d.hasEngineActions = d.hasEngineActions || s.runsOnLeader() || s.runsPerAgent()
 		switch a := s.handler.(type) {
-		case *callStep, *notifyStep:
-			d.hasEngineActions = true
-		case *jobStep:
-			d.hasEngineActions = d.hasEngineActions || s.runsPerAgent()
 		case *waitStep:
 			d.hasEngineActions, d.waitsForEvents = d.hasEngineActions || a.event != nil, d.waitsForEvents || a.event != nil
 			d.root.hasSignalWaitsInLoops = d.root.hasSignalWaitsInLoops || a.event == nil && d.isLoopBody()
 		case *loopBodyStep:
 			d.waitsForEvents = d.waitsForEvents || a.body.waitsForEvents
 		}
-		if s.compensation == nil && !s.inFinally && s.startsRuns() && (s.loopBody() == nil || s.loopBody().hasCompensation) {
+		if s.compensation == nil && !s.inFinally && !s.inGate && s.startsRuns() && (s.loopBody() == nil || s.loopBody().hasCompensation) {
 			s.compensation = newCompensationStep(s, s.kind)
 		}
 		if u := s.compensation; u != nil {
@@ -276,12 +274,8 @@ func (s *source) readEnum(n *yaml.Node, path, subject string, words ...string) i
 }
 
 func (s *source) readCountOrPercent(n *yaml.Node, path string) countOrPercent {
-	if before, ok := strings.CutSuffix(n.Value, "%"); ok {
-		if f, err := strconv.ParseFloat(before, 64); err == nil && f >= 0 && f <= 100 {
-			return countOrPercent{percent: f}
-		}
-	} else if v, err := strconv.ParseInt(n.Value, 10, 64); err == nil && v >= 0 {
-		return countOrPercent{count: v}
+	if count, ok := parseCountOrPercent(n.Value); ok {
+		return count
 	}
 	s.errorf(n, path, "%s must be a count or a percentage, such as 3 or 5%%", path)
 	return countOrPercent{}

@@ -12,7 +12,6 @@ import (
 	"cel.dev/cel-go/cel"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/internal/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -30,18 +29,18 @@ type stepKind struct {
 // stepKinds lists all step types. It is a function because a variable would cause an
 // initialization cycle.
 func stepKinds() []stepKind {
-	work := []string{"with", "repeat", "compensate", "foreach", "limit", "tolerate", "returns"}
+	work := []string{"with", "repeat", "compensate", "foreach", "limit", "tolerate", "returns", "agents", "pin"}
 	return []stepKind{
-		{"job", append([]string{"agents", allowShellField}, work...), (*parser).readJob},
+		{"job", append([]string{allowShellField}, work...), (*parser).readJob},
 		{"workflow", append([]string{"wait", "version", "timeout", "retry"}, work...), (*parser).readWorkflow},
-		{"steps", []string{"else", "timeout", "retry", "repeat", "foreach", "limit", "tolerate"}, (*parser).readGroupOrLoopBody},
+		{"steps", []string{"else", "timeout", "retry", "repeat", "foreach", "limit", "tolerate", "agents", "pin"}, (*parser).readGroupOrLoopBody},
 		{"parallel", []string{"mode", "timeout"}, (*parser).readParallel},
 		{"switch", []string{"timeout"}, (*parser).readSwitch},
 		{"delay", nil, (*parser).readDelay},
 		{"until", nil, (*parser).readUntil},
 		{"wait", nil, (*parser).readWait},
 		{"approval", nil, (*parser).readApproval},
-		{"call", []string{"with", allowShellField, "agents", "timeout", "retry", "repeat", "compensate", "returns"}, (*parser).readCall},
+		{"call", []string{"with", allowShellField, "agents", "timeout", "retry", "repeat", "compensate", "returns", "pin"}, (*parser).readCall},
 		{"notify", []string{"timeout", "retry", "compensate"}, (*parser).readNotify},
 		{"emit", nil, (*parser).readEmit},
 		{"set", nil, (*parser).readSet},
@@ -185,7 +184,7 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		}
 		return nil
 	}
-	s := &step{kind: k.keyword, definition: p.currentDef, indexInDefinition: len(p.currentDef.steps), inFinally: p.inFinally, inRunFinally: p.inRunFinally}
+	s := &step{kind: k.keyword, definition: p.currentDef, indexInDefinition: len(p.currentDef.steps), inFinally: p.inFinally, inRunFinally: p.inRunFinally, inGate: p.inGate}
 	s.id = p.readID(n, path, shortenID(k.keyword+"_"+defaultID))
 	p.stepsByID[s.id] = s
 	p.stepAndFieldNameCount++
@@ -219,10 +218,17 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		s.repeat = p.readRepeat(s, v, joinPath(path, "repeat"))
 	}
 	if s.loop != nil && s.maxAttempts > 0 && !p.options.AlreadyStored {
-		p.errorf(mappingValue(n, "retry"), joinPath(path, "retry"), `"retry" cannot be combined with "foreach" on a %s step; `+
-			`to retry each item, move "foreach" to an enclosing "steps" group`, s.kind)
+		p.errorf(mappingValue(n, "retry"), joinPath(path, "retry"), `"retry" cannot be combined with "foreach" or "agents" on a %s step; `+
+			`to retry each item, move the loop to an enclosing "steps" group`, s.kind)
 	}
+	if s.inGate && s.kind == "succeed" {
+		p.errorf(n, path, `a step in "between" cannot end the run with succeed; use fail to stop the rollout`)
+	}
+	outer := p.unpinned
+	s.unpinned = p.readUnpinned(s, n, path)
+	p.unpinned = s.unpinned // for the nested steps, but not for the catch handlers and finally steps
 	s.handler = k.read(p, s, n, mappingValue(n, k.keyword), path)
+	p.unpinned = outer
 	if v := mappingValue(n, "compensate"); v != nil {
 		p.readCompensation(s, v, joinPath(path, "compensate"))
 	}
@@ -233,6 +239,18 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		p.readStepFinally(s, v, joinPath(path, "finally"))
 	}
 	return s
+}
+
+// readUnpinned parses the "pin" field of a step. The default is inherited from the enclosing group.
+func (p *parser) readUnpinned(s *step, n *yaml.Node, path string) bool {
+	v := mappingValue(n, "pin")
+	switch {
+	case v == nil:
+		return p.unpinned && !s.runsPerAgent()
+	case s.runsPerAgent():
+		p.errorf(v, joinPath(path, "pin"), `"pin" cannot be combined with "agents"; set it on a nested step`)
+	}
+	return !p.readBool(v, joinPath(path, "pin"))
 }
 
 // readID validates and returns the ID of a step, or defaultID if the step has no id field.
@@ -391,39 +409,5 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 		}
 	}
 	s.loop = l
-	l.perAgent, l.unreachableAfter = true, 5*job.Minute
-	l.targetAgentCount, l.batchSize = countOrPercent{percent: 100}, countOrPercent{percent: 100}
-	if v := cmp.Or(mappingValue(n, "requires"), mappingValue(p.jobDefaults, "requires")); v != nil && v.Tag != "!!null" {
-		l.requires = p.readSelector(yamldoc.StringifyScalars(v), at, joinPath(path, "requires"))
-	}
-	if agents.Kind == yaml.ScalarNode {
-		l.agentSelector = p.readSelector(agents, at, joinPath(path, "agents"))
-		return
-	}
-	readAgentCount := func(v *yaml.Node, path string) countOrPercent {
-		problems := len(p.problems)
-		count := p.readCountOrPercent(v, path)
-		if count == (countOrPercent{}) && len(p.problems) == problems && !p.options.AlreadyStored {
-			p.errorf(v, path, `%s must be greater than zero; to turn the step off, use "if"`, path)
-		}
-		return count
-	}
-	p.forEachField(agents, joinPath(path, "agents"), "agents", []string{"match", "target", "batch", "tolerate", "unreachable_after"}, func(name string, v *yaml.Node, path string) bool {
-		switch name {
-		case "match":
-			l.agentSelector = p.readSelector(v, at, path)
-		case "target":
-			l.targetAgentCount = readAgentCount(v, path)
-		case "unreachable_after":
-			l.unreachableAfter = p.readDuration(v, path)
-		case "batch":
-			l.batchSize = readAgentCount(v, path)
-		case "tolerate":
-			l.toleratedFailures = p.readCountOrPercent(v, path)
-		}
-		return true
-	})
-	if l.agentSelector == nil {
-		l.agentSelector = &template{parts: []templatePart{{literalJSON: []byte(`""`)}}}
-	}
+	p.readAgents(s, n, agents, path)
 }

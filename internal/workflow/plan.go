@@ -77,6 +77,9 @@ func (p *planner) planChildren(s *step, x api.PlannedStep) {
 	if a, ok := s.handler.(*loopBodyStep); ok {
 		p.planBranch(&a.body.mainSteps[0], x.Action, x.Reason)
 	}
+	for i := range s.gate() {
+		p.planBranch(&s.gate()[i], x.Action, x.Reason)
+	}
 	a, ok := s.handler.(*groupStep)
 	undecided := x.Action == verdictRun || x.Action == verdictMaybe // becomes false once the plan knows which switch branch is selected
 	for i := range s.branches {

@@ -13,7 +13,7 @@ import (
 // CheckRetry returns an error if the run cannot be retried with the options in m, a model.RunRetry
 // message. Any input in m must already have its defaults applied.
 func (d *Definition) CheckRetry(r *model.Run, m *model.RunMessage) *job.Error {
-	if !r.State.Ended() || r.State == job.RunCompleted {
+	if !r.State.Ended() {
 		return job.Errorf(job.Conflict, "run_not_retryable", "the run's state is %s; only a run that failed, was cancelled or timed out can be retried", r.State)
 	}
 	return newEvaluator(d, r, nil, r.FinishedAt, 0).reopenForRetry(m)
@@ -39,7 +39,8 @@ func (ev *evaluator) handleRetry(m *model.RunMessage) {
 		return
 	}
 	// reopenForRetry can fail halfway, so try it on a copy first.
-	if ev.status.State != job.RunCompleted && newEvaluator(ev.def, ev.run, nil, ev.now, 0).reopenForRetry(m) == nil {
+	isCompletedChild := ev.status.State == job.RunCompleted && ev.run.Parent != nil
+	if !isCompletedChild && newEvaluator(ev.def, ev.run, nil, ev.now, 0).reopenForRetry(m) == nil {
 		ev.status.CompensationRequested = false
 		if ev.run.ConcurrencyKey != "" {
 			ev.queueRetry(m)
@@ -116,7 +117,16 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	status.Retries++
 	changesInput := m.Payload != nil && !m.Payload.Equal(ev.effectiveInput())
 	hasOptions, incomplete := changesInput || m.Step != "", status.Flags.Has(model.RollbackIncomplete)
+	from := m.Step
 	switch rolledBack := ev.hasStartedRollback(); {
+	case status.Outcome == job.RunCompleted && !rolledBack && !incomplete:
+		if changesInput {
+			return job.Errorf(job.Conflict, "wrong_state", "run %d has completed, so its input cannot change", ev.run.ID).WithHint("start a new run")
+		}
+		if err := ev.reopenCompletedRollout(from); err != nil {
+			return err
+		}
+		from = ""
 	case rolledBack && (hasOptions || !incomplete && ev.rollbackFlags() == model.RolledBack):
 		return job.Errorf(job.Conflict, "compensated", "the run cannot be resumed, because its steps have been compensated").
 			WithHint("start a new run; if a compensation failed, retry the run without options to repeat that compensation")
@@ -135,8 +145,8 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		}
 		status.Input = m.Payload
 	}
-	if m.Step != "" {
-		if err := ev.rewindTo(m.Step); err != nil {
+	if from != "" {
+		if err := ev.rewindTo(from); err != nil {
 			return err
 		}
 	}
@@ -216,6 +226,8 @@ func (ev *evaluator) reopenStep(s *step) {
 			st.Branch = 0
 		}
 		ev.reopenLists(s.selectedBranches(st))
+	case st.Loop != nil && s.runsPerAgent() && st.Loop.Rollout.Batch == 0: // nothing has started, so select the agents again
+		ev.clearStep(s)
 	case st.Loop != nil:
 		ev.reopenLoop(s)
 	case st.Flags.Has(model.Resumable) || st.Repetitions > 0:
@@ -255,6 +267,9 @@ func (ev *evaluator) markReopened(s *step) *model.RunStep {
 func (ev *evaluator) reopenLoop(s *step) *model.LoopProgress {
 	l := ev.markReopened(s).Loop
 	l.Failed, l.Cancelled, l.RetryFromItem = 0, 0, 1
+	if s.runsPerAgent() {
+		ev.reopenRollout(s, l)
+	}
 	return l
 }
 
@@ -270,6 +285,7 @@ func (ev *evaluator) clearLists(lists []branch) {
 func (ev *evaluator) clearTree(s *step) {
 	ev.clearStep(s)
 	ev.clearLists(s.branches)
+	ev.clearLists(s.gate())
 	ev.clearLists(s.catches)
 	ev.clearLists(s.finallySteps)
 }
@@ -284,10 +300,7 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 	for ; s != nil; s = s.parentGroup {
 		ev.clearDependents(s)
 		if group := s.parentGroup; group != nil {
-			st := ev.mutableStep(group)
-			st.State, st.Error = job.StepCancelled, stoppedError(group, "") // makes reopenStep resume the group
-			st.Outcome = 0
-			ev.clearLists(group.finallySteps)
+			st := ev.markInterrupted(group)
 			if st.Flags &^= model.SucceededEarly; s.stage() != catchStage {
 				st.Catch, st.CaughtError = 0, nil
 				ev.clearLists(group.catches)
@@ -306,6 +319,14 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 	return nil
 }
 
+// markInterrupted changes a finished step so that reopenStep resumes it.
+func (ev *evaluator) markInterrupted(s *step) *model.RunStep {
+	st := ev.mutableStep(s)
+	st.State, st.Error, st.Outcome = job.StepCancelled, stoppedError(s, ""), 0
+	ev.clearLists(s.finallySteps)
+	return st
+}
+
 func (ev *evaluator) stepToRewindTo(id string) (*step, *job.Error) {
 	invalid := func(problem string) *job.Error {
 		return job.Errorf(job.Invalid, "invalid_step", "cannot retry from step %.100q: %s", id, problem)
@@ -322,6 +343,8 @@ func (ev *evaluator) stepToRewindTo(id string) (*step, *job.Error) {
 		return nil, invalid("the workflow has no such step" + textutil.DidYouMean(id, ids))
 	case s.inFinally:
 		return nil, invalid("it is a finally step").WithHint("retry from the step that this finally step belongs to, or retry the run without naming a step")
+	case s.inGate:
+		return nil, invalid("it runs between the batches of a rollout").WithHint("retry the run without naming a step")
 	case s.definition != ev.def:
 		for s.definition != ev.def && s.definition.isLoopBody() {
 			s = s.definition.enclosingLoopStep

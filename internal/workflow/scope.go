@@ -258,6 +258,10 @@ func (sc *evalScope) variableJSON(v *variable) (job.JSON, *evalError) {
 		}
 		sc.raiseLimitIfLarge(len(sc.ownResult.Output))
 		return orNull(sc.ownResult.Output), nil
+	case agentRoot:
+		return sc.agentJSON()
+	case batchRoot:
+		return sc.batchJSON()
 	case errorRoot:
 		return sc.caughtErrorJSON()
 	case triggerPayloadRoot:
@@ -408,7 +412,7 @@ func (sc *evalScope) timestampValue(v *variable) (any, *evalError) {
 // memory is not cached.
 func (sc *evalScope) decodeVariable(v *variable) (any, *evalError) {
 	var at *runView
-	if v.root == inputRoot || v.root == stepRoot && (v.stepField == "output" || v.stepField == "outputs") {
+	if v.root == inputRoot || v.root == stepRoot && (v.stepField == "output" || v.stepField == "outputs" || v.stepField == "agents") {
 		at = sc.viewFor(v)
 	}
 	if at != nil && at.decodedValues[v].cost > 0 {
@@ -468,6 +472,7 @@ func errorJSON(e *job.RunError) job.JSON {
 	b := appendQuoted([]byte(`{"step":`), e.Step)
 	b = appendQuoted(append(b, `,"kind":`...), e.Kind)
 	b = appendQuoted(append(b, `,"message":`...), e.Message)
+	b = appendQuoted(append(b, `,"agent":`...), e.Agent)
 	return fmt.Appendf(b, `,"item":%d,"exit_code":%d,"http_status":%d}`, e.Item, e.ExitCode, e.HTTPStatus)
 }
 
@@ -485,11 +490,13 @@ func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 		return errorJSON(cmp.Or(st.Error, st.CaughtError)), nil
 	case field == "items":
 		l := cmp.Or(st.Loop, new(model.LoopProgress))
-		return fmt.Appendf(nil, `{"total":%d,"completed":%d,"failed":%d}`, l.Total, l.Completed, l.Failed), nil
+		return fmt.Appendf(nil, `{"total":%d,"completed":%d,"failed":%d,"unreachable":%d,"skipped":%d}`, l.Total, l.Completed, l.Failed, l.Unreachable, l.Skipped), nil
 	case field == "":
 		return stepFieldsJSON(s, state), nil
 	case state == job.StepSkipped:
 		return nil, evalErrorf("step %q was skipped and has no output; check for it with has(steps.%[1]s.%s) first", s.id, field)
+	case field == "agents":
+		return v.targetResults(s)
 	case field == "outputs":
 		return v.itemOutputs(s)
 	case state != job.StepCompleted:
@@ -505,7 +512,7 @@ func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 func stepFieldsJSON(s *step, state job.RunStepState) job.JSON {
 	switch {
 	case s.loop != nil && state != job.StepSkipped:
-		return job.JSON(`{"state":true,"error":true,"items":true,"outputs":true}`)
+		return job.JSON(`{"state":true,"error":true,"items":true,"outputs":true,"agents":true}`)
 	case state == job.StepCompleted:
 		return job.JSON(`{"state":true,"error":true,"output":true}`)
 	}

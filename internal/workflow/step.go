@@ -64,6 +64,10 @@ type step struct {
 	// inFinally is set if the step is in any "finally" list, at any depth. inRunFinally is set if it
 	// is in the workflow's own "finally" list.
 	inFinally, inRunFinally bool
+	// inGate is set if the step runs between the batches of a rollout, at any depth.
+	inGate bool
+	// unpinned is set if the step or an enclosing group has "pin: false".
+	unpinned bool
 }
 
 // loopBody returns the definition of the step's loop body, or nil if it has none.
@@ -149,19 +153,19 @@ type repeatSpec struct {
 
 // loopSpec holds the settings of a step that runs once per list item or once per agent.
 type loopSpec struct {
-	// Exactly one of items and agentSelector is set.
-	items, agentSelector        *template
-	targetAgentCount, batchSize countOrPercent
-	maxParallel                 int64
-	toleratedFailures           countOrPercent
-	// requires is the "requires" option of an agents step, or nil. It narrows the selection, and
-	// it also applies to each job.
+	// Exactly one of items and agentSelector is set, except in a compensation.
+	items, agentSelector *template
+	// These fields apply to a "foreach" loop.
+	maxParallel       int64
+	toleratedFailures countOrPercent
+	// perAgent is set if the loop's items are agents. The remaining fields apply only then.
+	perAgent bool
+	options  []optionTemplate
+	// gate holds the steps of the "between" option as a single branch, or is nil.
+	gate []branch
+	// requires is the "requires" option of a job step, or nil. It narrows the selection, and it also
+	// applies to each job.
 	requires *template
-	// perAgent is set if the loop's items are agents. Each agent gets its own job.
-	//
-	// unreachableAfter is how long an agent may stay disconnected before its item fails.
-	perAgent         bool
-	unreachableAfter job.Duration
 }
 
 // countOrPercent is an absolute count or a percentage of a total.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
@@ -48,6 +49,9 @@ func (s *callStep) buildCall(sc *evalScope) (*Call, *evalError) {
 		if c.AgentSelector, evalErr = renderSelector(s.agentSelector, sc, "agents"); evalErr != nil {
 			return nil, evalErr
 		}
+	}
+	if agent := sc.pinnedAgent(sc.step); agent != nil {
+		c.AgentSelector = selector.RestrictToAgent(c.AgentSelector, agent.ID)
 	}
 	return c, nil
 }

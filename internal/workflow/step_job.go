@@ -61,15 +61,20 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 		tmpl = new(*j.staticTemplate)
 		tmpl.Payload = raw
 	}
-	if s.runsPerAgent() {
-		requires, evalErr := s.loop.itemAgentSelector(sc)
-		if evalErr != nil {
-			return evalErr
+	if agent := sc.pinnedAgent(s); agent != nil {
+		requires := tmpl.Requires
+		if s.runsPerAgent() && s.loop.requires != nil {
+			outer := *sc
+			outer.inOwnLoop = false // use the same variables as when the agents were selected
+			var evalErr *evalError
+			if requires, evalErr = renderSelector(s.loop.requires, &outer, "requires"); evalErr != nil {
+				return evalErr
+			}
 		}
 		if tmpl == j.staticTemplate {
 			tmpl = new(*j.staticTemplate)
 		}
-		tmpl.Requires = requires
+		tmpl.Requires, tmpl.Placement = selector.RestrictToAgent(requires, agent.ID), ""
 		tmpl.OmittedFields &^= model.FieldRequires | model.FieldPlacement // the job type's defaults must not choose another agent
 	}
 	e.submitJob(s, sc, tmpl)
@@ -125,7 +130,7 @@ func findEmptyOption(path string, value job.JSON) (found string) {
 var payloadDependentFields = []string{"key_from", "fairness_key_from"}
 
 func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
-	stepFieldNames := slices.Concat([]string{"job", "with", "repeat", "compensate", "foreach", "limit", "tolerate", "agents", "returns"}, commonStepFields)
+	stepFieldNames := slices.Concat([]string{"job", "with", "repeat", "compensate", "foreach", "limit", "tolerate", "agents", "returns", "pin"}, commonStepFields)
 	return p.readSubmission(n, v, path, stepFieldNames, exprContext{step: s, inOwnLoop: true}, s.runsPerAgent())
 }
 
@@ -163,7 +168,7 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 	}
 	inherited, retryDefaults := p.inheritedOptions(n)
 	fields = append(fields, inherited...)
-	if perAgent { // see loopSpec.itemAgentSelector
+	if perAgent { // see jobStep.start
 		fields = slices.Concat(slices.DeleteFunc(slices.Collect(slices.Chunk(fields, 2)), func(pair []*yaml.Node) bool {
 			return pair[0].Value == "requires" || pair[0].Value == "placement"
 		})...)

@@ -96,9 +96,9 @@ func (p *parser) readFail(s *step, _, v *yaml.Node, path string) stepHandler {
 
 // newCompensationStep returns a step that compensates s. Its handler is not set.
 func newCompensationStep(s *step, kind string) *step {
-	u := &step{id: job.CompensationPrefix + s.id, kind: kind, definition: s.definition, compensatedStep: s}
+	u := &step{id: job.CompensationPrefix + s.id, kind: kind, definition: s.definition, compensatedStep: s, unpinned: s.unpinned}
 	if s.loop != nil {
-		u.loop = &loopSpec{unreachableAfter: s.loop.unreachableAfter, requires: s.loop.requires}
+		u.loop = &loopSpec{perAgent: s.loop.perAgent, requires: s.loop.requires}
 	}
 	return u
 }
@@ -117,8 +117,13 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 		p.errorf(n, path, "a step in finally cannot have compensate, because finally steps are never rolled back")
 	}
 	u := newCompensationStep(s, k.keyword)
-	if s.loop != nil {
-		u.loop.perAgent = s.loop.perAgent && k.keyword == "job" && mappingValue(n, "requires") == nil
+	if s.inGate {
+		p.errorf(n, path, `a step in "between" cannot have compensate, because those steps are never rolled back`)
+	}
+	if v := mappingValue(n, "pin"); v != nil {
+		u.unpinned = !p.readBool(v, joinPath(path, "pin"))
+	} else if s.runsPerAgent() && mappingValue(n, "requires") != nil {
+		u.unpinned = true
 	}
 	if v := mappingValue(n, "always"); v != nil {
 		s.compensateAlways = p.readBool(v, joinPath(path, "always"))
@@ -126,9 +131,9 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 	at := exprContext{step: s, inOwnLoop: true, hasOutput: true, inCompensation: true}
 	switch k.keyword {
 	case "job":
-		u.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with", "always"}, at, u.runsPerAgent())
+		u.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with", "always", "pin"}, at, u.runsPerAgent() && !u.unpinned)
 	case "workflow":
-		p.forEachField(n, path, "compensate", []string{"workflow", "with", "version", "always"}, func(string, *yaml.Node, string) bool { return true })
+		p.forEachField(n, path, "compensate", []string{"workflow", "with", "version", "always", "pin"}, func(string, *yaml.Node, string) bool { return true })
 		a := &workflowStep{workflow: p.readString(mappingValue(n, "workflow"), joinPath(path, "workflow"))}
 		if with := mappingValue(n, "with"); with != nil {
 			a.input = p.readTemplate(with, at, joinPath(path, "with"))

@@ -26,7 +26,7 @@ func (w *workflowStep) start(e *evaluator, s *step, sc *evalScope, _ *model.RunS
 			return evalErr
 		}
 	}
-	e.startChild(s, sc, ChildRun{Workflow: w.workflow, Version: w.version, Input: in, Detached: w.detached})
+	e.startChild(s, sc, ChildRun{Workflow: w.workflow, Version: w.version, Input: in, Detached: w.detached, Agent: sc.pinnedAgent(s)})
 	return nil
 }
 
@@ -67,10 +67,14 @@ func (b *loopBodyStep) start(ev *evaluator, s *step, sc *evalScope, st *model.Ru
 	if s.loop != nil && b.body.waitsForEvents { // each item may match any event since the loop started, even if the item starts later
 		cursor = ev.eventCursorBefore(s)
 	}
-	ev.startChild(s, sc, ChildRun{
+	child := ChildRun{
 		LoopBodyStepID: s.id, Workflow: ev.run.Workflow, Version: ev.run.Version, Input: in,
-		BodyStepCount: b.body.StepCount(), LoopIndex: sc.loopIndex, EventCursor: cursor,
-	})
+		BodyStepCount: b.body.StepCount(), LoopIndex: sc.loopIndex, EventCursor: cursor, Agent: sc.agent(),
+	}
+	if s.runsPerAgent() && st.Loop.Rollout.Lock != "" {
+		child.Lock = st.Loop.Rollout.Lock + "/" + child.Agent.ID
+	}
+	ev.startChild(s, sc, child)
 	return nil
 }
 
@@ -81,7 +85,7 @@ func (p *parser) readGroupOrLoopBody(s *step, n, v *yaml.Node, path string) step
 		return p.readGroup(s, n, v, path)
 	}
 	if e := mappingValue(n, "else"); e != nil {
-		p.errorf(e, joinPath(path, "else"), `"else" cannot be combined with "foreach", "repeat" or "retry"`)
+		p.errorf(e, joinPath(path, "else"), `"else" cannot be combined with "foreach", "agents", "repeat" or "retry"`)
 	}
 	outer := p.currentDef
 	d := &Definition{Name: outer.Name, root: p.rootDef, stepsByID: p.stepsByID, enclosingLoopStep: s, inputSchema: p.rootDef.inputSchema}

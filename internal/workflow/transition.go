@@ -22,9 +22,11 @@ type Env interface {
 	LastEvent() job.EventID
 	// NewSeed returns at least 16 random bytes.
 	NewSeed() []byte
-	// AvailableAgentIDs returns the IDs of the agents that match a selector and are ready or
-	// expected to reconnect, in a stable order.
-	AvailableAgentIDs(selector string) []string
+	// MatchingAgentIDs returns the IDs of the registered agents that match a selector, including
+	// offline agents.
+	MatchingAgentIDs(selector string) []string
+	// Agent returns the current state of an agent, or nil if it is not registered.
+	Agent(id string) *model.Agent
 	// LoopCache returns the cache that holds the run's item lists between transitions. It may
 	// return an empty cache or nil at any time.
 	LoopCache() *LoopCache
@@ -94,6 +96,10 @@ type ChildRun struct {
 	// schema. If the input is invalid, or the child cannot start for another reason, the step
 	// receives a failure.
 	Input job.JSON
+	// Agent is the target that the child works on, or nil. Lock is the concurrency key of a loop
+	// iteration, or "".
+	Agent *model.RunAgent
+	Lock  string
 	// Detached is set if the step does not wait for the child. The step then completes as soon as
 	// the child has been created.
 	Detached bool
@@ -167,8 +173,9 @@ type RenderedAction struct {
 	Error *job.RunError
 }
 
-// AgentTargets is an action that tells the leader to watch the agents that a step runs on. The step
-// has one job per agent. If an agent stays disconnected, the leader cancels that agent's job.
+// AgentTargets is an action that tells the leader to watch the agents that a step runs on. If an
+// agent stays disconnected, the leader cancels the target's jobs for that agent. If the agent of a waiting
+// target connects, the leader sends model.RunTargetOnline.
 //
 // Unlike a call, this action does not end the step. After a failover, the new leader can continue
 // the action.

@@ -23,6 +23,8 @@ const (
 	outputRoot
 	triggerPayloadRoot // the "event" or "body" variable
 	headersRoot
+	agentRoot
+	batchRoot
 )
 
 // variable is a value that expressions can reference, such as input.version, steps.fetch.output or
@@ -69,7 +71,7 @@ type exprContext struct {
 
 // The fields of steps and runs that expressions can reference.
 var (
-	stepFields = []string{"output", "outputs", "state", "error", "items"}
+	stepFields = []string{"output", "outputs", "state", "error", "items", "agents"}
 	runFields  = []string{"id", "workflow", "version", "state", "error", "started_at", "schedule", "scheduled_at"}
 )
 
@@ -84,7 +86,7 @@ func stepOrRunFieldType(field string) *cel.Type {
 		return cel.TimestampType
 	case "outputs":
 		return cel.ListType(cel.DynType)
-	case "items", "":
+	case "items", "agents", "":
 		return cel.MapType(cel.StringType, cel.DynType)
 	}
 	return cel.DynType
@@ -117,6 +119,20 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 		return p.resolveRun(at, names)
 	case "item", "index", "previous":
 		return p.resolveLoopVariable(at, names[0])
+	case "agent":
+		// Any workflow can run as the child of an agents step, so only a run can tell whether there is an agent.
+		if at.beforeStart {
+			return nil, 0, "only input is available here, because this value is computed before the run starts"
+		}
+		if len(names) > 1 && names[1] != "id" && names[1] != "labels" {
+			return nil, 0, "unknown agent field \"" + names[1] + "\"; use agent.id or agent.labels"
+		}
+		return p.internVariable("agent", variable{root: agentRoot, typ: cel.DynType}), 1, ""
+	case "batch":
+		if enclosingGateOwner(at.step) == nil {
+			return nil, 0, `batch is only available in the "between" steps of an agents step`
+		}
+		return p.internVariable("batch", variable{root: batchRoot, typ: cel.DynType}), 1, ""
 	case "error":
 		if !at.inCatch && enclosingCatchOwner(at.step) == nil {
 			return nil, 0, `error is only available in a "catch" handler; for another step's error, use steps.ID.error`
@@ -128,7 +144,7 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 		}
 		return p.internVariable("output", variable{root: outputRoot, typ: cel.DynType}), 1, ""
 	}
-	known := []string{"input", "steps", "run", "item", "index", "previous", "output", "error"}
+	known := []string{"input", "steps", "run", "item", "index", "previous", "output", "error", "agent", "batch"}
 	if s := p.stepsByID[names[0]]; s != nil {
 		return nil, 0, "unknown variable \"" + names[0] + "\"; for the output of that step, use steps." + names[0] + ".output"
 	}
@@ -247,7 +263,9 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 	switch {
 	case field == "":
 		return nil, 0, "the step ID must be followed by a field, as in steps." + id + ".output"
-	case field != "output" && field != "outputs" && field != "state" && field != "error" && field != "items":
+	case field == "agents" && !s.runsPerAgent():
+		return nil, 0, "the step has no agents field; use steps." + id + ".output or steps." + id + ".outputs"
+	case !slices.Contains(stepFields, field):
 		return nil, 0, "unknown step field \"" + field + "\"" + firstNonEmpty(textutil.DidYouMean(field, stepFields), "; valid fields: "+strings.Join(stepFields, ", ")+"; for a field of the step's output, use steps."+id+".output."+field)
 	case loop && field == "output":
 		return nil, 0, "the step runs once per item, so it has no single output; use steps." + id + ".outputs for the list of outputs"

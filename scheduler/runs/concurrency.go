@@ -43,7 +43,7 @@ func newConcurrencyRecheckQueue() *concurrencyRecheckQueue {
 }
 
 func concurrencyKeyOf(r *model.Run) runConcurrencyKey {
-	return runConcurrencyKey{model.KeyOf(r.Namespace, r.Workflow), r.ConcurrencyKey}
+	return runConcurrencyKey{r.ConcurrencyScope(), r.ConcurrencyKey}
 }
 
 func (q *concurrencyRecheckQueue) add(k runConcurrencyKey, needsFlush bool) {
@@ -121,7 +121,10 @@ func checkKeyNotHeldByAncestor(e *runEnv, child *model.RunSpec) *job.RunError {
 		return nil
 	}
 	for r := e.run; r != nil; r, _ = e.Run(r.Parent.Run) {
-		if r.Workflow == child.Workflow && r.ConcurrencyKey == child.ConcurrencyKey {
+		if r.LoopStep != "" && child.LoopStep != "" && r.ConcurrencyKey == child.ConcurrencyKey {
+			return &job.RunError{Kind: "run", Message: fmt.Sprintf("the step could deadlock, because its ancestor, run %d, holds the same lock %s; use a different lock", r.ID, child.ConcurrencyKey)}
+		}
+		if r.LoopStep == "" && child.LoopStep == "" && r.Workflow == child.Workflow && r.ConcurrencyKey == child.ConcurrencyKey {
 			return &job.RunError{Kind: "run", Message: fmt.Sprintf(
 				`the child run of workflow %s could deadlock, because its ancestor, run %d, holds the same concurrency key %q; give the child a different key, or use "wait: false"`,
 				child.Workflow, r.ID, child.ConcurrencyKey)}

@@ -210,6 +210,9 @@ func (d *DefinitionCache) NewRunSpecWithin(ctx context.Context, namespace, name 
 		return nil, err
 	}
 	spec := &model.RunSpec{Workflow: name, Version: version, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
+	if def.IsRollout() {
+		spec.Tags = []string{api.RolloutTag}
+	}
 	var fieldErrs []job.FieldError
 	if spec.Input, fieldErrs = def.ValidateInputWithin(input, b); len(fieldErrs) > 0 {
 		return nil, &RunInputError{fieldErrs}
@@ -269,6 +272,21 @@ func (d *DefinitionCache) WaitingSteps(ctx context.Context, def *workflow.Defini
 	env := d.readOnlyEnv(ctx, r)
 	steps := def.WaitingSteps(r, env)
 	return steps, env.firstErr
+}
+
+// RolloutTargets lists the targets of a run's step with an "agents" field. See [workflow.Definition.Targets].
+func (d *DefinitionCache) RolloutTargets(ctx context.Context, r *model.Run, step string) (*api.RolloutTargets, error) {
+	def, err := d.ForRun(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	defer budget.ClientParsing.Acquire()()
+	env := d.readOnlyEnv(ctx, r)
+	targets, rejection := def.Targets(r, env, step)
+	if rejection != nil {
+		return nil, rejection
+	}
+	return targets, env.firstErr
 }
 
 // readOnlyEnv returns an Env for inspecting a run on any node.

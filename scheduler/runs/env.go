@@ -193,8 +193,18 @@ func (e *runEnv) Item(step string, item int64) *model.RunItem {
 	return i
 }
 
-// AvailableAgentIDs implements workflow.Env.
-func (e *runEnv) AvailableAgentIDs(selector string) []string {
+// Agent implements workflow.Env.
+func (e *runEnv) Agent(id string) *model.Agent {
+	a, err := e.term.Machine.Agent(model.KeyOf(e.run.Namespace, id))
+	if err != nil {
+		e.recordFirstErr(ignoreNotFound(err))
+		return nil
+	}
+	return a
+}
+
+// MatchingAgentIDs implements workflow.Env.
+func (e *runEnv) MatchingAgentIDs(selector string) []string {
 	if e.memoryOnly {
 		e.recordFirstErr(errNeedsStorage) // evaluating the selector for every agent is too slow for Prepare
 		return nil

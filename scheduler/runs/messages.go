@@ -23,6 +23,9 @@ func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *mod
 	if r.LoopStep != "" && m.Kind != model.RunVote && m.Kind != model.RunCancel {
 		return 0, d.iterationError(ctx, r, m.Kind)
 	}
+	if m.Kind == model.RunCompensate {
+		return r.ID, d.validateRollback(ctx, r)
+	}
 	if r.Parent != nil && m.Kind == model.RunRetry {
 		return 0, d.childRetryError(ctx, r)
 	}
@@ -102,7 +105,7 @@ func (d *DefinitionCache) validateMessage(ctx context.Context, r *model.Run, m *
 	r = r.ClientView()
 	ended := r.State.Ended()
 	switch {
-	case m.Kind == model.RunRetry && (!ended || r.State == job.RunCompleted):
+	case m.Kind == model.RunRetry && !ended:
 		return wrongStateError(r, "cannot be retried", "only a run that failed, timed out or was cancelled can be retried; start a new run instead")
 	case m.Kind == model.RunRetry:
 		return d.validateRetry(ctx, r, m)
@@ -168,10 +171,34 @@ func (d *DefinitionCache) validateRetry(ctx context.Context, r *model.Run, m *mo
 	if rejection := def.CheckRetry(r, m); rejection != nil {
 		return rejection
 	}
-	// A finished run does not prevent the deletion of the workflows that it retained while it was active.
+	if def.RetryMayRollBack(r, m) {
+		return d.checkChildWorkflowsExist(r, "resumed")
+	}
+	return nil
+}
+
+// validateRollback returns an error if a user cannot roll back r.
+func (d *DefinitionCache) validateRollback(ctx context.Context, r *model.Run) error {
+	if r.Parent != nil {
+		return job.Errorf(job.Conflict, "run_is_child", "run %d cannot be rolled back directly, because it is part of run %d", r.ID, r.Parent.Run).
+			WithHint("roll back the top-level run instead")
+	}
+	def, err := d.ForRun(ctx, r)
+	if err != nil {
+		return err
+	}
+	if rejection := def.CheckRollback(r.ClientView()); rejection != nil {
+		return rejection
+	}
+	return d.checkChildWorkflowsExist(r, "rolled back")
+}
+
+// checkChildWorkflowsExist returns an error if a workflow that a rollback of r could need was deleted. A
+// finished run does not prevent the deletion of the workflows that it retained while it was active.
+func (d *DefinitionCache) checkChildWorkflowsExist(r *model.Run, action string) error {
 	for _, x := range r.RetainedWorkflows {
-		if w := d.machine.Workflow(model.KeyOf(r.Namespace, x.Name)); (w == nil || !w.Matches(x)) && def.RetryMayRollBack(r, m) {
-			return job.Errorf(job.Conflict, "child_workflow_deleted", "run %d cannot be resumed, because a rollback could need workflow %q, which was deleted after it ran as child run %d", r.ID, x.Name, x.Run).
+		if w := d.machine.Workflow(model.KeyOf(r.Namespace, x.Name)); w == nil || !w.Matches(x) {
+			return job.Errorf(job.Conflict, "child_workflow_deleted", "run %d cannot be %s, because a rollback could need workflow %q, which was deleted after it ran as child run %d", r.ID, action, x.Name, x.Run).
 				WithHint("start a new run; a new workflow with the same name cannot roll back the old child run")
 		}
 	}

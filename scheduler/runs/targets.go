@@ -3,7 +3,6 @@ package runs
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -11,65 +10,150 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// targetAgentCheckInterval is how often the leader checks that the target agents of a step are
-// still connected.
-const targetAgentCheckInterval = 5 * time.Second
+const (
+	// targetAgentCheckInterval is how often the leader checks the agents of a rollout.
+	targetAgentCheckInterval = time.Second
+	// maxTargetCommands limits the commands of one check. The next check handles the remaining targets.
+	maxTargetCommands = 1000
+)
 
-// watchTargetAgents watches the target agents of a step until ctx is done. If an agent has been
-// offline for longer than unreachable_after, the step's pending job for that agent is cancelled. No
-// other agent may execute the job, so the step would otherwise never finish.
-//
-// The offline time is tracked only in memory, so a new leader counts from zero again.
+// targetWatch is the leader's view of the agents of one rollout.
+type targetWatch struct {
+	action           *leaderAction
+	agents           []string
+	unreachableAfter job.Duration
+	// offlineSince is indexed like agents, and is zero for a connected agent. It is kept only in memory,
+	// so a new leader counts from zero again.
+	offlineSince []time.Time
+	// searchedAt is the run's TransitionCount at the latest search that found no waiting target to
+	// release. It is reset when an agent connects.
+	searchedAt uint64
+}
+
+// watchTargetAgents watches the agents of a rollout until ctx is done. If an agent has been offline for
+// longer than unreachable_after, it cancels the target's pending jobs, which no other agent may run. If
+// the agent of a waiting target connects, it notifies the run.
 func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction, targets *workflow.AgentTargets) {
-	var agents []string
-	if err := json.Unmarshal(targets.AgentIDsJSON, &agents); err != nil {
+	w := &targetWatch{action: a, unreachableAfter: targets.UnreachableAfter}
+	if err := json.Unmarshal(targets.AgentIDsJSON, &w.agents); err != nil {
 		t.log.ErrorContext(ctx, "failed to decode the target agents of a step", obs.RunID(a.run), obs.Err(err))
 		return
 	}
-	after := targets.UnreachableAfter
-	offlineSince := make([]time.Time, len(agents))
+	w.offlineSince = make([]time.Time, len(w.agents))
 	for ctxutil.Sleep(ctx, targetAgentCheckInterval) {
-		e := &runEnv{term: t, ctx: ctx, run: &model.Run{ID: a.run, Namespace: a.namespace}}
-		var items []command.Item
-		for i, id := range agents {
-			switch row, err := t.Machine.Agent(model.KeyOf(a.namespace, id)); {
-			case err == nil && row.Status == job.AgentReady:
-				offlineSince[i] = time.Time{}
-			case offlineSince[i].IsZero():
-				offlineSince[i] = time.Now()
-			case time.Since(offlineSince[i]) >= after.Duration():
-				if j := e.pendingJobOfItem(a.step, int64(i+1)); j != 0 {
-					reason := fmt.Sprintf("agent %s has been unreachable for %s", id, after)
-					items = append(items, command.Item{Namespace: a.namespace, Command: &command.Cancel{Job: j, Reason: reason}})
-				}
-			}
-		}
-		if len(items) > 0 {
-			_, err := t.Propose(ctx, items...)
-			e.recordFirstErr(err)
-		}
-		if e.firstErr != nil && ctx.Err() == nil {
-			t.log.ErrorContext(ctx, "failed to cancel the jobs of unreachable agents", obs.RunID(a.run), obs.Err(e.firstErr))
+		if err := t.checkTargets(ctx, w); ignoreNotFound(err) != nil && ctx.Err() == nil {
+			t.log.ErrorContext(ctx, "failed to check the target agents of a step", obs.RunID(a.run), obs.Err(err))
 		}
 	}
 }
 
-// pendingJobOfItem returns the ID of a loop item's job if the job is pending, and zero otherwise.
-//
-// It skips dispatched jobs because they do not need to be cancelled. If such a job's agent is
-// unreachable, the job's lease expires.
-func (e *runEnv) pendingJobOfItem(step string, item int64) job.ID {
-	i := e.Item(step, item)
-	if i == nil || i.State != job.StepRunning || i.Job == 0 {
-		return 0
+func (t *leaderTerm) checkTargets(ctx context.Context, w *targetWatch) error {
+	r, err := t.Machine.WorkflowRun(ctx, w.action.run)
+	if err != nil {
+		return err
 	}
-	j, err := e.term.Machine.Job(e.ctx, i.Job)
-	e.recordFirstErr(err)
-	if err != nil || j.State != job.Pending {
-		return 0
+	st := r.Step(w.action.step)
+	if st == nil || st.AttemptID != w.action.attempt || st.Loop == nil {
+		return nil
 	}
-	return j.ID
+	e := &runEnv{term: t, ctx: ctx, run: r}
+	var items []command.Item
+	if w.updateOfflineTimes(e) && st.Loop.Running > 0 {
+		items = w.cancelUnreachable(e)
+	}
+	if st.Loop.Waiting > 0 && w.searchedAt != r.TransitionCount && !r.HasMessage(model.RunTargetOnline) {
+		items = append(items, w.releaseWaiting(e, st.Loop.Rollout.Round)...)
+	}
+	if len(items) == 0 || e.firstErr != nil {
+		return e.firstErr
+	}
+	_, err = t.Propose(ctx, items...)
+	return err
+}
+
+// updateOfflineTimes reads the agents' status. It reports whether any agent is unreachable.
+func (w *targetWatch) updateOfflineTimes(e *runEnv) (anyUnreachable bool) {
+	for i, id := range w.agents {
+		switch a := e.Agent(id); {
+		case (a != nil && a.Status == job.AgentReady) == w.offlineSince[i].IsZero():
+		case w.offlineSince[i].IsZero():
+			w.offlineSince[i] = time.Now()
+		default:
+			w.offlineSince[i], w.searchedAt = time.Time{}, 0
+		}
+		anyUnreachable = anyUnreachable || w.isUnreachable(int64(i+1))
+	}
+	return anyUnreachable
+}
+
+func (w *targetWatch) isUnreachable(item int64) bool {
+	since := w.offlineSince[item-1]
+	return !since.IsZero() && time.Since(since) >= w.unreachableAfter.Duration()
+}
+
+// cancelUnreachable returns the commands that cancel the pending jobs for unreachable agents. It skips
+// dispatched jobs, which become pending again when their leases expire.
+func (w *targetWatch) cancelUnreachable(e *runEnv) (items []command.Item) {
+	reason := model.UnreachableReasonPrefix + w.unreachableAfter.String()
+	for _, target := range e.runningItems(w.action.step) {
+		if len(items) >= maxTargetCommands || target.Item > int64(len(w.agents)) || !w.isUnreachable(target.Item) {
+			continue
+		}
+		e.eachOpenJob(target.Job, target.Child, func(j *model.Job) {
+			if j.State == job.Pending && selector.IsRestrictedToAgent(j.Requires, w.agents[target.Item-1]) {
+				items = append(items, command.Item{Namespace: j.Namespace, Command: &command.Cancel{Job: j.ID, Reason: reason, ExpectedRev: j.Rev}})
+			}
+		})
+	}
+	return items
+}
+
+// releaseWaiting returns the commands that report the waiting targets whose agents are connected.
+func (w *targetWatch) releaseWaiting(e *runEnv, round int) (items []command.Item) {
+	a := w.action
+	e.EachItem(a.step, job.StepWaiting, func(target *model.RunItem) bool {
+		if target.Round == round && target.Item <= int64(len(w.agents)) && w.offlineSince[target.Item-1].IsZero() {
+			m := model.RunMessage{Kind: model.RunTargetOnline, Step: a.step, Item: target.Item, AttemptID: a.attempt}
+			items = append(items, command.Item{Namespace: a.namespace, Command: &command.SendRunMessage{Run: a.run, Message: m}})
+		}
+		return len(items) < maxTargetCommands
+	})
+	if len(items) == 0 && e.firstErr == nil {
+		w.searchedAt = e.run.TransitionCount
+	}
+	return items
+}
+
+// eachOpenJob calls visit for the job with the given ID, and for the jobs of the running steps of the
+// given child run, at any depth. Either ID may be zero.
+func (e *runEnv) eachOpenJob(id, child job.ID, visit func(*model.Job)) {
+	if id != 0 {
+		j, err := e.term.Machine.Job(e.ctx, id)
+		if e.recordFirstErr(ignoreNotFound(err)); err == nil {
+			visit(j)
+		}
+	}
+	if child == 0 {
+		return
+	}
+	r, _ := e.Run(child)
+	if r == nil {
+		return
+	}
+	inner := e.envFor(r)
+	for i := range r.Steps {
+		switch st := &r.Steps[i]; {
+		case st.State != job.StepRunning || st.InHandler():
+		case st.Loop == nil:
+			inner.eachOpenJob(st.Job, st.Run, visit)
+		case st.Loop.Running > 0:
+			for _, item := range inner.runningItems(st.ID) {
+				inner.eachOpenJob(item.Job, item.Child, visit)
+			}
+		}
+	}
 }

@@ -461,7 +461,7 @@ func (t *leaderTerm) admitStepJob(r *model.Run, template *model.Template, e *run
 
 // childRunSpec returns the spec of the child run that c describes. The parent run is r.
 func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
-	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention}
+	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention, Agent: c.Agent}
 	if c.Detached {
 		spec.Depth, spec.Cause = 1, model.RunCause{Kind: "run", Name: c.Step, ID: r.ID.String()}
 	} else {
@@ -469,6 +469,7 @@ func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow
 	}
 	if c.LoopBodyStepID != "" {
 		spec.Depth, spec.StepCount, spec.LoopIndex, spec.EventCursor = r.Depth, c.BodyStepCount, c.LoopIndex, c.EventCursor
+		spec.ConcurrencyKey = c.Lock
 		return spec, nil
 	}
 	resolved, err := t.Definitions.NewRunSpecWithin(ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)

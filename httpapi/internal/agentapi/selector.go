@@ -90,9 +90,9 @@ func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *select
 		WithHint("list agents and their job types with GET /v1/agents")
 }
 
-// AvailableAgentIDs returns the sorted IDs of the available agents that match the selector text.
-// See [model.Agent.Available].
-func (h *Handler) AvailableAgentIDs(namespace, text string) []string {
+// MatchingAgentIDs returns the sorted IDs of the registered agents that match the selector text,
+// including offline agents.
+func (h *Handler) MatchingAgentIDs(namespace, text string) []string {
 	s, err := selector.Parse(text)
 	if err != nil {
 		return nil // not expected, because the selector was validated when the workflow was saved
@@ -103,9 +103,7 @@ func (h *Handler) AvailableAgentIDs(namespace, text string) []string {
 	agents, _ := h.SelectAgents(context.Background(), s, h.Backend.AgentsInNamespace(namespace))
 	var ids []string
 	for _, a := range agents {
-		if a.Available() {
-			ids = append(ids, a.ID)
-		}
+		ids = append(ids, a.ID)
 	}
 	slices.Sort(ids)
 	return ids

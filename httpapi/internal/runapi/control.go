@@ -52,6 +52,11 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			"if the workflow is defined to do so, and executes its finally steps. Compensations and finally steps cannot be cancelled; to skip them, terminate the run. "+
 			"Cancelling a run ends its pause. A run that has already failed still ends as failed.",
 			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
+		newRoute(model.RunCompensate, "rollback", "rollBackRun", "Roll back a run", "Cancels the run if it is unfinished, and then compensates its completed steps, even if the run has completed. "+
+			"The workflow must have an agents step or `on_failure: compensate`. An agents step restores its batches one at a time, newest first. "+
+			"If an earlier rollback is incomplete, the request repeats the compensations that failed. "+
+			"Returns 409 (nothing_to_roll_back) if the run has no compensation left to run, and 409 (run_is_child) if it has a parent.",
+			`-X POST $ORRERY/v1/runs/42/rollback`),
 		{
 			Method: http.MethodPost, Path: "/v1/runs/{id}/terminate", OperationID: "terminateRun", Tag: "runs", Permission: access.Operate,
 			Summary: "Terminate a run",
@@ -69,6 +74,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Summary: "Retry a run",
 			Description: "Resumes the run from the point of failure. Completed steps and loop items keep their results and do not run again, " +
 				"unless you set the `from` field to restart at or before a completed step. If the run has been rolled back, a retry repeats only the compensations that failed. " +
+				"A completed run can be retried only if an agents step has targets that did not succeed. Only those targets run again, and `from` selects the step. " +
 				"Returns 409 (run_is_child) if the run has a parent. Retry the top-level run instead. " +
 				"If the rollback of a child run is incomplete, a retry repeats only the failed compensations, at any depth, and the run ends again. " +
 				"Until they have completed, a request with `from` or a new input returns 409 (rollback_incomplete). " +

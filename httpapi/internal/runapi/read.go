@@ -69,6 +69,17 @@ func (h *Handler) runReadRoutes() []rest.Route {
 			Handle:      h.listRunItems,
 		},
 		{
+			Method: http.MethodGet, Path: "/v1/runs/{id}/targets", OperationID: "listRunTargets", Tag: "runs", Permission: access.View,
+			Summary:     "List the targets of a rollout",
+			Description: "Lists every agent that a step with an agents field has selected, with its state and batch. Returns 404 (step_not_found) if the run has no such step.",
+			Params: slices.Concat([]rest.Param{
+				{Name: "step", Kind: "string", Doc: "The ID of the step. Defaults to the last agents step that has selected its targets, or else the first."},
+			}, backend.ConsistencyParams()),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The step's targets.", JSONBodyType: reflect.TypeFor[api.RolloutTargets]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			CurlExample: `$ORRERY/v1/runs/42/targets`,
+			Handle:      h.listRunTargets,
+		},
+		{
 			Method: http.MethodGet, Path: "/v1/runs/{id}/explain", OperationID: "explainRun", Tag: "runs", Permission: access.View,
 			Summary:          "Explain why a run has not finished",
 			Params:           backend.ConsistencyParams(),
@@ -261,6 +272,19 @@ func isLoopItem(st *model.RunStep, it *model.RunItem) bool {
 func errStepNotStarted(run *model.Run, step string) error {
 	return job.Errorf(job.NotFound, "step_not_found", "step %q has not started in run %d", textutil.Excerpt(step), run.ID).
 		WithHint("list all steps of the workflow with GET /v1/runs/%d?graph=true", run.ID)
+}
+
+func (h *Handler) listRunTargets(response *rest.Response, r *http.Request, q *rest.Query) error {
+	step, _ := q.String("step")
+	run, err := h.runFromRequest(response, r, q)
+	if err != nil {
+		return err
+	}
+	targets, err := h.Definitions.RolloutTargets(r.Context(), run, step)
+	if err != nil {
+		return err
+	}
+	return response.WriteJSON(http.StatusOK, targets)
 }
 
 func (h *Handler) explainRun(response *rest.Response, r *http.Request, q *rest.Query) error {

@@ -100,7 +100,7 @@ func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name str
 	if err != nil {
 		return c, err
 	}
-	spec.Tags = tags
+	spec.Tags = append(tags, slices.DeleteFunc(spec.Tags, func(tag string) bool { return slices.Contains(tags, tag) })...)
 	c.Spec = *spec
 	return c, nil
 }

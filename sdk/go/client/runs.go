@@ -92,6 +92,26 @@ func (c *Client) TerminateRun(ctx context.Context, id job.ID, reason string) (*a
 	return c.runAction(ctx, id, "terminate", api.ReasonRequest{Reason: reason})
 }
 
+// RollBackRun cancels a run if it is unfinished, and then compensates its completed steps. The workflow
+// must have an agents step or "on_failure: compensate". It returns without waiting for the rollback.
+func (c *Client) RollBackRun(ctx context.Context, id job.ID, reason string) (*api.Run, error) {
+	return c.runAction(ctx, id, "rollback", api.ReasonRequest{Reason: reason})
+}
+
+// RunTargets returns the status of every agent that a run's agents step has selected. If step is "", it
+// uses the last agents step that has selected its targets, or else the first.
+func (c *Client) RunTargets(ctx context.Context, id job.ID, step string) (*api.RolloutTargets, error) {
+	q := url.Values{}
+	if step != "" {
+		q.Set("step", step)
+	}
+	var targets api.RolloutTargets
+	if err := c.doAndDecode(ctx, request{method: http.MethodGet, path: runPath(id) + "/targets", query: q}, &targets); err != nil {
+		return nil, err
+	}
+	return &targets, nil
+}
+
 // RetryRun continues an unsuccessful run from the point where it failed. Completed steps keep their
 // results and do not run again. If req.From is set, that step and the steps that follow it run
 // again even if they completed. If req.Input is not nil, it replaces the run's input.

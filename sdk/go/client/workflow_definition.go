@@ -119,8 +119,10 @@ type StepDefinition struct {
 	ForEach  any    `workflow:"foreach"`
 	Limit    int    `workflow:"limit"`
 	Tolerate string `workflow:"tolerate"`
-	// Agents runs Job once on each matching agent.
+	// Agents runs Job, Workflow or Steps once on each matching agent. The nested jobs and calls go to that
+	// agent, unless their step or group sets Pin to false.
 	Agents *AgentsDefinition `workflow:"agents"`
+	Pin    *bool             `workflow:"pin"`
 	// Repeat runs the step again until a condition is true.
 	Repeat *RepeatDefinition `workflow:"repeat"`
 
@@ -236,21 +238,30 @@ type FailDefinition struct {
 	Message string `workflow:"message"`
 }
 
-// AgentsDefinition selects the agents on which a job step runs.
+// AgentsDefinition selects the agents on which a step runs, and controls the rollout. Counts are
+// strings that hold a number or a percentage, such as "3" or "25%".
 type AgentsDefinition struct {
-	// Match is a selector, such as "env=prod". By default, every agent matches.
+	// Match is a selector, such as "env=prod". By default, every registered agent matches.
 	Match string `workflow:"match"`
-	// These fields each hold a count or a percentage, such as "3" or "25%".
-	//
-	// Target is how many of the matching agents run the job. The default is all of them. Batch is
-	// how many agents run the job at a time. By default, they all run it concurrently. Tolerate is
-	// how many of the jobs may fail. The default is 0.
-	Target   string `workflow:"target"`
-	Batch    string `workflow:"batch"`
-	Tolerate string `workflow:"tolerate"`
-	// UnreachableAfter is how long an agent may be disconnected before its job counts as failed. The
-	// default is five minutes.
+	// Target is how many of the matching agents to use. The default is all of them.
+	Target string `workflow:"target"`
+	// Batch lists the sizes of the batches. The last size repeats. By default, there is one batch.
+	Batch []string `workflow:"batch"`
+	// Spread is a label, such as "zone". Each batch is spread across its values.
+	Spread string `workflow:"spread"`
+	// Between lists the steps that run between two batches.
+	Between []StepDefinition `workflow:"between"`
+	// Offline is "fail" (the default), "skip" or "wait". UnreachableAfter is how long an agent may be
+	// disconnected after its target has started. The default is five minutes.
+	Offline          string        `workflow:"offline"`
 	UnreachableAfter time.Duration `workflow:"unreachable_after"`
+	// Tolerate and TolerateUnreachable are how many targets may fail or be unreachable. Both default to 0.
+	// OnBudgetExceeded is "fail" (the default) or "pause".
+	Tolerate            string `workflow:"tolerate"`
+	TolerateUnreachable string `workflow:"tolerate_unreachable"`
+	OnBudgetExceeded    string `workflow:"on_budget_exceeded"`
+	// Lock is a name. Steps with the same lock never work on the same agent concurrently. It requires Steps.
+	Lock string `workflow:"lock"`
 }
 
 // RepeatDefinition repeats a step until a condition is true.
@@ -307,6 +318,8 @@ type CompensationDefinition struct {
 	// Always makes the compensation run even if the step started but did not complete. By default,
 	// only completed steps are compensated.
 	Always bool `workflow:"always"`
+	// Pin, if false, lets the compensation of a step in a rollout run on any agent.
+	Pin *bool `workflow:"pin"`
 	// AllowShellExpressions and Fields are as in [StepDefinition].
 	AllowShellExpressions bool           `workflow:"allow_shell_expressions"`
 	Fields                map[string]any `workflow:",inline"`

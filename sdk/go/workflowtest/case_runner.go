@@ -32,7 +32,7 @@ func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
 		}
 		return res
 	}
-	r := &caseRunner{testCase: c, sim: &Simulator{Workflows: others, Agents: func(string) []string { return c.Agents }}}
+	r := &caseRunner{testCase: c, sim: &Simulator{Workflows: others, Agents: func(string) []string { return c.Agents }, AgentLabels: c.AgentLabels}}
 	r.sim.Execute, r.sim.OnTransition = r.executeStub, r.onTransition
 	r.runID = r.sim.StartScheduled(d, in, c.Schedule, c.ScheduledAt)
 	for i := range c.Commands {

@@ -35,6 +35,8 @@ type Case struct {
 	ScheduledAt job.Time `yaml:"scheduled_at"`
 	// Agents are the IDs of the connected agents. Every selector matches all of them.
 	Agents []string `yaml:"agents"`
+	// AgentLabels holds the labels of those agents, by ID.
+	AgentLabels map[string]map[string]string `yaml:"agent_labels"`
 	// Stubs holds the simulated results of jobs, calls and HTTP requests. To find a stub, the test
 	// tries these keys in order:
 	//   - The step ID with an item number, such as install[2].

@@ -75,7 +75,7 @@ func TestWorkflowDefinition_allStepTypes(t *testing.T) {
 			{Webhook: &client.WebhookTrigger{Name: "hook"}},
 		},
 		Steps: steps{
-			{ID: "fleet", Job: &api.Submission{Type: "x"}, Agents: &client.AgentsDefinition{Batch: "50%", Tolerate: "1", UnreachableAfter: time.Minute}},
+			{ID: "fleet", Job: &api.Submission{Type: "x"}, Agents: &client.AgentsDefinition{Batch: []string{"50%"}, Tolerate: "1", UnreachableAfter: time.Minute}},
 			{
 				ID: "ping", Call: "ping", CallAgents: "env=prod", With: 1, Timeout: time.Minute,
 				Retry:      &client.RetryDefinition{MaxAttempts: 2, Backoff: job.BackoffList, Delays: []time.Duration{time.Minute}, On: []string{"busy"}},

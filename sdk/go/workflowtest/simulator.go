@@ -26,6 +26,8 @@ type Simulator struct {
 	// Agents returns the IDs of the agents that match a selector. If it is nil, no agents are
 	// connected.
 	Agents func(selector string) []string
+	// AgentLabels holds the labels of agents by ID, for `agent.labels` and the `spread` option.
+	AgentLabels map[string]map[string]string
 	// DuplicateMessage, if set, is called for each step result. If it returns true, the result is
 	// delivered again one second later. This simulates the duplicates that can occur after a leader
 	// change.

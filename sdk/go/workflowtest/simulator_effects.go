@@ -100,7 +100,7 @@ func (r *simulatedRun) executeWork(w Work, end model.RunMessage) {
 // startChild starts a child run. If the child's workflow is unknown or its input is invalid,
 // startChild fails the step instead.
 func (r *simulatedRun) startChild(c workflow.ChildRun) {
-	d, spec := r.definition.LoopBody(c.LoopBodyStepID), model.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.runRow.Depth, LoopIndex: c.LoopIndex, EventCursor: c.EventCursor}
+	d, spec := r.definition.LoopBody(c.LoopBodyStepID), model.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.runRow.Depth, LoopIndex: c.LoopIndex, EventCursor: c.EventCursor, Agent: c.Agent}
 	spec.Parent = &job.StepRef{Run: r.runRow.ID, Step: c.Step, Item: c.Item}
 	fail := ""
 	if c.LoopBodyStepID == "" {
@@ -307,8 +307,13 @@ func (r *simulatedRun) EachItem(step string, state job.RunStepState, f func(*mod
 // Item implements workflow.Env.
 func (r *simulatedRun) Item(step string, item int64) *model.RunItem { return r.itemsByStep[step][item] }
 
-// AvailableAgentIDs implements workflow.Env.
-func (r *simulatedRun) AvailableAgentIDs(selector string) []string {
+// Agent implements workflow.Env. Every simulated agent is connected.
+func (r *simulatedRun) Agent(id string) *model.Agent {
+	return &model.Agent{ID: id, Status: job.AgentReady, Labels: job.LabelsOf(r.sim.AgentLabels[id])}
+}
+
+// MatchingAgentIDs implements workflow.Env.
+func (r *simulatedRun) MatchingAgentIDs(selector string) []string {
 	if r.sim.Agents == nil {
 		return nil
 	}

@@ -1,0 +1,54 @@
+package api
+
+import "github.com/orrery-io/orrery/api/job"
+
+// RolloutTag is added to the tags of every run of a workflow that has a step with an "agents" field.
+const RolloutTag = "rollout"
+
+// RolloutTargets lists the agents that a step with an "agents" field works on.
+type RolloutTargets struct {
+	Step    string          `json:"step" doc:"The ID of the step."`
+	Targets []RolloutTarget `json:"targets" doc:"The targets, in their planned order. The list is empty until the step starts."`
+}
+
+// RolloutTarget is the status of one agent in a rollout.
+type RolloutTarget struct {
+	Agent         string        `json:"agent" doc:"The agent's ID."`
+	State         TargetState   `json:"state" doc:"pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable, skipped or unknown."`
+	Batch         int64         `json:"batch,omitempty" doc:"The batch in which the target last started or, if it is pending, is expected to start. Batches are numbered from 1."`
+	Job           job.ID        `json:"job,omitempty" doc:"The target's job, if the step runs one job per agent."`
+	Run           job.ID        `json:"run,omitempty" doc:"The target's child run, if the step runs several steps or a workflow per agent."`
+	Error         *job.RunError `json:"error,omitempty" doc:"Why the target has not succeeded."`
+	Rollback      RollbackState `json:"rollback,omitempty" doc:"running, restored or failed. Absent unless a rollback has reached the target and had something to undo."`
+	RollbackError *job.RunError `json:"rollback_error,omitempty" doc:"Why the target could not be restored."`
+}
+
+// TargetState is the state of a [RolloutTarget].
+type TargetState string
+
+// Target states. When a rollout has ended, no target is pending, waiting or running.
+const (
+	TargetPending TargetState = "pending"
+	// TargetWaiting means that the rollout has set the target aside until its agent connects.
+	TargetWaiting   TargetState = "waiting"
+	TargetRunning   TargetState = "running"
+	TargetSucceeded TargetState = "succeeded"
+	// TargetFailed means that the target's work failed or was cancelled.
+	TargetFailed TargetState = "failed"
+	// TargetUnreachable means that no work started, because the agent was offline.
+	TargetUnreachable TargetState = "unreachable"
+	// TargetSkipped means that no work started, because the rollout skips offline agents or ended first.
+	TargetSkipped TargetState = "skipped"
+	// TargetUnknown means that the agent went offline after the target's work had started.
+	TargetUnknown TargetState = "unknown"
+)
+
+// RollbackState is the progress of the rollback of a [RolloutTarget].
+type RollbackState string
+
+// Rollback states.
+const (
+	RollbackRunning  RollbackState = "running"
+	RollbackRestored RollbackState = "restored"
+	RollbackFailed   RollbackState = "failed"
+)

@@ -1,0 +1,526 @@
+package workflow
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/selector"
+)
+
+// A step with an "agents" field is a loop whose items, called targets, are agent IDs. It differs
+// from a foreach loop in these ways:
+//   - Targets start in batches, and a batch starts only when the previous one has finished.
+//   - A gate, which is a list of ordinary steps, can run between batches.
+//   - A target whose agent is offline fails, is skipped or is set aside until the agent connects.
+//   - Exceeding a budget never interrupts a running target, which would leave a machine half changed.
+//
+// A target is due if it has no row yet, or if it did not succeed in an earlier round. Each retry
+// begins a new round.
+
+// maxNamedAgents is the number of agents that an error message names.
+const maxNamedAgents = 10
+
+// startRollout evaluates the options of s, and records them with its targets.
+func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
+	o := defaultRolloutOptions()
+	for _, option := range s.loop.options {
+		value, evalErr := option.value.render(ev.scopeFor(s))
+		if evalErr != nil {
+			return evalErr
+		}
+		if problem := o.set(option.name, value); problem != "" {
+			return evalErrorf("agents.%s is %.100s, but %s", option.name, value, problem)
+		}
+	}
+	if problem := o.checkForStep(s); problem != "" {
+		return evalErrorf("%s", problem)
+	}
+	agents, evalErr := ev.selectAgents(s)
+	if evalErr != nil {
+		return evalErr
+	}
+	targets, r := o.plan(agents)
+	ids := make([]string, len(targets))
+	for i, a := range targets {
+		ids[i] = a.ID
+	}
+	raw, err := json.Marshal(ids)
+	if err != nil || len(raw) > job.MaxStepOutputBytes {
+		return &evalError{kind: "too_many_agents", message: fmt.Sprintf("the selector matches %d agents, which is too many for one step; use a narrower selector", len(ids))}
+	}
+	ev.putItem(s.id, model.ItemListRunItemNumber, model.RunItem{Output: raw})
+	st.Loop = &model.LoopProgress{Total: int64(len(ids)), NextItem: 1, Rollout: r}
+	return nil
+}
+
+// selectAgents returns the registered agents that match the selectors of s, sorted by ID.
+func (ev *evaluator) selectAgents(s *step) ([]*model.Agent, *evalError) {
+	ids, text, evalErr := ev.matchAgents(s, s.loop.agentSelector, "agents")
+	if evalErr != nil {
+		return nil, evalErr
+	}
+	description, eligible := fmt.Sprintf("the selector %q", text), ids
+	if s.loop.requires != nil {
+		if eligible, text, evalErr = ev.matchAgents(s, s.loop.requires, "requires"); evalErr != nil {
+			return nil, evalErr
+		}
+		description = fmt.Sprintf("both %s and the requires option %q", description, text)
+	}
+	var agents []*model.Agent
+	for _, id := range ids {
+		if _, found := slices.BinarySearch(eligible, id); !found {
+			continue
+		}
+		if a := ev.env.Agent(id); a != nil {
+			agents = append(agents, a)
+		}
+	}
+	if len(agents) == 0 {
+		return nil, &evalError{kind: "no_agents", message: "no agent matches " + description}
+	}
+	return agents, nil
+}
+
+// matchAgents evaluates the selector in the named field of a step. It returns the sorted IDs of the
+// matching agents and the text of the selector.
+func (ev *evaluator) matchAgents(s *step, t *template, field string) (ids []string, text string, evalErr *evalError) {
+	if text, evalErr = renderSelector(t, ev.scopeFor(s), field); evalErr != nil {
+		return nil, "", evalErr
+	}
+	if len(text) > selector.MaxSelectorBytes {
+		return nil, "", evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
+	}
+	ids = slices.Sorted(slices.Values(ev.env.MatchingAgentIDs(text)))
+	if len(ids) == 0 && inlineBudget(ev.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway
+		if _, err := selector.Parse(text); err != nil {
+			return nil, "", evalErrorf("the selector %q %v", text, err)
+		}
+	}
+	ev.transitionBudget.Spend(yieldAfterCost / 4) // charge for matching the selector against every agent
+	return ids, text, nil
+}
+
+// runsPerAgent reports whether the items of s are agents. It is also true for the compensation of
+// such a step.
+func (s *step) runsPerAgent() bool { return s.loop != nil && s.loop.perAgent }
+
+// targetID returns the agent of item n in a list of targets, or "" if the list could not be read.
+func targetID(targets *jsonArray, n int64) (id string) {
+	if n <= int64(len(targets.elementOffsets)) {
+		id, _ = decodeJSONString(targets.elementAt(int(n - 1)))
+	}
+	return id
+}
+
+// agent returns the target to which the scope belongs, or nil if there is none.
+func (sc *evalScope) agent() *model.RunAgent {
+	if !sc.inOwnLoop || !sc.step.runsPerAgent() {
+		return sc.run.Agent
+	}
+	target := new(model.RunAgent)
+	target.ID, _ = decodeJSONString(sc.loopItem)
+	if a := sc.env.Agent(target.ID); a != nil {
+		target.Labels = a.AllLabels()
+	}
+	return target
+}
+
+// pinnedAgent returns the agent on which the work of s must run, or nil if it may run anywhere.
+func (sc *evalScope) pinnedAgent(s *step) *model.RunAgent {
+	if s.unpinned {
+		return nil
+	}
+	return sc.agent()
+}
+
+// isOverBudget reports whether too many targets have failed or were unreachable. A target's failed
+// rollback is never tolerated.
+func isOverBudget(st *model.RunStep) bool {
+	l, r := st.Loop, st.Loop.Rollout
+	return l.Failed-r.ExcusedFailed > r.Tolerated || l.Unreachable-r.ExcusedUnreachable > r.ToleratedUnreachable || isFailedRollback(st.Error)
+}
+
+// mayStartTargets reports whether nothing has ended the rollout early.
+func (s *step) mayStartTargets(st *model.RunStep) bool {
+	return !st.Flags.Has(model.SucceededEarly) && (s.inFinally || !isOverBudget(st))
+}
+
+// advanceRollout advances the gate and starts the targets of s. It ends the step when nothing is left
+// to do.
+func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
+	for again := true; again; {
+		if ev.stepState(s).Loop.Rollout.InGate && !ev.advanceGate(s, stop) {
+			return
+		}
+		again = stop.level == 0 && ev.startTargets(s)
+	}
+	st := ev.stepState(s)
+	l := st.Loop
+	remaining, exited := l.UnstartedCount()+l.Waiting, st.Flags.Has(model.SucceededEarly)
+	switch {
+	case l.Running > 0:
+		if exited {
+			stop = stop.atLeast(model.StopCancel, "a succeed step ended the run")
+		}
+		ev.stopWork(s, stop)
+	case stop.level == 0 && remaining > 0 && s.mayStartTargets(st):
+	case isOverBudget(st) && l.Rollout.PauseOverBudget && stop.level == 0 && !exited && !isFailedRollback(st.Error):
+		ev.pauseOverBudget(s)
+	case isOverBudget(st):
+		ev.failStep(s, job.StepFailed, budgetError(s, st))
+	case !exited && remaining+l.Cancelled > 0, l.Rollout.AwaitsResume && stop.level > 0:
+		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
+	case !l.Rollout.AwaitsResume || !ev.isPaused():
+		ev.endStep(s, job.StepCompleted, nil)
+	}
+}
+
+// budgetError returns the error of a rollout that is over budget.
+func budgetError(s *step, st *model.RunStep) *job.RunError {
+	l, r := st.Loop, st.Loop.Rollout
+	if l.Failed-r.ExcusedFailed > r.Tolerated || isFailedRollback(st.Error) {
+		return st.Error
+	}
+	return &job.RunError{Step: s.id, Agent: r.NamedAgents[0], Kind: model.AgentUnreachableErrorKind, Message: fmt.Sprintf(
+		"%d of %d agents are unreachable, but the step tolerates %d: %s; connect or remove them, or set the offline option to skip or wait",
+		l.Unreachable-r.ExcusedUnreachable, l.Total, r.ToleratedUnreachable, listAgents(r, l.Unreachable-r.ExcusedUnreachable))}
+}
+
+func nameAgent(r *model.Rollout, id string) {
+	if len(r.NamedAgents) < maxNamedAgents {
+		r.NamedAgents = append(slices.Clip(r.NamedAgents), id)
+	}
+}
+
+// listAgents formats the named agents of r, which are the first of count agents.
+func listAgents(r *model.Rollout, count int64) string {
+	text := strings.Join(r.NamedAgents, ", ")
+	if more := count - int64(len(r.NamedAgents)); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// pauseOverBudget pauses the run, and gives the rollout a new budget for when the run resumes. In a
+// loop iteration, it pauses the run that the user can resume.
+func (ev *evaluator) pauseOverBudget(s *step) {
+	if ev.isPaused() { // resuming an unrelated pause must not accept these failures
+		return
+	}
+	st := ev.mutableStep(s)
+	m := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage("step " + s.id + " exceeded its budget: " + budgetError(s, st).Message)}
+	r := st.Loop.Rollout
+	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents, r.AwaitsResume, st.Error = st.Loop.Failed, st.Loop.Unreachable, nil, true, nil
+	if ev.def.isLoopBody() {
+		ev.send(ev.rootView().run.ID, m)
+		m.Run = ev.run.Parent.Run
+	}
+	ev.pause(&m)
+	ev.startsEnabled = false
+}
+
+// advanceGate advances the steps between two batches. It returns true once they have finished without
+// a failure.
+func (ev *evaluator) advanceGate(s *step, stop stopRequest) bool {
+	switch list := ev.advanceLists(s.gate(), stop); {
+	case list.open:
+	case list.failure != nil:
+		ev.failStep(s, job.StepFailed, list.failure.Error)
+	case list.stopped:
+		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
+	default:
+		st := ev.mutableStep(s)
+		st.Loop.Rollout.InGate, st.Loop.Rollout.NeedsGate = false, false
+		st.EventCursor = laterCursor(st.EventCursor, ev.latestEventCursor(s.gate()))
+		return true
+	}
+	return false
+}
+
+// isWaitingForBatch reports whether startTargets can do nothing until a running target ends.
+func isWaitingForBatch(l *model.LoopProgress) bool {
+	return l.Running > 0 && l.Rollout.BatchRoom == 0
+}
+
+// startTargets starts the due targets that fit into the current batch, and handles the offline ones.
+// It returns true if it has started the gate instead.
+func (ev *evaluator) startTargets(s *step) (startedGate bool) {
+	if st := ev.stepState(s); st.Loop.UnstartedCount() == 0 || isWaitingForBatch(st.Loop) || !s.mayStartTargets(st) || !ev.mayStart() {
+		return false
+	}
+	st, targets := ev.mutableStep(s), ev.loopItems(s)
+	l, r := st.Loop, st.Loop.Rollout
+	r.AwaitsResume = false
+	var members []int64 // the current batch, read when the first target starts
+	for l.UnstartedCount() > 0 && ev.mayStart() {
+		cursor, earlier := &l.NextItem, (*model.RunItem)(nil)
+		if l.UnstartedCount() > l.Total-l.NextItem+1 && l.RetryFromItem < l.NextItem {
+			cursor, earlier = &l.RetryFromItem, ev.scanItem(s.id, l.RetryFromItem)
+			if earlier == nil || !isDue(earlier, r) {
+				*cursor++
+				continue
+			}
+		}
+		n, id := *cursor, targetID(targets, *cursor)
+		if a := ev.env.Agent(id); !canStartOn(r, a) {
+			*cursor++
+			ev.setAsideTarget(s, n, id, a, earlier)
+			continue
+		}
+		if !s.mayStartTargets(st) {
+			break
+		}
+		// A retry restarts failed targets without the gate, which might never pass otherwise. Other
+		// targets must not join that batch.
+		if r.SkipsGate && (earlier == nil || !hasRun(earlier)) {
+			r.SkipsGate, r.BatchRoom = false, 0
+		}
+		if r.BatchRoom == 0 {
+			if l.Running > 0 {
+				break
+			}
+			if r.InGate = r.NeedsGate && s.gate() != nil && (!r.SkipsGate || r.BatchesInRound > 0); r.InGate {
+				ev.clearLists(s.gate())
+				break
+			}
+			ev.putBatch(s, r.Batch, members)
+			r.BeginBatch()
+			members = []int64{}
+		} else if members == nil {
+			members = ev.batchMembers(s, r.Batch)
+		}
+		*cursor++
+		if earlier != nil {
+			members = slices.DeleteFunc(members, func(member int64) bool { return member == n })
+		}
+		r.BatchRoom, members = r.BatchRoom-1, append(members, n)
+		ev.restartItem(s, targets, n, earlier)
+	}
+	ev.putBatch(s, r.Batch, members)
+	return r.InGate
+}
+
+// isDue reports whether a target that has a row must start again.
+func isDue(row *model.RunItem, r *model.Rollout) bool {
+	return row.Round < r.Round && row.State != job.StepCompleted && row.State != job.StepRunning
+}
+
+// hasRun reports whether a target's latest try did any work.
+func hasRun(row *model.RunItem) bool {
+	return row.Error == nil || row.Error.Kind != model.AgentUnreachableErrorKind
+}
+
+func offlineItemState(r *model.Rollout) job.RunStepState {
+	switch r.Offline {
+	case skipOffline:
+		return job.StepSkipped
+	case waitOffline:
+		return job.StepWaiting
+	}
+	return job.StepFailed
+}
+
+func offlineError(id string, a *model.Agent) *job.RunError {
+	text := "the agent is no longer registered"
+	if a != nil {
+		text = "the agent's status is " + a.Status.String()
+	}
+	return &job.RunError{Agent: id, Kind: model.AgentUnreachableErrorKind, Message: text}
+}
+
+// setAsideTarget records that target n is offline. earlier is its row from an earlier try, or nil.
+func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent, earlier *model.RunItem) {
+	r := ev.stepState(s).Loop.Rollout
+	row := *cmp.Or(earlier, new(model.RunItem)) // keep what a rollback or a retry needs
+	row.State, row.Error = offlineItemState(r), offlineError(id, a)
+	if a == nil && r.Round > 1 { // removing an agent is how an operator lets a retry continue without it
+		row.State = job.StepSkipped
+	}
+	row.Error.Step, row.Error.Item = s.id, n
+	ev.countOfflineTarget(s, n, row)
+	ev.startsLeft--
+}
+
+func (ev *evaluator) countOfflineTarget(s *step, n int64, row model.RunItem) {
+	l := ev.mutableStep(s).Loop
+	row.Round, row.FinishedAt = l.Rollout.Round, ev.now
+	switch row.State {
+	case job.StepSkipped:
+		l.Skipped++
+	case job.StepWaiting:
+		l.Waiting++
+		row.FinishedAt = 0
+	default:
+		l.Unreachable++
+		nameAgent(l.Rollout, row.Error.Agent)
+	}
+	ev.putItem(s.id, n, row)
+}
+
+// endTarget stores the result of target n of s, which may be a compensation.
+func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
+	st := ev.mutableStep(s)
+	l, r := st.Loop, st.Loop.Rollout
+	if l.Running == 0 && l.UnstartedCount() <= 1 { // the last due target has ended, so a late agent begins a new batch
+		r.BatchRoom = 0
+	}
+	if result.Round = r.Round; result.Error == nil {
+		ev.countItem(s, n, result)
+		return
+	}
+	id := targetID(ev.loopItems(cmp.Or(s.compensatedStep, s)), n)
+	result.Error = new(*result.Error)
+	if e := result.Error; e.Agent == "" {
+		if e.Agent = id; s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
+			result.State = offlineItemState(r)
+			ev.countOfflineTarget(s, n, result)
+			return
+		}
+	} else if e.Kind == model.AgentUnreachableErrorKind { // a nested rollout failed, but this target's own agent was reachable
+		e.Kind = job.StepFailed.String()
+	}
+	if s.compensatedStep != nil {
+		nameAgent(r, id)
+	}
+	first := st.Error
+	if ev.countItem(s, n, result); st.Error != first {
+		st.Error = new(*st.Error)
+		st.Error.Message = "agent " + id + ": " + st.Error.Message
+	}
+}
+
+// handleTargetOnline makes a waiting target due.
+func (ev *evaluator) handleTargetOnline(m *model.RunMessage) {
+	s := ev.def.ownStep(m.Step)
+	if s == nil {
+		return
+	}
+	if st := ev.stepState(s); st == nil || st.State != job.StepRunning || st.InHandler() || st.AttemptID != m.AttemptID || m.Item >= st.Loop.NextItem {
+		return
+	}
+	stored := ev.scanItem(s.id, m.Item)
+	if stored == nil || stored.State != job.StepWaiting || stored.Round != ev.stepState(s).Loop.Rollout.Round {
+		return
+	}
+	l, row := ev.mutableStep(s).Loop, *stored
+	if l.UnstartedCount() == l.Total-l.NextItem+1 || m.Item < l.RetryFromItem { // no earlier item is due
+		l.RetryFromItem = m.Item
+	}
+	l.Waiting, row.Round = l.Waiting-1, 0
+	ev.putItem(s.id, m.Item, row)
+}
+
+// noteLostAgent changes the error of a target's run from "unreachable" to "lost" if the run had
+// already done some work. The rollout then counts the target as a failure, because that work may be
+// the reason why the agent is gone.
+func (ev *evaluator) noteLostAgent() {
+	e := ev.status.Error
+	if e == nil || e.Kind != model.AgentUnreachableErrorKind || e.Agent != "" {
+		return
+	}
+	if slices.ContainsFunc(ev.def.steps, func(s *step) bool {
+		st := ev.stepState(s)
+		if st == nil || st.StartCount == 0 || s.inFinally || s.kind != "job" && !s.runsOnLeader() && !s.startsRuns() {
+			return false
+		}
+		cause := cmp.Or(st.CaughtError, st.Error)
+		return st.Repetitions > 0 || st.Loop != nil && st.Loop.Completed > 0 || cause == nil || cause.Kind != e.Kind && cause.Kind != stoppedErrorKind
+	}) {
+		ev.status.Error = new(*e)
+		ev.status.Error.Kind = model.AgentLostErrorKind
+	}
+}
+
+// batchRowStep returns the Step key of the rows that list the item numbers of each batch.
+func (s *step) batchRowStep() string { return s.id + ".batch" }
+
+// putBatch stores the members of a batch, unless there are none.
+func (ev *evaluator) putBatch(s *step, batch int64, members []int64) {
+	if len(members) > 0 {
+		raw, _ := json.Marshal(members) //nolint:errchkjson // integers can always be encoded
+		ev.putItem(s.batchRowStep(), batch, model.RunItem{State: job.StepCompleted, Output: raw})
+	}
+}
+
+// batchMembers returns the item numbers of a batch, in the order in which they started.
+func (v *runView) batchMembers(s *step, batch int64) []int64 {
+	return decodeBatch(v.scanItem(s.batchRowStep(), batch))
+}
+
+func decodeBatch(row *model.RunItem) (members []int64) {
+	if row != nil {
+		_ = json.Unmarshal(row.Output, &members) // putBatch wrote it
+	}
+	return members
+}
+
+// compensateBatches starts the compensations of the targets of s, newest batch first and one batch
+// at a time. It reports whether it has started all of them.
+//
+// In the compensation's state, Rollout.Batch is the current batch and NextItem counts its visited members.
+func (ev *evaluator) compensateBatches(s *step) bool {
+	u := s.compensation
+	var members []int64
+	var targets *jsonArray
+	for l := ev.stepState(u).Loop; l.UnstartedCount() > 0 && l.Rollout.Batch > 0; {
+		if l.NextItem == 0 && l.Running > 0 || !ev.mayStart() {
+			return false
+		}
+		if l = ev.mutableStep(u).Loop; targets == nil {
+			targets = ev.loopItems(s)
+		}
+		if members == nil {
+			members = ev.batchMembers(s, l.Rollout.Batch)
+		}
+		if l.NextItem++; l.NextItem <= int64(len(members)) {
+			// A retried target is in several batches, and only the newest one counts.
+			n := members[int64(len(members))-l.NextItem]
+			if earlier := ev.scanItem(u.id, n); earlier == nil || earlier.Round < l.Rollout.Round {
+				ev.compensateItem(s, ev.itemScope(s, targets, n))
+			}
+		}
+		if l.NextItem >= int64(len(members)) {
+			l.Rollout.Batch, l.NextItem, members = l.Rollout.Batch-1, 0, nil
+		}
+	}
+	return true
+}
+
+// reopenRollout begins a new round, in which the targets that did not succeed start again.
+func (ev *evaluator) reopenRollout(s *step, l *model.LoopProgress) {
+	r := l.Rollout
+	l.Unreachable, l.Skipped, l.Waiting = 0, 0, 0
+	r.Round, r.BatchesInRound, r.BatchRoom, r.SkipsGate = r.Round+1, 0, 0, true
+	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents, r.AwaitsResume = 0, 0, nil, false
+	if s.compensatedStep != nil {
+		r.Batch, l.NextItem = ev.stepState(s.compensatedStep).Loop.Rollout.Batch, 0
+	} else if r.InGate {
+		ev.reopenLists(s.gate())
+	}
+}
+
+// reopenCompletedRollout prepares a completed run to retry the targets that did not succeed in one
+// rollout. That is the step with the given ID or, if the ID is "", the first with such targets. The
+// steps that follow the rollout keep their results.
+func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
+	for _, s := range ev.def.steps {
+		st := ev.stepState(s)
+		if st == nil || st.Loop == nil || !s.runsPerAgent() || s.inFinally || s.inGate || id != "" && id != s.id {
+			continue
+		}
+		if st.State == job.StepCompleted && st.Catch == 0 && !succeededEarly(st) && st.Loop.Completed < st.Loop.Total {
+			for ; s != nil; s = s.parentGroup {
+				ev.markInterrupted(s)
+			}
+			ev.status.Output, ev.status.OutputOmitted = nil, false
+			return nil
+		}
+	}
+	return job.Errorf(job.Conflict, "wrong_state", "run %d has completed and cannot be retried", ev.run.ID).
+		WithHint("a completed run can be retried only if an agents step has targets that did not succeed; start a new run instead")
+}

@@ -1,0 +1,297 @@
+package workflow
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/yamldoc"
+	"go.yaml.in/yaml/v3"
+)
+
+// The values of the "offline" option.
+const (
+	failOffline = "fail"
+	skipOffline = "skip"
+	waitOffline = "wait"
+)
+
+// maxBatchSizes limits the length of the "batch" list.
+const maxBatchSizes = 100
+
+// rolloutOptions holds the evaluated options of an "agents" field, except "match" and "between".
+type rolloutOptions struct {
+	target, tolerate, tolerateUnreachable countOrPercent
+	batch                                 []countOrPercent
+	spread, lock, offline                 string
+	pauseOverBudget                       bool
+	unreachableAfter                      job.Duration
+}
+
+var rolloutOptionNames = []string{"target", "batch", "spread", "offline", "unreachable_after", "tolerate", "tolerate_unreachable", "on_budget_exceeded", "lock"}
+
+// optionTemplate is one of rolloutOptionNames with its value.
+type optionTemplate struct {
+	name  string
+	value *template
+}
+
+func defaultRolloutOptions() *rolloutOptions {
+	all := countOrPercent{percent: 100}
+	return &rolloutOptions{target: all, batch: []countOrPercent{all}, offline: failOffline, unreachableAfter: 5 * job.Minute}
+}
+
+// set validates and stores one option. It returns a problem that completes a sentence about the
+// option, or "".
+func (o *rolloutOptions) set(name string, value job.JSON) (problem string) {
+	text, isString := decodeJSONString(value)
+	switch name {
+	case "target":
+		o.target, problem = parseAgentCount(value, false)
+	case "tolerate":
+		o.tolerate, problem = parseAgentCount(value, true)
+	case "tolerate_unreachable":
+		o.tolerateUnreachable, problem = parseAgentCount(value, true)
+	case "batch":
+		o.batch, problem = parseBatchSizes(value)
+	case "spread":
+		if o.spread = text; !isString {
+			return "must be the name of a label, such as zone"
+		}
+	case "lock":
+		o.lock, problem = text, job.ValidateName(text)
+	case "offline":
+		if o.offline = text; text != failOffline && text != skipOffline && text != waitOffline {
+			return "must be fail, skip or wait"
+		}
+	case "on_budget_exceeded":
+		if o.pauseOverBudget = text == "pause"; text != "fail" && text != "pause" {
+			return `must be fail or pause; to roll back, use fail and set the workflow's "on_failure" to compensate`
+		}
+	case "unreachable_after":
+		var err error
+		if o.unreachableAfter, err = job.ParseDuration(text); err != nil || o.unreachableAfter <= 0 {
+			return "must be a positive duration, such as 5m"
+		}
+	}
+	return problem
+}
+
+func parseAgentCount(value job.JSON, mayBeZero bool) (countOrPercent, string) {
+	text, isString := decodeJSONString(value)
+	if !isString {
+		text = string(value)
+	}
+	count, ok := parseCountOrPercent(text)
+	switch {
+	case !ok:
+		return count, "must be a count or a percentage, such as 3 or 5%"
+	case count == countOrPercent{} && !mayBeZero:
+		return count, `must be greater than zero; to turn the step off, use "if"`
+	}
+	return count, ""
+}
+
+func parseBatchSizes(value job.JSON) (sizes []countOrPercent, problem string) {
+	if jsonKind(value) != '[' {
+		value = slices.Concat([]byte("["), value, []byte("]"))
+	}
+	list, _ := indexJSONArray(value)
+	if n := len(list.elementOffsets); n == 0 || n > maxBatchSizes {
+		return nil, fmt.Sprintf("must be a size or a list of 1 to %d sizes, such as [1, 10%%, 50%%]", maxBatchSizes)
+	}
+	for i := range list.elementOffsets {
+		size, problem := parseAgentCount(list.elementAt(i), false)
+		if problem != "" {
+			return nil, problem
+		}
+		sizes = append(sizes, size)
+	}
+	return sizes, ""
+}
+
+func parseCountOrPercent(text string) (countOrPercent, bool) {
+	if before, ok := strings.CutSuffix(text, "%"); ok {
+		f, err := strconv.ParseFloat(before, 64)
+		return countOrPercent{percent: f}, err == nil && f >= 0 && f <= 100
+	}
+	v, err := strconv.ParseInt(text, 10, 64)
+	return countOrPercent{count: v}, err == nil && v >= 0
+}
+
+// checkForStep returns a sentence if s cannot have these options, or "".
+func (o *rolloutOptions) checkForStep(s *step) string {
+	if s.inFinally && (o.offline == waitOffline || o.pauseOverBudget) {
+		return "a step in finally cannot use offline: wait or on_budget_exceeded: pause, because it cannot be cancelled"
+	}
+	return ""
+}
+
+// readAgents parses the "agents" field of the step n into s.loop.
+func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
+	l, at := s.loop, exprContext{step: s}
+	l.perAgent, p.rootDef.isRollout = true, true
+	if v := cmp.Or(mappingValue(n, "requires"), mappingValue(p.jobDefaults, "requires")); s.kind == "job" && v != nil && v.Tag != "!!null" {
+		l.requires = p.readSelector(yamldoc.StringifyScalars(v), at, joinPath(path, "requires"))
+	}
+	if path = joinPath(path, "agents"); agents.Kind == yaml.ScalarNode {
+		l.agentSelector = p.readSelector(agents, at, path)
+		return
+	}
+	l.agentSelector = &template{parts: []templatePart{{literalJSON: []byte(`""`)}}}
+	constants := defaultRolloutOptions()
+	p.forEachField(agents, path, "agents", append([]string{"match", "between"}, rolloutOptionNames...), func(name string, v *yaml.Node, path string) bool {
+		switch {
+		case name == "match":
+			l.agentSelector = p.readSelector(v, at, path)
+		case name == "between":
+			p.readGate(s, v, path)
+		case name == "lock" && s.kind != "steps":
+			p.errorf(v, path, `"lock" requires a "steps" group; move the %s into "steps"`, s.kind)
+		default:
+			value := p.readTemplate(v, at, path)
+			l.options = append(l.options, optionTemplate{name, value})
+			if raw, ok := value.constantValue(); ok {
+				if problem := constants.set(name, raw); problem != "" {
+					p.errorf(v, path, "%s %s", path, problem)
+				}
+			}
+		}
+		return true
+	})
+	if problem := constants.checkForStep(s); problem != "" {
+		p.errorf(agents, path, "%s", problem)
+	}
+}
+
+// readGate parses the steps that run between the batches of s.
+func (p *parser) readGate(s *step, n *yaml.Node, path string) {
+	outer := p.inGate
+	p.inGate = true
+	s.loop.gate = []branch{p.readStepList(n, path, s.id+"_between")}
+	p.inGate = outer
+	s.loop.gate[0].name = "between batches"
+	p.linkStepsAndNeeds(&s.loop.gate[0], s, 0, n)
+}
+
+// gate returns the steps that run between the batches of s, as at most one list.
+func (s *step) gate() []branch {
+	if s.loop == nil {
+		return nil
+	}
+	return s.loop.gate
+}
+
+// enclosingGateOwner returns the innermost step whose gate contains s, or nil.
+func enclosingGateOwner(s *step) *step {
+	for ; s != nil; s = s.enclosingStep() {
+		if group := s.parentGroup; group != nil && len(group.gate()) > 0 && s.containingList == &group.gate()[0] {
+			return group
+		}
+	}
+	return nil
+}
+
+// plan chooses and orders the targets among the matching agents, which must be sorted by ID. It also
+// returns the initial state of the rollout.
+//
+// Offline agents come first, so that they count toward the budget before any work starts.
+func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rollout) {
+	r := &model.Rollout{Offline: o.offline, UnreachableAfter: o.unreachableAfter, PauseOverBudget: o.pauseOverBudget, Lock: o.lock, Round: 1}
+	var online, offline []*model.Agent
+	for _, a := range agents {
+		if canStartOn(r, a) {
+			online = append(online, a)
+		} else {
+			offline = append(offline, a)
+		}
+	}
+	total := min(int64(len(agents)), o.target.ceilOf(int64(len(agents))))
+	online = spreadAcross(o.spread, online)[:min(total, int64(len(online)))]
+	offline = offline[:total-int64(len(online))]
+
+	// Percentages refer to the targets that are expected to run.
+	base := int64(len(online))
+	if o.offline == waitOffline {
+		base = total
+	}
+	for _, size := range o.batch {
+		r.BatchSizes = append(r.BatchSizes, max(size.ceilOf(base), 1))
+	}
+	r.Tolerated, r.ToleratedUnreachable = o.tolerate.floorOf(base), o.tolerateUnreachable.floorOf(total)
+	return append(offline, online...), r
+}
+
+// canStartOn reports whether work can start on an agent, which is nil if it is not registered. An
+// agent that is expected to reconnect counts, unless the rollout can set it aside until it does.
+func canStartOn(r *model.Rollout, a *model.Agent) bool {
+	return a != nil && (a.Status == job.AgentReady || a.Available() && r.Offline != waitOffline)
+}
+
+// spreadAcross orders agents so that each value of a label has about the same share of every
+// stretch of the list. Agents without the label form one group.
+func spreadAcross(label string, agents []*model.Agent) []*model.Agent {
+	if label == "" {
+		return agents
+	}
+	groups := make(map[string][]*model.Agent)
+	for _, a := range agents {
+		value, _ := a.AllLabels().Get(label)
+		groups[value] = append(groups[value], a)
+	}
+	position := make(map[*model.Agent]float64, len(agents))
+	for _, group := range groups {
+		for i, a := range group {
+			position[a] = (float64(i) + 0.5) / float64(len(group))
+		}
+	}
+	slices.SortStableFunc(agents, func(a, b *model.Agent) int {
+		valueA, _ := a.AllLabels().Get(label)
+		valueB, _ := b.AllLabels().Get(label)
+		return cmp.Or(cmp.Compare(position[a], position[b]), cmp.Compare(valueA, valueB))
+	})
+	return agents
+}
+
+// PlanRollout returns the targets that an "agents" step would choose among the given agents, with
+// their batches. options is the JSON form of the "agents" field; "match" and "between" are ignored.
+// A target is pending if it would start, and otherwise has the state that the "offline" option gives it.
+func PlanRollout(options job.JSON, agents []*model.Agent) ([]api.RolloutTarget, error) {
+	o := defaultRolloutOptions()
+	for _, name := range rolloutOptionNames {
+		if value, ok := jsonField(options, name); ok {
+			if problem := o.set(name, value); problem != "" {
+				return nil, job.Errorf(job.Invalid, "invalid_rollout", "%s %s", name, problem)
+			}
+		}
+	}
+	chosen, r := o.plan(slices.SortedFunc(slices.Values(agents), func(a, b *model.Agent) int { return cmp.Compare(a.ID, b.ID) }))
+	targets := make([]api.RolloutTarget, len(chosen))
+	for i, a := range chosen {
+		if targets[i] = (api.RolloutTarget{Agent: a.ID, State: api.TargetPending}); !canStartOn(r, a) {
+			row := model.RunItem{State: offlineItemState(r), Error: offlineError(a.ID, a)}
+			targets[i].State, targets[i].Error = targetState(&row, false), row.Error
+		}
+	}
+	planBatches(*r, targets)
+	return targets, nil
+}
+
+// planBatches sets the batch in which each pending target will start, if no agent goes offline.
+func planBatches(r model.Rollout, targets []api.RolloutTarget) {
+	for i := range targets {
+		if targets[i].State != api.TargetPending {
+			continue
+		}
+		if r.BatchRoom == 0 {
+			r.BeginBatch()
+		}
+		r.BatchRoom--
+		targets[i].Batch = r.Batch
+	}
+}

@@ -1,0 +1,205 @@
+package workflow
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// IsRollout reports whether the workflow has a step with an "agents" field, other than a call.
+func (d *Definition) IsRollout() bool { return d.root.isRollout }
+
+// Targets returns the targets of a run's step with an "agents" field, in the order in which they were
+// planned. If stepID is "", it uses the latest such step to have started. The list is empty if the step
+// has not chosen its targets.
+func (d *Definition) Targets(r *model.Run, w Env, stepID string) (*api.RolloutTargets, *job.Error) {
+	v := newRunView(d, r, w)
+	var s *step
+	for _, x := range d.steps {
+		if !x.runsPerAgent() || x.compensatedStep != nil {
+			continue
+		}
+		if x.id == stepID || stepID == "" && !x.inGate && (s == nil || !x.inFinally && v.stepState(x) != nil && v.stepState(x).Loop != nil) {
+			s = x
+		}
+	}
+	if s == nil {
+		name := "no step"
+		if stepID != "" {
+			name = fmt.Sprintf("no step %.100q", stepID)
+		}
+		return nil, job.Errorf(job.NotFound, "step_not_found", "run %d has %s with an agents field", r.ID, name).
+			WithHint("if the step is in a loop or a child workflow, use the ID of that child run")
+	}
+	result := &api.RolloutTargets{Step: s.id, Targets: []api.RolloutTarget{}}
+	st := v.stepState(s)
+	if st == nil || st.Loop == nil {
+		return result, nil
+	}
+	v.eachTarget(s, func(t api.RolloutTarget, _ *model.RunItem) bool {
+		result.Targets = append(result.Targets, t)
+		return true
+	})
+	if int64(len(result.Targets)) != st.Loop.Total { // a read failed
+		return result, nil
+	}
+	batch := int64(0)
+	v.eachItem(s.batchRowStep(), st.Loop.Rollout.Batch, func(row *model.RunItem) bool {
+		batch++
+		for _, n := range decodeBatch(row) {
+			if n <= st.Loop.Total { // the rows are read later than the run, and a retry may have replaced them
+				result.Targets[n-1].Batch = batch
+			}
+		}
+		return true
+	})
+	planBatches(*st.Loop.Rollout, result.Targets)
+	if u := s.compensation; u != nil && v.stepState(u) != nil {
+		addRollbackResults(w, u, result.Targets)
+	}
+	return result, nil
+}
+
+func addRollbackResults(w Env, u *step, targets []api.RolloutTarget) {
+	w.EachItem(u.id, 0, func(row *model.RunItem) bool {
+		switch t := &targets[row.Item-1]; row.State {
+		case job.StepRunning:
+			t.Rollback = api.RollbackRunning
+		case job.StepCompleted:
+			t.Rollback = api.RollbackRestored
+		default:
+			t.Rollback, t.RollbackError = api.RollbackFailed, row.Error
+		}
+		return true
+	})
+}
+
+// targetList returns the agent IDs that s, a rollout that has started, has recorded.
+func (v *runView) targetList(s *step) *jsonArray {
+	var list jsonArray
+	if row := v.scanItem(s.id, model.ItemListRunItemNumber); row != nil {
+		list, _ = indexJSONArray(row.Output)
+	}
+	return &list
+}
+
+// eachTarget calls f for each target of s, until f returns false. The row is nil if the target has
+// none. It does not set the target's batch or rollback.
+func (v *runView) eachTarget(s *step, f func(api.RolloutTarget, *model.RunItem) bool) {
+	st, ids, n := v.stepState(s), v.targetList(s), int64(0)
+	ended := st.State.Ended() || st.InHandler()
+	v.eachItem(s.id, int64(len(ids.elementOffsets)), func(row *model.RunItem) bool {
+		n++
+		t := api.RolloutTarget{Agent: targetID(ids, n), State: api.TargetPending}
+		switch {
+		case n < st.Loop.NextItem && row != nil:
+			if t.Job, t.Run = row.Job, row.Child; ended || !isDue(row, st.Loop.Rollout) {
+				t.State, t.Error = targetState(row, ended), row.Error
+			}
+			return f(t, row)
+		case ended:
+			t.State, t.Error = api.TargetSkipped, stoppedError(s, "the step ended before the agent's turn")
+		}
+		return f(t, nil)
+	})
+}
+
+// targetState returns the state of a target that has a row. ended is true if the rollout has ended.
+func targetState(row *model.RunItem, ended bool) api.TargetState {
+	switch {
+	case row.State == job.StepCompleted:
+		return api.TargetSucceeded
+	case row.State == job.StepRunning:
+		return api.TargetRunning
+	case row.State == job.StepSkipped:
+		return api.TargetSkipped
+	case row.State == job.StepWaiting && !ended:
+		return api.TargetWaiting
+	case !hasRun(row):
+		return api.TargetUnreachable
+	case row.Error != nil && slices.Contains([]string{model.AgentLostErrorKind, "lost", "unknown"}, row.Error.Kind):
+		return api.TargetUnknown
+	}
+	return api.TargetFailed
+}
+
+// targetResults returns the value of steps.ID.agents, an object that maps each agent ID to the
+// target's state, output and error.
+func (v *runView) targetResults(s *step) (job.JSON, *evalError) {
+	l := v.stepState(s).Loop
+	if l == nil {
+		return job.JSON("{}"), nil
+	}
+	var object []byte
+	fits := l.Total <= maxCombinedItems && v.transitionBudget.Spend(2*combineItemCost*int(l.Total))
+	if fits {
+		v.eachTarget(s, func(t api.RolloutTarget, row *model.RunItem) bool {
+			output, evalErr := itemOutput(s, row)
+			failure := jsonNull
+			if t.Error != nil {
+				failure = errorJSON(t.Error)
+			}
+			object = appendField(object, t.Agent, fmt.Appendf(nil, `{"state":%q,"output":%s,"error":%s}`, t.State, output, failure))
+			fits = evalErr == nil && len(object) <= maxCombinedOutputBytes && v.transitionBudget.Spend(itemResultBytes(row)/scannedBytesPerCostUnit)
+			return fits
+		})
+	}
+	if !fits {
+		return nil, outputTooLarge(s)
+	}
+	return orNull(object), nil
+}
+
+// agentJSON returns the value of the "agent" variable.
+func (sc *evalScope) agentJSON() (job.JSON, *evalError) {
+	a := sc.agent()
+	if a == nil {
+		return nil, evalErrorf(`agent is only available in a step with "agents", and in the steps and workflows that it runs`)
+	}
+	labels, _ := json.Marshal(a.Labels.Map()) //nolint:errchkjson // strings can always be encoded
+	if len(a.Labels) == 0 {
+		labels = []byte("{}")
+	}
+	sc.expressionBudget.Spend(len(labels) / copiedBytesPerCostUnit)
+	return appendField(appendField(nil, "id", appendQuoted(nil, a.ID)), "labels", labels), nil
+}
+
+// batchJSON returns the value of the "batch" variable, which describes the batch before a gate.
+func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
+	s := enclosingGateOwner(sc.step)
+	v := sc.viewOf(s.definition)
+	if v == nil || v.stepState(s) == nil || v.stepState(s).Loop == nil {
+		return nil, errNoEnclosingRun
+	}
+	number, targets, ids := v.stepState(s).Loop.Rollout.Batch, v.targetList(s), []string{}
+	for _, n := range v.batchMembers(s, number) {
+		ids = append(ids, targetID(targets, n))
+	}
+	raw, _ := json.Marshal(map[string]any{"number": number, "agents": ids}) //nolint:errchkjson // as above
+	sc.raiseLimitIfLarge(len(raw))
+	sc.expressionBudget.Spend(len(targets.raw) / scannedBytesPerCostUnit)
+	return raw, nil
+}
+
+// describeRollout returns the sentences that explain an unfinished rollout or its compensation.
+func (v *runView) describeRollout(s *step) string {
+	l := v.stepState(s).Loop
+	text := fmt.Sprintf("%d of %d agents completed, %d failed and %d running", l.Completed, l.Total, l.Failed, l.Running)
+	if s.compensatedStep == nil {
+		text += fmt.Sprintf("; %d unreachable, %d skipped and %d waiting to connect", l.Unreachable, l.Skipped, l.Waiting)
+	}
+	if l.Rollout.InGate {
+		text += fmt.Sprintf(". The steps after batch %d are running", l.Rollout.Batch)
+	}
+	return text + fmt.Sprintf(". To list the agents, use `orrery rollout watch %d`.", v.run.ID) + v.describeFirstRunningItem(s)
+}
+
+// watchedTargets returns the data of the WatchAction of s, a rollout or its compensation.
+func (v *runView) watchedTargets(s *step) *AgentTargets {
+	return &AgentTargets{AgentIDsJSON: v.targetList(cmp.Or(s.compensatedStep, s)).raw, UnreachableAfter: v.stepState(s).Loop.Rollout.UnreachableAfter}
+}
