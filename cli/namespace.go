@@ -133,8 +133,8 @@ func newNamespaceRmCmd(a *app) *cobra.Command {
 		Use:     "rm NAME...",
 		Aliases: []string{"delete"},
 		Short:   "Delete empty namespaces",
-		Long: `Delete namespaces that contain no jobs, schedules, workflows, job types or connected
-agents. Finished jobs also prevent deletion until their retention period ends.`,
+		Long: `Delete namespaces that contain no jobs, schedules, workflows, job types, artifacts or
+connected agents. Finished jobs also prevent deletion until their retention period ends.`,
 		Args: requireArgCount(1, -1, "one or more namespace names"),
 		RunE: a.runEForEachName("namespace %s deleted\n", (*client.Client).DeleteNamespace),
 	}

@@ -60,7 +60,7 @@ Exit codes:
 		{"Workflows:", []*cobra.Command{newWorkflowCmd(a), newRunCmd(a)}},
 		{"Configuration:", []*cobra.Command{newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a)}},
 		{"Monitoring:", []*cobra.Command{newTopCmd(a), newStatsCmd(a), newAgentsCmd(a), newEventsCmd(a)}},
-		{"Remote execution:", []*cobra.Command{newCallCmd(a), newExecCmd(a), newCpCmd(a)}},
+		{"Remote execution:", []*cobra.Command{newCallCmd(a), newExecCmd(a), newCpCmd(a), newArtifactCmd(a)}},
 		{"Cluster administration:", []*cobra.Command{newNamespaceCmd(a), newSettingsCmd(a), newClusterCmd(a), newBackupCmd(a), newRestoreCmd(a), newBenchCmd(a)}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})

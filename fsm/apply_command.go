@@ -82,6 +82,10 @@ var commandHandlers = [...]commandHandler{
 	command.KindDeleteRuns:           handlerWithResult((*entryApplier).deleteRuns),
 	command.KindAdvanceTriggerCursor: handlerWithoutResult((*entryApplier).advanceTriggerCursors),
 	command.KindEmitEvent:            handlerWithResult((*entryApplier).emitCustomEvent),
+	command.KindStartUpload:          handlerWithResult((*entryApplier).startUpload),
+	command.KindAppendUpload:         handlerWithoutResult((*entryApplier).appendUpload),
+	command.KindDeleteArtifact:       handlerWithoutResult((*entryApplier).deleteArtifact),
+	command.KindExpireArtifact:       handlerWithoutResult((*entryApplier).expireArtifact),
 }
 
 // handlerWithResult adapts a function that fills in the result to a commandHandler.

@@ -49,6 +49,11 @@ func countNamespaceResources(s *tables.Set, list []NamespaceInfo) {
 			n.Types++
 		}
 	})
+	s.ArtifactUsage.Each(func(namespace model.Key, u *model.ArtifactUsage) {
+		if n := byName[string(namespace)]; n != nil {
+			n.Artifacts = u.Count
+		}
+	})
 	s.Agents.Each(func(_ model.Key, x *model.Agent) {
 		if n := byName[x.Namespace]; n != nil && !x.Status.Offline() {
 			n.Agents++
@@ -124,6 +129,7 @@ func (n *NamespaceInfo) checkEmpty() *job.Error {
 	addCount(int64(n.Schedules), "schedule")
 	addCount(int64(n.Workflows), "workflow")
 	addCount(int64(n.Types), "type")
+	addCount(n.Artifacts, "artifact")
 	addCount(int64(n.Agents), "connected agent")
 	for _, s := range job.States {
 		addCount(n.Jobs[s], s.String()+" job")
@@ -132,6 +138,6 @@ func (n *NamespaceInfo) checkEmpty() *job.Error {
 		return nil
 	}
 	return job.Errorf(job.Conflict, "namespace_not_empty", "namespace %q is not empty: it contains %s", n.Name, strings.Join(has, ", ")).
-		WithHint("delete its schedules, workflows and types, stop its agents, cancel its waiting jobs and purge its " +
+		WithHint("delete its schedules, workflows, types and artifacts, stop its agents, cancel its waiting jobs and purge its " +
 			"dead-letter queue; other finished jobs are deleted when their retention period ends")
 }

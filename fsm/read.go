@@ -234,6 +234,8 @@ type NamespaceInfo struct {
 	// resources of each kind. Agents includes only connected agents.
 	Jobs                                [10]int64
 	Schedules, Workflows, Types, Agents int
+	// Artifacts includes unfinished uploads.
+	Artifacts int64
 }
 
 // Namespaces returns all namespaces with their resource counts. The default namespace comes first,

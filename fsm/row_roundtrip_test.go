@@ -42,6 +42,9 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "runItems", s.RunItems.Table)
 	checkDirtyRowsRoundTrip(ha.t, "twins", s.Twins)
 	checkDirtyRowsRoundTrip(ha.t, "sticky", s.StickyKeys)
+	checkDirtyRowsRoundTrip(ha.t, "artifacts", s.Artifacts)
+	checkDirtyRowsRoundTrip(ha.t, "artifactChunks", s.ArtifactChunks)
+	checkDirtyRowsRoundTrip(ha.t, "artifactUsage", s.ArtifactUsage)
 }
 
 func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {

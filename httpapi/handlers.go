@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
+	"github.com/orrery-io/orrery/httpapi/internal/artifactapi"
 	"github.com/orrery-io/orrery/httpapi/internal/batchapi"
 	"github.com/orrery-io/orrery/httpapi/internal/callapi"
 	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
@@ -78,6 +79,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		queues.Resource(), limits.Resource(), types.Resource(), statsResource,
 		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
+		artifactapi.New(b, m).Resource(),
 		namespaces.Resource(), settings.Resource(), cluster.Resource(), a.nodeHandler.Resource(),
 	}
 }

@@ -125,6 +125,7 @@ func configReplayCases() []replayCase {
 		{operation: "deleteLimit", request: `DELETE /v1/limits/k`},
 		{operation: "pauseLimit", request: `POST /v1/limits/k/pause` + pauseBriefly},
 		{operation: "resumeLimit", request: `POST /v1/limits/k/resume`, between: `POST /v1/limits/k/pause`},
+		{operation: "deleteArtifact", before: `PUT ` + emptyArtifactPath, request: `DELETE ` + emptyArtifactPath},
 		{operation: "setNamespace", request: `PUT /v1/namespaces/n`},
 		{operation: "deleteNamespace", before: `PUT /v1/namespaces/n`, request: `DELETE /v1/namespaces/n`},
 		{operation: "setNamespaceRetention", before: `PUT /v1/namespaces/n`, request: `PUT /v1/namespaces/n/retention` + keep},

@@ -82,6 +82,10 @@ const (
 	KindReportTicks
 	KindEmitEvent
 	KindClaimRequest
+	KindStartUpload
+	KindAppendUpload
+	KindDeleteArtifact
+	KindExpireArtifact
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -91,8 +95,8 @@ const (
 type kindInfo struct {
 	name       string
 	newCommand func() Command
-	// createsRows is true if the command creates jobs or custom events, or adds rows to a table
-	// that is kept entirely in memory. The leader rejects such commands when the cluster is at
+	// createsRows is true if the command creates jobs, uploads or custom events, or adds rows to a
+	// table that is kept entirely in memory. The leader rejects such commands when the cluster is at
 	// capacity.
 	createsRows bool
 	// minSchemaVersion is the schema version that introduced the kind. The leader does not propose
@@ -179,6 +183,10 @@ var kindTable = [kindEnd]kindInfo{
 	KindReportTicks:          {"report_ticks", newCommand[ReportTicks], createsRows, schema.VersionLocalSchedules, allowNever},
 	KindEmitEvent:            {"emit_event", newCommand[EmitEvent], createsRows, schema.VersionCustomEvents, allowNever},
 	KindClaimRequest:         {"claim_request", newCommand[ClaimRequest], createsNoRows, schema.VersionCustomEvents, allowNever},
+	KindStartUpload:          {"start_upload", newCommand[StartUpload], createsRows, schema.VersionArtifacts, allowNever},
+	KindAppendUpload:         {"append_upload", newCommand[AppendUpload], createsNoRows, schema.VersionArtifacts, allowNever},
+	KindDeleteArtifact:       {"delete_artifact", newCommand[DeleteArtifact], createsNoRows, schema.VersionArtifacts, allowAlways},
+	KindExpireArtifact:       {"expire_artifact", newCommand[ExpireArtifact], createsNoRows, schema.VersionArtifacts, allowAlways},
 }
 
 func newCommand[T any, P interface {
@@ -221,8 +229,8 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// CreatesRows reports whether commands of this kind create jobs or custom events, or add rows to a
-// table that is kept entirely in memory.
+// CreatesRows reports whether commands of this kind create jobs, uploads or custom events, or add
+// rows to a table that is kept entirely in memory.
 func (k Kind) CreatesRows() bool { return k.info().createsRows }
 
 // MinSchemaVersion returns the schema version that introduced the kind, or zero if the kind is

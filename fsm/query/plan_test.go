@@ -47,6 +47,8 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "next queue or type of ready jobs", SQL: sqlNextReadyGroup},
 		{Name: "oldest ready job of a lower priority", SQL: sqlOldestReady},
 		{Name: "due jobs", SQL: sqlDueJobs},
+		{Name: "artifacts of a namespace", SQL: sqlListArtifacts},
+		{Name: "due artifacts", SQL: sqlDueArtifacts},
 		{Name: "expiring jobs", SQL: sqlExpiringJobs},
 		{Name: "active jobs", SQL: sqlActiveJobs + "3" + sqlActiveOrder},
 		{Name: "finished jobs", SQL: sqlFinishedJobs},

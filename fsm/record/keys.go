@@ -60,6 +60,12 @@ type QueueTypeKey struct {
 	Type  string
 }
 
+// ChunkKey identifies a chunk of an artifact. Seq starts at 0.
+type ChunkKey struct {
+	Upload string
+	Seq    int64
+}
+
 // KeysToStrings converts keys to query arguments.
 func KeysToStrings(keys []model.Key) []string {
 	list := make([]string, len(keys))

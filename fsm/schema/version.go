@@ -27,4 +27,6 @@ const (
 	VersionDigest = 13
 
 	VersionCustomEvents = 13 // custom events in the feed
+
+	VersionArtifacts = 15 // artifacts and their uploads
 )

@@ -39,6 +39,11 @@ type Settings struct {
 	IdempotencyKeyLifetime job.Duration
 	// AgentRetention is how long the row of an offline agent is kept.
 	AgentRetention job.Duration
+	// MaxArtifactBytes limits the size of one artifact. ArtifactQuotaBytes limits the total size of
+	// the artifacts and uploads in each namespace.
+	MaxArtifactBytes, ArtifactQuotaBytes int64
+	// ArtifactRetention is how long an artifact is kept if its upload specifies no retention.
+	ArtifactRetention job.Duration
 	// AttemptLogBytes is the number of bytes kept of each attempt's log. Half comes from the start
 	// of the log and half from the end.
 	//
@@ -82,6 +87,21 @@ var settingDefinitions = [...]SettingDefinition{
 		Name: "agent_retention", Default: int64(job.Day), Min: int64(job.Minute), Max: int64(366 * job.Day),
 		Description:  "How long an offline agent remains listed.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.AgentRetention) },
+	},
+	{
+		Name: "artifact_max_size", Unit: job.UnitSize, Default: 256 << 20, Min: 1 << 10, Max: 1 << 30,
+		Description:  "The maximum size of one artifact.",
+		fieldPointer: func(s *Settings) *int64 { return &s.MaxArtifactBytes },
+	},
+	{
+		Name: "artifact_quota", Unit: job.UnitSize, Default: 4 << 30, Min: 1 << 10, Max: 1 << 40,
+		Description:  "The maximum total size of the artifacts in each namespace, including unfinished uploads.",
+		fieldPointer: func(s *Settings) *int64 { return &s.ArtifactQuotaBytes },
+	},
+	{
+		Name: "artifact_retention", Default: int64(7 * job.Day), Min: int64(job.Minute), Max: int64(job.MaxDuration),
+		Description:  "How long a new artifact is kept, unless its upload specifies a retention. An artifact is kept longer while it is referenced.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.ArtifactRetention) },
 	},
 	{
 		Name: "attempt_log_size", Unit: job.UnitSize, Default: 1 << 20, Min: 16 << 10, Max: 16 << 20,

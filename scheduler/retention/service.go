@@ -83,5 +83,6 @@ func New(cfg Config) *Service {
 func (s *Service) Lead(ctx context.Context, term uint64) error {
 	return leader.Run(ctx, term, []leader.Service{
 		{Name: "sweep", Lead: s.sweepLoop}, {Name: "trim", Lead: s.trimFeedLoop}, {Name: "orphans", Lead: s.deleteOrphanRunsLoop},
+		{Name: "artifacts", Lead: s.expireArtifactsLoop},
 	})
 }

@@ -155,6 +155,14 @@ var scenarios = []weightedGenerator{
 		g.delete(path)
 		g.add(operation{MethodOrAction: doStartAgent, Agent: jsonAgent})
 	}},
+	{1, func(g *opBuilder) { // an artifact that is deleted, uploaded again and expires
+		const path = "/v1/artifacts/sha256:44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a"
+		g.put(path, jsonObject{})
+		g.get(path + "/content")
+		g.delete(path)
+		g.put(path+"?retention=1m", jsonObject{})
+		g.sleep(125 * time.Second)
+	}},
 	{1, func(g *opBuilder) { // a namespace
 		g.put("/v1/namespaces/spare", nil)
 		g.delete("/v1/namespaces/spare")

@@ -24,6 +24,8 @@ const (
 	sqlRunSize            = "SELECT length(doc) FROM runs WHERE id = ?"
 	sqlGetWorkflowVersion = "SELECT doc FROM workflow_versions WHERE name = ?"
 	sqlGetRunItem         = "SELECT doc FROM run_items WHERE run = ? AND step = ? AND item = ?"
+	sqlGetArtifact        = "SELECT doc FROM artifacts WHERE name = ?"
+	sqlGetArtifactChunk   = "SELECT doc FROM artifact_chunks WHERE upload = ? AND seq = ?"
 )
 
 func (e *tableEnv) loadKey(ctx context.Context, key model.Key) (*record.KeyOwnerRow, error) {

@@ -39,12 +39,17 @@ type Set struct {
 	TypeCounts              *TypeCountTable
 	ErrorGroups             *ErrorGroupTable
 	Batches                 *BatchTable
+	Artifacts               *rowcache.Table[model.Key, model.Artifact]
+	ArtifactChunks          *rowcache.Table[record.ChunkKey, model.ArtifactChunk] // holds only unflushed chunks
+	ArtifactUsage           *rowcache.Table[model.Key, model.ArtifactUsage]       // by namespace
 
 	allTables []stateTable // in the order of Specs
 
 	// StoredRunBytes returns the size of a run's row in SQLite, without loading the row. It returns
 	// 0 if there is no row or the read fails.
 	StoredRunBytes func(job.ID) int
+	// ReadArtifactChunk returns a chunk without caching it, or nil if it does not exist.
+	ReadArtifactChunk func(context.Context, record.ChunkKey) (*model.ArtifactChunk, error)
 }
 
 // Config sets the cache limits, which determine how many rows stay in memory after they have been

@@ -67,6 +67,11 @@ var Specs = [...]Spec{
 	{"sticky", "name", "", schema.VersionPlacement, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.StickyKeys, k, m, stickyRowSize)
 	}},
+	{"artifacts", "name", "due, doc", schema.VersionArtifacts, newArtifactTable},
+	{"artifact_chunks", "upload, seq", "", schema.VersionArtifacts, newArtifactChunkTable},
+	{"artifact_usage", "name", "", schema.VersionArtifacts, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.ArtifactUsage, k, m, func(*model.ArtifactUsage) int { return 200 })
+	}},
 }
 
 // tableEnv holds the dependencies of the table constructors.

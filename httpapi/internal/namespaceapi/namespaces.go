@@ -66,7 +66,7 @@ func (h *Handler) Resource() rest.Resource {
 				Method: http.MethodDelete, Path: "/v1/namespaces/{name}", OperationID: "deleteNamespace", Tag: "namespaces", Permission: access.Admin,
 				Summary: "Delete an empty namespace",
 				Description: "Returns 409 with the reason if the namespace contains jobs (including finished jobs), " +
-					"schedules, workflows, job types or connected agents.",
+					"schedules, workflows, job types, artifacts or connected agents.",
 				Params:           []rest.Param{rest.RequestIDParam()},
 				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The namespace was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 				CurlExample: `-X DELETE $ORRERY/v1/namespaces/team-a`,

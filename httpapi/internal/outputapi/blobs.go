@@ -87,35 +87,5 @@ func (h *Handler) getBlob(response *rest.Response, r *http.Request, q *rest.Quer
 	rc := http.NewResponseController(response.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
-	to := &rangeErrorInterceptor{Response: response}
-	http.ServeContent(to, r, "", time.Time{}, bytes.NewReader(data))
-	if to.rangeUnsatisfiable {
-		return &rest.HTTPError{
-			Cause:          job.Errorf(job.Invalid, "range_not_satisfiable", "the requested range is outside the %s of job %d, which is %d bytes long", route.pathSegment, id, len(data)),
-			StatusOverride: http.StatusRequestedRangeNotSatisfiable,
-		}
-	}
-	return nil
-}
-
-// rangeErrorInterceptor suppresses the plain-text 416 response of http.ServeContent, so that the
-// handler can send a problem response instead.
-type rangeErrorInterceptor struct {
-	*rest.Response
-	rangeUnsatisfiable bool
-}
-
-// WriteHeader implements http.ResponseWriter.
-func (w *rangeErrorInterceptor) WriteHeader(status int) {
-	if w.rangeUnsatisfiable = status == http.StatusRequestedRangeNotSatisfiable; !w.rangeUnsatisfiable {
-		w.Response.WriteHeader(status)
-	}
-}
-
-// Write implements http.ResponseWriter.
-func (w *rangeErrorInterceptor) Write(b []byte) (int, error) {
-	if w.rangeUnsatisfiable {
-		return len(b), nil
-	}
-	return w.Response.Write(b)
+	return response.ServeContent(r, bytes.NewReader(data), fmt.Sprintf("the %s of job %d", route.pathSegment, id), int64(len(data)))
 }

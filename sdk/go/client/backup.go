@@ -31,7 +31,7 @@ const (
 	backupStallTimeout = time.Minute
 )
 
-// ProgressFunc receives the progress of a backup or restore. done is the number of bytes
+// ProgressFunc receives the progress of a file transfer. done is the number of bytes
 // transferred so far, and total is the full size, or -1 if it is unknown. The function is called
 // frequently, from one goroutine at a time.
 type ProgressFunc func(done, total int64)

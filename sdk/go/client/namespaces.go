@@ -29,7 +29,7 @@ func (c *Client) SetNamespace(ctx context.Context, name, description string) (*a
 }
 
 // DeleteNamespace deletes an empty namespace. If the namespace still has jobs, schedules,
-// workflows, job types or connected agents, the error's code is "namespace_not_empty".
+// workflows, job types, artifacts or connected agents, the error's code is "namespace_not_empty".
 func (c *Client) DeleteNamespace(ctx context.Context, name string) error {
 	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: namespacePath(name), idempotent: true}, nil)
 }

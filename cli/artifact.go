@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+func newArtifactCmd(a *app) *cobra.Command {
+	cmd := asCommandGroup(&cobra.Command{
+		Use:     "artifact",
+		Aliases: []string{"artifacts"},
+		Short:   "Store files in the cluster",
+		Long: `Store files in the cluster, so that jobs on any agent can use them. An artifact is
+identified by its digest: sha256: followed by the SHA-256 hash of its content.`,
+	})
+	cmd.AddCommand(newArtifactUploadCmd(a), newArtifactDownloadCmd(a), newArtifactLsCmd(a), newArtifactShowCmd(a), newArtifactRmCmd(a))
+	return cmd
+}
+
+func newArtifactUploadCmd(a *app) *cobra.Command {
+	var name, retention string
+	cmd := &cobra.Command{
+		Use:   "upload FILE",
+		Short: "Upload a file and print its digest",
+		Long: `Upload a file and print its digest. If the cluster already has the content, only its
+retention is renewed.`,
+		Example: `  orrery artifact upload firmware.bin --retention 90d`,
+		Args:    requireArgCount(1, 1, "a file name"),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			keep, err := job.ParseDuration(cmp.Or(retention, "0s"))
+			if err != nil || retention != "" && keep < job.Minute {
+				return exit.Usagef("--retention must be a duration of at least 1m, such as 30d, not %q", retention)
+			}
+			info, err := os.Stat(args[0])
+			if err != nil {
+				return err
+			}
+			if !info.Mode().IsRegular() {
+				return exit.Usagef("cannot upload %s: not a regular file", args[0]).WithHint("to upload a directory, create an archive first")
+			}
+			file, err := os.Open(args[0])
+			if err != nil {
+				return err
+			}
+			defer file.Close()
+			progress := a.out.NewTransferProgress("sent")
+			artifact, err := c.UploadArtifact(ctx, file, info.Size(), client.UploadOptions{
+				Name: cmp.Or(name, filepath.Base(args[0])), Retention: keep.Duration(), Progress: progress.Update,
+			})
+			progress.Clear()
+			if err != nil {
+				return err
+			}
+			return a.out.PrintResult(artifact, "%s\n", artifact.Digest)
+		}),
+	}
+	cmd.Flags().StringVar(&name, "name", "", "`label` of the artifact (default: the file's name)")
+	cmd.Flags().StringVar(&retention, "retention", "", "`duration` for which to keep the artifact (default: the artifact_retention setting)")
+	return cmd
+}
+
+func newArtifactDownloadCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "download DIGEST FILE",
+		Short: "Download an artifact to a file",
+		Long: `Download an artifact. FILE is created, or replaced, only after the digest is verified.
+If the download is interrupted, run the command again to resume from FILE.partial.`,
+		Args: requireArgCount(2, 2, "a digest and a file name"),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			digest, path := args[0], args[1]
+			if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+				return exit.Usagef("cannot replace %s: not a regular file", path)
+			}
+			artifact, err := c.Artifact(ctx, digest)
+			if err != nil {
+				return err
+			}
+			progress := a.out.NewTransferProgress("received")
+			err = c.DownloadArtifact(ctx, digest, path, progress.Update)
+			progress.Clear()
+			if err != nil {
+				return err
+			}
+			return a.out.PrintResult(artifact, "wrote %s to %s\n", textutil.FormatBytes(artifact.Size), path)
+		}),
+	}
+}
+
+func newArtifactLsCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List artifacts",
+		Args:    noArgs(),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			now := time.Now()
+			return output.ListFormat[api.Artifact]{
+				Header: []string{"DIGEST", "SIZE", "EXPIRES", "NAME"}, EmptyMessage: "no artifacts",
+				RowCells: func(x api.Artifact) []any {
+					return []any{x.Digest, textutil.FormatBytes(x.Size), output.FormatTimeUntil(x.ExpiresAt, now), x.Name}
+				},
+			}.Print(a.out, c.Artifacts(ctx, 0))
+		}),
+	}
+}
+
+func newArtifactShowCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show DIGEST",
+		Short: "Show an artifact's size and expiry time",
+		Args:  requireArgCount(1, 1, "a digest"),
+		RunE: runEShowByName(a, (*client.Client).Artifact, func(x *api.Artifact, now time.Time) error {
+			a.out.Printf("artifact %s\n", x.Digest)
+			return a.out.PrintFields("name", x.Name, "size", textutil.FormatBytes(x.Size),
+				"created", output.FormatTimestampWithAge(x.CreatedAt, now), "created by", x.CreatedBy, "expires", output.FormatTimeUntil(x.ExpiresAt, now))
+		}),
+	}
+}
+
+func newArtifactRmCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "rm DIGEST...",
+		Aliases: []string{"delete"},
+		Short:   "Delete artifacts, even if jobs refer to them",
+		Args:    requireArgCount(1, -1, "one or more digests"),
+		RunE:    a.runEForEachName("artifact %s deleted\n", (*client.Client).DeleteArtifact),
+	}
+}

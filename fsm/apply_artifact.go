@@ -1,0 +1,142 @@
+package fsm
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// uploadIdleTimeout is how long after its latest chunk an upload expires. It applies when the
+// receiving node could not delete a failed upload itself, for example because it crashed.
+const uploadIdleTimeout = 3 * job.Minute
+
+var errInvalidUpload = job.Errorf(job.Invalid, "invalid_value", "the upload has an invalid ID, digest or size")
+
+// findArtifact returns the row for a digest or an upload ID, or nil if there is none.
+func (a *entryApplier) findArtifact(name string) (*model.Artifact, error) {
+	return a.tables.Artifacts.Get(context.Background(), a.namespacedKey(name))
+}
+
+func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) error {
+	if c.Upload == "" || c.Digest == "" || c.Upload == c.Digest || c.Size < 0 {
+		return reject(errInvalidUpload)
+	}
+	if repeated, err := a.findArtifact(c.Upload); err != nil || repeated != nil {
+		return err
+	}
+	existing, err := a.findArtifact(c.Digest)
+	switch used := a.tables.ArtifactUsageOf(a.namespace).Bytes; {
+	case err != nil:
+		return err
+	case existing != nil && existing.Size != c.Size:
+		return reject(job.Errorf(job.Invalid, "checksum_mismatch", "the upload has %d bytes, but the content with digest %s has %d", c.Size, c.Digest, existing.Size))
+	case existing != nil:
+		a.renewArtifact(existing, a.now.Add(c.Retention))
+		r.Existing = true
+		return nil
+	case c.Size > c.QuotaBytes-used:
+		return reject(job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %s: the namespace's artifacts and uploads use %s, and its quota is %s",
+			textutil.FormatBytes(c.Size), textutil.FormatBytes(used), textutil.FormatBytes(c.QuotaBytes)).
+			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting"))
+	}
+	row := &model.Artifact{
+		Namespace: a.namespace, Digest: c.Digest, Name: c.Name, Upload: c.Upload, Size: c.Size, Retention: c.Retention,
+		CreatedAt: a.now, CreatedBy: a.actor, ExpiresAt: a.now.Add(uploadIdleTimeout),
+	}
+	a.tables.Artifacts.Put(row.Key(), row)
+	a.addArtifactUsage(1, c.Size)
+	return nil
+}
+
+func (a *entryApplier) appendUpload(c *command.AppendUpload) error {
+	upload, err := a.findArtifact(c.Upload)
+	if err != nil {
+		return err
+	}
+	existing, err := a.findArtifact(c.Digest)
+	switch {
+	case err != nil:
+		return err
+	case upload == nil && existing != nil && c.Offset+int64(len(c.Data)) == existing.Size:
+		return nil // the last chunk was repeated
+	case upload == nil || c.Offset > upload.Received:
+		return reject(job.Errorf(job.Unavailable, "upload_interrupted", "the upload has expired, or a restore has discarded it").WithHint("upload the file again"))
+	case c.Offset < upload.Received:
+		return nil // an earlier chunk was repeated
+	case upload.Complete || c.Digest != upload.Digest || int64(len(c.Data)) != min(model.ArtifactChunkBytes, upload.Size-c.Offset):
+		return reject(errInvalidUpload)
+	}
+	next := *upload
+	next.Received += int64(len(c.Data))
+	next.ExpiresAt = a.now.Add(uploadIdleTimeout)
+	if next.Received == next.Size {
+		next.Complete, next.CreatedAt, next.ExpiresAt = true, a.now, a.now.Add(next.Retention)
+		if existing != nil { // a concurrent upload finished first
+			a.removeArtifact(upload)
+			a.renewArtifact(existing, next.ExpiresAt)
+			return nil
+		}
+		a.tables.Artifacts.Remove(upload.Key())
+	}
+	if len(c.Data) > 0 {
+		a.tables.ArtifactChunks.Put(record.ChunkKey{Upload: c.Upload, Seq: upload.ChunkCount()}, &model.ArtifactChunk{Data: c.Data})
+	}
+	a.tables.Artifacts.Put(next.Key(), &next)
+	return nil
+}
+
+func (a *entryApplier) deleteArtifact(c *command.DeleteArtifact) error {
+	row, err := a.findArtifact(c.Name)
+	if err != nil {
+		return err
+	}
+	if row == nil {
+		return reject(job.Errorf(job.NotFound, "artifact_not_found", "artifact %s not found", c.Name))
+	}
+	a.removeArtifact(row)
+	return nil
+}
+
+func (a *entryApplier) expireArtifact(c *command.ExpireArtifact) error {
+	row, err := a.findArtifact(c.Name)
+	switch {
+	case err != nil || row == nil || row.ExpiresAt != c.ExpiresAt:
+	case c.KeepUntil != 0:
+		a.renewArtifact(row, c.KeepUntil)
+	default:
+		a.removeArtifact(row)
+	}
+	return err
+}
+
+// renewArtifact postpones the expiry of an artifact. It never moves the expiry to an earlier time.
+func (a *entryApplier) renewArtifact(row *model.Artifact, until job.Time) {
+	if until > row.ExpiresAt {
+		next := *row
+		next.ExpiresAt = until
+		a.tables.Artifacts.Put(next.Key(), &next)
+	}
+}
+
+// removeArtifact deletes an artifact or an upload with all of its chunks.
+func (a *entryApplier) removeArtifact(row *model.Artifact) {
+	for seq := range row.ChunkCount() {
+		a.tables.ArtifactChunks.Remove(record.ChunkKey{Upload: row.Upload, Seq: seq})
+	}
+	a.tables.Artifacts.Remove(row.Key())
+	a.addArtifactUsage(-1, -row.Size)
+}
+
+func (a *entryApplier) addArtifactUsage(count, bytes int64) {
+	u := a.tables.ArtifactUsageOf(a.namespace)
+	u.Count, u.Bytes = u.Count+count, u.Bytes+bytes
+	if u.Count == 0 {
+		a.tables.ArtifactUsage.Remove(model.Key(a.namespace))
+	} else {
+		a.tables.ArtifactUsage.Put(model.Key(a.namespace), &u)
+	}
+}

@@ -1,0 +1,181 @@
+package artifactapi
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+const (
+	maxNameBytes = 255
+	// chunkTimeout is how long a client may take to send or receive one chunk.
+	chunkTimeout = time.Minute
+	// transferMemoryBytes is the reservation for one upload or download: a chunk and its encoding.
+	transferMemoryBytes = 2 * model.ArtifactChunkBytes
+	// retryDelay is the time between two proposals of the same command.
+	retryDelay = 100 * time.Millisecond
+	// maxChunkPause limits the pause after a chunk, so that an election does not cause a long one.
+	maxChunkPause = 250 * time.Millisecond
+	// abortTimeout limits the time spent on deleting a failed upload. If the deletion fails, the
+	// leader deletes the upload when it expires.
+	abortTimeout = 10 * time.Second
+)
+
+func (h *Handler) upload(response *rest.Response, r *http.Request, q *rest.Query, digest string) error {
+	start, err := h.parseUpload(r, q, digest)
+	if err != nil {
+		return err
+	}
+	ctx, stop, err := response.RegisterStream(r, transferMemoryBytes)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	rc := http.NewResponseController(response.ResponseWriter)
+	stopInterrupt := context.AfterFunc(ctx, func() { _ = rc.SetReadDeadline(time.Now()) })
+	defer stopInterrupt()
+
+	result, err := h.propose(ctx, response, start)
+	switch {
+	case err != nil && job.KindOf(err) != job.Unknown:
+		return err
+	case result.Existing:
+		if r.Header.Get("Expect") == "" { // the client may not read the response until it has sent the body
+			for err == nil && ctx.Err() == nil {
+				_ = rc.SetReadDeadline(time.Now().Add(chunkTimeout))
+				_, err = io.CopyN(io.Discard, r.Body, model.ArtifactChunkBytes)
+			}
+		}
+		return h.writeArtifact(response, r, http.StatusOK, digest)
+	case err == nil:
+		err = h.storeContent(ctx, response, r, start)
+	}
+	if err != nil {
+		abortCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+		defer cancel()
+		_, _ = h.propose(abortCtx, response, &command.DeleteArtifact{Name: start.Upload})
+		response.Committed = false // the committed chunks have no lasting effect
+		return err
+	}
+	return h.writeArtifact(response, r, http.StatusCreated, digest)
+}
+
+// parseUpload validates an upload request and returns the command that starts the upload.
+func (h *Handler) parseUpload(r *http.Request, q *rest.Query, digest string) (*command.StartUpload, error) {
+	settings := h.machine.Settings().EffectiveSettings()
+	c := &command.StartUpload{
+		Upload: rand.Text(), Digest: digest, Name: q.NonEmptyString("name", maxNameBytes), Size: r.ContentLength,
+		Retention: settings.ArtifactRetention, QuotaBytes: settings.ArtifactQuotaBytes,
+	}
+	if !utf8.ValidString(c.Name) || strings.ContainsFunc(c.Name, unicode.IsControl) {
+		q.AddErrorf("invalid_value", "name", "must be printable UTF-8 text")
+	}
+	if text, ok := q.String("retention"); ok {
+		setting, _ := model.FindSetting("artifact_retention")
+		value, err := setting.Parse(text)
+		if err != nil {
+			q.AddErrorf("invalid_value", "retention", "%s", err)
+		}
+		c.Retention = job.Duration(value)
+	}
+	switch {
+	case q.Err() != nil:
+		return nil, q.Err()
+	case c.Size < 0:
+		return nil, rest.InvalidHeader("Content-Length", "is required for an artifact upload")
+	case c.Size > settings.MaxArtifactBytes:
+		return nil, job.Errorf(job.TooLarge, "artifact_too_large", "the artifact has %d bytes; the limit is %s", c.Size, textutil.FormatBytes(settings.MaxArtifactBytes)).
+			WithHint("keep larger files in an object store and pass their URL and digest, or raise the artifact_max_size setting")
+	}
+	return c, nil
+}
+
+// storeContent commits the request body chunk by chunk. It commits the last chunk, which publishes
+// the artifact, only if the content matches the digest.
+func (h *Handler) storeContent(ctx context.Context, response *rest.Response, r *http.Request, start *command.StartUpload) error {
+	rc := http.NewResponseController(response.ResponseWriter)
+	sum := sha256.New()
+	for offset := int64(0); ; offset += model.ArtifactChunkBytes {
+		data := make([]byte, min(model.ArtifactChunkBytes, start.Size-offset)) // the command keeps this buffer
+		_ = rc.SetReadDeadline(time.Now().Add(chunkTimeout))
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if n, err := io.ReadFull(r.Body, data); err != nil {
+			if cause, ok := errors.AsType[*job.Error](context.Cause(ctx)); ok {
+				return cause
+			}
+			return rest.BadRequest("incomplete_body", "the upload was interrupted after %d of %d bytes; nothing was stored", offset+int64(n), start.Size)
+		}
+		sum.Write(data)
+		last := offset+int64(len(data)) == start.Size
+		if last {
+			response.BodyFullyRead = true
+			_ = rc.SetReadDeadline(time.Time{})
+			if got := api.FormatDigest(sum.Sum(nil)); got != start.Digest {
+				return rest.BadRequest("checksum_mismatch", "the uploaded content has the digest %s, not %s; nothing was stored", got, start.Digest)
+			}
+		}
+		if err := h.commitChunk(ctx, response, &command.AppendUpload{Upload: start.Upload, Digest: start.Digest, Offset: offset, Data: data}); err != nil || last {
+			return err
+		}
+	}
+}
+
+// commitChunk commits a chunk and then pauses for as long as the commit took. This node's uploads
+// therefore occupy the Raft log at most half of the time, and they slow down when the cluster is
+// busy. A short chunk is the last of its upload and needs no pause.
+func (h *Handler) commitChunk(ctx context.Context, response *rest.Response, c *command.AppendUpload) error {
+	select {
+	case h.chunkSlot <- struct{}{}:
+		defer func() { <-h.chunkSlot }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	start := time.Now()
+	_, err := h.propose(ctx, response, c)
+	if err == nil && len(c.Data) == model.ArtifactChunkBytes {
+		ctxutil.Sleep(ctx, min(time.Since(start), maxChunkPause))
+	}
+	return err
+}
+
+// propose commits a command that is safe to repeat. It retries after an unknown outcome, so that an
+// upload continues after a leader change. It also retries if a chunk meets an overloaded cluster.
+func (h *Handler) propose(ctx context.Context, response *rest.Response, c command.Command) (command.Result, error) {
+	var unknown error // an unknown outcome stays unknown if a later try fails
+	for start := time.Now(); ; {
+		result, err := h.backend.ProposeItemAndAwaitApply(ctx, response, command.Item{Command: c})
+		if err == nil || result.Err != nil && result.Index != 0 {
+			return result, err
+		}
+		kind := job.KindOf(err)
+		if kind == job.Unknown {
+			unknown = err
+		}
+		overloaded := kind == job.Overloaded && c.Kind() == command.KindAppendUpload && !errors.Is(err, command.ErrDiskFull)
+		retry := kind == job.Unknown || overloaded || errors.Is(err, job.ErrNotLeader) && response.Committed
+		if !retry || time.Since(start) > backend.ProposeTimeout || !ctxutil.Sleep(ctx, retryDelay) {
+			if unknown != nil {
+				err = unknown
+			}
+			return command.Result{}, err
+		}
+	}
+}

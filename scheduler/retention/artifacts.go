@@ -1,0 +1,85 @@
+package retention
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wallclock"
+)
+
+const (
+	// maxArtifactsPerSweep limits the expired artifacts that one sweep holds in memory.
+	maxArtifactsPerSweep = 10_000
+	// referenceScanInterval is the time between two searches for references. A search reads every
+	// unfinished job and run, so it runs less often than a sweep.
+	referenceScanInterval = 10 * time.Minute
+	// referencedArtifactGrace is how far the expiry of a referenced artifact is postponed.
+	referencedArtifactGrace = job.Hour
+	// artifactBytesPerPause is how much content a sweep deletes before it pauses.
+	artifactBytesPerPause = 16 << 20
+)
+
+// expireArtifactsLoop periodically deletes abandoned uploads and expired artifacts.
+func (s *Service) expireArtifactsLoop(ctx context.Context, _ uint64) error {
+	var nextScan time.Time
+	for ctxutil.Sleep(ctx, sweepInterval) {
+		due, err := s.machine.Query().DueArtifacts(ctx, job.TimeOf(wallclock.Now()), maxArtifactsPerSweep)
+		isComplete := func(a *model.Artifact) bool { return a.Complete }
+		if len(due) < maxArtifactsPerSweep && time.Now().Before(nextScan) {
+			due = slices.DeleteFunc(due, isComplete) // uploads need no search for references
+		} else if slices.ContainsFunc(due, isComplete) {
+			nextScan = time.Now().Add(referenceScanInterval)
+		}
+		if err == nil {
+			err = s.expireArtifacts(ctx, due)
+		}
+		if err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "failed to delete expired artifacts", obs.Err(err))
+		}
+	}
+	return nil
+}
+
+// expireArtifacts deletes the given rows, except that it postpones the expiry of referenced artifacts.
+func (s *Service) expireArtifacts(ctx context.Context, due []*model.Artifact) (err error) {
+	unreferenced := map[model.Key]bool{}
+	for _, a := range due {
+		if a.Complete {
+			unreferenced[a.Key()] = true
+		}
+	}
+	if len(unreferenced) > 0 {
+		if unreferenced, err = s.machine.Query().UnreferencedArtifacts(ctx, unreferenced); err != nil {
+			return err
+		}
+	}
+	var items []command.Item
+	var bytes int64
+	for i, a := range due {
+		c := &command.ExpireArtifact{Name: a.KeyName(), ExpiresAt: a.ExpiresAt}
+		if a.Complete && !unreferenced[a.Key()] {
+			c.KeepUntil = job.TimeOf(wallclock.Now()).Add(referencedArtifactGrace)
+		} else {
+			bytes += a.Received
+		}
+		items = append(items, command.Item{Namespace: a.Namespace, Command: c})
+		if i < len(due)-1 && len(items) < maxDeletesPerCommand && bytes < artifactBytesPerPause {
+			continue
+		}
+		if _, err := s.propose(ctx, items...); err != nil {
+			return err
+		}
+		// Write the deletions now, so that they do not add up to one long transaction.
+		if err := s.machine.Flush(ctx); err != nil || !ctxutil.Sleep(ctx, pauseBetweenSweepPages) {
+			return err
+		}
+		items, bytes = nil, 0
+	}
+	return nil
+}
