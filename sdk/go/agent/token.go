@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
 	"sync/atomic"
 	"time"
 
@@ -54,4 +55,11 @@ func (s *tokenSource) currentToken(ctx context.Context, log *slog.Logger) (strin
 		return last, nil
 	}
 	return secret, err
+}
+
+// Credentials returns the current token and the HTTP client with which the agent connects to nodes.
+// A handler can use them to call the cluster's API. The token is "" if the agent has none.
+func (a *Agent) Credentials(ctx context.Context) (secret string, httpClient *http.Client, err error) {
+	secret, err = a.tokenSource.currentToken(ctx, a.log)
+	return secret, a.cfg.HTTP, err
 }

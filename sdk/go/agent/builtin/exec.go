@@ -130,7 +130,7 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 	}
 	cfg.Grace, cfg.MaxOutput, cfg.Log = cmp.Or(cfg.Grace, 5*time.Second), cmp.Or(cfg.MaxOutput, job.MaxPayloadBytes), cmp.Or(cfg.Log, slog.Default())
 	cfg.Env = append(slices.Clone(cfg.Env), defaultInheritedEnv...)
-	h := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a)}
+	h := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a), artifacts: newArtifactStore(a)}
 	if h.cgroups, h.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup); h.cgroupsErr != nil && cfg.Cgroup != "" {
 		cfg.Log.Warn("cannot use the configured cgroup; exec programs will run without cgroups", "error", h.cgroupsErr)
 	}
@@ -161,12 +161,15 @@ type execResult struct {
 	Stderr          string  `json:"stderr"`
 	// Files holds the contents of the files that match the payload's "outputs" field.
 	Files map[string]textOrBase64 `json:"files,omitempty"`
+	// Artifacts maps the files in the payload's "artifacts" field to their digests.
+	Artifacts map[string]string `json:"artifacts,omitempty"`
 }
 
 // execHandler implements the exec job type.
 type execHandler struct {
 	cfg            ExecConfig
 	supervisorPool supervise.Pool
+	artifacts      *artifactStore
 	clusterEnv     []string // environment variables passed to every program
 	// cgroups is nil if cgroups are unavailable, and cgroupsErr then holds the reason.
 	cgroups    *supervise.Cgroups
@@ -201,6 +204,9 @@ func (h *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON
 	p := execProcess{job: j, stdout: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stdout")), stderr: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stderr"))}
 	defer p.cleanup()
 	if err := h.prepareProcess(&payload, &p); err != nil {
+		return nil, err
+	}
+	if err := h.artifacts.copyInputs(ctx, payload.Inputs, p.workdir); err != nil {
 		return nil, err
 	}
 	err := h.runSupervised(ctx, &payload, &p)
@@ -346,6 +352,10 @@ func (h *execHandler) buildResult(ctx context.Context, payload *execPayload, p *
 			return nil, err
 		}
 		out.Files = files
+	}
+	var err error
+	if out.Artifacts, err = h.artifacts.uploadOutputs(ctx, payload.Artifacts, p.workdir); err != nil {
+		return nil, err
 	}
 	return out.encodeToFit(h.cfg.MaxOutput, p.stdout, p.stderr)
 }

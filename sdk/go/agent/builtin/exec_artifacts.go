@@ -1,0 +1,169 @@
+package builtin
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// maxCacheBytes limits the total size of the cached inputs. The least recently used files are
+// evicted before each download, so the cache can exceed the limit by the files that are in use.
+const maxCacheBytes = 2 << 30
+
+// artifactStore transfers the input and output files of programs. It caches inputs by digest. It is
+// safe for concurrent use.
+type artifactStore struct {
+	agent *agent.Agent
+	// slot is a semaphore that allows one download or eviction at a time.
+	slot chan struct{}
+	// cacheDir returns the cache directory, which it creates on first use.
+	cacheDir func() (string, error)
+}
+
+func newArtifactStore(a *agent.Agent) *artifactStore {
+	return &artifactStore{agent: a, slot: make(chan struct{}, 1), cacheDir: sync.OnceValues(func() (string, error) {
+		if base, err := os.UserCacheDir(); err == nil {
+			dir := filepath.Join(base, "orrery", "artifacts", fmt.Sprintf("%x", sha256.Sum256([]byte(a.Namespace()+" "+a.ID())))[:16])
+			if os.MkdirAll(dir, 0o700) == nil {
+				return dir, nil
+			}
+		}
+		return os.MkdirTemp("", "orrery-artifacts-")
+	})}
+}
+
+func (s *artifactStore) newClient(ctx context.Context) (*client.Client, error) {
+	token, httpClient, err := s.agent.Credentials(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// The agent has already checked that it may send its token to these addresses.
+	return client.New(client.Config{Addrs: s.agent.Addrs(), Token: token, HTTP: httpClient, Namespace: s.agent.Namespace(), Insecure: true})
+}
+
+// copyInputs copies artifacts into the working directory. The program gets its own copies, so it
+// cannot change the cache.
+func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]string, w *workdir) error {
+	for name, digest := range inputs {
+		src, err := s.open(ctx, digest)
+		if err == nil {
+			err = errors.Join(w.copyFile(name, src), src.Close())
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		} else if err != nil {
+			return newHandlerError("input_unavailable", "cannot get the input file %s: %s", name, err)
+		}
+	}
+	return nil
+}
+
+// open opens the cached copy of an artifact, and downloads the artifact first if necessary.
+func (s *artifactStore) open(ctx context.Context, digest string) (*os.File, error) {
+	dir, err := s.cacheDir()
+	if err != nil {
+		return nil, err
+	}
+	path := filepath.Join(dir, strings.TrimPrefix(digest, api.DigestPrefix))
+	if f, err := os.Open(path); err == nil {
+		_ = os.Chtimes(path, time.Time{}, time.Now())
+		return f, nil
+	}
+	select {
+	case s.slot <- struct{}{}:
+		defer func() { <-s.slot }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if f, err := os.Open(path); err == nil {
+		return f, nil // another job downloaded it in the meantime
+	}
+	c, err := s.newClient(ctx)
+	if err = errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil {
+		return nil, err
+	}
+	evictOldest(dir, maxCacheBytes)
+	if err := c.DownloadArtifact(ctx, digest, path, nil); err != nil {
+		return nil, err
+	}
+	return os.Open(path)
+}
+
+// evictOldest deletes the least recently modified files until dir holds at most maxBytes.
+func evictOldest(dir string, maxBytes int64) {
+	entries, _ := os.ReadDir(dir)
+	var files []fs.FileInfo
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil {
+			files = append(files, info)
+		}
+	}
+	slices.SortFunc(files, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	for _, f := range files {
+		if maxBytes -= f.Size(); maxBytes < 0 {
+			_ = os.Remove(filepath.Join(dir, f.Name()))
+		}
+	}
+}
+
+// uploadOutputs uploads the named files and returns their digests by name.
+func (s *artifactStore) uploadOutputs(ctx context.Context, names []string, w *workdir) (map[string]string, error) {
+	digests := map[string]string{}
+	for _, name := range names {
+		artifact, err := s.uploadOutput(ctx, name, w)
+		if err != nil {
+			return nil, err
+		}
+		digests[name] = artifact.Digest
+	}
+	return digests, nil
+}
+
+func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdir) (*api.Artifact, error) {
+	f, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
+	if err != nil {
+		return nil, newHandlerError("output_file_missing", "cannot read the output file %s: %s", name, unwrapPathError(err))
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() || w.owner != nil && !isOwnedBy(info, w.owner.UID) {
+		return nil, newHandlerError("output_file_missing", "the output file %s is not a regular file that the program's user owns", name)
+	}
+	var artifact *api.Artifact
+	c, err := s.newClient(ctx)
+	if err == nil {
+		artifact, err = c.UploadArtifact(ctx, f, info.Size(), client.UploadOptions{Name: filepath.Base(name)})
+	}
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	} else if err != nil {
+		return nil, newHandlerError("upload_failed", "cannot upload the output file %s: %s", name, err)
+	}
+	return artifact, nil
+}
+
+// copyFile is like writeFile, but reads the content from src.
+func (w *workdir) copyFile(name string, src io.Reader) error {
+	if err := w.writeFile(name, nil); err != nil {
+		return err
+	}
+	f, err := w.root.OpenFile(name, os.O_WRONLY|openNonblockFlag, 0)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, src)
+	return errors.Join(err, f.Close())
+}
