@@ -248,8 +248,8 @@ func TestSelectionIncludesDisconnectedAgents(t *testing.T) {
 		}
 		end("a1", job.AgentDisconnected)
 		end("a3", job.AgentLeft)
-		if got := a.MatchingAgentIDs("", ""); !slices.Equal(got, []string{"a1", "a2"}) {
-			t.Errorf("targets = %v, want a1 and a2", got)
+		if got := a.MatchingAgentIDs("", ""); !slices.Equal(got, []string{"a1", "a2", "a3"}) {
+			t.Errorf("targets = %v, want every registered agent", got)
 		}
 		if body := string(a.sendRequest("POST", "/v1/call/echo?target=all", `{}`).wantStatus(200).body); !strings.Contains(body, "agent_not_connected") {
 			t.Errorf("a call to all agents does not report the disconnected agent: %s", body)
@@ -268,11 +268,6 @@ func TestSelectionIncludesDisconnectedAgents(t *testing.T) {
 		a.propose(&command.SetAgent{Agent: model.Agent{ID: "a1", Capabilities: []job.Capability{{Type: "echo"}}, Status: job.AgentReady, Session: "a1"}})
 		if err := <-result; err != nil {
 			t.Errorf("call step for an agent that reconnects: %+v", err)
-		}
-
-		end("a1", job.AgentLost)
-		if got := a.MatchingAgentIDs("", ""); !slices.Equal(got, []string{"a2"}) {
-			t.Errorf("targets after the lease expired = %v, want a2", got)
 		}
 	})
 }

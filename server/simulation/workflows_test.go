@@ -110,6 +110,12 @@ func (b *opBuilder) randomJobStep() jsonObject {
 		"concurrency", []any{jsonObject{"key": b.randomLimitKey(), "limit": 1}}))
 }
 
+func (b *opBuilder) randomRolloutOptions() jsonObject {
+	return withFields(jsonObject{"match": b.randomSelector(), "batch": pick[any](b, 1, []any{1, "50%"}), "unreachable_after": "3s"},
+		b.randomFields(30, "offline", pick(b, "skip", "wait"), "tolerate", 1, "tolerate_unreachable", 1, "on_budget_exceeded", "pause",
+			"between", []any{pick(b, jsonObject{"delay": "1s"}, b.randomJobStep())}))
+}
+
 func (b *opBuilder) randomStep(callees []string, depth int) jsonObject {
 	switch n := b.IntN(20); {
 	case n < 5:
@@ -118,14 +124,17 @@ func (b *opBuilder) randomStep(callees []string, depth int) jsonObject {
 		return withFields(b.randomJobStep(), pick(b,
 			jsonObject{"foreach": "${{ input.items }}", "limit": 1 + b.IntN(2), "tolerate": b.IntN(2)},
 			jsonObject{"foreach": []any{1, nil, ""}, "compensate": b.randomCompensation(callees)},
-			jsonObject{"agents": jsonObject{"match": b.randomSelector(), "batch": 1}},
+			jsonObject{"agents": b.randomRolloutOptions()},
+			jsonObject{"agents": b.randomRolloutOptions(), "compensate": b.randomCompensation(callees)},
 			jsonObject{"repeat": jsonObject{"until": "${{ input.key == 'k1' }}", "max": 2}},
 		))
 	case n < 9 && len(callees) > 0:
 		return withFields(jsonObject{"workflow": pick(b, callees...)}, pick(b, jsonObject{}, jsonObject{"with": b.randomRunInput()}, jsonObject{"wait": false}, jsonObject{"foreach": []any{1, 2}}))
 	case n < 12 && depth < 2:
 		inner := func() []any { return b.randomSteps(callees, depth+1) }
-		switch b.IntN(4) {
+		switch b.IntN(5) {
+		case 4:
+			return jsonObject{"steps": inner(), "agents": withFields(b.randomRolloutOptions(), b.randomFields(30, "lock", pick(b, "a", "b")))}
 		case 0:
 			return withFields(jsonObject{"steps": inner()}, b.randomFields(40, "timeout", "3s", "retry", withFields(b.randomStepRetry(), jsonObject{"max_attempts": 2})))
 		case 1:
@@ -169,7 +178,7 @@ var workflowRequests = []weightedGenerator{
 	{4, func(g *opBuilder) { g.post("/v1/events", g.randomCustomEvent(workflowNames)) }},
 	{1, func(g *opBuilder) { g.post("/v1/workflows/"+g.randomWorkflowName()+"/plan", g.randomRunRequest()) }},
 	{14, func(g *opBuilder) {
-		g.post("/v1/runs/"+g.idPlaceholder("run")+pick(g, "/cancel", "/cancel", "/pause", "/resume", "/resume", "/terminate"), nil)
+		g.post("/v1/runs/"+g.idPlaceholder("run")+pick(g, "/cancel", "/cancel", "/pause", "/resume", "/resume", "/terminate", "/rollback"), nil)
 	}},
 	{4, func(g *opBuilder) { // terminate a new run, which is likely to be unfinished
 		g.post("/v1/workflows/"+g.randomWorkflowName()+"/runs", g.randomRunRequest())

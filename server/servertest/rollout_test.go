@@ -1,0 +1,259 @@
+package servertest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/servertest"
+)
+
+// fleet is a node with agents that record their work. Each job's payload is the name of an action, and
+// is recorded as "ACTION@AGENT".
+type fleet struct {
+	*servertest.Node
+
+	t      *testing.T
+	agents map[string]*agent.Agent
+	mu     sync.Mutex
+	record []string
+	// failing holds the entries that fail.
+	failing []string
+}
+
+func startFleet(t *testing.T, ids ...string) *fleet {
+	t.Helper()
+	t.Parallel()
+	f := &fleet{Node: servertest.Start(t), t: t, agents: map[string]*agent.Agent{}}
+	for _, id := range ids {
+		f.connect(id)
+	}
+	return f
+}
+
+// connect starts an agent. Its zone is the first letter of its ID.
+func (f *fleet) connect(id string) {
+	f.agents[id] = f.AgentWith(agent.Config{ID: id, Labels: map[string]string{"zone": id[:1]}}, func(a *agent.Agent) {
+		agent.Handle(a, "do", func(_ context.Context, j *agent.Job[string]) (string, error) {
+			entry := j.Args + "@" + id
+			f.mu.Lock()
+			f.record = append(f.record, entry)
+			fails := slices.Contains(f.failing, entry)
+			f.mu.Unlock()
+			if fails {
+				return "", agent.Permanent(errors.New("broken"))
+			}
+			return entry, nil
+		})
+	})
+}
+
+func (f *fleet) disconnect(id string) {
+	_ = f.agents[id].Close()
+	f.await("the agent has left", func() bool {
+		a, err := f.Client.Agent(f.t.Context(), id)
+		return err == nil && a.Status == job.AgentLeft
+	})
+}
+
+func (f *fleet) setFailing(entries ...string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.failing = entries
+}
+
+func (f *fleet) await(what string, done func() bool) {
+	f.t.Helper()
+	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			f.t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}
+
+func (f *fleet) must(r *api.Run, err error) job.ID {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return r.ID
+}
+
+func (f *fleet) define(name, fields string) {
+	f.t.Helper()
+	if _, err := f.PutWorkflow(f.t.Context(), name, []byte("workflow: "+name+"\n"+fields), client.Precondition{}); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *fleet) start(name, fields string) job.ID {
+	f.t.Helper()
+	f.define(name, fields)
+	return f.must(f.StartRun(f.t.Context(), name, nil, client.RunOptions{}))
+}
+
+// targets describes each target as "AGENT:BATCH:STATE", followed by the state of its rollback if it has one.
+func (f *fleet) targets(id job.ID) string {
+	f.t.Helper()
+	list, err := f.RunTargets(f.t.Context(), id, "")
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	var words []string
+	for _, x := range list.Targets {
+		words = append(words, strings.TrimSuffix(fmt.Sprintf("%s:%d:%s:%s", x.Agent, x.Batch, x.State, x.Rollback), ":"))
+	}
+	return strings.Join(words, " ")
+}
+
+// want waits until the run is in the given state, and checks its targets. It also checks and clears the
+// record. Each of the groups lists entries that may occur in any order.
+func (f *fleet) want(id job.ID, state job.RunState, targets string, groups ...string) (r *api.Run) {
+	f.t.Helper()
+	f.await("the run is "+state.String(), func() bool {
+		var err error
+		r, err = f.GetRun(f.t.Context(), id)
+		return err == nil && (r.State == state || r.State.Ended())
+	})
+	if got := f.targets(id); r.State != state || got != targets {
+		f.t.Fatalf("the run is %s with the error %+v and the targets %q, want %s and %q", r.State, r.Error, got, state, targets)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	rest := f.record
+	for _, group := range groups {
+		want := strings.Fields(group)
+		if len(rest) < len(want) || !slices.Equal(slices.Sorted(slices.Values(rest[:len(want)])), slices.Sorted(slices.Values(want))) {
+			f.t.Fatalf("the agents recorded %q, want %q", f.record, groups)
+		}
+		rest = rest[len(want):]
+	}
+	if len(rest) > 0 {
+		f.t.Fatalf("the agents recorded %q, want %q", f.record, groups)
+	}
+	f.record = nil
+	return r
+}
+
+func TestRolloutRollsBackBatchesNewestFirst(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3", "b1", "b2", "b3", "lb")
+	f.setFailing("verify@a2", "undo@a1")
+	id := f.start("w", `
+on_failure: compensate
+steps:
+  - agents:
+      match: zone!=l
+      batch: [1, 2]
+      spread: zone
+      between: [{job: do, requires: id=lb, with: "gate${{ batch.number }}${{ batch.agents[0] }}"}]
+    steps:
+      - {job: do, pin: false, requires: id=lb, with: "drain-${{ agent.id }}"}
+      - {job: do, with: "install-${{ agent.labels.zone }}", compensate: {job: do, with: undo}}
+      - {job: do, with: verify}`)
+	r := f.want(id, job.RunFailed, "a1:1:succeeded:failed b1:2:succeeded:restored a2:2:failed:restored b2:0:skipped a3:0:skipped b3:0:skipped",
+		"drain-a1@lb", "install-a@a1", "verify@a1", "gate1a1@lb",
+		"drain-b1@lb drain-a2@lb install-b@b1 install-a@a2 verify@b1 verify@a2", "undo@b1 undo@a2", "undo@a1")
+	if !strings.Contains(r.Error.Message, "could not restore a1") || !slices.Contains(r.Tags, api.RolloutTag) {
+		t.Errorf("got the error %+v and the tags %q, want the name of the agent and the rollout tag", r.Error, r.Tags)
+	}
+	f.setFailing()
+	r = f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunFailed,
+		"a1:1:succeeded:restored b1:2:succeeded:restored a2:2:failed:restored b2:0:skipped a3:0:skipped b3:0:skipped", "undo@a1")
+	if r.Error.Agent != "a2" {
+		t.Errorf("got the error %+v, want the original failure of a2", r.Error)
+	}
+}
+
+func TestRolloutRetryAndRequestedRollback(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3")
+	f.setFailing("install@a1")
+	id := f.start("w", `
+steps:
+  - {agents: {batch: 1, tolerate: 1}, job: do, with: install, compensate: {job: do, with: undo, always: true}}
+  - {job: do, requires: id=a3, with: announce}`)
+	f.want(id, job.RunCompleted, "a1:1:failed a2:2:succeeded a3:3:succeeded", "install@a1", "install@a2", "install@a3", "announce@a3")
+	f.setFailing()
+	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:4:succeeded a2:2:succeeded a3:3:succeeded", "install@a1")
+	if _, err := f.RetryRun(t.Context(), id, api.RetryRunRequest{}); err == nil {
+		t.Error("a rollout without failed targets was retried")
+	}
+	f.want(f.must(f.RollBackRun(t.Context(), id, "")), job.RunCancelled,
+		"a1:4:succeeded:restored a2:2:succeeded:restored a3:3:succeeded:restored", "undo@a1", "undo@a3", "undo@a2")
+	if _, err := f.RollBackRun(t.Context(), id, ""); err == nil {
+		t.Error("a run was rolled back twice")
+	}
+}
+
+func TestRolloutPausesOverBudget(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3", "a4")
+	f.setFailing("install@a1", "install@a3")
+	f.define("child", `steps: [{job: do, with: install}, {job: do, with: "start-${{ agent.id }}", compensate: {job: do, with: stop}}]`)
+	id := f.start("w", `steps: [{agents: {batch: 1, on_budget_exceeded: pause}, workflow: child}]`)
+	f.want(id, job.RunPaused, "a1:1:failed a2:2:pending a3:3:pending a4:4:pending", "install@a1")
+	f.want(f.must(f.ResumeRun(t.Context(), id)), job.RunPaused, "a1:1:failed a2:2:succeeded a3:3:failed a4:4:pending", "install@a2", "start-a2@a2", "install@a3")
+	f.want(f.must(f.RollBackRun(t.Context(), id, "")), job.RunCancelled, "a1:1:failed a2:2:succeeded:restored a3:3:failed a4:0:skipped", "stop@a2")
+}
+
+func TestRolloutWithOfflineAgents(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3")
+	f.disconnect("a2")
+	r := f.want(f.start("fail", `steps: [{agents: {}, job: do, with: x}]`), job.RunFailed, "a2:0:unreachable a1:0:skipped a3:0:skipped")
+	if !strings.Contains(r.Error.Message, "a2") {
+		t.Errorf("the error %q does not name the offline agent", r.Error.Message)
+	}
+	r = f.want(f.start("skip", `steps: [{agents: {offline: skip}, job: do, with: x}]`), job.RunCompleted, "a2:0:skipped a1:1:succeeded a3:1:succeeded", "x@a1 x@a3")
+	if got := string(r.Output); !strings.Contains(got, `"a2":{"state":"skipped"`) || !strings.Contains(got, `"a3":{"state":"succeeded","output":"x@a3"`) {
+		t.Errorf("the output %s does not list the results by agent", got)
+	}
+	id := f.start("wait", `steps: [{agents: {offline: wait, batch: 1}, job: do, with: x}]`)
+	f.await("the connected agents have finished", func() bool { return f.targets(id) == "a2:0:waiting a1:1:succeeded a3:2:succeeded" })
+	f.connect("a2")
+	f.want(id, job.RunCompleted, "a2:3:succeeded a1:1:succeeded a3:2:succeeded", "x@a1", "x@a3", "x@a2")
+}
+
+func TestRolloutCountsAgentThatDisappearsAsFailure(t *testing.T) {
+	f := startFleet(t, "a1", "a2")
+	id := f.start("w", `
+steps:
+  - agents: {batch: 1, offline: skip, unreachable_after: 1ms}
+    steps: [{job: do, with: install}, {wait: {signal: go}}, {job: do, with: verify}]`)
+	f.await("the first agent has installed", func() bool {
+		r, err := f.GetRun(t.Context(), id)
+		return err == nil && len(r.Waiting) > 0
+	})
+	f.disconnect("a1")
+	f.want(f.must(f.SignalRun(t.Context(), id, "go", nil)), job.RunFailed, "a1:1:unknown a2:0:skipped", "install@a1")
+}
+
+func TestRolloutsWithTheSameLockExcludeEachOther(t *testing.T) {
+	f := startFleet(t, "a1")
+	first := f.start("first", `steps: [{agents: {lock: deploy}, steps: [{job: do, with: stop}, {wait: {signal: go}}, {job: do, with: start}]}]`)
+	f.await("the first rollout has the lock", func() bool {
+		r, err := f.GetRun(t.Context(), first)
+		return err == nil && len(r.Waiting) > 0
+	})
+	second := f.start("second", `steps: [{agents: {lock: deploy}, steps: [{job: do, with: reboot}]}]`)
+	f.want(f.start("other", `steps: [{agents: {lock: other}, steps: [{job: do, with: read}]}]`), job.RunCompleted, "a1:1:succeeded", "stop@a1", "read@a1")
+	f.must(f.SignalRun(t.Context(), first, "go", nil))
+	f.want(second, job.RunCompleted, "a1:1:succeeded", "start@a1", "reboot@a1")
+}
+
+func TestRolloutRetryDoesNotBypassTheGate(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3", "a4")
+	f.setFailing("x@a2", "gate@a4")
+	id := f.start("w", `steps: [{agents: {batch: 2, between: [{job: do, requires: id=a4, with: gate}]}, job: do, with: x}]`)
+	f.want(id, job.RunFailed, "a1:1:succeeded a2:1:failed a3:0:skipped a4:0:skipped", "x@a1 x@a2")
+	f.setFailing("gate@a4")
+	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunFailed, "a1:1:succeeded a2:2:succeeded a3:0:skipped a4:0:skipped", "x@a2", "gate@a4")
+	f.setFailing()
+	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:1:succeeded a2:2:succeeded a3:3:succeeded a4:3:succeeded", "gate@a4", "x@a3 x@a4")
+}
