@@ -72,6 +72,8 @@ func (a *app) registerCompletions(root *cobra.Command) {
 		"run retry":  {1, completeRuns(job.RunFailed, job.RunCancelled, job.RunTimedOut)},
 		"run resume": {-1, completeRuns(job.RunPaused)}, "run pause": {-1, completeOpenRuns}, "run cancel": {-1, completeOpenRuns}, "run terminate": {-1, completeOpenRuns},
 		"run watch": {1, completeOpenRuns}, "run explain": {1, completeRuns()}, "run signal": {1, completeOpenRuns}, "run approve": {1, completeOpenRuns}, "run reject": {1, completeOpenRuns},
+		"rollout watch": {1, completeRollouts}, "rollout pause": {-1, completeRollouts}, "rollout resume": {-1, completeRollouts},
+		"rollout abort": {-1, completeRollouts}, "rollout rollback": {1, completeRollouts}, "rollout retry": {1, completeRollouts},
 		"workflow run": {1, completeWorkflows}, "workflow show": {1, completeWorkflows}, "workflow graph": {1, completeWorkflows}, "workflow versions": {1, completeWorkflows}, "workflow diff": {1, completeWorkflows}, "workflow rm": {-1, completeWorkflows},
 		"job pause": {-1, completeJobs(job.Scheduled, job.Pending)}, "job resume": {-1, completeJobs(job.Scheduled)},
 		"queue show": {1, completeQueues}, "queue pause": {-1, completeQueues}, "queue resume": {-1, completeQueues}, "queue rm": {-1, completeQueues}, "queue retention": {1, completeQueues},
@@ -138,6 +140,13 @@ func completeJobs(states ...job.State) completer {
 			return cobra.CompletionWithDesc(j.ID.String(), j.Type+", "+j.State.String())
 		})
 	}
+}
+
+func completeRollouts(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
+	return collectCompletions(c.Runs(ctx, client.RunListOptions{Tags: []string{api.RolloutTag}, Limit: 50}), func(r *api.Run) cobra.Completion {
+		_, work := describeRollout(r)
+		return cobra.CompletionWithDesc(r.ID.String(), work+", "+r.State.String())
+	})
 }
 
 // completeOpenRuns lists unfinished runs.

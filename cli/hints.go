@@ -61,7 +61,7 @@ func (a *app) rewriteHintForCLI(text string) string {
 		return text
 	}
 	var pairs []string
-	for _, name := range []string{"job", "batch", "schedule", "queue", "type", "dead", "operation", "limit", "agents", "workflow", "run"} {
+	for _, name := range []string{"job", "batch", "schedule", "queue", "type", "dead", "operation", "limit", "agents", "workflow", "run", "rollout"} {
 		pairs = append(pairs, "`orrery "+name+" ", "`orrery --namespace "+a.namespaceFlag+" "+name+" ")
 	}
 	return strings.NewReplacer(pairs...).Replace(text)

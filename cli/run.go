@@ -242,7 +242,7 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 	if r.Parent != nil {
 		return e.WithHint(fmt.Sprintf("this run is a child run; see its parent with `orrery run show %d`", r.Parent.Run))
 	}
-	if r.Error != nil && r.Error.Kind == model.TerminatedErrorKind && r.Error.Step == "" {
+	if isTerminated(r) {
 		return e.WithHint("a terminated run cannot be retried; start a new run")
 	}
 	if isRolledBack(r) {
@@ -253,6 +253,11 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 	}
 	e.Hint = fmt.Sprintf("resume it from the point of failure with `orrery run retry %d`", r.ID)
 	return e
+}
+
+// isTerminated reports whether r itself was terminated, as opposed to one of its child runs.
+func isTerminated(r *api.Run) bool {
+	return r.Error != nil && r.Error.Kind == model.TerminatedErrorKind && r.Error.Step == ""
 }
 
 // isRolledBack reports whether the workflow run r was rolled back. That is the case if at least one

@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -17,26 +16,17 @@ import (
 // newRunActionCmds returns the subcommands that change the state of a run.
 func (a *app) newRunActionCmds() []*cobra.Command {
 	return []*cobra.Command{
-		a.newRunActionCmd("pause ID...", "Pause runs so that they start no new steps", "is paused", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
-			_, err := c.PauseRun(ctx, id, reason)
-			return err
-		}),
-		a.newRunActionCmd("resume ID...", "Resume paused runs", "resumed", func(ctx context.Context, c *client.Client, id job.ID, _ string) error {
-			_, err := c.ResumeRun(ctx, id)
-			return err
-		}),
-		a.newRunActionCmd("cancel ID...", "Cancel runs and their active steps", "is being cancelled", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
-			_, err := c.CancelRun(ctx, id, reason)
-			return err
-		}),
-		a.newRunActionCmd("terminate ID...", "End runs without running compensations or finally steps", "is being terminated", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
+		a.newRunActionCmd("run", "pause ID...", "Pause runs so that they start no new steps", "is paused", pauseRun),
+		a.newRunActionCmd("run", "resume ID...", "Resume paused runs", "resumed", resumeRun),
+		a.newRunActionCmd("run", "cancel ID...", "Cancel runs and their active steps", "is being cancelled", cancelRun),
+		a.newRunActionCmd("run", "terminate ID...", "End runs without running compensations or finally steps", "is being terminated", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
 			r, err := c.TerminateRun(ctx, id, reason)
-			if err == nil && r.State.Ended() && (r.Error == nil || r.Error.Kind != model.TerminatedErrorKind || r.Error.Step != "") {
+			if err == nil && r.State.Ended() && !isTerminated(r) {
 				return exit.Failuref(fmt.Sprintf("see its result with `orrery run show %d`", id), "run %d was not terminated, because it had already finished with state %s", id, r.State)
 			}
 			return err
 		}),
-		a.newRunActionCmd("rm ID...", "Delete finished runs and their child runs", "deleted", func(ctx context.Context, c *client.Client, id job.ID, _ string) error {
+		a.newRunActionCmd("run", "rm ID...", "Delete finished runs and their child runs", "deleted", func(ctx context.Context, c *client.Client, id job.ID, _ string) error {
 			return c.DeleteRun(ctx, id)
 		}),
 		newRunRetryCmd(a), newRunSignalCmd(a),
@@ -45,31 +35,46 @@ func (a *app) newRunActionCmds() []*cobra.Command {
 	}
 }
 
+func pauseRun(ctx context.Context, c *client.Client, id job.ID, reason string) error {
+	_, err := c.PauseRun(ctx, id, reason)
+	return err
+}
+
+func resumeRun(ctx context.Context, c *client.Client, id job.ID, _ string) error {
+	_, err := c.ResumeRun(ctx, id)
+	return err
+}
+
+func cancelRun(ctx context.Context, c *client.Client, id job.ID, reason string) error {
+	_, err := c.CancelRun(ctx, id, reason)
+	return err
+}
+
 // newRunActionCmd returns a command that applies an action to each workflow run ID on the command
 // line. The command stops at the first error.
 //
-// After each successful action, the command prints a confirmation. For example, if the done
-// argument is "is paused", it prints "run 7 is paused".
-func (a *app) newRunActionCmd(use, short, done string, do func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
+// After each successful action, the command prints a confirmation. For example, if noun is "run"
+// and done is "is paused", it prints "run 7 is paused".
+func (a *app) newRunActionCmd(noun, use, short, done string, do func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: requireArgCount(1, -1, "one or more run IDs"),
+		Use: use, Short: short, Args: requireArgCount(1, -1, "one or more "+noun+" IDs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, arg := range args {
-				id, c, err := a.parseIDAndNewClient("run", arg)
+				id, c, err := a.parseIDAndNewClient(noun, arg)
 				if err == nil {
 					err = do(cmd.Context(), c, id, reason)
 				}
 				if err != nil {
 					return err
 				}
-				a.out.PrintfUnlessJSON("run %d %s\n", id, done)
+				a.out.PrintfUnlessJSON("%s %d %s\n", noun, id, done)
 			}
 			return nil
 		},
 	}
-	if name := cmd.Name(); name == "pause" || name == "cancel" || name == "terminate" {
-		cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record on the run")
+	if name := cmd.Name(); name == "pause" || name == "cancel" || name == "abort" || name == "terminate" {
+		cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record on the "+noun)
 	}
 	return cmd
 }
@@ -99,12 +104,8 @@ even if they completed.`,
 				}
 				req.Input = job.JSON(raw)
 			}
-			r, err := c.RetryRun(ctx, id, req)
-			if err != nil {
+			if _, err := retryRun(ctx, c, id, req); err != nil {
 				return err
-			}
-			if r.State == job.RunCancelled && r.Error != nil { // a run that is cancelled while it executes has no error
-				return exit.Failuref("repeat the command when the run's concurrency key has a free slot", "the retry of run %d did not start: %s", id, r.Reason)
 			}
 			if watch {
 				return a.watchRun(ctx, c, id)
@@ -117,6 +118,15 @@ even if they completed.`,
 	cmd.Flags().StringVar(&from, "from", "", "ID of a `step` to run again, together with the steps that follow it")
 	cmd.Flags().BoolVar(&watch, "watch", false, "show the run's progress until it finishes")
 	return cmd
+}
+
+// retryRun retries a run. It returns an error if the run's concurrency policy drops the retry.
+func retryRun(ctx context.Context, c *client.Client, id job.ID, req api.RetryRunRequest) (*api.Run, error) {
+	r, err := c.RetryRun(ctx, id, req)
+	if err == nil && r.State == job.RunCancelled && r.Error != nil { // a run that is cancelled while it executes has no error
+		return nil, exit.Failuref("repeat the command when the run's concurrency key has a free slot", "the retry of run %d did not start: %s", id, r.Reason)
+	}
+	return r, err
 }
 
 func newRunSignalCmd(a *app) *cobra.Command {

@@ -34,6 +34,16 @@ The exit code is 0 if the run completed, and 3 if it finished in any other state
 // watchRun shows a workflow run's progress until the run finishes. Interrupting the command does
 // not affect the run.
 func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
+	r, err := followRun(ctx, c, id, a.newRunRenderer())
+	if err != nil {
+		return err
+	}
+	return a.reportRunOutcome(r)
+}
+
+// followRun calls show when a run changes, and at least once per second. It returns the run when
+// the run has finished.
+func followRun(ctx context.Context, c *client.Client, id job.ID, show func(*api.Run) error) (*api.Run, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changes := make(chan error, 1)
@@ -53,24 +63,23 @@ func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
 	// current. It also picks up changes that happened before the event stream connected.
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	show := a.newRunRenderer()
 	for {
 		r, err := c.GetRun(ctx, id)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if err := show(r); err != nil {
-			return err
+			return nil, err
 		}
 		if r.State.Ended() {
-			return a.reportRunOutcome(r)
+			return r, nil
 		}
 		select {
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return nil, context.Cause(ctx)
 		case err := <-changes:
 			if err != nil && !errors.Is(err, context.Canceled) {
-				return err
+				return nil, err
 			}
 		case <-tick.C:
 		}

@@ -82,7 +82,7 @@ func TestEveryRouteHasPermission(t *testing.T) {
 	a := newTestAPI(t)
 	for i := range a.routes {
 		rt := &a.routes[i]
-		changes := rt.Method != http.MethodGet && rt.OperationID != "previewSchedule" && rt.OperationID != "explainSubmission" && rt.OperationID != "validateWorkflow" && rt.OperationID != "receiveWebhook" && rt.OperationID != "planRun"
+		changes := rt.Method != http.MethodGet && rt.OperationID != "previewSchedule" && rt.OperationID != "explainSubmission" && rt.OperationID != "validateWorkflow" && rt.OperationID != "receiveWebhook" && rt.OperationID != "planRun" && rt.OperationID != "planRollout"
 		switch rt.Permission {
 		case access.Public, access.View:
 			if changes {

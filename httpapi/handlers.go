@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/overviewapi"
 	"github.com/orrery-io/orrery/httpapi/internal/queueapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/rolloutapi"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/httpapi/internal/scheduleapi"
 	"github.com/orrery-io/orrery/httpapi/internal/settingsapi"
@@ -53,6 +54,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 
 	a.agentHandler = &agentapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler, WebSocketHandler: cfg.Hub}
 	a.callHandler = &callapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, AgentHandler: a.agentHandler, Hub: cfg.Hub, Caller: cfg.Caller}
+	rollouts := &rolloutapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, AgentHandler: a.agentHandler}
 
 	events := &eventapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
 	overview := &overviewapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, CertificateExpiry: cfg.CertificateExpiry}
@@ -75,7 +77,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	statsResource.Routes = append(statsResource.Routes, overview.Route())
 
 	return []rest.Resource{
-		jobResource, batches.Resource(), workflows.Resource(), runs.Resource(),
+		jobResource, batches.Resource(), workflows.Resource(), runs.Resource(), rollouts.Resource(),
 		queues.Resource(), limits.Resource(), types.Resource(), statsResource,
 		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),

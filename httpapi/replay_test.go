@@ -88,6 +88,7 @@ func runReplayCases() []replayCase {
 		{operation: "startRun", request: `POST /v1/workflows/w/runs {"input":{}}`, between: requireInput},
 		{operation: "startRun", request: `POST /v1/workflows/w/runs`, between: cancelRun5 + ` ; POST /v1/runs/7/cancel ; DELETE /v1/workflows/w`},
 		{operation: "startRuns", request: `POST /v1/workflows/w/runs/batch [{"input":{}},{"input":{"missing":1}}]`, between: requireInput, sameBody: true},
+		{operation: "startRollout", request: `POST /v1/rollouts {"match":"id=off","command":["true"]}`, between: `DELETE /v1/agents/off`},
 		{operation: "deleteRun", before: cancelRun5, request: `DELETE /v1/runs/5`},
 		{operation: "pauseRun", request: `POST /v1/runs/5/pause`, between: cancelRun5},
 		{operation: "resumeRun", before: `POST /v1/runs/5/pause`, request: `POST /v1/runs/5/resume`},

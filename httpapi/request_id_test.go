@@ -247,7 +247,7 @@ func TestEveryWriteAcceptsRequestID(t *testing.T) {
 	t.Parallel()
 	// These operations do not need to accept the header. They do not store their results for
 	// replay, in most cases because they change nothing or are idempotent.
-	without := []string{"previewSchedule", "explainSubmission", "validateWorkflow", "receiveWebhook", "planRun", "multiplexCalls", "callAgent", "callAgents", "sendMessage", "joinCluster", "removeMember", "transferLeadership", "drainNode", "verifyCluster", "takeSnapshot", "createBackup", "restoreBackup", "uploadArtifact"}
+	without := []string{"previewSchedule", "explainSubmission", "validateWorkflow", "receiveWebhook", "planRun", "planRollout", "multiplexCalls", "callAgent", "callAgents", "sendMessage", "joinCluster", "removeMember", "transferLeadership", "drainNode", "verifyCluster", "takeSnapshot", "createBackup", "restoreBackup", "uploadArtifact"}
 	a := newTestAPI(t)
 	for _, rt := range a.routes {
 		if rt.Method == http.MethodGet || slices.Contains(without, rt.OperationID) {
@@ -261,7 +261,7 @@ func TestEveryWriteAcceptsRequestID(t *testing.T) {
 
 func TestEveryPostHonorsOrRejectsIdempotencyKey(t *testing.T) {
 	t.Parallel()
-	honoring := []string{"submitJob", "explainSubmission", "startRun", "planRun", "receiveWebhook"}
+	honoring := []string{"submitJob", "explainSubmission", "startRun", "planRun", "startRollout", "planRollout", "receiveWebhook"}
 	a := newTestAPI(t)
 	for _, rt := range a.routes {
 		if rt.Method != http.MethodPost {

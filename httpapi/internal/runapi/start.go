@@ -82,12 +82,8 @@ func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name str
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	if len(c.IdempotencyKey) > job.MaxKeyBytes {
-		return nil, rest.InvalidField("invalid_value", parent+"/idempotency_key", "is too long; the limit is "+strconv.Itoa(job.MaxKeyBytes)+" bytes")
-	}
-	if strings.HasPrefix(c.IdempotencyKey, "webhook/") || strings.HasPrefix(c.IdempotencyKey, "trigger/") {
-		// A client could otherwise take the key of a future delivery or event, and so block its run.
-		return nil, rest.InvalidField("invalid_value", parent+"/idempotency_key", `cannot start with "webhook/" or "trigger/", which are reserved for runs that triggers start`)
+	if err := CheckIdempotencyKey(parent, c.IdempotencyKey); err != nil {
+		return nil, err
 	}
 	if c.IdempotencyKey != "" {
 		hash := sha256.Sum256(append([]byte(name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
@@ -103,6 +99,19 @@ func (h *Handler) decodeStartRun(ctx context.Context, r *rest.Response, name str
 	spec.Tags = append(tags, slices.DeleteFunc(spec.Tags, func(tag string) bool { return slices.Contains(tags, tag) })...)
 	c.Spec = *spec
 	return c, nil
+}
+
+// CheckIdempotencyKey validates the idempotency key of a run. The parent argument is the JSON
+// pointer of the object that contains the key.
+func CheckIdempotencyKey(parent, key string) error {
+	if len(key) > job.MaxKeyBytes {
+		return rest.InvalidField("invalid_value", parent+"/idempotency_key", "is too long; the limit is "+strconv.Itoa(job.MaxKeyBytes)+" bytes")
+	}
+	if strings.HasPrefix(key, "webhook/") || strings.HasPrefix(key, "trigger/") {
+		// A client could otherwise take the key of a future delivery or event, and so block its run.
+		return rest.InvalidField("invalid_value", parent+"/idempotency_key", `cannot start with "webhook/" or "trigger/", which are reserved for runs that triggers start`)
+	}
+	return nil
 }
 
 // isRepeatedStart reports whether an invalid request to start a run has the idempotency key of an
@@ -196,8 +205,14 @@ func (h *Handler) startRun(response *rest.Response, r *http.Request, q *rest.Que
 	if prefer {
 		response.SetWaitPreferenceApplied(wait)
 	}
-	location, status := response.NamespacedURL("/v1/runs/"+res.Job.String()), http.StatusCreated
-	if res.Existing {
+	return h.WriteStartedRun(response, r, run, res.Existing)
+}
+
+// WriteStartedRun responds to a request that started a run. Set existing if the request's
+// idempotency key matched an earlier run.
+func (h *Handler) WriteStartedRun(response *rest.Response, r *http.Request, run *model.Run, existing bool) error {
+	location, status := response.NamespacedURL("/v1/runs/"+run.ID.String()), http.StatusCreated
+	if existing {
 		status = http.StatusOK
 		response.Header().Set("Content-Location", location)
 	} else {

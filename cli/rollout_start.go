@@ -1,0 +1,168 @@
+package cli
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+// rolloutStartFlags holds the flags of "orrery rollout start".
+type rolloutStartFlags struct {
+	req                              api.RolloutRequest
+	rollbackScript, healthScript     string
+	input                            string
+	inputValues                      map[string]string
+	timeout, unreachableAfter, delay time.Duration
+	dryRun, detach                   bool
+}
+
+func newRolloutStartCmd(a *app) *cobra.Command {
+	var f rolloutStartFlags
+	cmd := &cobra.Command{
+		Use:   "start --on SELECTOR [flags] {-- PROGRAM [ARGUMENT...] | --workflow NAME}",
+		Short: "Start a rollout and show its progress",
+		Long: `Run a command or a workflow on every registered agent that matches a selector, batch by batch,
+and show the progress. To run commands, the agents must have been started with --exec.
+
+The cluster executes the rollout, so Ctrl-C only stops showing the progress. The exit code is 0
+if the rollout completed within its budgets, and 3 otherwise.`,
+		Example: `  orrery rollout start --on env=prod --batch 1,25% --dry-run -- systemctl restart app
+  orrery rollout start --on env=prod --batch 20% --rollback './install 1.4.1' -- ./install 1.4.2
+  orrery rollout start --on group=web --batch 1,50% --approval --workflow deploy --set version=1.4.2`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.check(cmd, args); err != nil {
+				return err
+			}
+			c, err := a.newClient()
+			if err != nil {
+				return err
+			}
+			req := f.request(args)
+			if req.Input, err = a.buildRunInput(cmd.Context(), c, req.Workflow, f.input, f.inputValues); err != nil {
+				return err
+			}
+			if f.dryRun {
+				return a.showRolloutPlan(cmd.Context(), c, req)
+			}
+			return a.startRollout(cmd.Context(), c, req, f.detach)
+		},
+	}
+	f.register(cmd)
+	_ = cmd.RegisterFlagCompletionFunc("batch", cobra.NoFileCompletions)
+	_ = cmd.RegisterFlagCompletionFunc("workflow", a.completionFunc(-1, completeWorkflows))
+	_ = cmd.RegisterFlagCompletionFunc("health-workflow", a.completionFunc(-1, completeWorkflows))
+	return cmd
+}
+
+func (f *rolloutStartFlags) register(cmd *cobra.Command) {
+	flags, req := cmd.Flags(), &f.req
+	flags.StringVar(&req.Match, "on", "", "`selector` for the agents, such as env=prod, or the ID of one agent; use 'id=*' for all agents")
+	flags.StringVar(&req.Workflow, "workflow", "", "`name` of a workflow to run for each target, instead of a command")
+	flags.StringVar(&f.input, "input", "", "the workflow's input as `JSON`, @FILE to read a file, or - for stdin")
+	flags.Var(flagtypes.KeyValues(&f.inputValues), "set", "set one field of the workflow's input as `name=value`; may be repeated")
+	flags.StringVar(&f.rollbackScript, "rollback", "", "shell `command` that rolls back the command on one target")
+	flags.Var(flagtypes.Duration(&f.timeout), "timeout", "maximum `duration` of each command")
+	flags.StringVar(&req.Queue, "queue", "", "`queue` for the commands; every target must serve it")
+	flags.StringVar(&req.Target, "target", "", "how many of the matching agents to use: a `number` or a percentage (default 100%)")
+	flags.StringSliceVar(&req.Batch, "batch", nil, "comma-separated batch `sizes`, such as 1,10%,50%; the last size repeats (default 100%)")
+	flags.StringVar(&req.Spread, "spread", "", "spread each batch across the values of this `label`")
+	flagtypes.RegisterEnum(cmd, &req.Offline, "offline", "a policy", []string{"fail", "skip", "wait"}, "`policy` for targets that are offline: fail, skip or wait (default fail)")
+	flags.Var(flagtypes.Duration(&f.unreachableAfter), "unreachable-after", "how long a target may be offline after its work has started, as a `duration` (default 5m)")
+	flags.StringVar(&req.Tolerate, "tolerate", "", "how many targets may fail in total: a `number` or a percentage (default 0)")
+	flags.StringVar(&req.TolerateUnreachable, "tolerate-unreachable", "", "how many targets may be unreachable in total: a `number` or a percentage (default 0)")
+	flagtypes.RegisterEnum(cmd, &req.OnBudgetExceeded, "on-budget-exceeded", "an action", []string{"fail", "pause", "rollback"},
+		"`action` when too many targets have failed or are unreachable: fail, pause or rollback (default: rollback with --rollback, otherwise fail)")
+	flags.StringVar(&req.Lock, "lock", "", "lock `name`; rollouts with the same lock never work on the same agent concurrently")
+	flags.StringVar(&f.healthScript, "health-command", "", "shell `command` that must succeed on each target after its work")
+	flags.Var(flagtypes.Duration(&f.delay), "delay", "`duration` to wait between batches")
+	flags.StringVar(&req.HealthWorkflow, "health-workflow", "", "`name` of a workflow that must complete between batches")
+	flags.BoolVar(&req.Approval, "approval", false, "wait for an approval before each batch after the first")
+	flags.StringSliceVar(&req.Tags, "tag", nil, "comma-separated `tags` for the rollout")
+	flags.StringVar(&req.IdempotencyKey, "idempotency-key", "", "idempotency `key`; repeating the command with this key returns the original rollout")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "show the batches without starting the rollout")
+	flags.BoolVarP(&f.detach, "detach", "d", false, "print the rollout's ID and return without waiting")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "detach")
+}
+
+func (f *rolloutStartFlags) check(cmd *cobra.Command, args []string) error {
+	switch {
+	case f.req.Match == "":
+		return exit.Usagef("--on is required").WithHint("select agents with --on env=prod, or all agents with --on 'id=*'")
+	case len(args) > 0 && cmd.ArgsLenAtDash() != 0:
+		return exit.Usagef("unexpected argument %q", args[0]).WithHint("put the command after --, or name a workflow with --workflow")
+	case (len(args) > 0) == (f.req.Workflow != ""):
+		return exit.Usagef("specify either a command after --, or --workflow")
+	case f.req.Workflow == "" && (f.input != "" || len(f.inputValues) > 0):
+		return exit.Usagef("--input and --set require --workflow")
+	}
+	// An unset shell variable must not silently remove a safeguard.
+	for _, name := range []string{"rollback", "health-command", "health-workflow", "target", "spread", "lock"} {
+		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
+			return exit.Usagef("--%s cannot be empty", name)
+		}
+	}
+	if cmd.Flags().Changed("batch") && len(f.req.Batch) == 0 {
+		return exit.Usagef("--batch cannot be empty")
+	}
+	return flagtypes.RejectExplicitZero(cmd, "timeout", "unreachable-after")
+}
+
+// request returns the request for the flags and the command in args, without the workflow's input.
+func (f *rolloutStartFlags) request(args []string) api.RolloutRequest {
+	req := f.req
+	if job.ValidateName(req.Match) == "" {
+		req.Match = "id=" + req.Match
+	}
+	req.Command, req.RollbackCommand, req.HealthCommand = args, shellArgv(f.rollbackScript), shellArgv(f.healthScript)
+	req.Timeout, req.UnreachableAfter, req.Delay = job.DurationOf(f.timeout), job.DurationOf(f.unreachableAfter), job.DurationOf(f.delay)
+	return req
+}
+
+// shellArgv returns the command that runs script, or nil if script is empty.
+func shellArgv(script string) []string {
+	if script == "" {
+		return nil
+	}
+	return []string{"sh", "-c", script}
+}
+
+func (a *app) startRollout(ctx context.Context, c *client.Client, req api.RolloutRequest, detach bool) error {
+	r, err := c.StartRollout(ctx, req)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return &exit.Error{
+			Code: exit.Interrupted, Message: "interrupted before the node responded; the rollout may have started",
+			Hint: "run `orrery rollout ls` to check",
+		}
+	case err != nil:
+		return err
+	case detach:
+		return a.out.PrintResult(r, "%d\n", r.ID)
+	}
+	return a.watchRollout(ctx, c, r.ID, rolloutOutcome)
+}
+
+func (a *app) showRolloutPlan(ctx context.Context, c *client.Client, req api.RolloutRequest) error {
+	plan, err := c.PlanRollout(ctx, req)
+	if err != nil {
+		return err
+	}
+	if a.out.JSONMode {
+		return a.out.PrintJSON(plan)
+	}
+	batches := groupByBatch(plan.Targets)
+	for i, batch := range batches[1:] {
+		a.out.Printf("batch %d (%s): %s\n", i+1, textutil.FormatCount(len(batch), "agent"), strings.Join(agentIDs(batch), ", "))
+	}
+	a.printTargetGroups(batches[0], func(t api.RolloutTarget) (string, *job.RunError) { return string(t.State), t.Error })
+	return a.out.Err()
+}

@@ -1,0 +1,289 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// targetsRefreshInterval is the minimum time between two requests for a rollout's targets. A large
+// rollout changes continuously, and its list of targets is long.
+const targetsRefreshInterval = 250 * time.Millisecond
+
+// rolloutStatus is the state of a rollout. It is also the JSON output of "orrery rollout watch".
+type rolloutStatus struct {
+	Run *api.Run `json:"run"`
+	// Steps has the targets of each agents step that has started.
+	Steps []*api.RolloutTargets `json:"steps"`
+}
+
+// loopSteps returns the foreach and agents steps of r that have started, without their compensations.
+func loopSteps(r *api.Run) []job.RunStep {
+	return slices.DeleteFunc(slices.Clone(r.Steps), func(s job.RunStep) bool {
+		return s.Loop == nil || strings.HasPrefix(s.ID, job.CompensationPrefix)
+	})
+}
+
+func loadRolloutStatus(ctx context.Context, c *client.Client, r *api.Run) (*rolloutStatus, error) {
+	if !slices.Contains(r.Tags, api.RolloutTag) {
+		return nil, exit.Failuref(fmt.Sprintf("use `orrery run watch %d`", r.ID), "run %d is not a rollout", r.ID)
+	}
+	status := &rolloutStatus{Run: r, Steps: []*api.RolloutTargets{}}
+	for _, s := range loopSteps(r) {
+		targets, err := c.RunTargets(ctx, r.ID, s.ID)
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "step_not_found" {
+			continue // a foreach step
+		}
+		if err != nil {
+			return nil, err
+		}
+		status.Steps = append(status.Steps, targets)
+	}
+	return status, nil
+}
+
+// prefix returns the text that identifies a step in a message. It is empty if there is only one
+// agents step.
+func (s *rolloutStatus) prefix(step *api.RolloutTargets) string {
+	if len(s.Steps) == 1 {
+		return ""
+	}
+	return "step " + step.Step + ", "
+}
+
+// watchRollout shows a rollout's progress until it finishes, and then prints its result. The
+// outcome function decides whether the command succeeded.
+func (a *app) watchRollout(ctx context.Context, c *client.Client, id job.ID, outcome func(*rolloutStatus) error) error {
+	var status *rolloutStatus
+	var loadedAt time.Time
+	progress := rolloutProgress{app: a, lastPrinted: map[string]string{}}
+	_, err := followRun(ctx, c, id, func(r *api.Run) (err error) {
+		if !r.State.Ended() && time.Since(loadedAt) < targetsRefreshInterval {
+			return nil
+		}
+		if status, err = loadRolloutStatus(ctx, c, r); err == nil && !a.out.JSONMode {
+			progress.print(status)
+		}
+		loadedAt = time.Now()
+		return err
+	})
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return &exit.Error{
+			Code: exit.Interrupted, Message: fmt.Sprintf("interrupted; rollout %d was not stopped", id),
+			Hint: fmt.Sprintf("follow it with `orrery rollout watch %d`, or stop it with `orrery rollout abort %d`", id, id),
+		}
+	case err != nil:
+		return err
+	case a.out.JSONMode:
+		a.out.RecordError(a.out.PrintJSON(status))
+	default:
+		a.printRolloutResult(status)
+	}
+	if err := a.out.Err(); err != nil {
+		return err
+	}
+	return outcome(status)
+}
+
+// rolloutProgress prints a line to stderr for each change to a rollout or one of its batches.
+type rolloutProgress struct {
+	app         *app
+	lastPrinted map[string]string
+}
+
+func (p *rolloutProgress) printIfChanged(key, subject, text string) {
+	if p.lastPrinted[key] != text && text != "" {
+		p.app.out.StderrPrintf("%s %s\n", time.Now().Format(time.TimeOnly), output.Sanitize(subject+p.app.rewriteHintForCLI(text)))
+	}
+	p.lastPrinted[key] = text
+}
+
+func (p *rolloutProgress) print(s *rolloutStatus) {
+	r := s.Run
+	name := fmt.Sprintf("rollout %d ", r.ID)
+	if len(p.lastPrinted) == 0 {
+		_, work := describeRollout(r)
+		p.printIfChanged("work", fmt.Sprintf("rollout %d: ", r.ID), work)
+	}
+	for _, step := range s.Steps {
+		batches := groupByBatch(step.Targets)
+		for i, batch := range batches[1:] {
+			if slices.ContainsFunc(batch, func(t api.RolloutTarget) bool { return t.State != "pending" && t.State != "skipped" }) {
+				subject := fmt.Sprintf("%sbatch %d of %d: ", s.prefix(step), i+1, len(batches)-1)
+				p.printIfChanged(fmt.Sprint(step.Step, " ", i), subject, countTargets(batch))
+			}
+		}
+		waiting := slices.DeleteFunc(slices.Clone(step.Targets), func(t api.RolloutTarget) bool { return t.State != "waiting" })
+		p.printIfChanged(step.Step+" waiting", s.prefix(step)+"waiting for: ", output.CollapseAndTruncate(strings.Join(agentIDs(waiting), ", "), 200))
+	}
+	p.printIfChanged("status", name, rolloutWaitText(r))
+}
+
+// rolloutWaitText describes what an operator must do for a rollout to continue. It is empty if the
+// rollout needs no action.
+func rolloutWaitText(r *api.Run) string {
+	switch {
+	case r.State.Ended():
+		return ""
+	case r.PausedAt != 0:
+		return fmt.Sprintf("%s; continue with `orrery rollout resume %d`", strings.TrimSuffix("is paused: "+r.Reason, ": "), r.ID)
+	case r.State == job.RunCompensating:
+		return "is rolling back"
+	case len(r.Waiting) == 0:
+		return ""
+	case r.Waiting[0].Signal != "":
+		return fmt.Sprintf("is waiting for a signal; send it with `orrery run signal %d %s`", r.ID, r.Waiting[0].Signal)
+	}
+	w := r.Waiting[0]
+	return fmt.Sprintf("is waiting for approval: %q; use `orrery run approve %d` or `orrery run reject %d`", w.Message, w.Run, w.Run)
+}
+
+// groupByBatch returns the targets indexed by batch number. The entry at index 0 always exists, and
+// holds the targets that are in no batch.
+func groupByBatch(targets []api.RolloutTarget) [][]api.RolloutTarget {
+	batches := make([][]api.RolloutTarget, 1)
+	for _, t := range targets {
+		for len(batches) <= int(t.Batch) {
+			batches = append(batches, nil)
+		}
+		batches[t.Batch] = append(batches[t.Batch], t)
+	}
+	return batches
+}
+
+func agentIDs(targets []api.RolloutTarget) []string {
+	ids := make([]string, len(targets))
+	for i, t := range targets {
+		ids[i] = t.Agent
+	}
+	return ids
+}
+
+// countTargets summarizes targets, as in "3 succeeded, 1 failed; rollback: 4 restored".
+func countTargets(targets []api.RolloutTarget) string {
+	states, rollbacks := map[string]int{}, map[string]int{}
+	for _, t := range targets {
+		states[string(t.State)]++
+		rollbacks[string(t.Rollback)]++
+	}
+	format := func(counts map[string]int, names ...string) string {
+		var parts []string
+		for _, name := range names {
+			if counts[name] > 0 {
+				parts = append(parts, fmt.Sprint(counts[name], " ", name))
+			}
+		}
+		return strings.Join(parts, ", ")
+	}
+	text := format(states, "succeeded", "failed", "unknown", "unreachable", "skipped", "running", "waiting", "pending")
+	if rollback := format(rollbacks, "restored", "failed", "running"); rollback != "" {
+		text += "; rollback: " + rollback
+	}
+	return text
+}
+
+// printRolloutResult prints the totals of a finished rollout. It then names every target that did
+// not succeed or could not be restored.
+func (a *app) printRolloutResult(s *rolloutStatus) {
+	for _, step := range s.Steps {
+		a.out.Printf("%srollout %d: %s\n", s.prefix(step), s.Run.ID, countTargets(step.Targets))
+		a.printTargetGroups(step.Targets, func(t api.RolloutTarget) (string, *job.RunError) {
+			if t.State == "succeeded" {
+				return "", nil
+			}
+			return string(t.State), t.Error
+		})
+		a.printTargetGroups(step.Targets, func(t api.RolloutTarget) (string, *job.RunError) {
+			if t.Rollback == "" || t.Rollback == "restored" {
+				return "", nil
+			}
+			return "not restored", t.RollbackError
+		})
+	}
+}
+
+// printTargetGroups prints one line for all targets that have the same label and error. It omits
+// the targets for which describe returns an empty label.
+func (a *app) printTargetGroups(targets []api.RolloutTarget, describe func(api.RolloutTarget) (label string, err *job.RunError)) {
+	type group struct{ label, errorText string }
+	var order []group
+	agents := map[group][]string{}
+	for _, t := range targets {
+		label, err := describe(t)
+		g := group{label: label}
+		if err != nil {
+			g.errorText = runErrorMessage(err)
+		}
+		if label == "" {
+			continue
+		}
+		if agents[g] == nil {
+			order = append(order, g)
+		}
+		agents[g] = append(agents[g], t.Agent)
+	}
+	for _, g := range order {
+		line := g.label + ": " + strings.Join(agents[g], ", ")
+		if g.errorText != "" {
+			line += " (" + output.CollapseAndTruncate(g.errorText, 300) + ")"
+		}
+		a.out.Printf("%s\n", output.Sanitize(line))
+	}
+}
+
+func isRollbackIncomplete(r *api.Run) bool {
+	return r.Error != nil && r.Error.Kind == "compensation_failed"
+}
+
+// rolloutOutcome returns an error unless the rollout completed.
+func rolloutOutcome(s *rolloutStatus) error {
+	r := s.Run
+	if r.State == job.RunCompleted {
+		return nil
+	}
+	if isRollbackIncomplete(r) {
+		return rollbackOutcome(s)
+	}
+	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d %s", r.ID, textutil.StatePhrase(r.State.String()))}
+	if r.Error != nil {
+		e.Message += ": " + runErrorMessage(r.Error)
+	}
+	switch {
+	case isTerminated(r):
+		return e.WithHint("a terminated rollout cannot be retried; start a new rollout")
+	case isRolledBack(r):
+		return e.WithHint("it was rolled back, so it cannot be retried; start a new rollout")
+	}
+	return e.WithHint(fmt.Sprintf("retry the targets that did not succeed with `orrery rollout retry %d`", r.ID))
+}
+
+// rollbackOutcome returns an error unless the rollout was rolled back completely.
+func rollbackOutcome(s *rolloutStatus) error {
+	r := s.Run
+	switch {
+	case isRollbackIncomplete(r):
+		return &exit.Error{
+			Code: exit.JobFailed, Message: fmt.Sprintf("the rollback of rollout %d is incomplete: %s", r.ID, runErrorMessage(r.Error)),
+			Hint: fmt.Sprintf("fix the cause, and then finish the rollback with `orrery rollout retry %d`", r.ID),
+		}
+	case isTerminated(r):
+		return &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d was terminated before its rollback finished", r.ID)}
+	case !isRolledBack(r):
+		return &exit.Error{
+			Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d has stopped, but nothing was rolled back", r.ID),
+			Hint: "a rollback needs a target whose work has started, and either a rollback command or a workflow with compensate fields",
+		}
+	}
+	return nil
+}

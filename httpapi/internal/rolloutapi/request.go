@@ -1,0 +1,190 @@
+package rolloutapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/runapi"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/selector"
+)
+
+const (
+	maxArguments  = 10_000
+	maxBatchSizes = 100
+)
+
+// request is a decoded api.RolloutRequest with defaults applied. Its JSON encoding is the input of
+// the run.
+type request struct {
+	Agents          agentOptions `json:"agents"`
+	Command         []string     `json:"command,omitempty"`
+	RollbackCommand []string     `json:"rollback_command,omitempty"`
+	Workflow        string       `json:"workflow,omitempty"`
+	Input           job.JSON     `json:"input,omitempty"`
+	Timeout         job.Duration `json:"timeout,omitempty"`
+	Queue           string       `json:"queue,omitempty"`
+	HealthCommand   []string     `json:"health_command,omitempty"`
+	Delay           job.Duration `json:"delay,omitempty"`
+
+	healthWorkflow      string
+	approval, rollsBack bool
+	selector            *selector.Selector
+	tags                []string
+	idempotencyKey      string
+}
+
+// agentOptions holds the options of an agents step. Options that have a default are always present,
+// so that setting one of them does not create another definition.
+type agentOptions struct {
+	Match               string       `json:"match"`
+	Target              size         `json:"target"`
+	Batch               []size       `json:"batch"`
+	Spread              string       `json:"spread,omitempty"`
+	Offline             string       `json:"offline"`
+	UnreachableAfter    job.Duration `json:"unreachable_after"`
+	Tolerate            size         `json:"tolerate"`
+	TolerateUnreachable size         `json:"tolerate_unreachable"`
+	OnBudgetExceeded    string       `json:"on_budget_exceeded"`
+	Lock                string       `json:"lock,omitempty"`
+}
+
+// size is a count such as "2", or a percentage such as "10%".
+type size string
+
+var sizePattern = regexp.MustCompile(`^((0|[1-9]\d{0,8})|(100|[1-9]?\d(\.\d+)?)%)$`)
+
+// MarshalJSON encodes a count as a number and a percentage as a string.
+func (s size) MarshalJSON() ([]byte, error) {
+	if strings.HasSuffix(string(s), "%") {
+		return json.Marshal(string(s))
+	}
+	return []byte(s), nil
+}
+
+// decodeSize decodes a size. A count may be a JSON number or a string.
+func decodeSize(d *rest.Decoder, p rest.FieldPath, raw []byte) size {
+	text := strings.Trim(string(raw), `"`)
+	if !sizePattern.MatchString(text) {
+		d.AddErrorf("invalid_value", p, "must be a count such as 2, or a percentage such as 10%%, not %.40s", raw)
+	}
+	return size(text)
+}
+
+func decodePositiveSize(d *rest.Decoder, p rest.FieldPath, raw []byte) size {
+	s := decodeSize(d, p, raw)
+	if s != "" && strings.Trim(string(s), "0.%") == "" {
+		d.AddErrorf("out_of_range", p, "must be greater than zero")
+	}
+	return s
+}
+
+func choiceField(name string, to *string, choices ...string) rest.Field {
+	return rest.FuncField(name, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+		if *to = d.String(p, raw); !slices.Contains(choices, *to) {
+			d.AddErrorf("invalid_value", p, "must be one of %s, not %.40s", strings.Join(choices, ", "), raw)
+		}
+	})
+}
+
+func commandField(name string, to *[]string) rest.Field {
+	return rest.FuncField(name, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+		if *to = d.Strings(p, raw, maxArguments); len(*to) == 0 || (*to)[0] == "" {
+			d.AddErrorf("invalid_value", p, `must start with the name of a program, as in ["systemctl", "restart", "app"]`)
+		}
+	})
+}
+
+func nameField(name string, to *string) rest.Field {
+	return rest.ValueField(name, to, (*rest.Decoder).Name)
+}
+
+// readRequest decodes and validates the body and the idempotency key of an HTTP request.
+func readRequest(response *rest.Response, r *http.Request) (*request, error) {
+	req := &request{Agents: agentOptions{Target: "100%", Offline: "fail", UnreachableAfter: 5 * job.Minute, Tolerate: "0", TolerateUnreachable: "0"}}
+	if err := response.DecodeBody(r, job.MaxPayloadBytes, false, req.fields()); err != nil {
+		return nil, err
+	}
+	if key := r.Header.Get("Idempotency-Key"); key != "" {
+		if req.idempotencyKey != "" && req.idempotencyKey != key {
+			return nil, rest.InvalidHeader("Idempotency-Key", "differs from idempotency_key in the body; send only one of them")
+		}
+		req.idempotencyKey = key
+	}
+	o := &req.Agents
+	if len(o.Batch) == 0 {
+		o.Batch = []size{"100%"}
+	}
+	req.rollsBack = o.OnBudgetExceeded == "rollback" || o.OnBudgetExceeded == "" && req.RollbackCommand != nil
+	if o.OnBudgetExceeded != "pause" {
+		o.OnBudgetExceeded = "fail"
+	}
+	return req, cmp.Or(req.validate(), runapi.CheckIdempotencyKey("", req.idempotencyKey))
+}
+
+func (req *request) fields() rest.Fields {
+	o := &req.Agents
+	return rest.Fields{
+		rest.StringField("match", &o.Match),
+		commandField("command", &req.Command),
+		commandField("rollback_command", &req.RollbackCommand),
+		nameField("workflow", &req.Workflow),
+		rest.RawJSONField("input", &req.Input),
+		rest.DurationField("timeout", &req.Timeout),
+		nameField("queue", &req.Queue),
+		rest.ValueField("target", &o.Target, decodePositiveSize),
+		rest.ArrayField("batch", "sizes", maxBatchSizes, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+			o.Batch = append(o.Batch, decodePositiveSize(d, p, raw))
+		}),
+		rest.StringField("spread", &o.Spread),
+		choiceField("offline", &o.Offline, "fail", "skip", "wait"),
+		rest.DurationField("unreachable_after", &o.UnreachableAfter),
+		rest.ValueField("tolerate", &o.Tolerate, decodeSize),
+		rest.ValueField("tolerate_unreachable", &o.TolerateUnreachable, decodeSize),
+		choiceField("on_budget_exceeded", &o.OnBudgetExceeded, "fail", "pause", "rollback"),
+		nameField("lock", &o.Lock),
+		commandField("health_command", &req.HealthCommand),
+		rest.DurationField("delay", &req.Delay),
+		nameField("health_workflow", &req.healthWorkflow),
+		rest.BoolField("approval", &req.approval),
+		rest.StringsField("tags", &req.tags, job.MaxTags-1), // the run also gets the tag "rollout"
+		rest.StringField("idempotency_key", &req.idempotencyKey),
+	}
+}
+
+// validate checks the rules that do not depend on the cluster's state, and parses the selector.
+func (req *request) validate() error {
+	var d rest.Decoder
+	hasCommand := req.Command != nil || req.HealthCommand != nil
+	for _, rule := range []struct {
+		broken        bool
+		field, detail string
+	}{
+		{strings.TrimSpace(req.Agents.Match) == "", "match", "is required; use id=* to select every agent"},
+		{req.Command == nil && req.Workflow == "", "command", "is required, unless workflow is set"},
+		{req.Command != nil && req.Workflow != "", "workflow", "cannot be combined with command"},
+		{req.Input != nil && req.Workflow == "", "input", "requires workflow"},
+		{req.RollbackCommand != nil && req.Workflow != "", "rollback_command", "cannot be combined with workflow; add compensate fields to the workflow's steps instead"},
+		{req.rollsBack && req.Command != nil && req.RollbackCommand == nil, "on_budget_exceeded", "cannot be rollback without a rollback command"},
+		{req.Timeout != 0 && !hasCommand, "timeout", "applies only to commands; set it in the workflow instead"},
+		{req.Queue != "" && !hasCommand, "queue", "applies only to commands; set it in the workflow instead"},
+	} {
+		if rule.broken {
+			d.AddErrorf("invalid_value", rest.FieldAt("", rule.field), "%s", rule.detail)
+		}
+	}
+	var err error
+	if req.selector, err = selector.Parse(req.Agents.Match); err != nil {
+		d.AddErrorf("invalid_selector", rest.FieldAt("", "match"), "%v", err)
+	}
+	for _, f := range model.ValidateTags(req.tags) {
+		d.AddError("invalid_value", f)
+	}
+	return d.Err()
+}

@@ -1,0 +1,206 @@
+package rolloutapi
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/runapi"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+// Handler serves the routes that start and plan rollouts.
+type Handler struct {
+	Backend      *backend.Backend
+	Machine      *fsm.Machine
+	Definitions  *runs.DefinitionCache
+	RunHandler   *runapi.Handler
+	AgentHandler *agentapi.Handler
+}
+
+// Resource returns the routes and documentation for rollouts.
+func (h *Handler) Resource() rest.Resource {
+	const example = ` --json '{"match":"env=prod","batch":["1","25%"],"command":["systemctl","restart","app"]}'`
+	errorStatuses := []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
+	return rest.Resource{
+		Tag: "rollouts", Doc: "Run a command or a workflow on many agents, batch by batch. A rollout is a run with the tag `rollout`, so use the routes for runs to list, inspect and control it.",
+		Routes: []rest.Route{
+			{
+				Method: http.MethodPost, Path: "/v1/rollouts", OperationID: "startRollout", Tag: "rollouts", Permission: access.Operate,
+				Summary: "Start a rollout",
+				Description: "Saves a generated workflow whose name starts with `rollout-`, and starts a run of it. Rollouts with the same structure share one workflow. " +
+					"Returns 404 if no registered agent matches, or if a workflow in the request does not exist.",
+				Params: []rest.Param{
+					{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "A request that repeats this key with the same body returns the original run, for as long as that run is retained.", Example: "release-17"},
+					rest.RequestIDParam(),
+				},
+				RequestBodyType: reflect.TypeFor[api.RolloutRequest](),
+				SuccessResponses: []rest.ResponseSpec{
+					{Status: http.StatusCreated, Doc: "The run was created. The Location header contains its URL.", JSONBodyType: reflect.TypeFor[api.Run]()},
+					{Status: http.StatusOK, Doc: "The existing run with the same idempotency key.", JSONBodyType: reflect.TypeFor[api.Run]()},
+				},
+				ErrorStatuses: append([]int{http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout}, errorStatuses...),
+				CurlExample:   `$ORRERY/v1/rollouts` + example,
+				Handle:        h.startRollout,
+			},
+			{
+				Method: http.MethodPost, Path: "/v1/rollouts/plan", OperationID: "planRollout", Tag: "rollouts", Permission: access.View,
+				Summary:          "Plan a rollout",
+				Description:      "Validates a request to start a rollout, and returns the batches that the rollout would have if it started now. Nothing is saved or started.",
+				Params:           []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "Validated as in a request to start a rollout. The key is not stored."}},
+				RequestBodyType:  reflect.TypeFor[api.RolloutRequest](),
+				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The targets and their batches.", JSONBodyType: reflect.TypeFor[api.RolloutPlan]()}},
+				ErrorStatuses:    errorStatuses,
+				CurlExample:      `$ORRERY/v1/rollouts/plan` + example,
+				Handle:           h.planRollout,
+			},
+		},
+	}
+}
+
+func (h *Handler) planRollout(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	req, err := readRequest(response, r)
+	if err != nil {
+		return err
+	}
+	targets, err := h.plan(r.Context(), response, req)
+	if err != nil {
+		return err
+	}
+	return response.WriteJSON(http.StatusOK, &api.RolloutPlan{Targets: targets})
+}
+
+// plan checks a request against the cluster's workflows and agents, and returns its targets.
+func (h *Handler) plan(ctx context.Context, response *rest.Response, req *request) ([]api.RolloutTarget, error) {
+	if err := h.Backend.CatchUpOnce(ctx, response); err != nil {
+		return nil, err
+	}
+	if err := h.checkWorkflows(ctx, response, req); err != nil {
+		return nil, err
+	}
+	agents, err := h.AgentHandler.SelectAgents(ctx, req.selector, h.Backend.AgentsInNamespace(response.Namespace))
+	if err != nil {
+		return nil, err
+	}
+	if len(agents) == 0 {
+		return nil, job.Errorf(job.NotFound, "no_agent", "no registered agent matches the selector %.200q", req.Agents.Match).
+			WithHint("list agents and their labels with GET /v1/agents")
+	}
+	options, err := json.Marshal(req.Agents)
+	if err != nil {
+		return nil, fmt.Errorf("encode the rollout's options: %w", err)
+	}
+	targets, err := workflow.PlanRollout(options, agents)
+	if err != nil {
+		return nil, job.Errorf(job.Invalid, "invalid_value", "%v", err)
+	}
+	return targets, nil
+}
+
+// checkWorkflows checks that the workflows that the request names exist and accept their input.
+// Otherwise, a mistake in the health workflow would be found only after the first batch.
+func (h *Handler) checkWorkflows(ctx context.Context, response *rest.Response, req *request) error {
+	if req.Workflow != "" {
+		_, err := h.Definitions.NewRunSpecWithin(ctx, response.Namespace, req.Workflow, 0, req.Input, response.AdmissionWorkBudget)
+		if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
+			return rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if req.healthWorkflow == "" {
+		return nil
+	}
+	_, err := h.Definitions.NewRunSpecWithin(ctx, response.Namespace, req.healthWorkflow, 0, job.JSON(`{"batch":1,"agents":["agent-1"]}`), response.AdmissionWorkBudget)
+	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
+		return rest.InvalidField("invalid_input", "/health_workflow", "must accept an input with the fields batch (an integer) and agents (a list of strings), but "+inputErr.Error())
+	}
+	return err
+}
+
+func (h *Handler) startRollout(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	req, err := readRequest(response, r)
+	if err != nil {
+		return err
+	}
+	name, source, err := req.definition()
+	if err != nil {
+		return err
+	}
+	input, err := json.Marshal(req)
+	if err != nil {
+		return fmt.Errorf("encode the rollout's input: %w", err)
+	}
+	start := &command.StartRun{IdempotencyKey: req.idempotencyKey}
+	if start.IdempotencyKey != "" {
+		hash := sha256.Sum256(append([]byte(name+"\n"), jsonscan.Canonical(input)...))
+		start.BodyHash = hash[:]
+	}
+	// A repeated request needs no checks. Its command has no spec, so it cannot start a new run.
+	var rejection error
+	if !h.Backend.RunAlreadyStarted(response, r, start.IdempotencyKey) {
+		rejection = h.prepareRun(r.Context(), response, req, start, name, source, input)
+	}
+	res, err := h.Backend.ProposeChecked(response, r, 0, start, rejection)
+	if err != nil {
+		return err
+	}
+	run, err := h.Machine.WorkflowRun(r.Context(), res.Job)
+	if err != nil {
+		return err
+	}
+	return h.RunHandler.WriteStartedRun(response, r, run, res.Existing)
+}
+
+// prepareRun checks the request, saves its workflow and sets start.Spec.
+func (h *Handler) prepareRun(ctx context.Context, response *rest.Response, req *request, start *command.StartRun, name string, source, input []byte) error {
+	if _, err := h.plan(ctx, response, req); err != nil {
+		return err
+	}
+	if err := h.saveWorkflow(ctx, response, name, source); err != nil {
+		return err
+	}
+	spec, err := h.Definitions.NewRunSpecWithin(ctx, response.Namespace, name, 0, input, response.AdmissionWorkBudget)
+	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
+		return rest.InvalidFields("invalid_value", inputErr.Fields)
+	}
+	if err != nil {
+		return err
+	}
+	spec.Tags = append(spec.Tags, req.tags...)
+	start.Spec = *spec
+	return nil
+}
+
+// saveWorkflow makes source the latest version of the named workflow, unless it already is.
+func (h *Handler) saveWorkflow(ctx context.Context, response *rest.Response, name string, source []byte) error {
+	if row := h.Machine.Workflow(response.NamespacedKey(name)); row != nil {
+		v, err := h.Machine.WorkflowVersion(ctx, row.Key(), row.Version)
+		if err != nil || v != nil && bytes.Equal(v.Source, source) {
+			return err
+		}
+	}
+	if d, problems := h.Definitions.Parse(ctx, source); d == nil {
+		return fmt.Errorf("parse the generated workflow %s: %s: %s", name, problems[0].Path, problems[0].Message)
+	}
+	set := &command.SetWorkflow{Name: name, Description: description, Source: source}
+	_, err := h.Backend.ProposeItemAndAwaitApply(ctx, response, command.Item{Command: set})
+	response.Committed = false // the request takes effect only when its run starts
+	return err
+}
