@@ -93,6 +93,7 @@ func runReplayCases() []replayCase {
 		{operation: "pauseRun", request: `POST /v1/runs/5/pause`, between: cancelRun5},
 		{operation: "resumeRun", before: `POST /v1/runs/5/pause`, request: `POST /v1/runs/5/resume`},
 		{operation: "cancelRun", request: cancelRun5},
+		{operation: "rollBackRun", request: `POST /v1/runs/5/rollback`},
 		{operation: "terminateRun", request: `POST /v1/runs/5/terminate`},
 		{operation: "cancelRun", request: cancelRun5, between: `DELETE /v1/runs/5`, deleted: true},
 		{operation: "retryRun", before: cancelRun5, request: `POST /v1/runs/5/retry`},
@@ -176,7 +177,7 @@ func newReplayAPI(t *testing.T) *testAPI {
 	a.sendAll(`POST /v1/jobs {"type":"echo","delay":"1h"}`)
 	a.createDeadLetter()
 	a.sendAll(`POST /v1/batches {"open":true} ; POST /v1/operations {"action":"cancel","filter":{}} ; ` +
-		`PUT /v1/workflows/w {"workflow":"w","steps":[{"id":"review","approval":"Continue?"},{"wait":"go"}]} ; POST /v1/workflows/w/runs ; ` +
+		`PUT /v1/workflows/w {"workflow":"w","on_failure":"compensate","steps":[{"id":"review","approval":"Continue?"},{"wait":"go"},{"job":"echo","compensate":{"job":"echo"}}]} ; POST /v1/workflows/w/runs ; ` +
 		`PUT /v1/schedules/s ` + nightlyScheduleJSON + ` ; PUT /v1/limits/k {"rate":{"n":1,"per":"1s"}}`)
 	a.addOfflineAgent("off")
 	return a

@@ -101,7 +101,7 @@ func (h *Handler) parseUpload(r *http.Request, q *rest.Query, digest string) (*c
 		return nil, rest.InvalidHeader("Content-Length", "is required for an artifact upload")
 	case c.Size > settings.MaxArtifactBytes:
 		return nil, job.Errorf(job.TooLarge, "artifact_too_large", "the artifact has %d bytes; the limit is %s", c.Size, textutil.FormatBytes(settings.MaxArtifactBytes)).
-			WithHint("keep larger files in an object store and pass their URL and digest, or raise the artifact_max_size setting")
+			WithHint("keep larger files in an object store and download them in your job, or raise the artifact_max_size setting")
 	}
 	return c, nil
 }

@@ -262,6 +262,47 @@ export interface components {
             /** @description The roles that may vote. If both `by` and `roles` are empty, anyone with the submit permission may vote. */
             roles?: string[];
         };
+        Artifact: {
+            /**
+             * Format: date-time
+             * @description When the first upload finished.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            /** @description The name of the token that uploaded the artifact. */
+            created_by?: string;
+            /** @description The artifact's identifier: sha256: followed by the SHA-256 hash of the content in lowercase hexadecimal. */
+            digest: string;
+            /**
+             * Format: date-time
+             * @description The earliest time at which retention deletes the artifact. The time is postponed while the artifact is referenced.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            expires_at: string;
+            /** @description The label from the first upload, usually a file name. It does not have to be unique. */
+            name?: string;
+            /**
+             * Format: int64
+             * @description The size of the content in bytes.
+             */
+            size: number;
+        };
+        ArtifactList: {
+            /** @description The artifacts, ordered by digest. */
+            artifacts: components["schemas"]["Artifact"][];
+            /** @description The cursor for the next page. Omitted on the last page. */
+            next_cursor?: string;
+            /**
+             * Format: int64
+             * @description The limit for used_bytes, from the artifact_quota setting.
+             */
+            quota_bytes: number;
+            /**
+             * Format: int64
+             * @description The total size of the namespace's artifacts and unfinished uploads.
+             */
+            used_bytes: number;
+        };
         Attempt: {
             /** @description The agent that ran the attempt. */
             agent: string;
@@ -1700,13 +1741,17 @@ export interface components {
              * @description The number of items in progress.
              */
             running: number;
-            /** @description The agents that the step's selector chose when the step started. Present only for a step that has an agents field. */
-            targets?: unknown;
+            /** Format: int64 */
+            skipped?: number;
             /**
              * Format: int64
              * @description The total number of items.
              */
             total: number;
+            /** Format: int64 */
+            unreachable?: number;
+            /** Format: int64 */
+            waiting?: number;
         };
         Member: {
             /** @description The address at which other nodes connect to this node. */
@@ -2511,7 +2556,106 @@ export interface components {
             /** @description A replacement for the run's input. Completed steps keep their results. The input cannot change if the workflow contains an approval step or a workflow step. */
             input?: unknown;
         };
+        RolloutPlan: {
+            /** @description The targets and their batches, given the agents that are registered and connected now. */
+            targets: components["schemas"]["RolloutTarget"][];
+        };
+        RolloutRequest: {
+            /** @description Whether each batch after the first needs an approval, which is requested after the other gates. */
+            approval?: boolean;
+            /** @description The sizes of the batches, each a count or a percentage. The last size repeats. The default is one batch with all targets. */
+            batch?: string[];
+            /** @description The program and arguments to run once on each target. The agents need the exec handler. Set either command or workflow. */
+            command?: string[];
+            /**
+             * @description How long to wait between batches.
+             * @example 1h30m
+             */
+            delay?: string;
+            /** @description The program and arguments to run on each target after its command or workflow has succeeded. If the check fails, the target fails. */
+            health_command?: string[];
+            /** @description The name of a workflow to run between batches, after the delay. Its input has the fields batch (the number of the finished batch) and agents (the IDs of that batch's agents). If it fails, the rollout fails. */
+            health_workflow?: string;
+            /** @description Repeating a request with the same key and body returns the original run, for as long as that run is retained. You can also send the key in the Idempotency-Key header. */
+            idempotency_key?: string;
+            /** @description The input of workflow. */
+            input?: unknown;
+            /** @description The name of a lock. Rollouts with the same lock never work on the same agent concurrently. */
+            lock?: string;
+            /** @description A selector, such as env=prod. Every registered agent that matches is a target, even if it is offline. Use id=* for all agents. */
+            match: string;
+            /**
+             * @description The policy for a target that is offline before its work starts. The default is fail, which counts the target as unreachable.
+             * @enum {string}
+             */
+            offline?: "fail" | "skip" | "wait";
+            /**
+             * @description The action when too many targets have failed or are unreachable. With rollback, a failed gate or a cancellation also starts a rollback. The default is rollback if rollback_command is set, and otherwise fail.
+             * @enum {string}
+             */
+            on_budget_exceeded?: "fail" | "pause" | "rollback";
+            /** @description The queue for the commands. Every target must serve it. It does not apply to workflows. */
+            queue?: string;
+            /** @description The program and arguments that roll back command. A rollback runs it on every target on which command started, even if command failed. */
+            rollback_command?: string[];
+            /** @description The name of a label. Each batch is spread across the label's values. */
+            spread?: string;
+            /** @description Tags for finding the run. */
+            tags?: string[];
+            /** @description How many of the matching agents are targets, as a count or a percentage. The default is 100%. */
+            target?: string;
+            /**
+             * @description The maximum duration of each command. It does not apply to workflows.
+             * @example 1h30m
+             */
+            timeout?: string;
+            /** @description How many targets may fail in total, as a count or a percentage. The default is 0. */
+            tolerate?: string;
+            /** @description How many targets may be unreachable in total, as a count or a percentage. The default is 0. */
+            tolerate_unreachable?: string;
+            /**
+             * @description How long a target may be offline after its work has started. The default is 5m.
+             * @example 1h30m
+             */
+            unreachable_after?: string;
+            /** @description The name of a workflow to run once for each target. Its steps run on the target, and a rollback runs their compensations. */
+            workflow?: string;
+        };
+        RolloutTarget: {
+            /** @description The agent's ID. */
+            agent: string;
+            /**
+             * Format: int64
+             * @description The batch in which the target last started or, if it is pending, is expected to start. Batches are numbered from 1.
+             */
+            batch?: number;
+            /** @description Why the target has not succeeded. */
+            error?: components["schemas"]["RunError"];
+            /**
+             * Format: int64
+             * @description The target's job, if the step runs one job per agent.
+             */
+            job?: number;
+            /** @description running, restored or failed. Absent unless a rollback has reached the target and had something to undo. */
+            rollback?: string;
+            /** @description Why the target could not be restored. */
+            rollback_error?: components["schemas"]["RunError"];
+            /**
+             * Format: int64
+             * @description The target's child run, if the step runs several steps or a workflow per agent.
+             */
+            run?: number;
+            /** @description pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable, skipped or unknown. */
+            state: string;
+        };
+        RolloutTargets: {
+            /** @description The ID of the step. */
+            step: string;
+            /** @description The targets, in their planned order. The list is empty until the step starts. */
+            targets: components["schemas"]["RolloutTarget"][];
+        };
         Run: {
+            agent?: components["schemas"]["RunAgent"];
             /** @description The trigger that started the run. Omitted if a client started it directly. */
             cause?: components["schemas"]["RunCause"];
             compensation_requested?: boolean;
@@ -2617,6 +2761,12 @@ export interface components {
             /** @description The name of the workflow. */
             workflow: string;
         };
+        RunAgent: {
+            id: string;
+            labels?: {
+                [key: string]: string;
+            };
+        };
         RunCause: {
             /** @description Identifies the tick, event or webhook delivery. */
             id?: string;
@@ -2626,6 +2776,7 @@ export interface components {
             name?: string;
         };
         RunError: {
+            agent?: string;
             /**
              * Format: int64
              * @description The exit code of the process that failed, if any.
