@@ -265,7 +265,7 @@ func (s *session) failOpenCalls() {
 // call. An agent's handler must not return them: most of them make the caller retry, and the
 // handler would then run twice. sanitizeReply renames these kinds if they appear in an agent's
 // reply.
-var reservedErrorKinds = []string{"agent_busy", "agent_gone", "agent_not_connected", "too_many_streams"}
+var reservedErrorKinds = []string{"agent_busy", "agent_gone", "agent_not_connected", "node_unreachable", "too_many_streams"}
 
 // sanitizeReply turns an invalid or oversized reply into a failure. If the reply's error kind is
 // one of reservedErrorKinds, sanitizeReply adds the prefix "handler_" to the kind.

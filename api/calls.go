@@ -1,6 +1,8 @@
 package api
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,7 +24,25 @@ type CallEnd struct {
 	Reason             string   `json:"end_reason" doc:"Why the call ended: all_replied (every agent replied), max_replies (the requested number of replies arrived), sentinel (an agent sent the sentinel value), timeout, or idle_timeout (no agent sent anything within the idle timeout)."`
 	CalledAgentCount   int      `json:"agents_called" doc:"The number of agents that were called."`
 	UnresponsiveAgents []string `json:"unresponsive,omitempty" doc:"The IDs of the agents that did not reply."`
+	// Targets has one entry for each agent, so it can be longer than CalledAgentCount.
+	Targets []CallTarget `json:"targets" doc:"The status of every target agent, sorted by ID. A call to all agents lists every registered agent that matches the selector."`
 }
+
+// CallTarget is the final status of one agent that a call was addressed to.
+type CallTarget struct {
+	Agent  string `json:"agent" doc:"The ID of the agent."`
+	Status string `json:"status" doc:"What happened on the agent. The handler did not run on an unreachable or skipped agent. If the status is unknown, it may have run." enum:"succeeded,failed,unreachable,skipped,unknown"`
+	Reason string `json:"reason,omitempty" doc:"Why the agent is unreachable, skipped or unknown. For a failed agent, see the error in its reply."`
+}
+
+// Values of [CallTarget.Status].
+const (
+	CallSucceeded   = "succeeded"
+	CallFailed      = "failed"
+	CallUnreachable = "unreachable"
+	CallSkipped     = "skipped"
+	CallUnknown     = "unknown"
+)
 
 // CallResult is the response to a call that is not streamed.
 type CallResult struct {
@@ -87,14 +107,29 @@ func (p *CallPart) String() string {
 		text = p.Reply.Outcome + ": " + p.Reply.Error.Message
 	case p.Reply != nil:
 		text = string(p.Reply.Result) + string(p.Reply.ResultBytes)
-	case p.End != nil && len(p.End.UnresponsiveAgents) > 0:
-		return p.End.Reason + "; unresponsive: " + strings.Join(p.End.UnresponsiveAgents, ", ")
 	case p.End != nil:
-		return p.End.Reason
+		return strings.Join(append([]string{p.End.Reason}, p.End.DescribeUnconfirmed()...), "; ")
 	default:
 		text = string(p.Data) + string(p.DataBytes)
 	}
 	return p.Agent + ": " + escapeNewlines(text)
+}
+
+// DescribeUnconfirmed names the agents that are unreachable, skipped or unknown. It returns one
+// string for each status and reason, such as "unreachable (not connected): web-2, web-3".
+func (e *CallEnd) DescribeUnconfirmed() []string {
+	agents := map[string][]string{}
+	for _, t := range e.Targets {
+		if t.Status != CallSucceeded && t.Status != CallFailed {
+			heading := t.Status + " (" + t.Reason + "): "
+			agents[heading] = append(agents[heading], t.Agent)
+		}
+	}
+	var lines []string
+	for _, heading := range slices.Sorted(maps.Keys(agents)) {
+		lines = append(lines, heading+strings.Join(agents[heading], ", "))
+	}
+	return lines
 }
 
 // TimedOut reports whether the call ended because of its timeout or its idle timeout.

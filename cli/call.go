@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
@@ -30,7 +29,10 @@ func (f *callFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.opts.Agent, "on", "", "ID of the `agent` to call, or a selector such as env=prod or id=a|b to call all matching agents")
 	flags.StringVar(&f.opts.Selector, "selector", "", selectorFlagHelp)
-	flags.StringVar(&f.opts.Target, "target", "", "how many of the matching agents to call: a `number`, a percentage such as 20%, or all; agents are chosen at random (default 1)")
+	flags.StringVar(&f.opts.Target, "target", "", "how many of the matching agents to call: a `number`, a percentage such as 20%, or all (default 1)")
+	flags.StringVar(&f.opts.Placement, "placement", "", "`strategy` for choosing among the matching agents: least_loaded, round_robin, pack, "+
+		"lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY (default: at random)")
+	flags.StringVar(&f.opts.Offline, "offline", "", "`action` for agents that are offline or draining: fail, skip, or wait until --timeout (default fail)")
 	flags.BoolVar(&f.allAgents, "all", false, "call all matching agents (same as --target all)")
 	flags.IntVar(&f.opts.MaxReplies, "max-replies", 0, "end the call after this `number` of replies (default: wait for all)")
 	flags.StringVar(&f.stopOnValueJSON, "sentinel", "", "end the call when an agent sends or returns this `JSON` value")
@@ -71,7 +73,10 @@ A call is not a job: it is not stored, and Ctrl-C cancels the handlers. Their lo
 is shown while they run.
 
 By default, the call goes to one agent that handles TYPE. Use --on or --selector to choose
-the agents, and --target or --all to call more than one.`,
+the agents, and --target or --all to call more than one.
+
+Matching agents that are offline are listed by name, and the exit code is then 1. Use
+--offline to skip them or to wait for them.`,
 		Example: `  orrery call echo --payload '{"hello":"world"}'
   orrery call cache.clear --selector group=web --all
   orrery call metrics.read --on worker-7 --json | jq .reply.result`,
@@ -106,7 +111,8 @@ the input, at the speed of the slowest. In a script, pass "--input /dev/null" to
 remote command from consuming the script's stdin.
 
 With one agent, the exit code is that of the remote command. With several, it is 1 if the
-command fails on any of them.`,
+command fails on any of them, or if a matching agent is offline. Use --offline to skip
+offline agents or to wait for them.`,
 		Example: `  orrery exec -- uname -a
   orrery exec --all -- df -h /
   orrery exec --on group=web --timeout 10m -- systemctl restart nginx
@@ -245,14 +251,9 @@ func (c *callPrinter) printLines(agent, text string, toStderr bool) {
 	}
 }
 
-// reportFailures reports failed replies and unresponsive agents, and returns the command's error.
+// reportFailures names every agent on which the call did not succeed, and returns the command's
+// error.
 func (c *callPrinter) reportFailures() error {
-	if !c.endSummary.TimedOut() {
-		c.endSummary.UnresponsiveAgents = nil // an agent that did not reply counts as a failure only if the call timed out
-	}
-	if len(c.failedReplies) == 0 && len(c.endSummary.UnresponsiveAgents) == 0 {
-		return nil
-	}
 	if !c.multipleAgents && len(c.failedReplies) == 1 {
 		a := c.failedReplies[0]
 		if a.Error != nil && a.Error.ExitCode != nil && c.isExec {
@@ -260,18 +261,25 @@ func (c *callPrinter) reportFailures() error {
 		}
 		return exit.Failuref("", "%s", (&client.CallError{Reply: a}).Error())
 	}
+	status, hint := map[string]string{}, ""
+	for _, t := range c.endSummary.Targets {
+		if status[t.Agent] = t.Status; t.Status == api.CallUnreachable {
+			hint = "use --offline skip or --offline wait, or remove a retired agent with `orrery agents rm`"
+		}
+	}
 	if !c.app.out.JSONMode {
 		for _, a := range c.failedReplies {
-			c.app.out.StderrPrintf("%s\n", (&client.CallError{Reply: a}).Error())
+			if status[a.Agent] != api.CallUnreachable {
+				c.app.out.StderrPrintf("%s\n", (&client.CallError{Reply: a}).Error())
+			}
+		}
+		for _, line := range c.endSummary.DescribeUnconfirmed() {
+			c.app.out.StderrPrintf("%s\n", line)
 		}
 	}
-	if n := len(c.endSummary.UnresponsiveAgents); n > 0 {
-		shown := c.endSummary.UnresponsiveAgents[:min(n, 10)]
-		more := ""
-		if n > len(shown) {
-			more = " and " + strconv.Itoa(n-len(shown)) + " others"
-		}
-		c.app.out.StderrPrintf("no reply (%s) from %s%s\n", c.endSummary.Reason, strings.Join(slices.Clone(shown), ", "), more)
+	// An agent that did not reply counts as a failure only if the call timed out.
+	if len(c.failedReplies) == 0 && (!c.endSummary.TimedOut() || len(c.endSummary.UnresponsiveAgents) == 0) {
+		return nil
 	}
-	return exit.Failuref("", "the call succeeded on %d of %d agents", c.successCount, c.endSummary.CalledAgentCount)
+	return exit.Failuref(hint, "the call succeeded on %d of %d agents", c.successCount, c.endSummary.CalledAgentCount)
 }

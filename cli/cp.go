@@ -29,5 +29,6 @@ also remove files that are not in the source, so that the destination mirrors it
 	}
 	cmd.Flags().BoolVarP(&opts.Recursive, "recursive", "r", false, "copy directories recursively")
 	cmd.Flags().BoolVar(&opts.DeleteExtraneous, "delete", false, "with --recursive, delete destination files that are not in the source")
+	cmd.Flags().StringVar(&opts.Offline, "offline", "", "`action` if the agent is offline or draining: fail, skip, or wait up to 24h (default fail)")
 	return cmd
 }

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"math"
 	"slices"
 
 	"github.com/orrery-io/orrery/internal/model"
@@ -142,7 +141,8 @@ func (o *placementOrder) prefers(p, q *agentHeapEntry) bool {
 		}
 		return a.id < b.id
 	case model.Lowest, model.Highest:
-		if x, y := a.gaugeRank(o), b.gaugeRank(o); x != y {
+		by := model.Placement{Strategy: o.strategy, Argument: o.labelOrGauge}
+		if x, y := by.GaugeRank(a.gauges), by.GaugeRank(b.gauges); x != y {
 			return x < y
 		}
 	case model.Spread:
@@ -155,19 +155,6 @@ func (o *placementOrder) prefers(p, q *agentHeapEntry) bool {
 }
 
 func (a *agent) hasFreeSlot() bool { return a.inflightJobs() < a.usableSlots() }
-
-// gaugeRank returns the agent's rank by the gauge that o uses. Lower ranks are preferred, and an
-// agent that does not report the gauge ranks last.
-func (a *agent) gaugeRank(o *placementOrder) float64 {
-	v, ok := a.gauges[o.labelOrGauge]
-	switch {
-	case !ok || math.IsNaN(v):
-		return math.Inf(1)
-	case o.strategy == model.Highest:
-		return -v
-	}
-	return v
-}
 
 // bestAgent returns the preferred available agent for g, or nil if there is none.
 func (g *readyGroup) bestAgent() *agent {

@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -68,6 +69,19 @@ func ParsePlacement(text string) (p Placement, problem string) {
 		return p, fmt.Sprintf("is missing a %s; use %q", needs, strategy+" "+strings.ToUpper(needs))
 	}
 	return p, ""
+}
+
+// GaugeRank returns an agent's rank under the Lowest or Highest strategy, given the agent's gauges.
+// Lower ranks are preferred, and an agent that does not report the gauge ranks last.
+func (p Placement) GaugeRank(gauges map[string]float64) float64 {
+	v, ok := gauges[p.Argument]
+	switch {
+	case !ok || math.IsNaN(v):
+		return math.Inf(1)
+	case p.Strategy == Highest:
+		return -v
+	}
+	return v
 }
 
 // String formats p in the syntax that ParsePlacement accepts.

@@ -313,7 +313,7 @@ var agentRequests = []weightedGenerator{
 	}},
 	{2, func(g *opBuilder) { g.delete(g.agentPath() + "/twin") }},
 	{2, func(g *opBuilder) {
-		g.post(pick(g, g.agentPath()+"/call/work", "/v1/call/work")+"?timeout=1s", g.randomPayload("work"))
+		g.post(pick(g, g.agentPath()+"/call/work", "/v1/call/work")+"?timeout=1s&offline="+pick(g, "fail", "skip", "wait"), g.randomPayload("work"))
 	}},
 }
 

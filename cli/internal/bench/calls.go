@@ -101,7 +101,7 @@ func (s *loadWorker) checkCallResponse(rep rawHTTPResponse) error {
 	if rep.status != http.StatusOK {
 		return fmt.Errorf("%s returned status %d", s.conn.target.baseURL, rep.status)
 	}
-	want := fmt.Appendf(nil, `"end_reason":"all_replied","agents_called":%d}`, s.bench.cfg.AgentCount)
+	want := fmt.Appendf(nil, `"end_reason":"all_replied","agents_called":%d,`, s.bench.cfg.AgentCount)
 	if s.bench.cfg.CallAllAgents && !bytes.Contains(rep.body, want) {
 		return fmt.Errorf("not all %d agents replied: …%s", s.bench.cfg.AgentCount, rep.body[max(0, len(rep.body)-300):])
 	}

@@ -22,6 +22,8 @@ type Options struct {
 	Recursive bool
 	// DeleteExtraneous deletes files from the destination that are not in the source.
 	DeleteExtraneous bool
+	// Offline is "fail", "skip" or "wait", as in client.CallOptions. It applies when the copy starts.
+	Offline string
 }
 
 // A copier copies files between this machine and an agent. It counts the files so that it can print
@@ -72,6 +74,9 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 		return err
 	}
 	c.agentID = agent
+	if skip, err := c.applyOfflinePolicy(ctx); skip || err != nil {
+		return err
+	}
 	for _, s := range sources {
 		if up {
 			err = c.upload(ctx, s, target, len(sources) > 1)
@@ -88,6 +93,25 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 	}
 	c.out.StderrPrintf("\n")
 	return nil
+}
+
+// applyOfflinePolicy waits for an offline agent or reports that the copy is skipped, as
+// Options.Offline specifies. It ignores a failed reply, because the copy then fails in the same way.
+func (c *copier) applyOfflinePolicy(ctx context.Context) (skip bool, _ error) {
+	if c.opts.Offline == "" {
+		return false, nil
+	}
+	opts := client.CallOptions{Agent: c.agentID, Offline: c.opts.Offline, Timeout: 24 * time.Hour}
+	for p, err := range c.client.Call(ctx, "file.info", map[string]any{"path": "."}, opts) {
+		if err != nil {
+			return false, err
+		}
+		if p.End != nil && p.End.CalledAgentCount == 0 {
+			c.out.StderrPrintf("%s\n", strings.Join(p.End.DescribeUnconfirmed(), "\n"))
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // addErrorHint checks whether err is a no_handler error from the agent. If so, it returns a new

@@ -2,13 +2,10 @@ package callapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"maps"
-	"math/rand/v2"
 	"net/http"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
@@ -22,7 +19,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
@@ -58,6 +54,8 @@ type Handler struct {
 	Hub          Hub
 	// Caller may be nil, in which case calls are rejected.
 	Caller AgentCaller
+
+	roundRobin roundRobinCounters
 }
 
 // Time and memory limits of a call.
@@ -91,6 +89,10 @@ func (h *Handler) Resource() rest.Resource {
 		{Name: PayloadHeader, In: "header", Kind: "string", Doc: "The JSON payload of the call. Use this parameter when input=true, because the request body is then streamed to the handler.", Example: `{"argv":["tar","x"]}`},
 		{Name: "mode", Kind: "string", DefaultValue: "wait", Doc: "When the server responds. With wait, it waits for the replies. With fire_and_forget, it responds as soon as the agents have received the call. " +
 			"With fire_and_forget, the handlers' results are discarded."},
+		{Name: "offline", Kind: "string", DefaultValue: "fail", Doc: "What to do about target agents that are offline or draining. " +
+			"With fail, each gets a failed reply and is reported as unreachable. With skip, each is reported as skipped. " +
+			"With wait, each is called when it reconnects, and is reported as unreachable if the timeout expires first. " +
+			"A response that holds only the handler's result treats skip like fail."},
 		{Name: "sentinel", Kind: "string", Doc: "End the call when an agent sends or returns this JSON value. The maximum size is 1 KiB.", Example: "true"},
 		{Name: "traceparent", In: "header", Kind: "string", Doc: "The W3C trace context to pass to the handler."},
 	}
@@ -117,11 +119,14 @@ func (h *Handler) Resource() rest.Resource {
 			{
 				Method: http.MethodPost, Path: "/v1/call/{type}", OperationID: "callAgents", Tag: "calls", Permission: access.Submit,
 				Summary: "Call one or more agents",
-				Description: "Calls connected agents that handle the job type and match the selector. " +
-					"The response lists the replies and the agents that did not reply. Returns 404 if no agent qualifies.",
+				Description: "Calls agents that handle the job type and match the selector. " +
+					"The response lists the replies and the status of every target agent. Its HTTP status is 200 even if agents failed or were unreachable. " +
+					"Returns 404 if no agent qualifies.",
 				Params: append([]rest.Param{
 					agentapi.SelectorParam,
-					{Name: "target", Kind: "string", DefaultValue: "1", Doc: "The number of matching agents to call, chosen at random. The value is a number, a percentage such as 20%, or the keyword `one` or `all`.", Example: "all"},
+					{Name: "target", Kind: "string", DefaultValue: "1", Doc: "The number of matching agents to call. Connected agents are chosen first. The value is a number, a percentage such as 20%, or the keyword `one` or `all`.", Example: "all"},
+					{Name: "placement", Kind: "string", Example: "lowest gpu_utilization", Doc: "How to choose among the matching agents, in the syntax of a job's placement: " +
+						"least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. By default, agents are chosen at random. Not allowed with target=all."},
 					{Name: "max_replies", Kind: "integer", Doc: "End the call after this many agents have replied."},
 				}, commonParams...),
 				RequestBodyType: reflect.TypeFor[job.JSON](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
@@ -155,8 +160,12 @@ type activeCall struct {
 	// holds raw bytes.
 	streamedInput *agentconn.CallInput
 	inputIsNDJSON bool
-	// fallbackAgents are tried in order if the single target agent does not accept the call.
-	fallbackAgents []*model.Agent
+	// spareAgents are the candidates that were not chosen, in order of preference. One of them can
+	// replace a target agent that does not accept the call.
+	spareAgents []*model.Agent
+	// skippedTargets are the matching agents that are reported without being called.
+	skippedTargets []api.CallTarget
+	offline        offlinePolicy
 }
 
 // readCallRequest parses and validates the query parameters and the payload. It is used by both
@@ -175,6 +184,7 @@ func (h *Handler) readCallRequest(response *rest.Response, r *http.Request, q *r
 	c.timeout = parseCallDuration(q, "timeout", defaultTimeout)
 	c.stallTimeout = parseCallDuration(q, "idle_timeout", 0)
 	c.stopSentinel = parseSentinel(q)
+	c.offline = parseOfflinePolicy(q)
 	if h.Caller == nil {
 		return nil, job.Errorf(job.Unavailable, "calls_unavailable", "this node cannot make calls to agents")
 	}
@@ -237,6 +247,9 @@ func (h *Handler) callAgent(response *rest.Response, r *http.Request, q *rest.Qu
 	}
 	c.targetAgents = []*model.Agent{agent}
 	if format == rest.MediaJSON || format == rest.MediaBinary {
+		if c.offline == offlineSkip {
+			c.offline = offlineFail // this response format cannot report a skipped agent
+		}
 		return h.callAndWriteRawReply(response, r, c)
 	}
 	return h.callAndStreamReplies(response, r, c, format)
@@ -251,52 +264,14 @@ func (h *Handler) callAgents(response *rest.Response, r *http.Request, q *rest.Q
 	if err != nil {
 		return err
 	}
-	s := agentapi.ParseSelector(q)
 	c.stopAfterReplyCount = int(q.Integer("max_replies", 0, 1, 1<<20))
-	target, _ := q.String("target")
-	candidates, err := h.callCandidates(r.Context(), response.Namespace, c.callMessage.Type, s)
-	n := parseTargetCount(q, target, len(candidates))
-	if err := cmp.Or(q.Err(), err); err != nil {
+	if err := h.chooseTargetsFromQuery(r.Context(), response.Namespace, c, q); err != nil {
 		return err
 	}
-	c.chooseTargets(candidates, n)
 	if format != rest.MediaJSON {
 		return h.callAndStreamReplies(response, r, c, format)
 	}
 	return h.callAndCollectReplies(response, r, c)
-}
-
-// callCandidates returns the available agents that match s and handle the given type. It returns an
-// error if there are none.
-func (h *Handler) callCandidates(ctx context.Context, namespace, typ string, s *selector.Selector) ([]*model.Agent, error) {
-	all := h.Backend.AgentsInNamespace(namespace)
-	candidates, err := h.AgentHandler.SelectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(a *model.Agent) bool {
-		return !a.Available() || !slices.ContainsFunc(a.Capabilities, func(has job.Capability) bool { return has.Type == typ })
-	}))
-	if err == nil && len(candidates) == 0 {
-		err = h.AgentHandler.NoAgentForCallError(ctx, typ, s, all)
-	}
-	return candidates, err
-}
-
-// chooseTargets chooses n of the candidates at random. It chooses disconnected agents only if too
-// few are connected, so that the caller learns which agents the call missed.
-func (c *activeCall) chooseTargets(candidates []*model.Agent, n int) {
-	if n < len(candidates) {
-		rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
-	}
-	var connected, disconnected []*model.Agent
-	for _, a := range candidates {
-		if a.Status.Offline() {
-			disconnected = append(disconnected, a)
-		} else {
-			connected = append(connected, a)
-		}
-	}
-	c.targetAgents = slices.Concat(connected, disconnected)[:n]
-	if n == 1 && len(connected) > 0 {
-		c.fallbackAgents = connected[1:]
-	}
 }
 
 // admitCallPayload validates a call's payload. The rules are the same as for a job's payload,

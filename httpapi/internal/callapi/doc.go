@@ -2,7 +2,10 @@
 //
 // Main files:
 //
-//   - calls.go: the routes, and the choice of agents
+//   - calls.go: the routes
+//   - targets.go and placement.go: the choice of agents
+//   - offline.go: fails, skips or waits for offline agents
+//   - report.go: the final status of each agent
 //   - execute.go: runs a call, with its timeouts and fallback agents
 //   - respond.go: returns one reply, all replies or a stream
 //   - input.go: streams the request body to the agent

@@ -38,34 +38,31 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 		defer stall.Stop()
 		resetStallTimer = func() { stall.Reset(c.stallTimeout) }
 	}
-	answered, retry := make([]model.Key, 0, min(len(c.targetAgents), 1)), true
-	var err error
-	for retry {
-		retry = false
-		err = h.Caller.CallAgents(ctx, &agentconn.CallAgentsRequest{Agents: c.targetAgents, Call: c.callMessage, Input: c.streamedInput}, func(agent model.Key, m *wire.Message) error {
-			resetStallTimer()
-			if m.Reply != nil {
-				if retry = len(c.fallbackAgents) > 0 && canTryAnotherAgent(m.Reply); retry {
-					return nil
-				}
-				answered = append(answered, agent)
-			}
-			if err := each(callPartFromMessage(agent, m, start)); err != nil {
-				return err
-			}
-			if c.stopSentinel.matches(m) {
-				return errSentinelSeen
-			}
-			if c.stopAfterReplyCount > 0 && len(answered) >= c.stopAfterReplyCount {
-				return errEnoughReplies
-			}
+	report := callReport{call: c}
+	onMessage := func(agent model.Key, m *wire.Message) error {
+		resetStallTimer()
+		p := callPartFromMessage(agent, m, start)
+		if p.Reply != nil && report.addReply(p.Reply) {
 			return nil
-		})
-		if retry {
-			c.targetAgents, c.fallbackAgents = c.fallbackAgents[:1], c.fallbackAgents[1:]
 		}
+		if err := each(p); err != nil {
+			return err
+		}
+		if c.stopSentinel.matches(m) {
+			return errSentinelSeen
+		}
+		if c.stopAfterReplyCount > 0 && len(report.targets)-len(report.offlineReplies) >= c.stopAfterReplyCount {
+			return errEnoughReplies
+		}
+		return nil
 	}
-	end := api.CallEnd{Reason: "all_replied", CalledAgentCount: len(c.targetAgents), UnresponsiveAgents: unansweredAgentIDs(c.targetAgents, answered)}
+	var err error
+	if c.offline == offlineWait {
+		err = h.callWhenConnected(ctx, c, start.Add(c.timeout), onMessage)
+	} else {
+		err = h.callNow(ctx, c, onMessage)
+	}
+	end := report.end()
 	switch {
 	case errors.Is(err, errEnoughReplies):
 		end.Reason = "max_replies"
@@ -75,28 +72,49 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 		end.Reason = "timeout"
 	case errors.Is(err, errCallStalled):
 		end.Reason = "idle_timeout"
-	default:
+	case err != nil:
 		return end, err
+	}
+	if c.offline != offlineSkip {
+		for _, r := range report.offlineReplies {
+			if err := each(&api.CallPart{Agent: r.Agent, Reply: r}); err != nil {
+				return end, err
+			}
+		}
 	}
 	return end, nil
 }
 
-// unansweredAgentIDs returns the sorted IDs of the target agents that have not replied.
-func unansweredAgentIDs(targets []*model.Agent, answered []model.Key) (ids []string) {
-	if len(answered) == len(targets) {
-		return nil
-	}
-	replied := make(map[model.Key]bool, len(answered))
-	for _, key := range answered {
-		replied[key] = true
-	}
-	for _, a := range targets {
-		if !replied[a.Key()] {
-			ids = append(ids, a.ID)
+// callNow calls the target agents without waiting for those that are offline. If the only target
+// does not accept the call, callNow tries the connected spare agents in order.
+func (h *Handler) callNow(ctx context.Context, c *activeCall, onMessage func(model.Key, *wire.Message) error) error {
+	agents := c.targetAgents
+	if len(agents) > 1 { // a single agent is always tried, in case this node's record of it is stale
+		agents = nil
+		for _, a := range c.targetAgents {
+			if a.Status.Offline() {
+				_ = onMessage(a.Key(), notConnectedReply(a))
+			} else {
+				agents = append(agents, a)
+			}
 		}
 	}
-	slices.Sort(ids)
-	return ids
+	for {
+		retry := false
+		canRetry := len(c.targetAgents) == 1 && len(c.spareAgents) > 0 && c.spareAgents[0].Status == job.AgentReady
+		req := &agentconn.CallAgentsRequest{Agents: agents, Call: c.callMessage, Input: c.streamedInput}
+		err := h.Caller.CallAgents(ctx, req, func(agent model.Key, m *wire.Message) error {
+			if retry = canRetry && m.Reply != nil && canTryAnotherAgent(m.Reply); retry {
+				return nil
+			}
+			return onMessage(agent, m)
+		})
+		if !retry {
+			return err
+		}
+		c.targetAgents, c.spareAgents = c.spareAgents[:1], c.spareAgents[1:]
+		agents = c.targetAgents
+	}
 }
 
 // canTryAnotherAgent reports whether r holds an error that occurred before the agent's handler

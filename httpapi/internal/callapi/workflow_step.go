@@ -43,11 +43,12 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	if err := h.admitCallPayload(namespace, &call); err != nil {
 		return nil, toRunError(err)
 	}
-	candidates, err := h.callCandidates(ctx, namespace, step.Type, s)
+	candidates, _, err := h.callCandidates(ctx, namespace, step.Type, s, true)
 	if err != nil {
 		return nil, toRunError(err)
 	}
 	c := &activeCall{callMessage: call, timeout: step.Timeout.Duration()}
+	shuffle(candidates)
 	c.chooseTargets(candidates, 1)
 	if a := c.targetAgents[0]; a.Status.Offline() {
 		return nil, &job.RunError{Kind: "agent_not_connected", Message: fmt.Sprintf("agent %q is not connected", a.ID)}

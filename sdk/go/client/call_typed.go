@@ -37,11 +37,11 @@ func Stream[P any](ctx context.Context, c *Client, typ string, args any, opts Ca
 }
 
 // BroadcastResult is the outcome of Broadcast. Results and Failures are keyed by agent ID. The
-// embedded CallEnd lists the agents that did not reply.
+// embedded CallEnd has the status of every matching agent.
 type BroadcastResult[R any] struct {
 	Results map[string]R
-	// Failures holds a [*CallError] for each agent whose handler failed, and a decoding error for
-	// each agent whose result could not be decoded.
+	// Failures holds a [*CallError] for each agent that failed or was unreachable, and a decoding
+	// error for each agent whose result could not be decoded.
 	Failures map[string]error
 	api.CallEnd
 }

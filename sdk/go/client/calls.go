@@ -23,14 +23,23 @@ import (
 // CallOptions specifies which agents a call goes to and when the call ends. With the zero value,
 // the call goes to one agent that handles the job type, and has a timeout of 30 seconds.
 type CallOptions struct {
-	// Agent is the ID of the agent to call. If it is set, Selector and Target are ignored.
+	// Agent is the ID of the agent to call. If it is set, Selector, Target and Placement are ignored.
 	Agent string
 	// Selector restricts the call to matching agents. It is either a list of conditions, such as
 	// "env=prod,group!=web,gpu_utilization<50", or a CEL expression.
 	Selector string
-	// Target is how many of the matching agents to call, such as "3", "20%" or "all". The agents
-	// are chosen at random.
+	// Target is how many of the matching agents to call, such as "3", "20%" or "all". Connected
+	// agents are chosen first.
 	Target string
+	// Placement chooses among the matching agents. It has the syntax of a job's placement, such as
+	// "lowest gpu_utilization". By default, the agents are chosen at random. It is an error to set
+	// Placement if Target is "all".
+	Placement string
+	// Offline specifies what happens to target agents that are offline or draining. With "fail" (the
+	// default), each gets a failed reply. With "skip", they get no reply. With "wait", each is called
+	// when it reconnects, or gets a failed reply when Timeout expires. In every case,
+	// [api.CallEnd.Targets] names them.
+	Offline string
 	// MaxReplies ends the call after this many replies. If it is zero, the call waits for a reply
 	// from every agent that was called.
 	MaxReplies int
@@ -177,6 +186,8 @@ func newCallRequest(typ string, args any, opts CallOptions) (request, error) {
 	}
 	set("selector", opts.Selector, opts.Selector != "" && opts.Agent == "")
 	set("target", opts.Target, opts.Target != "" && opts.Agent == "")
+	set("placement", opts.Placement, opts.Placement != "" && opts.Agent == "")
+	set("offline", opts.Offline, opts.Offline != "")
 	set("max_replies", strconv.Itoa(opts.MaxReplies), opts.MaxReplies > 0 && opts.Agent == "")
 	set("timeout", opts.Timeout.String(), opts.Timeout > 0)
 	set("idle_timeout", opts.IdleTimeout.String(), opts.IdleTimeout > 0)
@@ -271,7 +282,7 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 		return nil, nil, context.Cause(ctx)
 	}
 	if opts.Agent != "" {
-		opts.Selector, opts.Target, opts.Agent = "id="+opts.Agent, "1", ""
+		opts.Selector, opts.Target, opts.Placement, opts.Agent = "id="+opts.Agent, "1", "", ""
 	}
 	opts.MaxReplies = 1
 	r, err := newCallRequest(typ, args, opts)

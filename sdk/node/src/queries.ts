@@ -92,7 +92,7 @@ export interface EventOptions {
  */
 export interface CallOptions {
 	/**
-	 * The ID of the agent to call. If it is set, `selector`, `target` and `maxReplies` are ignored.
+	 * The ID of the agent to call. If it is set, `selector`, `target`, `placement` and `maxReplies` are ignored.
 	 */
 	agent?: string;
 	/**
@@ -101,9 +101,20 @@ export interface CallOptions {
 	selector?: string;
 	/**
 	 * How many of the matching agents to call: a count such as 3, a percentage such as "20%", or
-	 * "all". The agents are chosen at random.
+	 * "all". Connected agents are chosen first.
 	 */
 	target?: number | string;
+	/**
+	 * How to choose among the matching agents, in the syntax of a job's placement, such as
+	 * "lowest gpu_utilization". By default, the agents are chosen at random.
+	 */
+	placement?: string;
+	/**
+	 * What happens to target agents that are offline or draining: "fail" (the default) gives each a
+	 * failed reply, "skip" omits the reply, and "wait" calls each when it reconnects, until the
+	 * timeout. `end.targets` always names them.
+	 */
+	offline?: "fail" | "skip" | "wait";
 	/** Ends the call after this many replies. */
 	maxReplies?: number;
 	/** Ends the call when an agent sends or returns this value. */
@@ -172,6 +183,10 @@ export function callQuery(o: CallOptions): URLSearchParams {
 		.with("timeout", o.timeout === undefined ? undefined : formatDuration(o.timeout))
 		.with("idle_timeout", o.idleTimeout === undefined ? undefined : formatDuration(o.idleTimeout))
 		.with("sentinel", JSON.stringify(o.sentinel))
+		.with("offline", o.offline)
 		.with("mode", o.fireAndForget ? "fire_and_forget" : undefined);
-	return o.agent === undefined ? q.with("selector", o.selector).with("target", o.target).with("max_replies", o.maxReplies) : q;
+	if (o.agent !== undefined) {
+		return q;
+	}
+	return q.with("selector", o.selector).with("target", o.target).with("placement", o.placement).with("max_replies", o.maxReplies);
 }

@@ -380,6 +380,8 @@ class Client:
         agent: str | None = None,
         selector: str | None = None,
         target: str | None = None,
+        placement: str | None = None,
+        offline: str | None = None,
         max_replies: int | None = None,
         sentinel: Any = None,
         timeout: Duration = _DEFAULT_CALL_TIMEOUT,
@@ -393,10 +395,15 @@ class Client:
         Args:
             type: The type under which the handler is registered.
             payload: A JSON value or bytes.
-            agent: The ID of the agent to call. If it is set, selector, target and
-                max_replies are ignored.
+            agent: The ID of the agent to call. If it is set, selector, target, placement
+                and max_replies are ignored.
             selector: Selects the agents to call, such as "env=prod,group!=web".
             target: How many of the selected agents to call, such as "3", "20%" or "all".
+            placement: How to choose among the selected agents, in the syntax of a job's
+                placement, such as "lowest gpu_utilization". The default is at random.
+            offline: What happens to target agents that are offline or draining: "fail" (the
+                default) gives each a failed reply, "skip" omits the reply, and "wait" calls
+                each when it reconnects, until the timeout. end["targets"] always names them.
             max_replies: Ends the call after this many replies.
             sentinel: Ends the call when an agent sends or returns this JSON value.
             timeout: The time limit for the handlers, in seconds or as a timedelta.
@@ -411,8 +418,10 @@ class Client:
                 retried, because handlers may already have run.
         """
         path = f"/v1/agents/{quote(agent, safe='')}/call/" if agent else "/v1/call/"
-        selection = {"selector": selector, "target": target, "max_replies": max_replies} if not agent else {}
-        query = {name: value for name, value in selection.items() if value is not None}
+        selection = {"selector": selector, "target": target, "placement": placement, "max_replies": max_replies}
+        query = {name: value for name, value in selection.items() if value is not None and not agent}
+        if offline is not None:
+            query["offline"] = offline
         query["timeout"] = format_duration(timeout)
         if sentinel is not None:
             query["sentinel"] = json.dumps(sentinel)
@@ -451,6 +460,8 @@ class Client:
         *,
         agent: str | None = None,
         selector: str | None = None,
+        placement: str | None = None,
+        offline: str | None = None,
         timeout: Duration = _DEFAULT_CALL_TIMEOUT,
     ) -> Any:
         """Calls one agent and returns its handler's result. See call() for the arguments.
@@ -461,7 +472,9 @@ class Client:
         Raises:
             CallFailed: The handler did not complete, or no agent replied.
         """
-        parts = self.call(type, payload, agent=agent, selector=selector, timeout=timeout)
+        parts = self.call(
+            type, payload, agent=agent, selector=selector, placement=placement, offline=offline, timeout=timeout
+        )
         reply: Mapping[str, Any] | None = None
         async for part in parts:
             reply = part.reply or reply

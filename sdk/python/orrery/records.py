@@ -173,7 +173,7 @@ class CallPart:
     progress: Mapping[str, Any] | None = None
     data: Any = None  # a chunk of output: a JSON value or bytes
     reply: Mapping[str, Any] | None = None  # an agent's reply: outcome, result, error, duration_ms
-    end: Mapping[str, Any] | None = None  # the call's summary: end_reason, agents_called, unresponsive
+    end: Mapping[str, Any] | None = None  # the call's summary: end_reason, agents_called, unresponsive, targets
 
     @classmethod
     def from_json(cls, part: Mapping[str, Any]) -> CallPart:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+import subprocess
+import sys
 import time
 import unittest
 from typing import Any
 
 import orrery
-from nodes import TIMEOUT, ROOT, Cluster, AgentProcess
+from nodes import TIMEOUT, ROOT, Cluster, AgentProcess, binary
 from orrery import Submission
 
 
@@ -70,6 +72,14 @@ class ExamplesTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((job.result["text"], job.result["tokens"]), ("To be or not", 4))
         agent = await self.agent("python-gpu", lambda agent: agent["load"].get("gauges"))
         self.assertEqual(agent["load"]["gauges"], {"gpu_utilization": 60, "gpu_memory": 50})
+
+
+class InferenceDemoTest(unittest.TestCase):
+    def test_streams_from_the_least_utilized_agent(self) -> None:
+        demo = [sys.executable, str(ROOT / "examples" / "python-gpu" / "demo.py")]
+        env = {**os.environ, "ORRERY_BINARY": binary(), "PYTHONPATH": os.pathsep.join(sys.path)}
+        output = subprocess.check_output(demo, env=env, text=True)
+        self.assertEqual(output, "gpu-2: Why is the sky blue?\n")
 
 
 if __name__ == "__main__":

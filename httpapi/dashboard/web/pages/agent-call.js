@@ -74,7 +74,9 @@ export function CallForm({ types, total, first, selector }) {
               <${CallOutput} of=${a} />
             </>`,
         )}
-        ${result.unresponsive?.length > 0 && html`<${Card} title="No reply"><p>${result.unresponsive.join(", ")}</p></>`}
+        ${result.targets
+          .filter((/** @type {any} */ t) => !result.replies.some((/** @type {any} */ a) => a.agent === t.agent))
+          .map((/** @type {any} */ t) => html`<${Card} key=${t.agent} title=${t.agent}><p>${t.status}: ${t.reason}</p></>`)}
       </div>`
     }`;
 }

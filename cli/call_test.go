@@ -1,0 +1,30 @@
+package cli
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+func TestExecNamesOfflineAgents(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.stubMux.HandleFunc("POST /v1/call/exec", func(w http.ResponseWriter, r *http.Request) {
+		status := "skipped"
+		if r.URL.Query().Get("offline") != "skip" {
+			status = "unreachable"
+			_, _ = io.WriteString(w, `{"agent":"a2","reply":{"agent":"a2","outcome":"failed","error":{"kind":"agent_not_connected"}}}`)
+		}
+		_, _ = io.WriteString(w, `{"end":{"end_reason":"all_replied","targets":[{"agent":"a2","status":"`+status+`","reason":"not connected"}]}}`)
+	})
+	for offline, want := range map[string]struct {
+		code int
+		text string
+	}{"fail": {1, "unreachable (not connected): a2"}, "skip": {0, "skipped (not connected): a2"}} {
+		code, _, errs := f.runCLI("exec", "--on", "id=a1|a2", "--offline", offline, "--", "true")
+		if code != want.code || !strings.Contains(errs, want.text) {
+			t.Errorf("--offline %s: got exit code %d and %q, want %+v", offline, code, errs, want)
+		}
+	}
+}

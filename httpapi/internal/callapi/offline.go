@@ -1,0 +1,146 @@
+package callapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// offlinePolicy specifies what a call does about target agents that are offline or draining.
+type offlinePolicy int
+
+const (
+	offlineFail offlinePolicy = iota
+	offlineSkip
+	offlineWait
+)
+
+func parseOfflinePolicy(q *rest.Query) offlinePolicy {
+	switch text, present := q.String("offline"); {
+	case text == "skip":
+		return offlineSkip
+	case text == "wait":
+		return offlineWait
+	case present && text != "fail":
+		q.AddErrorf("invalid_value", "offline", "must be fail, skip or wait, not %q", textutil.Excerpt(text))
+	}
+	return offlineFail
+}
+
+// offlineReasons has an entry for each error kind that shows that an agent is offline or draining.
+// The values are used for api.CallTarget.Reason.
+var offlineReasons = map[string]string{"agent_not_connected": "not connected", "draining": "draining", "node_unreachable": "its node is unreachable"}
+
+// notConnectedReply returns the reply for an agent that is not called because it is offline.
+// executeCall only records such a reply, so passing it to onMessage cannot fail.
+func notConnectedReply(a *model.Agent) *wire.Message {
+	failure := &wire.Failure{Kind: "agent_not_connected", Message: fmt.Sprintf("agent %q is not connected", a.ID)}
+	return &wire.Message{Reply: &wire.Reply{Outcome: job.OutcomeFailed.String(), Error: failure}}
+}
+
+// reconnectPollInterval is how often a waiting call checks whether its agents have reconnected.
+const reconnectPollInterval = 250 * time.Millisecond
+
+var errAllReplied = errors.New("all agents replied")
+
+// callWhenConnected calls each target agent as soon as it is ready, until the deadline. A spare
+// agent that is ready replaces a target that is not. Each target that could not be called gets an
+// agent_not_connected reply at the end.
+//
+// Streamed input cannot be replayed, so a call with input starts only when all targets are ready.
+func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline time.Time, onMessage func(model.Key, *wire.Message) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	candidates, want := slices.Concat(c.targetAgents, c.spareAgents), len(c.targetAgents)
+	var mu sync.Mutex // guards called and replyCount, and serializes onMessage
+	called, replyCount := map[model.Key]bool{}, 0
+	forward := func(agent model.Key, m *wire.Message) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if r := m.Reply; r != nil {
+			if r.Error != nil && offlineReasons[r.Error.Kind] != "" && c.streamedInput == nil {
+				delete(called, agent) // the handler did not start, so it is safe to call the agent again
+				return nil
+			}
+			replyCount++
+		}
+		if err := onMessage(agent, m); err != nil {
+			cancel(err)
+		} else if replyCount == want {
+			cancel(errAllReplied)
+		}
+		return context.Cause(ctx)
+	}
+	var calls sync.WaitGroup
+	var ready []*model.Agent
+	for waiting := true; waiting; waiting = ctxutil.Sleep(ctx, reconnectPollInterval) {
+		mu.Lock()
+		ready = h.readyAgents(candidates, called, want-len(called))
+		req := &agentconn.CallAgentsRequest{Agents: ready, Call: c.callMessage, Input: c.streamedInput}
+		req.Call.TimeoutMillis = time.Until(deadline).Milliseconds()
+		if len(ready) > 0 && req.Call.TimeoutMillis > 0 && (c.streamedInput == nil || len(ready) == want) {
+			for _, a := range ready {
+				called[a.Key()] = true
+			}
+			ready = nil
+			calls.Go(func() {
+				if err := h.Caller.CallAgents(ctx, req, forward); err != nil {
+					cancel(err)
+				}
+			})
+		}
+		mu.Unlock()
+	}
+	calls.Wait()
+
+	c.targetAgents = slices.DeleteFunc(slices.Clone(candidates), func(a *model.Agent) bool { return !called[a.Key()] })
+	if c.streamedInput != nil {
+		for _, a := range ready {
+			called[a.Key()] = true
+			c.skippedTargets = append(c.skippedTargets, api.CallTarget{Agent: a.ID, Status: api.CallSkipped, Reason: "a call with input waits for all agents"})
+		}
+	}
+	for _, a := range candidates {
+		if len(called) < want && !called[a.Key()] {
+			called[a.Key()] = true
+			c.targetAgents = append(c.targetAgents, a)
+			_ = onMessage(a.Key(), notConnectedReply(a))
+		}
+	}
+	if err := context.Cause(ctx); !errors.Is(err, errAllReplied) {
+		return err
+	}
+	return nil
+}
+
+// readyAgents returns the current records of up to limit candidates that are ready and have not been
+// called.
+func (h *Handler) readyAgents(candidates []*model.Agent, called map[model.Key]bool, limit int) (ready []*model.Agent) {
+	for _, a := range candidates {
+		if len(ready) == limit {
+			break
+		}
+		if called[a.Key()] {
+			continue
+		}
+		if current, err := h.Machine.Agent(a.Key()); err == nil && current.Status == job.AgentReady {
+			ready = append(ready, current)
+		}
+	}
+	return ready
+}

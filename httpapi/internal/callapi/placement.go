@@ -1,0 +1,100 @@
+package callapi
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"hash/crc32"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// parsePlacement parses the placement parameter. It returns nil if the parameter is absent.
+func parsePlacement(q *rest.Query) *model.Placement {
+	text, _ := q.String("placement")
+	if text == "" {
+		return nil
+	}
+	p, problem := model.ParsePlacement(text)
+	if problem != "" {
+		q.AddErrorf("invalid_value", "placement", "%s", problem)
+	}
+	return &p
+}
+
+func shuffle(agents []*model.Agent) {
+	rand.Shuffle(len(agents), func(i, j int) { agents[i], agents[j] = agents[j], agents[i] })
+}
+
+// sortByPlacement sorts agents in order of preference for a call to n of them. The order is random
+// if p is nil, and among agents that the strategy ranks equally.
+//
+// Loads and gauges come from the leader, through a short-lived cache on the other nodes. While
+// there is no leader, strategies that use them rank all agents equally.
+func (h *Handler) sortByPlacement(agents []*model.Agent, p *model.Placement, n int) {
+	shuffle(agents)
+	if p == nil {
+		return
+	}
+	ready := slices.DeleteFunc(slices.Clone(agents), func(a *model.Agent) bool { return a.Status != job.AgentReady })
+	if p.Strategy == model.RoundRobin {
+		ready = h.roundRobin.rotate(ready, n)
+	}
+	ranks := make(map[*model.Agent]float64, len(ready))
+	agentsPerZone := map[string]int{}
+	for i, a := range ready {
+		switch p.Strategy {
+		case model.RoundRobin:
+			ranks[a] = float64(i)
+		case model.Spread: // one agent from each zone, then a second agent from each zone, and so on
+			zone, _ := a.Label(p.Argument)
+			ranks[a] = float64(agentsPerZone[zone])
+			agentsPerZone[zone]++
+		case model.Sticky: // rendezvous hashing, so that all nodes agree without storing the key
+			sum := sha256.Sum256([]byte(p.Argument + "\n" + a.ID))
+			ranks[a] = float64(binary.BigEndian.Uint64(sum[:]))
+		default:
+			ranks[a] = h.rankByLoad(a, *p)
+		}
+	}
+	slices.SortStableFunc(agents, func(a, b *model.Agent) int { return cmp.Compare(ranks[a], ranks[b]) })
+}
+
+// rankByLoad ranks an agent by its jobs or gauges. Lower ranks are preferred.
+func (h *Handler) rankByLoad(a *model.Agent, p model.Placement) float64 {
+	load, _ := h.AgentHandler.Scheduler.AgentLoad(a.Key())
+	if p.Strategy == model.Lowest || p.Strategy == model.Highest {
+		return p.GaugeRank(load.Gauges)
+	}
+	utilization := float64(load.Held) / float64(max(a.Slots, 1))
+	if p.Strategy == model.Pack {
+		return -utilization
+	}
+	return utilization
+}
+
+// roundRobinCounters holds this node's position in each set of agents. A set is hashed to a
+// counter, which bounds the memory. Sets that share a counter are called less evenly.
+type roundRobinCounters [1024]atomic.Uint64
+
+// rotate sorts agents by ID, and returns them starting after the agents of the previous call. The
+// caller uses the first n.
+func (r *roundRobinCounters) rotate(agents []*model.Agent, n int) []*model.Agent {
+	if len(agents) == 0 {
+		return nil
+	}
+	slices.SortFunc(agents, func(a, b *model.Agent) int { return strings.Compare(a.ID, b.ID) })
+	var set uint32
+	for _, a := range agents {
+		set = crc32.Update(set, crc32.IEEETable, []byte(a.Key()))
+	}
+	step := uint64(n) //nolint:gosec // a positive count
+	first := (r[set%uint32(len(r))].Add(step) - step) % uint64(len(agents))
+	return slices.Concat(agents[first:], agents[:first])
+}

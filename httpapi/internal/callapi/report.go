@@ -1,0 +1,65 @@
+package callapi
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// callReport collects the status of each target agent of a call.
+type callReport struct {
+	call *activeCall
+	// targets has an entry for each reply so far.
+	targets []api.CallTarget
+	// offlineReplies are the replies for offline and draining agents. They are sent last, so that a
+	// caller that needs only the first replies receives them from handlers.
+	offlineReplies []*api.CallReply
+}
+
+// addReply records a reply. It reports whether it added the reply to offlineReplies.
+func (r *callReport) addReply(reply *api.CallReply) (offline bool) {
+	t := api.CallTarget{Agent: reply.Agent, Status: api.CallFailed}
+	switch completed := reply.Outcome == job.OutcomeCompleted.String(); {
+	case completed && r.call.callMessage.FireAndForget:
+		t.Status, t.Reason = api.CallUnknown, "sent without waiting for a reply"
+	case completed:
+		t.Status = api.CallSucceeded
+	case reply.Error == nil:
+	case offlineReasons[reply.Error.Kind] != "":
+		t.Status, t.Reason, offline = api.CallUnreachable, offlineReasons[reply.Error.Kind], true
+		if r.call.offline == offlineSkip {
+			t.Status = api.CallSkipped
+		}
+		r.offlineReplies = append(r.offlineReplies, reply)
+	case slices.Contains([]string{"agent_gone", "link_broken", "memory_full"}, reply.Error.Kind):
+		t.Status, t.Reason = api.CallUnknown, "the reply was lost"
+	}
+	r.targets = append(r.targets, t)
+	return offline
+}
+
+// end returns the summary of the call, with the reason all_replied.
+func (r *callReport) end() api.CallEnd {
+	c := r.call
+	end := api.CallEnd{Reason: "all_replied", CalledAgentCount: len(c.targetAgents), Targets: slices.Concat(r.targets, c.skippedTargets)}
+	if c.offline == offlineSkip {
+		end.CalledAgentCount -= len(r.offlineReplies)
+	}
+	if len(r.targets) < len(c.targetAgents) {
+		replied := make(map[string]bool, len(r.targets))
+		for _, t := range r.targets {
+			replied[t.Agent] = true
+		}
+		for _, a := range c.targetAgents {
+			if !replied[a.ID] {
+				end.UnresponsiveAgents = append(end.UnresponsiveAgents, a.ID)
+				end.Targets = append(end.Targets, api.CallTarget{Agent: a.ID, Status: api.CallUnknown, Reason: "no reply before the call ended"})
+			}
+		}
+		slices.Sort(end.UnresponsiveAgents)
+	}
+	slices.SortFunc(end.Targets, func(a, b api.CallTarget) int { return strings.Compare(a.Agent, b.Agent) })
+	return end
+}
