@@ -81,6 +81,7 @@ func (a *app) registerCompletions(root *cobra.Command) {
 		"limit pause": {-1, completeLimits}, "limit resume": {-1, completeLimits},
 		"namespace show": {1, completeNamespaces}, "namespace retention": {1, completeNamespaces}, "namespace rm": {-1, completeNamespaces},
 		"type show": {1, completeTypes}, "type pause": {-1, completeTypes}, "type resume": {-1, completeTypes}, "type rm": {-1, completeTypes},
+		"artifact download": {1, completeArtifacts}, "artifact show": {1, completeArtifacts}, "artifact rm": {-1, completeArtifacts},
 		"operation show": {1, completeOperations}, "operation cancel": {1, completeOperations},
 		"agents show": {1, completeAgents}, "agents listen": {1, completeAgents}, "agents send": {1, completeAgents}, "agents history": {1, completeAgents},
 		"agents cordon": {-1, completeAgents}, "agents uncordon": {-1, completeAgents}, "agents label": {-1, completeAgents},
@@ -159,6 +160,10 @@ func completeRuns(states ...job.RunState) completer {
 			return cobra.CompletionWithDesc(r.ID.String(), r.Workflow+", "+r.State.String())
 		})
 	}
+}
+
+func completeArtifacts(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
+	return collectCompletions(c.Artifacts(ctx, 50), func(a api.Artifact) cobra.Completion { return a.Digest })
 }
 
 func completeWorkflows(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {

@@ -121,8 +121,9 @@ func checkKeyNotHeldByAncestor(e *runEnv, child *model.RunSpec) *job.RunError {
 		return nil
 	}
 	for r := e.run; r != nil; r, _ = e.Run(r.Parent.Run) {
-		if r.LoopStep != "" && child.LoopStep != "" && r.ConcurrencyKey == child.ConcurrencyKey {
-			return &job.RunError{Kind: "run", Message: fmt.Sprintf("the step could deadlock, because its ancestor, run %d, holds the same lock %s; use a different lock", r.ID, child.ConcurrencyKey)}
+		// Any two locks can deadlock, because another target can take them in the opposite order.
+		if r.LoopStep != "" && child.LoopStep != "" && r.ConcurrencyKey != "" {
+			return &job.RunError{Kind: "run", Message: fmt.Sprintf("locks cannot be nested, and run %d already holds the lock %s; remove the inner lock", r.ID, r.ConcurrencyKey)}
 		}
 		if r.LoopStep == "" && child.LoopStep == "" && r.Workflow == child.Workflow && r.ConcurrencyKey == child.ConcurrencyKey {
 			return &job.RunError{Kind: "run", Message: fmt.Sprintf(

@@ -257,3 +257,11 @@ func TestRolloutRetryDoesNotBypassTheGate(t *testing.T) {
 	f.setFailing()
 	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:1:succeeded a2:2:succeeded a3:3:succeeded a4:3:succeeded", "gate@a4", "x@a3 x@a4")
 }
+
+func TestRolloutLocksCannotBeNested(t *testing.T) {
+	f := startFleet(t, "a1", "a2")
+	id := f.start("w", `steps: [{agents: {lock: outer}, steps: [{agents: {lock: inner}, steps: [{job: do, with: x}]}]}]`)
+	if r := f.want(id, job.RunFailed, "a1:1:failed a2:1:failed"); !strings.Contains(r.Error.Message, "locks cannot be nested") {
+		t.Errorf("got the error %+v, want one about nested locks", r.Error)
+	}
+}

@@ -222,8 +222,21 @@ export interface components {
             end_reason: string;
             /** @description The replies, in order of arrival. */
             replies: components["schemas"]["CallReply"][];
+            /** @description The status of every target agent, sorted by ID. A call to all agents lists every registered agent that matches the selector. */
+            targets: components["schemas"]["CallTarget"][];
             /** @description The IDs of the agents that did not reply. */
             unresponsive?: string[];
+        };
+        CallTarget: {
+            /** @description The ID of the agent. */
+            agent: string;
+            /** @description Why the agent is unreachable, skipped or unknown. For a failed agent, see the error in its reply. */
+            reason?: string;
+            /**
+             * @description What happened on the agent. The handler did not run on an unreachable or skipped agent. If the status is unknown, it may have run.
+             * @enum {string}
+             */
+            status: "succeeded" | "failed" | "unreachable" | "skipped" | "unknown";
         };
         Callbacks: {
             /**
