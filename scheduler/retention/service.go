@@ -82,7 +82,9 @@ func New(cfg Config) *Service {
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, term uint64) error {
 	return leader.Run(ctx, term, []leader.Service{
-		{Name: "sweep", Lead: s.sweepLoop}, {Name: "trim", Lead: s.trimFeedLoop}, {Name: "orphans", Lead: s.deleteOrphanRunsLoop},
+		{Name: "sweep", Lead: s.sweepLoop},
+		{Name: "trim", Lead: s.trimFeedLoop},
+		{Name: "orphans", Lead: s.deleteOrphanRunsLoop},
 		{Name: "artifacts", Lead: s.expireArtifactsLoop},
 	})
 }
