@@ -18,7 +18,11 @@ If a copy is interrupted, run the command again to resume it. A file appears und
 final name only after it is complete and its checksum is verified.
 
 --recursive copies directories and skips files that are already identical. Add --delete to
-also remove files that are not in the source, so that the destination mirrors it.`,
+also remove files that are not in the source, so that the destination mirrors it.
+
+A copy has the permissions of its source. If it replaces a file, it keeps that file's owner
+and gives other users no new read or write access. Symbolic links and special files inside
+a directory are skipped.`,
 		Example: `  orrery cp app.tar.gz web-1:releases/
   orrery cp web-1:logs/today.txt .
   orrery cp --recursive --delete site web-1:www`,

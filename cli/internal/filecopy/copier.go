@@ -3,7 +3,6 @@ package filecopy
 import (
 	"context"
 	"errors"
-	"os"
 	"path"
 	"path/filepath"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -34,8 +32,8 @@ type copier struct {
 	agentID string
 	opts    Options
 
-	filesCopied, filesUnchanged, filesRemoved int
-	bytesCopied                               int64
+	filesCopied, filesUnchanged, filesRemoved, filesSkipped int
+	bytesCopied                                             int64
 }
 
 // wholeFileCallTimeout is the timeout for calls that make the agent read or hash whole files.
@@ -69,6 +67,14 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 			agent, sources[i] = from, name
 		}
 	}
+	sourceByName := make(map[string]string)
+	for _, s := range sources {
+		name := baseName(s, up)
+		if other, ok := sourceByName[name]; ok {
+			return exit.Usagef("the sources %q and %q have the same name, so one would overwrite the other; copy them separately", other, s)
+		}
+		sourceByName[name] = s
+	}
 	var err error
 	if c.client, err = newClient(); err != nil {
 		return err
@@ -90,6 +96,9 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 	c.out.StderrPrintf("%d copied (%s), %d unchanged", c.filesCopied, textutil.FormatBytes(c.bytesCopied), c.filesUnchanged)
 	if c.filesRemoved > 0 {
 		c.out.StderrPrintf(", %d removed", c.filesRemoved)
+	}
+	if c.filesSkipped > 0 {
+		c.out.StderrPrintf(", %d skipped", c.filesSkipped)
 	}
 	c.out.StderrPrintf("\n")
 	return nil
@@ -117,7 +126,7 @@ func (c *copier) applyOfflinePolicy(ctx context.Context) (skip bool, _ error) {
 // addErrorHint checks whether err is a no_handler error from the agent. If so, it returns a new
 // error that explains how to enable file transfers on the agent. Otherwise, it returns err.
 func (c *copier) addErrorHint(err error) error {
-	if e, ok := errors.AsType[*client.CallError](err); ok && e.Reply != nil && e.Reply.Error != nil && e.Reply.Error.Kind == "no_handler" {
+	if hasKind(err, "no_handler") {
 		return exit.Failuref("start the agent with `orrery agent --file DIR`", "agent %s does not have file transfers enabled", c.agentID)
 	}
 	return err
@@ -157,37 +166,18 @@ func sleepBackoff(ctx context.Context, attempt int) error {
 	}
 }
 
-// listRemoteTree recursively lists a directory on the agent. The map's keys are paths relative to
-// dir. It returns an empty map if the directory does not exist.
-func (c *copier) listRemoteTree(ctx context.Context, dir string) (map[string]*builtin.FileInfo, error) {
-	all := make(map[string]*builtin.FileInfo)
-	for after := ""; ; {
-		l, err := callWithRetry[builtin.FileList](ctx, c, "file.list", map[string]any{"path": dir, "recursive": true, "checksum": true, "after": after}, wholeFileCallTimeout)
-		if err != nil {
-			if e, ok := errors.AsType[*client.CallError](err); ok && e.Reply != nil && e.Reply.Error != nil && e.Reply.Error.Kind == "not_found" {
-				return all, nil
-			}
-			return nil, err
-		}
-		for _, f := range l.Files {
-			all[strings.TrimPrefix(f.Path, path.Clean(dir)+"/")] = f
-		}
-		if after = l.Next; after == "" {
-			return all, nil
-		}
-	}
+// hasKind reports whether err is a handler's error of the given kind.
+func hasKind(err error, kind string) bool {
+	e, ok := errors.AsType[*client.CallError](err)
+	return ok && e.Reply != nil && e.Reply.Error != nil && e.Reply.Error.Kind == kind
 }
 
-// destinationPath returns the path that source is copied to. If target is a directory, the result
-// is target joined with the base name of source.
-func destinationPath(target, source string, isDirectory bool) string {
-	if isDirectory {
-		return path.Join(target, path.Base(filepath.ToSlash(source)))
+// baseName returns the name that source gets when it is copied into a directory.
+func baseName(source string, isLocal bool) string {
+	if isLocal {
+		if abs, err := filepath.Abs(source); err == nil { // resolves "." and ".."
+			source = filepath.ToSlash(abs)
+		}
 	}
-	return target
-}
-
-func isDir(name string) bool {
-	info, err := os.Stat(name)
-	return err == nil && info.IsDir()
+	return path.Base(path.Clean(source))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -12,174 +11,166 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/atomicfs"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/internal/filetree"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // download copies a file or directory from the agent's machine to the local machine.
 func (c *copier) download(ctx context.Context, source, target string, multipleSources bool) error {
-	info, err := callWithRetry[builtin.FileInfo](ctx, c, "file.info", map[string]any{"path": source, "checksum": true}, wholeFileCallTimeout)
-	if err != nil {
+	e, err := c.statRemote(ctx, source, statOptions{checksum: true, follow: true})
+	switch {
+	case err != nil:
+		return err
+	case !e.isCopyable():
+		return fmt.Errorf("%q is not a regular file or directory", source)
+	case e.isDir() && !c.opts.Recursive:
+		return exit.Usagef("%s is a directory; use --recursive to copy it", source)
+	}
+	old := lookupLocal(os.Stat, target)
+	if multipleSources || !e.isDir() && (old.isDir() || strings.HasSuffix(target, "/")) {
+		target = filepath.Join(target, baseName(source, false))
+		old = lookupLocal(os.Lstat, target)
+	}
+	if err := checkReplaceable(target, e, old); err != nil {
 		return err
 	}
-	if info.Type == "directory" {
-		if !c.opts.Recursive {
-			return exit.Usagef("%s is a directory; use --recursive to copy it", source)
-		}
-		return c.downloadDir(ctx, source, filepath.FromSlash(destinationPath(target, source, multipleSources)))
-	}
-	if multipleSources || isDir(target) || strings.HasSuffix(target, "/") {
-		target = filepath.Join(target, path.Base(source))
-	}
-	return c.downloadFile(ctx, &info, target)
-}
-
-// downloadDir downloads a directory tree from the agent. It transfers only the files whose local
-// copy is missing or different.
-func (c *copier) downloadDir(ctx context.Context, source, target string) error {
-	remoteFiles, err := c.listRemoteTree(ctx, source)
-	if err != nil {
+	target = filepath.Clean(target)
+	if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(target, 0o755); err != nil {
-		return err
-	}
-	hasTypeConflict := func(relPath string, isDirectory bool) bool {
-		f := remoteFiles[relPath]
-		return f != nil && (isDirectory && f.Type == "file" || !isDirectory && f.Type == "directory")
-	}
-	if err := c.pruneLocal(target, hasTypeConflict); err != nil {
-		return err
-	}
-	for relPath, info := range remoteFiles {
-		// The file names come from the agent and cannot be trusted. Reject any name that would lead
-		// outside the destination directory.
-		if !filepath.IsLocal(filepath.FromSlash(relPath)) {
-			return fmt.Errorf("the agent returned the file name %q, which is outside the destination directory", relPath)
-		}
-		switch info.Type {
-		case "file":
-			err = c.downloadFile(ctx, info, filepath.Join(target, filepath.FromSlash(relPath)))
-		case "directory":
-			err = os.MkdirAll(filepath.Join(target, filepath.FromSlash(relPath)), 0o755)
-		default:
-			c.out.StderrPrintf("skipping %s: not a regular file or directory\n", info.Path)
-		}
+	if e.isDir() {
+		entries, err := remoteTree{c, source}.list(ctx, e)
 		if err != nil {
 			return err
 		}
+		return c.downloadDir(ctx, source, entries, target)
 	}
-	return c.pruneLocal(target, func(relPath string, _ bool) bool { return remoteFiles[relPath] == nil })
+	root, err := os.OpenRoot(filepath.Dir(target))
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	filetree.RemoveStaleParts(root, ".")
+	return c.downloadFile(ctx, remoteFile{source, e}, root, filepath.Base(target), old)
 }
 
-// pruneLocal deletes the files and directories under target for which shouldRemove returns true. It
-// does nothing without --delete.
-func (c *copier) pruneLocal(target string, shouldRemove func(relPath string, isDirectory bool) bool) error {
-	if !c.opts.DeleteExtraneous {
-		return nil
+// downloadDir downloads the entries of the agent's directory source to target.
+func (c *copier) downloadDir(ctx context.Context, source string, entries listing, target string) error {
+	err := os.Mkdir(target, entries["."].mode.Perm()|ownerAccess)
+	created := err == nil
+	if !created && !errors.Is(err, fs.ErrExist) {
+		return err
 	}
-	return fs.WalkDir(os.DirFS(target), ".", func(relPath string, d fs.DirEntry, err error) error {
-		if err != nil || relPath == "." || !shouldRemove(relPath, d.IsDir()) {
+	root, err := os.OpenRoot(target)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	dest, existing := localTree{root}, make(listing)
+	switch {
+	case created:
+	case c.opts.DeleteExtraneous:
+		if existing, err = dest.list(); err != nil {
 			return err
 		}
-		c.filesRemoved++
-		if err := os.RemoveAll(filepath.Join(target, filepath.FromSlash(relPath))); err != nil || !d.IsDir() {
-			return err
+	default: // the destination may hold many unrelated files, so do not list it
+		for name := range entries {
+			existing[name] = lookupLocal(root.Lstat, name)
 		}
-		return fs.SkipDir
+	}
+	for name, e := range existing {
+		if e.isDir() {
+			filetree.RemoveStaleParts(root, name)
+		}
+	}
+	return c.copyTree(ctx, entries, existing, dest, func(name string, old *entry) error {
+		return c.downloadFile(ctx, remoteFile{path.Join(source, name), entries[name]}, root, name, old)
 	})
 }
 
-// downloadFile downloads a file, unless the local copy already has the same checksum.
-//
-// The data is first written to a temporary .part file, so that an interrupted download can resume.
-// After verifying the checksum, downloadFile renames the .part file to target.
-func (c *copier) downloadFile(ctx context.Context, info *builtin.FileInfo, target string) error {
-	if info.Type != "file" || len(info.SHA256) < 32 {
-		return fmt.Errorf("%s is not a regular file", info.Path)
+// remoteFile is a regular file on the agent.
+type remoteFile struct {
+	path string
+	*entry
+}
+
+// downloadFile downloads source to the path target in root. The old argument describes the existing
+// local file, or is nil. If that file already has the right checksum and mode, the download is
+// skipped.
+func (c *copier) downloadFile(ctx context.Context, source remoteFile, root *os.Root, target string, old *entry) error {
+	mode := destinationMode(source.entry, old)
+	if old != nil && old.mode == mode && hasChecksum(ctx, root, target, source.sha256) {
+		c.filesUnchanged++
+		return nil
 	}
-	if old, err := os.Open(target); err == nil {
-		sum, err := fileSHA256(old)
-		_ = old.Close()
-		if err == nil && sum == info.SHA256 {
-			c.filesUnchanged++
-			return nil
+	part, err := filetree.OpenPart(root, target, source.sha256, source.size)
+	if err != nil {
+		return err
+	}
+	defer part.Close()
+	p := c.out.NewTransferProgress("received")
+	defer p.Clear()
+	for attempt := 0; part.Received < source.size; attempt++ {
+		before := part.Received
+		err := c.receive(ctx, source, part, func() { p.Update(part.Received, source.size) })
+		if err == nil {
+			break
+		}
+		if part.Received > before {
+			attempt = 0
+		}
+		if !isTransient(err) || attempt == 5 {
+			return err
+		}
+		if err := sleepBackoff(ctx, attempt); err != nil {
+			return err
 		}
 	}
-	dir := filepath.Dir(target)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
+	if err := part.Commit(ctx, mode); errors.Is(err, filetree.ErrChecksum) {
+		return exit.Failuref("run the command again", "checksum mismatch for %q; the file may have changed during the download", source.path)
+	} else if err != nil {
+		return fmt.Errorf("write %q: %w", target, err)
 	}
-	part := filepath.Join(dir, ".orrery-"+filepath.Base(info.SHA256[:32])+".part")
-	f, err := os.OpenFile(part, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if err := c.resumeDownload(ctx, info, f); err != nil {
-		return err
-	}
-	sum, err := fileSHA256(f)
-	if err != nil {
-		return err
-	}
-	if sum != info.SHA256 {
-		_ = os.Remove(part)
-		return exit.Failuref("run the command again", "checksum mismatch for %s; the file may have changed during the download", info.Path)
-	}
-	mode := fs.FileMode(0o644)
-	if len(info.Mode) == 10 && info.Mode[3] == 'x' {
-		mode = 0o755
-	}
-	if err := errors.Join(f.Chmod(mode), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(part, target); err != nil {
-		return err
-	}
-	_ = atomicfs.SyncDir(dir) // ignore the error: not every file system can sync a directory
+	filetree.SyncDir(root, path.Dir(target))
 	c.filesCopied++
-	c.bytesCopied += info.Size
+	c.bytesCopied += source.size
 	return nil
 }
 
-// resumeDownload appends the rest of the remote file to f, retrying transient failures.
-func (c *copier) resumeDownload(ctx context.Context, info *builtin.FileInfo, f *os.File) error {
-	p := c.out.NewTransferProgress("received")
-	defer p.Clear()
-	for attempt := 0; ; attempt++ {
-		at, err := f.Seek(0, io.SeekEnd)
-		if err != nil || at >= info.Size {
+func hasChecksum(ctx context.Context, root *os.Root, name, want string) bool {
+	f, err := filetree.OpenRegular(root.OpenFile, name)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	sum, _, err := filetree.Checksum(ctx, f)
+	return err == nil && sum == want
+}
+
+// receive makes one call to fetch the rest of source, and advances part.Received. It never writes
+// beyond the size that the agent announced.
+func (c *copier) receive(ctx context.Context, source remoteFile, part *filetree.Part, onProgress func()) error {
+	args := map[string]any{"path": filetree.EncodeName(source.path), "offset": part.Received, "size": source.size - part.Received}
+	for p, err := range c.client.Call(ctx, "file.get", args, client.CallOptions{Agent: c.agentID, Timeout: wholeFileCallTimeout}) {
+		switch {
+		case err != nil:
+			return err
+		case p.End != nil, p.Reply != nil && p.Reply.Outcome != "completed":
+			return &client.CallError{Reply: p.Reply, End: p.End}
+		case p.Reply != nil && part.Received < source.size:
+			return errors.Join(exit.Failuref("run the command again", "the agent sent only %d of the %d bytes of %q; the file may have changed during the download",
+				part.Received, source.size, source.path), part.Discard())
+		case int64(len(p.DataBytes)) > source.size-part.Received:
+			return errors.Join(fmt.Errorf("the agent sent more than the %d bytes that it announced for %q", source.size, source.path), part.Discard())
+		case p.Reply != nil:
+			return nil
+		}
+		n, err := part.WriteAt(p.DataBytes, part.Received)
+		if err != nil {
 			return err
 		}
-		for part, err := range c.client.Call(ctx, "file.get", map[string]any{"path": info.Path, "offset": at}, client.CallOptions{Agent: c.agentID, Timeout: wholeFileCallTimeout}) {
-			if err == nil && part.Reply != nil && part.Reply.Outcome != "completed" {
-				err = &client.CallError{Reply: part.Reply}
-			}
-			if err != nil {
-				if !isTransient(err) || attempt == 5 {
-					return err
-				}
-				break
-			}
-			if part.Reply != nil {
-				return nil // end of the transfer; if the file is incomplete, the caller's checksum comparison detects it
-			}
-			if len(part.DataBytes) == 0 {
-				continue
-			}
-			if _, err := f.Write(part.DataBytes); err != nil {
-				return err
-			}
-			at += int64(len(part.DataBytes))
-			attempt = 0
-			p.Update(at, info.Size)
-		}
-		if at < info.Size {
-			if err := sleepBackoff(ctx, attempt); err != nil {
-				return err
-			}
-		}
+		part.Received += int64(n)
+		onProgress()
 	}
+	return nil
 }

@@ -2,9 +2,9 @@ package builtin
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/filetree"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -42,7 +43,7 @@ func RegisterFile(a *agent.Agent, cfg FileConfig) error {
 	if err != nil {
 		return err
 	}
-	f := &fileHandler{rootDir: root, syncDir: syncDir}
+	f := &fileHandler{rootDir: root, syncDir: filetree.SyncDir}
 	agent.Handle(a, "file.info", f.handleInfo)
 	agent.Handle(a, "file.list", f.handleList)
 	agent.Handle(a, "file.get", f.handleGet)
@@ -55,7 +56,9 @@ func RegisterFile(a *agent.Agent, cfg FileConfig) error {
 
 // FileInfo describes a file. It is the result of file.info.
 type FileInfo struct {
-	// Path is the slash-separated path relative to FileConfig.Dir.
+	// Path is the slash-separated path relative to FileConfig.Dir. A backslash, or a byte that is
+	// not valid UTF-8, is written as \x and two lowercase hexadecimal digits. Payloads and Target use
+	// the same encoding.
 	Path string `json:"path"`
 	// Type is "file", "directory", "link" or "other".
 	Type     string    `json:"type"`
@@ -67,15 +70,19 @@ type FileInfo struct {
 	SHA256 string `json:"sha256,omitempty"`
 	// Target is the destination of a symbolic link.
 	Target string `json:"target,omitempty"`
+	// Error is set by file.list if it cannot read the file or the directory's entries. The other
+	// fields may then be incomplete.
+	Error string `json:"error,omitempty"`
 }
 
-// cleanRelativePath cleans a path from a payload. It returns an error if the path leads outside the
-// root directory. Both "" and "." refer to the root directory.
-func cleanRelativePath(name string) (string, error) {
-	if name = path.Clean(name); name == "." {
-		return name, nil
+// cleanRelativePath decodes and cleans a path from a payload. It returns an error if the path leads
+// outside the root directory. Both "" and "." refer to the root directory.
+func cleanRelativePath(text string) (string, error) {
+	name, ok := filetree.DecodeName(text)
+	if !ok {
+		return "", badPayloadError(`has the path %q, which contains an invalid escape; separate directories with / and write a backslash as \x5c`, text)
 	}
-	if escapesDir(name) {
+	if name = path.Clean(name); !filetree.IsLocal(name) {
 		return "", badPayloadError("has the path %q, which is outside the agent's file directory; "+
 			"use a relative path such as \"logs/today.txt\"", name)
 	}
@@ -88,79 +95,58 @@ func handlerErrorFromFSError(name string, err error) error {
 	if _, ok := errors.AsType[*agent.Error](err); ok {
 		return err
 	}
+	name = filetree.EncodeName(name)
 	f := newHandlerError("file", "%s: %s", name, unwrapPathError(err))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return agent.Permanent(newHandlerError("not_found", "%s does not exist in the agent's file directory", name))
+	case errors.Is(err, filetree.ErrNotRegular):
+		return agent.Permanent(newHandlerError("not_a_file", "%s is not a regular file", name))
+	case errors.Is(err, filetree.ErrChecksum):
+		return newHandlerError("checksum", "%s: %s; upload the whole file again", name, err)
 	case errors.Is(err, fs.ErrPermission):
 		return agent.Permanent(f)
 	}
 	return f
 }
 
-// stat describes a file without following symbolic links. If sum is set, it includes the checksum.
-func (f *fileHandler) stat(ctx context.Context, name string, sum bool) (*FileInfo, error) {
-	info, err := f.rootDir.Lstat(name)
-	if err != nil {
-		return nil, err
+// stat describes a file. If sum is set, it includes the checksum. If follow is set, it describes
+// the target of a symbolic link. With an error, it still returns the fields that it could read.
+func (f *fileHandler) stat(ctx context.Context, name string, sum, follow bool) (*FileInfo, error) {
+	i := &FileInfo{Path: filetree.EncodeName(name), Type: "other", Mode: fs.FileMode(0).String()}
+	stat := f.rootDir.Lstat
+	if follow {
+		stat = f.rootDir.Stat
 	}
-	i := &FileInfo{Path: name, Type: "other", Mode: info.Mode().Perm().String(), Modified: info.ModTime().UTC()}
+	info, err := stat(name)
+	if err != nil {
+		return i, err
+	}
+	i.Type, i.Mode, i.Modified = filetree.Type(info), filetree.Mode(info).String(), info.ModTime().UTC()
 	switch {
-	case info.IsDir():
-		i.Type = "directory"
-	case info.Mode()&fs.ModeSymlink != 0:
-		i.Type = "link"
-		i.Target, err = f.rootDir.Readlink(name)
-	case info.Mode().IsRegular():
-		i.Type, i.Size = "file", info.Size()
-		if sum {
-			i.SHA256, err = f.fileChecksum(ctx, name)
+	case i.Type == "link":
+		target, err := f.rootDir.Readlink(name)
+		i.Target = filetree.EncodeName(target)
+		return i, err
+	case i.Type == "file" && sum:
+		file, err := filetree.OpenRegular(f.rootDir.OpenFile, name)
+		if err != nil {
+			return i, err
 		}
+		defer file.Close()
+		i.SHA256, i.Size, err = filetree.Checksum(ctx, file)
+		return i, err
+	case i.Type == "file":
+		i.Size = info.Size()
 	}
-	return i, err
-}
-
-// openRegular opens a file for reading, and returns an error if it is not a regular file. It uses
-// O_NONBLOCK, because opening a named pipe would otherwise block the handler.
-func (f *fileHandler) openRegular(name string) (*os.File, error) {
-	file, err := f.rootDir.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
-	if err != nil {
-		return nil, err
-	}
-	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
-		_ = file.Close()
-		return nil, errors.Join(err, agent.Permanent(newHandlerError("not_a_file", "%s is not a regular file", name)))
-	}
-	return file, nil
-}
-
-func (f *fileHandler) fileChecksum(ctx context.Context, name string) (string, error) {
-	file, err := f.openRegular(name)
-	if err != nil {
-		return "", err
-	}
-	defer file.Close()
-	return sha256Hex(ctx, file)
-}
-
-func sha256Hex(ctx context.Context, r io.Reader) (string, error) {
-	h := sha256.New()
-	for {
-		switch _, err := io.CopyN(h, r, 4<<20); {
-		case errors.Is(err, io.EOF):
-			return hex.EncodeToString(h.Sum(nil)), nil
-		case err != nil:
-			return "", err
-		case ctx.Err() != nil:
-			return "", context.Cause(ctx)
-		}
-	}
+	return i, nil
 }
 
 func (f *fileHandler) handleInfo(ctx context.Context, j *agent.Job[job.JSON]) (*FileInfo, error) {
 	var p struct {
 		Path     string `json:"path"`
 		Checksum bool   `json:"checksum"`
+		Follow   bool   `json:"follow"`
 	}
 	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
 		return nil, err
@@ -169,7 +155,7 @@ func (f *fileHandler) handleInfo(ctx context.Context, j *agent.Job[job.JSON]) (*
 	if err != nil {
 		return nil, err
 	}
-	i, err := f.stat(ctx, name, p.Checksum)
+	i, err := f.stat(ctx, name, p.Checksum, p.Follow)
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)
 	}
@@ -205,22 +191,35 @@ func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*
 	if err != nil {
 		return nil, err
 	}
+	after, ok := filetree.DecodeName(p.After)
+	if !ok {
+		return nil, badPayloadError("has an invalid value in \"after\"; use the value of \"next\" from the previous page")
+	}
 	l, bytes := &FileList{Files: []*FileInfo{}}, 0
-	err = fs.WalkDir(f.rootDir.FS(), top, func(name string, d fs.DirEntry, err error) error {
+	err = filetree.Walk(f.rootDir, top, func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil && name == top:
 			return err
-		case name == top && d.IsDir(), isPartFile(path.Base(name)):
+		case name == top && d.IsDir():
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case err != nil: // the walk visits a directory a second time if it cannot read the entries
+			if n := len(l.Files); n > 0 && l.Files[n-1].Path == filetree.EncodeName(name) {
+				l.Files[n-1].Error = fmt.Sprint(unwrapPathError(err))
+				return fs.SkipDir
+			}
+			if name == after {
+				return fs.SkipDir // the previous page reported the error
+			}
+			return err
 		}
 		skip := error(nil)
-		if d.IsDir() && (!p.Recursive || err != nil) {
+		if d.IsDir() && !p.Recursive {
 			skip = fs.SkipDir
 		}
-		if !sortsAfterInWalk(name, p.After) {
-			if d.IsDir() && name != p.After && !isInsideDir(p.After, name) {
+		if !sortsAfterInWalk(name, after) {
+			if d.IsDir() && name != after && !isInsideDir(after, name) {
 				return fs.SkipDir
 			}
 			return skip
@@ -229,12 +228,22 @@ func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*
 			l.Next = l.Files[len(l.Files)-1].Path
 			return fs.SkipAll
 		}
-		i, err := f.stat(ctx, name, p.Checksum)
+		i, err := f.stat(ctx, name, p.Checksum, false)
+		if errors.Is(err, fs.ErrNotExist) { // the file was just deleted
+			if d.IsDir() {
+				return fs.SkipDir
+			}
+			return nil
+		}
 		if err != nil {
-			return skip // the file was just deleted or is unreadable
+			i.Error = fmt.Sprint(unwrapPathError(err))
+			if d.IsDir() {
+				skip = fs.SkipDir
+			}
 		}
 		l.Files = append(l.Files, i)
-		bytes += len(i.Path) + len(i.Target)
+		encoded, _ := json.Marshal(i)
+		bytes += len(encoded)
 		return skip
 	})
 	if err != nil {
@@ -276,7 +285,7 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]
 	if p.Offset < 0 {
 		return nil, badPayloadError("has a negative offset")
 	}
-	file, err := f.openRegular(name)
+	file, err := filetree.OpenRegular(f.rootDir.OpenFile, name)
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)
 	}
@@ -340,5 +349,5 @@ func (f *fileHandler) handleDelete(_ context.Context, j *agent.Job[job.JSON]) (a
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)
 	}
-	return map[string]string{"deleted": name}, nil
+	return map[string]string{"deleted": filetree.EncodeName(name)}, nil
 }

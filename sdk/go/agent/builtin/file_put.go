@@ -6,12 +6,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"io/fs"
-	"os"
 	"path"
 	"strings"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/filetree"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -21,7 +20,7 @@ type filePutPayload struct {
 	Data textOrBase64 `json:"data"`
 	// If Directory is true, file.put creates an empty directory instead of a file.
 	Directory bool `json:"directory"`
-	// Mode is the file's permissions in octal, such as "755".
+	// Mode is the permissions of the file or directory in octal, such as "755".
 	Mode stringOrNumber `json:"mode"`
 	// The remaining fields are for multipart uploads. SHA256 is the checksum of the whole file, and
 	// Size is the size of the whole file. They identify which upload this part belongs to.
@@ -42,29 +41,7 @@ type FilePutResult struct {
 	SHA256   string `json:"sha256,omitempty"`
 }
 
-// An incomplete upload is stored in a hidden file, called a part file. The part file is in the
-// destination directory, so that it can be renamed atomically when the upload is complete.
-const (
-	partFileNamePrefix = ".orrery-"
-	partFileSuffix     = ".part"
-	// partFileTTL is how long a part file can go unmodified before it counts as abandoned. A new
-	// upload to the same path deletes abandoned part files.
-	partFileTTL = 24 * time.Hour
-)
-
-func isPartFile(base string) bool {
-	return strings.HasPrefix(base, partFileNamePrefix) && strings.HasSuffix(base, partFileSuffix)
-}
-
 func splitPath(name string) []string { return strings.Split(name, "/") }
-
-// partFilePrefixFor returns the file name prefix that all incomplete uploads to a path share. The
-// prefix contains a hash of the destination's name. Using the name itself could make the part
-// file's name too long.
-func partFilePrefixFor(name string) string {
-	sum := sha256.Sum256([]byte(path.Base(name)))
-	return partFileNamePrefix + hex.EncodeToString(sum[:8]) + "-"
-}
 
 func (f *fileHandler) handlePut(ctx context.Context, j *agent.Job[job.JSON]) (*FilePutResult, error) {
 	var p filePutPayload
@@ -91,11 +68,11 @@ func (p *filePutPayload) normalizeAndParseMode() (fs.FileMode, error) {
 	if err != nil {
 		return 0, err
 	}
-	if name == "." || isPartFile(path.Base(name)) {
+	if name == "." || filetree.IsPart(name) {
 		return 0, badPayloadError("must specify a file in \"path\"")
 	}
-	if p.Directory && (len(p.Data) > 0 || p.Mode != "") {
-		return 0, badPayloadError("cannot have data or a mode when \"directory\" is true")
+	if p.Directory && len(p.Data) > 0 {
+		return 0, badPayloadError("cannot have data when \"directory\" is true")
 	}
 	p.Path = name
 	sum := sha256.Sum256(p.Data)
@@ -124,49 +101,57 @@ func (p *filePutPayload) normalizeAndParseMode() (fs.FileMode, error) {
 		}
 		mode = mode<<3 | fs.FileMode(c-'0')
 	}
-	return mode & fs.ModePerm, nil
+	if mode&0o1000 != 0 {
+		return mode.Perm() | fs.ModeSticky, nil
+	}
+	return mode.Perm(), nil
 }
 
 // writePartAndMaybeCommit writes one part. If the upload is then complete, it moves the file to its
 // final path.
 func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *filePutPayload, mode fs.FileMode) (*FilePutResult, error) {
-	if p.Directory {
-		return &FilePutResult{Path: p.Path, Done: true}, f.mkdirAll(p.Path)
+	r := &FilePutResult{Path: filetree.EncodeName(p.Path), Done: p.Directory}
+	if p.Directory && p.Mode == "" {
+		return r, f.mkdirAll(p.Path)
 	}
 	dir := path.Dir(p.Path)
 	if err := f.mkdirAll(dir); err != nil {
 		return nil, err
 	}
-	name := path.Join(dir, partFilePrefixFor(p.Path)+p.SHA256[:32]+partFileSuffix)
+	if p.Directory {
+		defer f.syncDir(f.rootDir, dir)
+		return r, filetree.EnsureDir(f.rootDir, p.Path, mode)
+	}
 	if p.Offset == 0 {
-		f.removeStaleParts(dir, partFilePrefixFor(p.Path), path.Base(name))
+		filetree.RemoveStaleParts(f.rootDir, dir)
 	}
-	// The part file may already exist, and someone may have replaced it with a symbolic link. So
-	// after opening it, check that it is a regular file and was not reached through a link.
-	file, err := f.rootDir.OpenFile(name, os.O_RDWR|os.O_CREATE|openNonblockFlag, 0o600)
+	part, err := filetree.OpenPart(f.rootDir, p.Path, p.SHA256, *p.Size)
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close()
-	info, err := file.Stat()
-	if err != nil {
-		return nil, err
-	}
-	if named, err := f.rootDir.Lstat(name); err != nil || !info.Mode().IsRegular() || !os.SameFile(info, named) {
-		return nil, newHandlerError("file", "cannot store the upload because %s exists and is not a regular file", name)
-	}
-	r := &FilePutResult{Path: p.Path, Received: min(info.Size(), *p.Size)}
-	if p.Offset > r.Received {
+	defer part.Close()
+	if r.Received = part.Received; p.Offset > r.Received {
 		return r, nil // this part starts beyond the data received so far, so skip it; the client must resume from r.Received
 	}
-	if _, err := file.WriteAt(p.Data, p.Offset); err != nil {
+	if _, err := part.WriteAt(p.Data, p.Offset); err != nil {
 		return nil, err
 	}
 	r.Received = max(r.Received, p.Offset+int64(len(p.Data)))
 	if r.Received < *p.Size {
 		return r, nil
 	}
-	return r, f.commitUpload(ctx, p, file, name, mode, r)
+	if p.Mode == "" {
+		mode = 0o644
+		if old, err := f.rootDir.Lstat(p.Path); err == nil {
+			mode = filetree.Mode(old)
+		}
+	}
+	if err := part.Commit(ctx, mode); err != nil {
+		return nil, err
+	}
+	f.syncDir(f.rootDir, dir)
+	r.Done, r.SHA256 = true, p.SHA256
+	return r, nil
 }
 
 // mkdirAll creates dir and any missing parents. For each new directory, it syncs the parent
@@ -186,66 +171,4 @@ func (f *fileHandler) mkdirAll(dir string) error {
 		f.syncDir(f.rootDir, path.Dir(d))
 	}
 	return nil
-}
-
-// syncDir flushes a directory's entries to disk. It ignores errors, because some systems cannot
-// sync directories.
-func syncDir(root *os.Root, name string) {
-	if dir, err := root.Open(name); err == nil {
-		_ = dir.Sync()
-		_ = dir.Close()
-	}
-}
-
-// commitUpload verifies the checksum of a complete upload. It then renames the part file to the
-// destination path, replacing any existing file.
-func (f *fileHandler) commitUpload(ctx context.Context, p *filePutPayload, file *os.File, name string, mode fs.FileMode, r *FilePutResult) error {
-	if err := file.Truncate(*p.Size); err != nil {
-		return err
-	}
-	if _, err := file.Seek(0, 0); err != nil {
-		return err
-	}
-	sum, err := sha256Hex(ctx, file)
-	if err != nil {
-		return err
-	}
-	if sum != p.SHA256 {
-		_ = f.rootDir.Remove(name)
-		return newHandlerError("checksum", "%s was uploaded with checksum %s instead of %s; upload the whole file again", p.Path, sum, p.SHA256)
-	}
-	if mode == 0 {
-		mode = 0o644
-		if old, err := f.rootDir.Stat(p.Path); err == nil && old.Mode().IsRegular() {
-			mode = old.Mode().Perm()
-		}
-	}
-	if err := errors.Join(file.Chmod(mode), file.Sync()); err != nil {
-		return err
-	}
-	if err := f.rootDir.Rename(name, p.Path); err != nil {
-		return err
-	}
-	f.syncDir(f.rootDir, path.Dir(p.Path))
-	r.Done, r.SHA256 = true, sum
-	return nil
-}
-
-// removeStaleParts deletes the part files that abandoned uploads to the same path have left in dir.
-// It keeps the file named by the "except" parameter, which belongs to the current upload.
-func (f *fileHandler) removeStaleParts(dir, prefix, except string) {
-	d, err := f.rootDir.Open(dir)
-	if err != nil {
-		return
-	}
-	defer d.Close()
-	names, _ := d.Readdirnames(-1)
-	for _, name := range names {
-		if !strings.HasPrefix(name, prefix) || name == except {
-			continue
-		}
-		if info, err := f.rootDir.Lstat(path.Join(dir, name)); err == nil && time.Since(info.ModTime()) > partFileTTL {
-			_ = f.rootDir.Remove(path.Join(dir, name))
-		}
-	}
 }

@@ -166,3 +166,21 @@ func TestFilePutSyncsNewDirectories(t *testing.T) {
 		}
 	}
 }
+
+func TestFileListReportsUnreadableEntries(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() <= 0 {
+		t.Skip("needs a Unix user other than root")
+	}
+	n, jail, _ := startFileAgentWithSymlinks(t)
+	for _, payload := range []string{`{"path":"d/dir","directory":true,"mode":"0"}`, `{"path":"d/file","mode":"0"}`} {
+		if o := n.runJob("file.put", payload); o.Error != nil {
+			t.Fatal(o.Error)
+		}
+	}
+	t.Cleanup(func() { _ = os.Chmod(filepath.Join(jail, "d", "dir"), 0o700) })
+	l := decodeResult[FileList](t, n.runJob("file.list", `{"path":"d","recursive":true,"checksum":true}`))
+	if len(l.Files) != 2 || l.Files[0].Error == "" || l.Files[1].Error == "" {
+		t.Errorf("got %+v, want two entries with errors", l.Files)
+	}
+}

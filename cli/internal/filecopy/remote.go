@@ -1,0 +1,128 @@
+package filecopy
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/filetree"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+)
+
+// maxListingBytes limits the memory for the listing of a directory on the agent. Each entry counts
+// as the length of its strings plus entryOverheadBytes. A larger listing fails the copy.
+const (
+	maxListingBytes    = 512 << 20
+	entryOverheadBytes = 200
+)
+
+var (
+	modePattern     = regexp.MustCompile(`^[-t]([-r][-w][-x]){3}$`)
+	checksumPattern = regexp.MustCompile(`^([0-9a-f]{64})?$`)
+	kindPattern     = regexp.MustCompile(`^(file|directory|link|other)$`)
+)
+
+// remoteEntry validates and converts a description from the agent, which is not trusted.
+func remoteEntry(f *builtin.FileInfo) (*entry, error) {
+	if !kindPattern.MatchString(f.Type) || !modePattern.MatchString(f.Mode) || !checksumPattern.MatchString(f.SHA256) || f.Size < 0 {
+		return nil, fmt.Errorf("the agent returned an invalid type, mode, size or checksum for %q", f.Path)
+	}
+	e := &entry{kind: f.Type, size: f.Size, sha256: f.SHA256, readError: f.Error}
+	for i, c := range f.Mode[1:] {
+		if c != '-' {
+			e.mode |= 0o400 >> i
+		}
+	}
+	if f.Mode[0] == 't' {
+		e.mode |= fs.ModeSticky
+	}
+	return e, nil
+}
+
+// formatMode returns mode in the octal form that file.put accepts.
+func formatMode(mode fs.FileMode) string {
+	if mode&fs.ModeSticky != 0 {
+		return fmt.Sprintf("1%03o", mode.Perm())
+	}
+	return fmt.Sprintf("%03o", mode.Perm())
+}
+
+// statOptions holds the optional fields of a file.info payload.
+type statOptions struct{ checksum, follow bool }
+
+// statRemote describes a file on the agent.
+func (c *copier) statRemote(ctx context.Context, name string, opts statOptions) (*entry, error) {
+	args := map[string]any{"path": filetree.EncodeName(name), "checksum": opts.checksum, "follow": opts.follow}
+	f, err := callWithRetry[builtin.FileInfo](ctx, c, "file.info", args, wholeFileCallTimeout)
+	if err != nil {
+		return nil, err
+	}
+	return remoteEntry(&f)
+}
+
+// lookupRemote is like statRemote, but returns nil if the file does not exist.
+func (c *copier) lookupRemote(ctx context.Context, name string, opts statOptions) (*entry, error) {
+	e, err := c.statRemote(ctx, name, opts)
+	if hasKind(err, "not_found") {
+		return nil, nil
+	}
+	return e, err
+}
+
+// remoteTree is a directory on the agent.
+type remoteTree struct {
+	copier *copier
+	dir    string
+}
+
+// list returns the tree's entries with their checksums. The top argument describes the directory
+// itself. Every returned name is clean and local, and its parent is a directory in the listing.
+func (t remoteTree) list(ctx context.Context, top *entry) (listing, error) {
+	all, bytes := listing{".": top}, 0
+	prefix := strings.TrimPrefix(path.Clean(t.dir)+"/", "./")
+	for after := ""; ; {
+		args := map[string]any{"path": filetree.EncodeName(t.dir), "recursive": true, "checksum": true, "after": after}
+		page, err := callWithRetry[builtin.FileList](ctx, t.copier, "file.list", args, wholeFileCallTimeout)
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range page.Files {
+			if f == nil {
+				return nil, fmt.Errorf("the agent returned an empty entry in the listing of %q", t.dir)
+			}
+			name, decoded := filetree.DecodeName(f.Path)
+			name, inside := strings.CutPrefix(name, prefix)
+			if !decoded || !inside || !filetree.IsLocal(name) || name != path.Clean(name) || filetree.IsPart(name) ||
+				all[name] != nil || !all[path.Dir(name)].isDir() {
+				return nil, fmt.Errorf("the agent returned the file name %q, which is repeated or is not a valid name inside %q", f.Path, t.dir)
+			}
+			if all[name], err = remoteEntry(f); err != nil {
+				return nil, err
+			}
+			bytes += len(f.Path) + len(f.Error) + entryOverheadBytes
+		}
+		switch after = page.Next; {
+		case after == "":
+			return all, nil
+		case len(page.Files) == 0:
+			return nil, fmt.Errorf("the agent returned an empty page in the listing of %q", t.dir)
+		case bytes > maxListingBytes:
+			return nil, fmt.Errorf("%q has more than %d entries on the agent; copy its subdirectories separately", t.dir, len(all)-1)
+		}
+	}
+}
+
+func (t remoteTree) ensureDir(ctx context.Context, name string, mode fs.FileMode) error {
+	args := map[string]any{"path": filetree.EncodeName(path.Join(t.dir, name)), "directory": true, "mode": formatMode(mode)}
+	_, err := callWithRetry[any](ctx, t.copier, "file.put", args, 0)
+	return err
+}
+
+func (t remoteTree) remove(ctx context.Context, name string) error {
+	args := map[string]any{"path": filetree.EncodeName(path.Join(t.dir, name)), "recursive": true}
+	_, err := callWithRetry[any](ctx, t.copier, "file.delete", args, 0)
+	return err
+}

@@ -1,0 +1,161 @@
+package filecopy
+
+import (
+	"context"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+)
+
+// An entry describes a file on either machine.
+type entry struct {
+	kind string // "file", "directory", "link" or "other"
+	mode fs.FileMode
+	// size and sha256 are set only for a regular file on the agent.
+	size   int64
+	sha256 string
+	// readError is set if the file or the directory's entries cannot be read.
+	readError string
+}
+
+func (e *entry) isDir() bool { return e != nil && e.kind == "directory" }
+
+func (e *entry) isCopyable() bool { return e.kind == "file" || e.kind == "directory" }
+
+// A listing holds the entries of a directory tree by their slash-separated relative paths. The top
+// directory has the path ".".
+type listing map[string]*entry
+
+// names returns the paths below the top directory. A directory comes before its contents.
+func (l listing) names() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(l)), func(name string) bool { return name == "." })
+}
+
+// A destination is a directory tree that a copy writes to. Names are relative to its top directory.
+type destination interface {
+	// ensureDir creates a directory if necessary and sets its mode.
+	ensureDir(ctx context.Context, name string, mode fs.FileMode) error
+	// remove deletes a file, or a directory and its contents.
+	remove(ctx context.Context, name string) error
+}
+
+// ownerAccess is the permissions that the owner needs to change a directory's contents.
+const ownerAccess fs.FileMode = 0o700
+
+// destinationMode returns the mode for a copy of source that replaces old, which may be nil. The
+// group and other users get no access that either entry denies them. As an exception, users who can
+// read a file may get its execute permission.
+func destinationMode(source, old *entry) fs.FileMode {
+	if old == nil {
+		return source.mode
+	}
+	allowed := old.mode | ownerAccess | fs.ModeSticky
+	if !old.isDir() {
+		allowed |= (old.mode & 0o044) >> 2
+	}
+	return source.mode&allowed | old.mode&fs.ModeSticky
+}
+
+// checkReplaceable returns an error if old exists and has a different type than source.
+func checkReplaceable(name string, source, old *entry) error {
+	if old == nil || old.kind == source.kind {
+		return nil
+	}
+	kind := map[string]string{"file": "file", "directory": "directory", "link": "symbolic link", "other": "special file"}
+	return exit.Failuref("remove it first; inside a directory that you copy, --delete replaces it",
+		"cannot copy a %s to %q, which is a %s at the destination", kind[source.kind], name, kind[old.kind])
+}
+
+// copyTree copies the entries of source to dest, which currently has the entries in existing. It
+// calls copyFile for each regular file, with the entry that the file replaces or nil.
+func (c *copier) copyTree(ctx context.Context, source, existing listing, dest destination, copyFile func(name string, old *entry) error) error {
+	names := source.names()
+	if err := c.checkTree(names, source, existing); err != nil {
+		return err
+	}
+	// An existing top directory keeps its mode, because it may be a shared directory such as /tmp.
+	if top := existing["."]; top == nil {
+		names = slices.Insert(names, 0, ".")
+	} else if top.mode&^source["."].mode&0o055 != 0 {
+		c.out.StderrPrintf("warning: the destination directory keeps its mode %03o, but the source has the mode %03o\n", top.mode.Perm(), source["."].mode.Perm())
+	}
+	var readOnlyDirs []string
+	for _, name := range names {
+		e := source[name]
+		if !e.isCopyable() {
+			c.filesSkipped++
+			c.out.StderrPrintf("skipping %q: not a regular file or directory\n", name)
+			continue
+		}
+		if old := existing[name]; old != nil && old.kind != e.kind {
+			if err := c.removeTree(ctx, dest, existing, name); err != nil {
+				return err
+			}
+		}
+		var err error
+		if old := existing[name]; !e.isDir() {
+			err = copyFile(name, old)
+		} else {
+			mode := destinationMode(e, old)
+			if mode&ownerAccess != ownerAccess {
+				readOnlyDirs = append(readOnlyDirs, name)
+			}
+			if old == nil || old.mode != mode|ownerAccess {
+				err = dest.ensureDir(ctx, name, mode|ownerAccess)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	// Delete last, so that an interrupted copy of a renamed file leaves the old file in place.
+	for _, name := range existing.names() {
+		if c.opts.DeleteExtraneous && source[name] == nil && source[path.Dir(name)].isDir() {
+			if err := c.removeTree(ctx, dest, existing, name); err != nil {
+				return err
+			}
+		}
+	}
+	for _, name := range slices.Backward(readOnlyDirs) {
+		if err := dest.ensureDir(ctx, name, destinationMode(source[name], existing[name])); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkTree returns an error if part of the source is unreadable, or if an entry of another type is
+// in the way and --delete is not set.
+func (c *copier) checkTree(names []string, source, existing listing) error {
+	for _, name := range names {
+		e := source[name]
+		if e.readError != "" {
+			return exit.Failuref("fix its permissions, or move it out of the source directory", "cannot read %q in the source: %q", name, e.readError)
+		}
+		if e.isCopyable() && !c.opts.DeleteExtraneous {
+			if err := checkReplaceable(name, e, existing[name]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// removeTree deletes name and its contents from dest. It first makes any read-only directories
+// among them writable.
+func (c *copier) removeTree(ctx context.Context, dest destination, existing listing, name string) error {
+	if existing[name].isDir() {
+		for dir, e := range existing {
+			if e.isDir() && e.mode&ownerAccess != ownerAccess && strings.HasPrefix(dir+"/", name+"/") {
+				_ = dest.ensureDir(ctx, dir, e.mode|ownerAccess) // if the mode matters, remove reports the error
+			}
+		}
+	}
+	delete(existing, name)
+	c.filesRemoved++
+	return dest.remove(ctx, name)
+}
