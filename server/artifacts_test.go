@@ -12,7 +12,9 @@ import (
 )
 
 func TestExecPassesFilesAsArtifacts(t *testing.T) {
-	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	cache := t.TempDir()
+	t.Setenv("XDG_CACHE_HOME", cache)
+	t.Setenv("HOME", cache) // macOS ignores XDG_CACHE_HOME
 	ctx, node := timeoutContext(t), newTestCluster(t).startAndBootstrap(1)[0]
 	c := newClient(t, "http://"+node.httpAddr)
 	runAgent(t, c, "http://"+node.httpAddr, "a1", func(a *agent.Agent) { builtin.RegisterExec(a, builtin.ExecConfig{}) })
@@ -32,12 +34,15 @@ func TestExecPassesFilesAsArtifacts(t *testing.T) {
 		return result
 	}
 	digest := run(`{"argv":["sh","-c","echo hello > out"],"artifacts":["out"]}`).Artifacts["out"]
-	for i := range 2 {
+	for i := range 3 {
 		got := run(`{"argv":["sh","-c","cat in/x; echo changed > in/x"],"inputs":{"in/x":"` + digest + `"}}`).Stdout
 		if strings.TrimSpace(got) != "hello" {
 			t.Errorf("job %d read %q", i, got)
 		}
-		if i == 0 { // the second job must use the cache
+		if i == 0 { // the second job must replace a damaged cache file
+			run(`{"argv":["find","` + cache + `","-type","f","-exec","cp","/dev/null","{}",";"]}`)
+		}
+		if i == 1 { // the third job must use the cache
 			if err := c.DeleteArtifact(ctx, digest); err != nil {
 				t.Fatal(err)
 			}

@@ -140,7 +140,7 @@ func TestLargeTextIsAbridgedBeforeFormatting(t *testing.T) {
 	for _, v := range []any{large, string(large)} {
 		for name, log := range map[string]func(){
 			"attribute": func() { j.Log().Info("m", "k", v) },
-			"message":   func() { j.Log().Info(string(large)) },
+			"message":   func() { j.Log().Info(string(large)) }, //nolint:sloglint // the test needs a huge message
 			"%v":        func() { j.Logf("%v", v) },
 			"%q":        func() { j.Logf("%q", v) },
 		} {

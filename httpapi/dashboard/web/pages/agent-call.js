@@ -76,7 +76,9 @@ export function CallForm({ types, total, first, selector }) {
         )}
         ${result.targets
           .filter((/** @type {any} */ t) => !result.replies.some((/** @type {any} */ a) => a.agent === t.agent))
-          .map((/** @type {any} */ t) => html`<${Card} key=${t.agent} title=${t.agent}><p>${t.status}: ${t.reason}</p></>`)}
+          .map(
+            (/** @type {any} */ t) => html`<${Card} key=${t.agent} title=${t.agent}><p>${t.status}: ${t.reason}</p></>`,
+          )}
       </div>`
     }`;
 }

@@ -3,10 +3,12 @@ package builtin
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -78,7 +80,7 @@ func (s *artifactStore) open(ctx context.Context, digest string) (*os.File, erro
 		return nil, err
 	}
 	path := filepath.Join(dir, strings.TrimPrefix(digest, api.DigestPrefix))
-	if f, err := os.Open(path); err == nil {
+	if f := openIntact(path); f != nil {
 		_ = os.Chtimes(path, time.Time{}, time.Now())
 		return f, nil
 	}
@@ -88,7 +90,7 @@ func (s *artifactStore) open(ctx context.Context, digest string) (*os.File, erro
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	if f, err := os.Open(path); err == nil {
+	if f := openIntact(path); f != nil {
 		return f, nil // another job downloaded it in the meantime
 	}
 	c, err := s.newClient(ctx)
@@ -100,6 +102,21 @@ func (s *artifactStore) open(ctx context.Context, digest string) (*os.File, erro
 		return nil, err
 	}
 	return os.Open(path)
+}
+
+// openIntact opens a cache file, whose name is the SHA-256 hash of its content. It returns nil if the
+// file is missing or its content has changed.
+func openIntact(path string) *os.File {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	hash := sha256.New()
+	if _, err := io.Copy(hash, io.NewSectionReader(f, 0, math.MaxInt64)); err != nil || hex.EncodeToString(hash.Sum(nil)) != filepath.Base(path) {
+		_ = f.Close()
+		return nil
+	}
+	return f
 }
 
 // evictOldest deletes the least recently modified files until dir holds at most maxBytes.
