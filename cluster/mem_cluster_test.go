@@ -266,7 +266,10 @@ type memPeers struct {
 func (p memPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	p.cluster.mu.Lock()
 	other := p.cluster.nodes[node]
-	var n *testNode
+	var n, caller *testNode
+	if self := p.cluster.nodes[p.callerID]; self != nil {
+		caller = self.runningNode
+	}
 	if other != nil && !p.cluster.partitionedPairs[[2]string{p.callerID, node}] {
 		n = other.runningNode
 	}
@@ -278,7 +281,12 @@ func (p memPeers) Call(ctx context.Context, node, method string, body []byte) ([
 	if h == nil {
 		return nil, job.Errorf(job.Invalid, "unknown_method", "%s?", method)
 	}
-	return h(ctx, p.callerID, body)
+	reply, err := h(ctx, p.callerID, body)
+	// A removed node closes its connections, so the reply is lost.
+	if n.wasRemoved() || caller != nil && caller.wasRemoved() {
+		return nil, job.ErrOutcomeUnknown
+	}
+	return reply, err
 }
 
 // memTransport routes requests by node ID instead of by address, like the production transport.

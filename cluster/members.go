@@ -77,10 +77,12 @@ func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.J
 //     then takes effect only when a quorum is reachable again.
 func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 	_, err := callLeaderJSON[struct{}](ctx, n, membership.MethodRemove, membership.RemoveRequest{ID: id, Force: force})
-	if errors.Is(err, job.ErrNotLeader) {
+	switch {
+	case id == n.cfg.ID && n.wasRemoved(): // the leader's notice can stop this node before the reply arrives
+		return nil
+	case errors.Is(err, job.ErrNotLeader):
 		return errRemoveWithoutLeader
-	}
-	if err != nil {
+	case err != nil:
 		return err
 	}
 	n.awaitChangeVisibleLocally(ctx, func(r *raft.Raft) bool {
@@ -88,6 +90,11 @@ func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 		return !ok
 	})
 	return nil
+}
+
+// wasRemoved reports whether this node has been notified of its removal.
+func (n *Node) wasRemoved() bool {
+	return errors.Is(context.Cause(n.lifecycle.failureCtx), ErrRemoved)
 }
 
 // TransferLeadership transfers leadership to the given voter and returns the new leader's ID. If

@@ -13,8 +13,13 @@ import (
 func (n *testNode) removeMember(id string) {
 	t := n.testCluster.t
 	t.Helper()
+	isRetry := false
 	n.testCluster.eventually("node "+id+" is removed", func() (bool, string) {
 		_, err := n.client.RemoveMember(timeoutContext(t), id, false)
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "member_not_found" && isRetry {
+			return true, "" // an earlier request took effect, although it was not confirmed
+		}
+		isRetry = true
 		return err == nil, fmt.Sprint(err)
 	})
 }

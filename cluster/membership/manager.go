@@ -52,9 +52,8 @@ type Node interface {
 	FetchPeerLastLogIndex(ctx context.Context, id string) (uint64, error)
 	// StatusReport returns the node's current status.
 	StatusReport() StatusReport
-	// Join and Remove forward the request to the current leader.
+	// Join forwards the request to the current leader.
 	Join(ctx context.Context, j JoinRequest) (JoinReply, error)
-	Remove(ctx context.Context, id string, force bool) error
 	// MigrateSchema migrates the database schema to the given version.
 	MigrateSchema(ctx context.Context, to int) error
 }

@@ -56,8 +56,9 @@ func (m *Manager) handleRemove(ctx context.Context, request RemoveRequest) error
 	if err := m.removePeerOrResign(ctx, r, h, request); err != nil || request.ID != m.cfg.ID {
 		return err
 	}
-	// This node has transferred leadership, so ask the new leader to remove it.
-	return m.node.Remove(ctx, request.ID, request.Force)
+	// This node has transferred leadership. The caller must ask the new leader itself: this node stops
+	// as soon as it is removed, so it could not relay the reply.
+	return job.ErrNotLeader
 }
 
 // removePeerOrResign removes the requested server. If that server is this node, the method only
