@@ -279,4 +279,15 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
 		sourceEdits: []sourceEdit{{"internal/workflow/abort.go", "t.Cancellations[i].Terminate = true", "t.Cancellations[i].Terminate = false"}},
 	},
+	{
+		name: "rollout-budget", removedSafeguard: "a new leader forgets how many targets of a rollout have failed",
+		testPackage: "./server", testNamePrefix: "TestBadReleaseStopsAtItsBudgetAcrossFailovers",
+		sourceEdits: []sourceEdit{
+			{"internal/workflow/rollout.go", "	return l.Failed-r.ExcusedFailed > r.Tolerated || l.Unreachable", `	if failedBeforeThisLeader < 0 {
+		failedBeforeThisLeader = l.Failed
+	}
+	return l.Failed-failedBeforeThisLeader > r.Tolerated || l.Unreachable`},
+			{"internal/workflow/rollout.go", "const maxNamedAgents = 10\n", "const maxNamedAgents = 10\n\nvar failedBeforeThisLeader int64 = -1\n"},
+		},
+	},
 }
