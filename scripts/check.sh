@@ -18,6 +18,7 @@
 #   python      the Python SDK
 #   dashboard   the dashboard in Chromium
 #   docs        the examples in the documentation, against real nodes
+#   examples    the fleet examples, with real agents
 #   demo        the README's demo command
 #   cluster     three real nodes and a leader kill
 #   chaos       a short chaos run
@@ -156,6 +157,7 @@ step_node() { use_binary && scripts/sdk-node.sh; }
 step_python() { use_binary && scripts/sdk-python.sh; }
 step_dashboard() { use_binary && scripts/dashboard.sh; }
 step_docs() { use_binary && scripts/docs.sh; }
+step_examples() { use_binary && timeout --foreground -k 10 900 scripts/examples.sh; }
 step_spelling() { scripts/spelling.sh; }
 step_demo() { timeout --foreground -k 10 300 go run . demo --exit; }
 step_cluster() { use_binary && timeout --foreground -k 10 300 scripts/cluster.sh --check --base-port 27700; }
@@ -222,7 +224,7 @@ run_all() {
 	nice -n 19 scripts/check.sh race-build lint spelling >"$tmp/background" 2>&1 &
 	background=$!
 	set +m
-	for name in release demo cluster node python docs dashboard chaos; do run_step "$name"; done
+	for name in release demo examples cluster node python docs dashboard chaos; do run_step "$name"; done
 	wait "$background" || status=$?
 	background=
 	cat "$tmp/background"

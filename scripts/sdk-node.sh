@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 #
 # Checks the Node.js SDK (sdk/node). Installs its dependencies, checks its types, runs its tests
-# and its example against real nodes, and runs the agent protocol conformance suite. Needs Node.js
-# 20 or later with npm.
+# against real nodes, and runs the agent protocol conformance suite. Needs Node.js 20 or later with
+# npm.
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 
@@ -25,8 +25,6 @@ unset ORRERY_ADDR ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE
 cd sdk/node
 npm ci --ignore-scripts --no-audit --no-fund
 npm run --silent check
-npm install --prefix ../../examples/node-collect --ignore-scripts --no-audit --no-fund --silent
-npx tsc -p ../../examples/node-collect/jsconfig.json
 # Run the conformance suite in the background while the SDK's tests run. This saves time, because
 # both spend most of their time waiting.
 "$ORRERY_BINARY" agent conformance -- node test/dist/conformance-agent.js >"$tmp/conformance" 2>&1 &
