@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"time"
 
@@ -42,6 +43,9 @@ Flags enable more job types:
   --worker PROGRAM
       Adds the job types that PROGRAM declares. See /docs/guides/worker-processes.
 
+With --watch DIR, the agent emits a file.changed event for each new or changed file in
+DIR. A workflow trigger can start a run from it. See /docs/guides/file-watch.
+
 Commands run as the agent's user. Use a dedicated user, or run the agent as root with
 --exec-user. /docs/reference/builtin-handlers describes each payload field, and what happens to a command
 when its job is cancelled or its agent is killed or disconnected.`
@@ -49,6 +53,7 @@ when its job is cancelled or its agent is killed or disconnected.`
 func newAgentCmd(a *app) *cobra.Command {
 	var cfg agent.Config
 	var builtins builtinHandlerFlags
+	var watch watchFlags
 	var drain time.Duration
 	var logs logFlags
 	cmd := &cobra.Command{
@@ -66,6 +71,9 @@ func newAgentCmd(a *app) *cobra.Command {
 			return err
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := watch.validate(cmd); err != nil {
+				return err
+			}
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
 			ctx, ended, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, cfg.Log)
 			if ended || err != nil {
@@ -81,6 +89,11 @@ func newAgentCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			watchCtx, stopWatching := context.WithCancel(ctx)
+			defer stopWatching()
+			if err := a.startWatchers(watchCtx, watch, ag.ID(), cfg.Log); err != nil {
+				return errors.Join(err, ag.Close())
+			}
 			err = a.runAgentWithDrainNotice(ctx, ag, cfg.DrainTimeout)
 			switch {
 			case !errors.Is(err, agent.ErrRestart):
@@ -94,6 +107,7 @@ func newAgentCmd(a *app) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	builtins.register(cmd)
+	watch.register(cmd)
 	flags.StringSliceVar(&cfg.Queues, "queues", nil, "comma-separated `queues` to take jobs from (default \"default\")")
 	flags.IntVar(&cfg.Slots, "slots", 0, "maximum number of jobs to run concurrently (default: the number of CPUs)")
 	flags.StringVar(&cfg.ID, "id", "", "agent `id` that stays the same across restarts (default: the hostname plus a random suffix)")

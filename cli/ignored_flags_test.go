@@ -13,6 +13,7 @@ import (
 //   - A filter flag has an empty value, which would select every job.
 func TestIneffectiveFlagsAreRejected(t *testing.T) {
 	for line, want := range map[string]string{
+		"agent --watch-settle 1s":                                   "--watch-settle requires --watch",
 		"agents cordon a1 --dry-run":                                "--dry-run requires --selector",
 		"agents uncordon a1 --dry-run":                              "--dry-run requires --selector",
 		"agents drain a1 --dry-run":                                 "--dry-run requires --selector",
