@@ -30,19 +30,10 @@ type CallEnd struct {
 
 // CallTarget is the final status of one agent that a call was addressed to.
 type CallTarget struct {
-	Agent  string `json:"agent" doc:"The ID of the agent."`
-	Status string `json:"status" doc:"What happened on the agent. The handler did not run on an unreachable or skipped agent. If the status is unknown, it may have run." enum:"succeeded,failed,unreachable,skipped,unknown"`
-	Reason string `json:"reason,omitempty" doc:"Why the agent is unreachable, skipped or unknown. For a failed agent, see the error in its reply."`
+	Agent  string      `json:"agent" doc:"The ID of the agent."`
+	Status TargetState `json:"status" doc:"What happened on the agent. The handler did not run on an unreachable or skipped agent. If the status is unknown, it may have run." enum:"succeeded,failed,unreachable,skipped,unknown"`
+	Reason string      `json:"reason,omitempty" doc:"Why the agent is unreachable, skipped or unknown. For a failed agent, see the error in its reply."`
 }
-
-// Values of [CallTarget.Status].
-const (
-	CallSucceeded   = "succeeded"
-	CallFailed      = "failed"
-	CallUnreachable = "unreachable"
-	CallSkipped     = "skipped"
-	CallUnknown     = "unknown"
-)
 
 // CallResult is the response to a call that is not streamed.
 type CallResult struct {
@@ -120,8 +111,8 @@ func (p *CallPart) String() string {
 func (e *CallEnd) DescribeUnconfirmed() []string {
 	agents := map[string][]string{}
 	for _, t := range e.Targets {
-		if t.Status != CallSucceeded && t.Status != CallFailed {
-			heading := t.Status + " (" + t.Reason + "): "
+		if t.Status != TargetSucceeded && t.Status != TargetFailed {
+			heading := string(t.Status) + " (" + t.Reason + "): "
 			agents[heading] = append(agents[heading], t.Agent)
 		}
 	}

@@ -23,10 +23,10 @@ type RolloutTarget struct {
 	RollbackError *job.RunError `json:"rollback_error,omitempty" doc:"Why the target could not be restored."`
 }
 
-// TargetState is the state of a [RolloutTarget].
+// TargetState is the state of a [RolloutTarget] or a [CallTarget].
 type TargetState string
 
-// Target states. When a rollout has ended, no target is pending, waiting or running.
+// Target states. When a rollout or call has ended, no target is pending, waiting or running.
 const (
 	TargetPending TargetState = "pending"
 	// TargetWaiting means that the rollout has set the target aside until its agent connects.
@@ -37,9 +37,9 @@ const (
 	TargetFailed TargetState = "failed"
 	// TargetUnreachable means that no work started, because the agent was offline.
 	TargetUnreachable TargetState = "unreachable"
-	// TargetSkipped means that no work started, because the rollout skips offline agents or ended first.
+	// TargetSkipped means that no work started, for example because offline agents are skipped.
 	TargetSkipped TargetState = "skipped"
-	// TargetUnknown means that the agent went offline after the target's work had started.
+	// TargetUnknown means that the work may have started, but its outcome is not known.
 	TargetUnknown TargetState = "unknown"
 )
 

@@ -261,15 +261,15 @@ func (c *callPrinter) reportFailures() error {
 		}
 		return exit.Failuref("", "%s", (&client.CallError{Reply: a}).Error())
 	}
-	status, hint := map[string]string{}, ""
+	status, hint := map[string]api.TargetState{}, ""
 	for _, t := range c.endSummary.Targets {
-		if status[t.Agent] = t.Status; t.Status == api.CallUnreachable {
+		if status[t.Agent] = t.Status; t.Status == api.TargetUnreachable {
 			hint = "use --offline skip or --offline wait, or remove a retired agent with `orrery agents rm`"
 		}
 	}
 	if !c.app.out.JSONMode {
 		for _, a := range c.failedReplies {
-			if status[a.Agent] != api.CallUnreachable {
+			if status[a.Agent] != api.TargetUnreachable {
 				c.app.out.StderrPrintf("%s\n", (&client.CallError{Reply: a}).Error())
 			}
 		}

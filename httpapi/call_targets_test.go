@@ -21,7 +21,7 @@ func (a *testAPI) callStatuses(query string) string {
 	}
 	var all []string
 	for _, t := range res.Targets {
-		all = append(all, t.Agent+"="+t.Status)
+		all = append(all, t.Agent+"="+string(t.Status))
 	}
 	return strings.Join(all, " ")
 }

@@ -20,21 +20,21 @@ type callReport struct {
 
 // addReply records a reply. It reports whether it added the reply to offlineReplies.
 func (r *callReport) addReply(reply *api.CallReply) (offline bool) {
-	t := api.CallTarget{Agent: reply.Agent, Status: api.CallFailed}
+	t := api.CallTarget{Agent: reply.Agent, Status: api.TargetFailed}
 	switch completed := reply.Outcome == job.OutcomeCompleted.String(); {
 	case completed && r.call.callMessage.FireAndForget:
-		t.Status, t.Reason = api.CallUnknown, "sent without waiting for a reply"
+		t.Status, t.Reason = api.TargetUnknown, "sent without waiting for a reply"
 	case completed:
-		t.Status = api.CallSucceeded
+		t.Status = api.TargetSucceeded
 	case reply.Error == nil:
 	case offlineReasons[reply.Error.Kind] != "":
-		t.Status, t.Reason, offline = api.CallUnreachable, offlineReasons[reply.Error.Kind], true
+		t.Status, t.Reason, offline = api.TargetUnreachable, offlineReasons[reply.Error.Kind], true
 		if r.call.offline == offlineSkip {
-			t.Status = api.CallSkipped
+			t.Status = api.TargetSkipped
 		}
 		r.offlineReplies = append(r.offlineReplies, reply)
 	case slices.Contains([]string{"agent_gone", "link_broken", "memory_full"}, reply.Error.Kind):
-		t.Status, t.Reason = api.CallUnknown, "the reply was lost"
+		t.Status, t.Reason = api.TargetUnknown, "the reply was lost"
 	}
 	r.targets = append(r.targets, t)
 	return offline
@@ -55,7 +55,7 @@ func (r *callReport) end() api.CallEnd {
 		for _, a := range c.targetAgents {
 			if !replied[a.ID] {
 				end.UnresponsiveAgents = append(end.UnresponsiveAgents, a.ID)
-				end.Targets = append(end.Targets, api.CallTarget{Agent: a.ID, Status: api.CallUnknown, Reason: "no reply before the call ended"})
+				end.Targets = append(end.Targets, api.CallTarget{Agent: a.ID, Status: api.TargetUnknown, Reason: "no reply before the call ended"})
 			}
 		}
 		slices.Sort(end.UnresponsiveAgents)

@@ -30,7 +30,7 @@ func (h *Handler) chooseTargetsFromQuery(ctx context.Context, namespace string, 
 	}
 	if all {
 		for _, a := range withoutHandler {
-			c.skippedTargets = append(c.skippedTargets, api.CallTarget{Agent: a.ID, Status: api.CallSkipped, Reason: "no handler for " + typ})
+			c.skippedTargets = append(c.skippedTargets, api.CallTarget{Agent: a.ID, Status: api.TargetSkipped, Reason: "no handler for " + typ})
 		}
 	} else {
 		h.sortByPlacement(candidates, placement, n)
