@@ -59,6 +59,9 @@ func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) error {
 	switch {
 	case model.TransitionAllowed(old.State, model.ActCancel, job.Cancelled):
 		j.State, j.FinishedAt = job.Cancelled, a.now
+		if c.AgentUnreachable {
+			j.Error = &job.Failure{Kind: model.AgentUnreachableErrorKind, Message: c.Reason}
+		}
 		a.storeJob(old, j)
 		a.events.emitJob(job.JobCancelled, j).Detail = record.TruncateEventDetail(c.Reason)
 	case model.TransitionAllowed(old.State, model.ActCancel, old.State):

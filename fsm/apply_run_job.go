@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -73,7 +72,8 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		if j.Error != nil && j.State != job.Cancelled {
 			m.Error = &job.RunError{Kind: j.Error.Kind, Message: record.TruncateEventDetail(j.Error.Message), ExitCode: j.Error.ExitCodeOrZero(), HTTPStatus: j.Error.HTTPStatus}
 		}
-		if j.State == job.Cancelled && strings.HasPrefix(j.CancelReason, model.UnreachableReasonPrefix) {
+		// A handler can also report this kind, but then the job has started.
+		if j.Error != nil && j.Error.Kind == model.AgentUnreachableErrorKind {
 			if m.State, m.Error.Kind = job.StepFailed, model.AgentUnreachableErrorKind; j.EverStarted() {
 				m.Error.Kind = model.AgentLostErrorKind
 			}

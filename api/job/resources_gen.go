@@ -544,6 +544,13 @@ type Operation struct {
 	Error string `json:"error,omitempty"`
 }
 
+// RunAgent is the agent for which a step with an "agents" field started a run.
+type RunAgent struct {
+	ID string `json:"id"`
+	// Labels are the agent's labels when its work started.
+	Labels Labels `json:"labels,omitempty"`
+}
+
 // Run is one execution of a workflow.
 type Run struct {
 	// ID comes from the same sequence as job IDs and is lower than the IDs of the run's jobs.
@@ -715,13 +722,6 @@ type LoopProgress struct {
 	Unreachable int64 `json:"unreachable,omitempty"`
 	Skipped     int64 `json:"skipped,omitempty"`
 	Waiting     int64 `json:"waiting,omitempty"`
-}
-
-// RunAgent is the agent for which a step with an "agents" field started a run.
-type RunAgent struct {
-	ID string `json:"id"`
-	// Labels are the agent's labels when its work started.
-	Labels Labels `json:"labels,omitempty"`
 }
 
 // RunItem is the state of one item of a loop step.

@@ -243,6 +243,9 @@ type Cancel struct {
 	Reason string `msg:"r,omitempty"`
 	// ExpectedRev, if nonzero, rejects the command unless the job has this revision.
 	ExpectedRev uint64 `msg:"v,omitempty"`
+	// AgentUnreachable is set if the job is waiting for a rollout's target that has stayed offline. The
+	// job's step then fails instead of being cancelled.
+	AgentUnreachable bool `msg:"u,omitempty"`
 }
 
 // Kind implements Command.

@@ -431,11 +431,11 @@ func (z AttemptRef) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Cancel) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.Reason == "" {
 		zb0001Len--
@@ -444,6 +444,10 @@ func (z Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.ExpectedRev == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.AgentUnreachable == false {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -462,6 +466,11 @@ func (z Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendUint64(o, z.ExpectedRev)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendBool(o, z.AgentUnreachable)
 		}
 	}
 	return
@@ -511,6 +520,12 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
+		case "u":
+			z.AgentUnreachable, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AgentUnreachable")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -524,8 +539,8 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Cancel) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Uint64Size
+func (z *Cancel) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Uint64Size + 2 + msgp.BoolSize
 	return
 }
 

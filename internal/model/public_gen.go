@@ -414,6 +414,21 @@ func (r *Operation) publicValue() job.Operation {
 }
 
 // Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *RunAgent) Public() *job.RunAgent {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *RunAgent) publicValue() job.RunAgent {
+	return job.RunAgent{
+		ID:     r.ID,
+		Labels: r.Labels,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
 func (r *Run) Public() *job.Run {
 	if r == nil {
 		return nil
@@ -556,21 +571,6 @@ func (r *LoopProgress) publicValue() job.LoopProgress {
 		Unreachable: r.Unreachable,
 		Skipped:     r.Skipped,
 		Waiting:     r.Waiting,
-	}
-}
-
-// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
-func (r *RunAgent) Public() *job.RunAgent {
-	if r == nil {
-		return nil
-	}
-	return new(r.publicValue())
-}
-
-func (r *RunAgent) publicValue() job.RunAgent {
-	return job.RunAgent{
-		ID:     r.ID,
-		Labels: r.Labels,
 	}
 }
 

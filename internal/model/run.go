@@ -463,68 +463,6 @@ func (l *LoopProgress) UnstartedCount() int64 {
 	return l.Total - l.Running - l.Completed - l.Failed - l.Cancelled - l.Unreachable - l.Skipped - l.Waiting
 }
 
-// Rollout holds the options with which a step with an "agents" field started, and its position among
-// the batches. The list of its targets is stored at ItemListRunItemNumber.
-type Rollout struct {
-	// BatchSizes are the sizes of the first batches of each round. The last size repeats.
-	BatchSizes []int64 `msg:"bs,omitempty"`
-	// Tolerated and ToleratedUnreachable are the budgets for failed and unreachable targets.
-	Tolerated            int64 `msg:"tf,omitempty"`
-	ToleratedUnreachable int64 `msg:"tu,omitempty"`
-	PauseOverBudget      bool  `msg:"p,omitempty"`
-	// Offline is "fail", "skip" or "wait".
-	Offline          string       `msg:"o,omitempty"`
-	UnreachableAfter job.Duration `msg:"ua,omitempty"`
-	Lock             string       `msg:"l,omitempty"`
-
-	// Round is 1 at the start, and increases with each retry of the run.
-	Round int `msg:"r,omitempty"`
-	// Batch is the number of the current batch, or zero before the first. BatchRoom is how many more
-	// targets may start in it.
-	Batch          int64 `msg:"b,omitempty"`
-	BatchRoom      int64 `msg:"br,omitempty"`
-	BatchesInRound int   `msg:"bn,omitempty"`
-	// NeedsGate is set until the steps between batches have completed for the current batch. InGate is
-	// set once they have started. SkipsGate is set while a retry restarts targets that have run before.
-	NeedsGate bool `msg:"ng,omitempty"`
-	InGate    bool `msg:"g,omitempty"`
-	SkipsGate bool `msg:"sg,omitempty"`
-	// AwaitsResume is set if the rollout has paused its run, and has started no target since. The targets
-	// that had failed or were unreachable by then are excused, and do not count toward the budgets.
-	AwaitsResume       bool  `msg:"ar,omitempty"`
-	ExcusedFailed      int64 `msg:"ef,omitempty"`
-	ExcusedUnreachable int64 `msg:"eu,omitempty"`
-	// NamedAgents are the first few agents that were unreachable or, in a compensation, that could not be
-	// restored. Error messages list them.
-	NamedAgents []string `msg:"na,omitempty"`
-}
-
-// BeginBatch moves the rollout to its next batch.
-func (r *Rollout) BeginBatch() {
-	r.Batch, r.BatchRoom, r.NeedsGate = r.Batch+1, r.BatchSizes[min(r.BatchesInRound, len(r.BatchSizes)-1)], true
-	r.BatchesInRound++
-}
-
-// RunAgent is the agent for which a step with an "agents" field started a run.
-//
-//apigen:public
-type RunAgent struct {
-	ID string `json:"id" msg:"i"`
-	// Labels are the agent's labels when its work started.
-	Labels job.Labels `json:"labels,omitempty" msg:"l,omitempty"`
-}
-
-// Error kinds of a step whose job was cancelled because the agent of a rollout's target stayed offline.
-const (
-	// AgentUnreachableErrorKind means that none of the target's work had started.
-	AgentUnreachableErrorKind = "agent_unreachable"
-	// AgentLostErrorKind means that some had, so the state of the machine is unknown.
-	AgentLostErrorKind = "agent_lost"
-)
-
-// UnreachableReasonPrefix starts the reason with which the leader cancels such a job.
-const UnreachableReasonPrefix = "the agent has been unreachable for "
-
 // RunItem is the state of one item of a loop step.
 //
 //apigen:public

@@ -765,367 +765,6 @@ func (z RollbackRecovery) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(18)
-	var zb0001Mask uint32 /* 18 bits */
-	_ = zb0001Mask
-	if len(z.BatchSizes) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x1
-	}
-	if z.Tolerated == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if z.ToleratedUnreachable == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	if z.PauseOverBudget == false {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if z.Offline == "" {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	if z.UnreachableAfter == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x20
-	}
-	if z.Lock == "" {
-		zb0001Len--
-		zb0001Mask |= 0x40
-	}
-	if z.Round == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x80
-	}
-	if z.Batch == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x100
-	}
-	if z.BatchRoom == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x200
-	}
-	if z.BatchesInRound == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x400
-	}
-	if z.NeedsGate == false {
-		zb0001Len--
-		zb0001Mask |= 0x800
-	}
-	if z.InGate == false {
-		zb0001Len--
-		zb0001Mask |= 0x1000
-	}
-	if z.SkipsGate == false {
-		zb0001Len--
-		zb0001Mask |= 0x2000
-	}
-	if z.AwaitsResume == false {
-		zb0001Len--
-		zb0001Mask |= 0x4000
-	}
-	if z.ExcusedFailed == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8000
-	}
-	if z.ExcusedUnreachable == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x10000
-	}
-	if len(z.NamedAgents) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x20000
-	}
-	// variable map header, size zb0001Len
-	o = msgp.AppendMapHeader(o, zb0001Len)
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "bs"
-			o = append(o, 0xa2, 0x62, 0x73)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.BatchSizes)))
-			for za0001 := range z.BatchSizes {
-				o = msgp.AppendInt64(o, z.BatchSizes[za0001])
-			}
-		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "tf"
-			o = append(o, 0xa2, 0x74, 0x66)
-			o = msgp.AppendInt64(o, z.Tolerated)
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "tu"
-			o = append(o, 0xa2, 0x74, 0x75)
-			o = msgp.AppendInt64(o, z.ToleratedUnreachable)
-		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "p"
-			o = append(o, 0xa1, 0x70)
-			o = msgp.AppendBool(o, z.PauseOverBudget)
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "o"
-			o = append(o, 0xa1, 0x6f)
-			o = msgp.AppendString(o, z.Offline)
-		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "ua"
-			o = append(o, 0xa2, 0x75, 0x61)
-			o = msgp.AppendInt64(o, int64(z.UnreachableAfter))
-		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "l"
-			o = append(o, 0xa1, 0x6c)
-			o = msgp.AppendString(o, z.Lock)
-		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "r"
-			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendInt(o, z.Round)
-		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
-			// string "b"
-			o = append(o, 0xa1, 0x62)
-			o = msgp.AppendInt64(o, z.Batch)
-		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
-			// string "br"
-			o = append(o, 0xa2, 0x62, 0x72)
-			o = msgp.AppendInt64(o, z.BatchRoom)
-		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
-			// string "bn"
-			o = append(o, 0xa2, 0x62, 0x6e)
-			o = msgp.AppendInt(o, z.BatchesInRound)
-		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
-			// string "ng"
-			o = append(o, 0xa2, 0x6e, 0x67)
-			o = msgp.AppendBool(o, z.NeedsGate)
-		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
-			// string "g"
-			o = append(o, 0xa1, 0x67)
-			o = msgp.AppendBool(o, z.InGate)
-		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
-			// string "sg"
-			o = append(o, 0xa2, 0x73, 0x67)
-			o = msgp.AppendBool(o, z.SkipsGate)
-		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
-			// string "ar"
-			o = append(o, 0xa2, 0x61, 0x72)
-			o = msgp.AppendBool(o, z.AwaitsResume)
-		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
-			// string "ef"
-			o = append(o, 0xa2, 0x65, 0x66)
-			o = msgp.AppendInt64(o, z.ExcusedFailed)
-		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
-			// string "eu"
-			o = append(o, 0xa2, 0x65, 0x75)
-			o = msgp.AppendInt64(o, z.ExcusedUnreachable)
-		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
-			// string "na"
-			o = append(o, 0xa2, 0x6e, 0x61)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.NamedAgents)))
-			for za0002 := range z.NamedAgents {
-				o = msgp.AppendString(o, z.NamedAgents[za0002])
-			}
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "bs":
-			var zb0002 uint32
-			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "BatchSizes")
-				return
-			}
-			if cap(z.BatchSizes) >= int(zb0002) {
-				z.BatchSizes = (z.BatchSizes)[:zb0002]
-			} else {
-				z.BatchSizes = make([]int64, zb0002)
-			}
-			for za0001 := range z.BatchSizes {
-				z.BatchSizes[za0001], bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "BatchSizes", za0001)
-					return
-				}
-			}
-		case "tf":
-			z.Tolerated, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Tolerated")
-				return
-			}
-		case "tu":
-			z.ToleratedUnreachable, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ToleratedUnreachable")
-				return
-			}
-		case "p":
-			z.PauseOverBudget, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "PauseOverBudget")
-				return
-			}
-		case "o":
-			z.Offline, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Offline")
-				return
-			}
-		case "ua":
-			{
-				var zb0003 int64
-				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "UnreachableAfter")
-					return
-				}
-				z.UnreachableAfter = job.Duration(zb0003)
-			}
-		case "l":
-			z.Lock, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Lock")
-				return
-			}
-		case "r":
-			z.Round, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Round")
-				return
-			}
-		case "b":
-			z.Batch, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Batch")
-				return
-			}
-		case "br":
-			z.BatchRoom, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "BatchRoom")
-				return
-			}
-		case "bn":
-			z.BatchesInRound, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "BatchesInRound")
-				return
-			}
-		case "ng":
-			z.NeedsGate, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "NeedsGate")
-				return
-			}
-		case "g":
-			z.InGate, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "InGate")
-				return
-			}
-		case "sg":
-			z.SkipsGate, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "SkipsGate")
-				return
-			}
-		case "ar":
-			z.AwaitsResume, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "AwaitsResume")
-				return
-			}
-		case "ef":
-			z.ExcusedFailed, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ExcusedFailed")
-				return
-			}
-		case "eu":
-			z.ExcusedUnreachable, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ExcusedUnreachable")
-				return
-			}
-		case "na":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "NamedAgents")
-				return
-			}
-			if cap(z.NamedAgents) >= int(zb0004) {
-				z.NamedAgents = (z.NamedAgents)[:zb0004]
-			} else {
-				z.NamedAgents = make([]string, zb0004)
-			}
-			for za0002 := range z.NamedAgents {
-				z.NamedAgents[za0002], bts, err = msgp.ReadStringBytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "NamedAgents", za0002)
-					return
-				}
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Rollout) Msgsize() (s int) {
-	s = 3 + 3 + msgp.ArrayHeaderSize + (len(z.BatchSizes) * (msgp.Int64Size)) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Offline) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Lock) + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
-	for za0002 := range z.NamedAgents {
-		s += msgp.StringPrefixSize + len(z.NamedAgents[za0002])
-	}
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -1563,80 +1202,6 @@ func (z *Run) Msgsize() (s int) {
 		s += z.ChainTotals.Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey)
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *RunAgent) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
-	_ = zb0001Mask
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "i"
-		o = append(o, 0xa1, 0x69)
-		o = msgp.AppendString(o, z.ID)
-		// string "l"
-		o = append(o, 0xa1, 0x6c)
-		o, err = z.Labels.MarshalMsg(o)
-		if err != nil {
-			err = msgp.WrapError(err, "Labels")
-			return
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *RunAgent) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "i":
-			z.ID, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ID")
-				return
-			}
-		case "l":
-			bts, err = z.Labels.UnmarshalMsg(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Labels")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *RunAgent) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + z.Labels.Msgsize()
 	return
 }
 
@@ -2861,25 +2426,10 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Agent == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				// check for omitted fields
-				zb0003Len := uint32(2)
-				var zb0003Mask uint8 /* 2 bits */
-				_ = zb0003Mask
-				// variable map header, size zb0003Len
-				o = append(o, 0x80|uint8(zb0003Len))
-
-				// skip if no fields are to be emitted
-				if zb0003Len != 0 {
-					// string "i"
-					o = append(o, 0xa1, 0x69)
-					o = msgp.AppendString(o, z.Agent.ID)
-					// string "l"
-					o = append(o, 0xa1, 0x6c)
-					o, err = z.Agent.Labels.MarshalMsg(o)
-					if err != nil {
-						err = msgp.WrapError(err, "Agent", "Labels")
-						return
-					}
+				o, err = z.Agent.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Agent")
+					return
 				}
 			}
 		}
@@ -2895,37 +2445,37 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			// check for omitted fields
-			zb0004Len := uint32(3)
-			var zb0004Mask uint8 /* 3 bits */
-			_ = zb0004Mask
+			zb0003Len := uint32(3)
+			var zb0003Mask uint8 /* 3 bits */
+			_ = zb0003Mask
 			if z.Cause.Kind == "" {
-				zb0004Len--
-				zb0004Mask |= 0x1
+				zb0003Len--
+				zb0003Mask |= 0x1
 			}
 			if z.Cause.Name == "" {
-				zb0004Len--
-				zb0004Mask |= 0x2
+				zb0003Len--
+				zb0003Mask |= 0x2
 			}
 			if z.Cause.ID == "" {
-				zb0004Len--
-				zb0004Mask |= 0x4
+				zb0003Len--
+				zb0003Mask |= 0x4
 			}
-			// variable map header, size zb0004Len
-			o = append(o, 0x80|uint8(zb0004Len))
+			// variable map header, size zb0003Len
+			o = append(o, 0x80|uint8(zb0003Len))
 
 			// skip if no fields are to be emitted
-			if zb0004Len != 0 {
-				if (zb0004Mask & 0x1) == 0 { // if not omitted
+			if zb0003Len != 0 {
+				if (zb0003Mask & 0x1) == 0 { // if not omitted
 					// string "k"
 					o = append(o, 0xa1, 0x6b)
 					o = msgp.AppendString(o, z.Cause.Kind)
 				}
-				if (zb0004Mask & 0x2) == 0 { // if not omitted
+				if (zb0003Mask & 0x2) == 0 { // if not omitted
 					// string "n"
 					o = append(o, 0xa1, 0x6e)
 					o = msgp.AppendString(o, z.Cause.Name)
 				}
-				if (zb0004Mask & 0x4) == 0 { // if not omitted
+				if (zb0003Mask & 0x4) == 0 { // if not omitted
 					// string "i"
 					o = append(o, 0xa1, 0x69)
 					o = msgp.AppendString(o, z.Cause.ID)
@@ -3095,39 +2645,10 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Agent == nil {
 					z.Agent = new(RunAgent)
 				}
-				var zb0004 uint32
-				zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+				bts, err = z.Agent.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Agent")
 					return
-				}
-				for zb0004 > 0 {
-					zb0004--
-					field, bts, err = msgp.ReadMapKeyZC(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Agent")
-						return
-					}
-					switch msgp.UnsafeString(field) {
-					case "i":
-						z.Agent.ID, bts, err = msgp.ReadStringBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Agent", "ID")
-							return
-						}
-					case "l":
-						bts, err = z.Agent.Labels.UnmarshalMsg(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Agent", "Labels")
-							return
-						}
-					default:
-						bts, err = msgp.Skip(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Agent")
-							return
-						}
-					}
 				}
 			}
 		case "d":
@@ -3143,14 +2664,14 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "c":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Cause")
 				return
 			}
-			for zb0005 > 0 {
-				zb0005--
+			for zb0004 > 0 {
+				zb0004--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Cause")
@@ -3191,23 +2712,23 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "tk":
 			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Tick")
 					return
 				}
-				z.Tick = job.Time(zb0006)
+				z.Tick = job.Time(zb0005)
 			}
 		case "sa":
 			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "ScheduledAt")
 					return
 				}
-				z.ScheduledAt = job.Time(zb0007)
+				z.ScheduledAt = job.Time(zb0006)
 			}
 		case "k":
 			z.ConcurrencyKey, bts, err = msgp.ReadStringBytes(bts)
@@ -3216,16 +2737,16 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tg":
-			var zb0008 uint32
-			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0007 uint32
+			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Tags")
 				return
 			}
-			if cap(z.Tags) >= int(zb0008) {
-				z.Tags = (z.Tags)[:zb0008]
+			if cap(z.Tags) >= int(zb0007) {
+				z.Tags = (z.Tags)[:zb0007]
 			} else {
-				z.Tags = make([]string, zb0008)
+				z.Tags = make([]string, zb0007)
 			}
 			for za0001 := range z.Tags {
 				z.Tags[za0001], bts, err = msgp.ReadStringBytes(bts)
@@ -3236,13 +2757,13 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "re":
 			{
-				var zb0009 int64
-				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0008 int64
+				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Retention")
 					return
 				}
-				z.Retention = job.Duration(zb0009)
+				z.Retention = job.Duration(zb0008)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -3274,7 +2795,7 @@ func (z *RunSpec) Msgsize() (s int) {
 	if z.Agent == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 2 + msgp.StringPrefixSize + len(z.Agent.ID) + 2 + z.Agent.Labels.Msgsize()
+		s += z.Agent.Msgsize()
 	}
 	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Tags {

@@ -389,8 +389,9 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	}
 	first := st.Error
 	if ev.countItem(s, n, result); st.Error != first {
+		prefix := "agent " + id + ": " // a nested rollout may have added it
 		st.Error = new(*st.Error)
-		st.Error.Message = "agent " + id + ": " + st.Error.Message
+		st.Error.Message = prefix + strings.TrimPrefix(st.Error.Message, prefix)
 	}
 }
 

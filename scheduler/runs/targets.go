@@ -98,14 +98,14 @@ func (w *targetWatch) isUnreachable(item int64) bool {
 // cancelUnreachable returns the commands that cancel the pending jobs for unreachable agents. It skips
 // dispatched jobs, which become pending again when their leases expire.
 func (w *targetWatch) cancelUnreachable(e *runEnv) (items []command.Item) {
-	reason := model.UnreachableReasonPrefix + w.unreachableAfter.String()
+	reason := "the agent has been unreachable for " + w.unreachableAfter.String()
 	for _, target := range e.runningItems(w.action.step) {
 		if len(items) >= maxTargetCommands || target.Item > int64(len(w.agents)) || !w.isUnreachable(target.Item) {
 			continue
 		}
 		e.eachOpenJob(target.Job, target.Child, func(j *model.Job) {
 			if j.State == job.Pending && selector.IsRestrictedToAgent(j.Requires, w.agents[target.Item-1]) {
-				items = append(items, command.Item{Namespace: j.Namespace, Command: &command.Cancel{Job: j.ID, Reason: reason, ExpectedRev: j.Rev}})
+				items = append(items, command.Item{Namespace: j.Namespace, Command: &command.Cancel{Job: j.ID, Reason: reason, ExpectedRev: j.Rev, AgentUnreachable: true}})
 			}
 		})
 	}

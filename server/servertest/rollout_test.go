@@ -265,3 +265,38 @@ func TestRolloutLocksCannotBeNested(t *testing.T) {
 		t.Errorf("got the error %+v, want one about nested locks", r.Error)
 	}
 }
+
+func TestRolloutPercentages(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3", "a4", "b1", "b2", "b3", "b4")
+	f.disconnect("a1")
+	f.setFailing("x@a3")
+	// Both budgets are rounded down to 1. Half of the 7 connected agents is rounded up to 4.
+	id := f.start("budgets", `steps: [{agents: {batch: [1, 50%], tolerate: 20%, tolerate_unreachable: 20%}, job: do, with: x}]`)
+	f.want(id, job.RunCompleted, "a1:0:unreachable a2:1:succeeded a3:2:failed a4:2:succeeded b1:2:succeeded b2:2:succeeded b3:3:succeeded b4:3:succeeded",
+		"x@a2", "x@a3 x@a4 x@b1 x@b2", "x@b3 x@b4")
+	id = f.start("canary", `steps: [{agents: {target: 20%, spread: zone}, job: do, with: y}]`)
+	f.want(id, job.RunCompleted, "b1:1:succeeded a2:1:succeeded", "y@a2 y@b1")
+}
+
+func TestHandlerErrorCannotMakeATargetSkipped(t *testing.T) {
+	f := startFleet(t)
+	f.AgentWith(agent.Config{ID: "a1"}, func(a *agent.Agent) {
+		agent.Handle(a, "do", func(context.Context, *agent.Job[string]) (string, error) {
+			return "", agent.Permanent(&agent.Error{Kind: "agent_unreachable", Message: "cannot reach the metrics agent"})
+		})
+	})
+	f.want(f.start("w", `steps: [{agents: {offline: skip}, job: do, with: x}]`), job.RunFailed, "a1:1:unknown")
+}
+
+// A device can stay offline for longer than the agent_retention period.
+func TestRolloutWaitsForAgentThatIsNoLongerRegistered(t *testing.T) {
+	f := startFleet(t, "a1", "a2")
+	f.disconnect("a2")
+	id := f.start("w", `steps: [{agents: {offline: wait}, job: do, with: x}]`)
+	f.await("the connected agent has finished", func() bool { return f.targets(id) == "a2:0:waiting a1:1:succeeded" })
+	if err := f.DeleteAgent(t.Context(), "a2"); err != nil {
+		t.Fatal(err)
+	}
+	f.connect("a2")
+	f.want(id, job.RunCompleted, "a2:2:succeeded a1:1:succeeded", "x@a1", "x@a2")
+}

@@ -266,7 +266,7 @@ func (e *episode) collectIDs(o operation, w *httptest.ResponseRecorder) {
 		return
 	case path == "/v1/jobs" || path == "/v1/jobs/batch":
 		kind = "job"
-	case strings.HasSuffix(path, "/runs") || strings.HasSuffix(path, "/runs/batch"):
+	case strings.HasSuffix(path, "/runs") || strings.HasSuffix(path, "/runs/batch") || path == "/v1/rollouts":
 		kind = "run"
 	case path == "/v1/batches":
 		kind = "batch"

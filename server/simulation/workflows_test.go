@@ -174,6 +174,12 @@ var workflowRequests = []weightedGenerator{
 	{2, func(g *opBuilder) {
 		g.post("/v1/workflows/"+g.randomWorkflowName()+"/runs/batch", g.randomList(3, g.randomRunRequest))
 	}},
+	{3, func(g *opBuilder) {
+		g.post(pick(g, "/v1/rollouts", "/v1/rollouts", "/v1/rollouts/plan"), withFields(
+			jsonObject{"match": g.randomSelector(), "workflow": g.randomWorkflowName(), "input": g.randomRunInput(), "batch": []any{"1", "50%"}, "unreachable_after": "3s"},
+			g.randomFields(30, "offline", pick(g, "skip", "wait"), "tolerate", "1", "on_budget_exceeded", pick(g, "pause", "rollback"), "lock", "a", "delay", "1s",
+				"idempotency_key", g.randomLimitKey())))
+	}},
 	{1, func(g *opBuilder) { g.post("/v1/hooks/"+g.randomWorkflowName(), g.randomFields(50, "start", true)) }},
 	{4, func(g *opBuilder) { g.post("/v1/events", g.randomCustomEvent(workflowNames)) }},
 	{1, func(g *opBuilder) { g.post("/v1/workflows/"+g.randomWorkflowName()+"/plan", g.randomRunRequest()) }},
