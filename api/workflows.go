@@ -66,6 +66,9 @@ type WorkflowStep struct {
 	// rolled back.
 	IsLoop          bool `json:"loop,omitempty"`
 	HasCompensation bool `json:"has_compensation,omitempty"`
+	// IsRollout is set if the step runs a job, a workflow or nested steps once per agent. Such a step
+	// is also a loop.
+	IsRollout bool `json:"rollout,omitempty"`
 	// Finally is set if the step is in the finally list of the workflow or of an enclosing step, at
 	// any depth. A run cannot be retried from such a step.
 	Finally bool `json:"finally,omitempty"`

@@ -118,7 +118,10 @@ func (d *Definition) Graph() []api.WorkflowStep {
 	var list func(b *branch, within *step)
 	list = func(b *branch, within *step) {
 		for _, s := range b.steps {
-			n := api.WorkflowStep{ID: s.id, Kind: s.kind, Name: s.title(), Branch: b.name, IsLoop: s.loop != nil, HasCompensation: s.compensation != nil, Finally: s.inFinally}
+			n := api.WorkflowStep{
+				ID: s.id, Kind: s.kind, Name: s.title(), Branch: b.name,
+				IsLoop: s.loop != nil, IsRollout: s.runsPerAgent(), HasCompensation: s.compensation != nil, Finally: s.inFinally,
+			}
 			if within != nil {
 				n.ParentStep = within.id
 				if n.Branch == "" && len(within.branches) > 1 {

@@ -73,6 +73,26 @@ steps:
 	}
 }
 
+func TestGraphMarksRollouts(t *testing.T) {
+	d := mustParseText(t, `
+workflow: w
+steps:
+  - {id: one, agents: env=prod, job: x}
+  - {id: group, agents: env=prod, steps: [{id: pinned, job: x}]}
+  - {id: each, foreach: [1], steps: [{id: nested, agents: env=prod, job: x}]}
+  - {id: ask, call: x, agents: env=prod}
+`)
+	var got []string
+	for _, s := range d.Graph() {
+		if s.IsRollout {
+			got = append(got, s.ID)
+		}
+	}
+	if want := []string{"one", "group", "nested"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestGraphOfStepFinally(t *testing.T) {
 	d := mustParseText(t, `
 workflow: w

@@ -99,6 +99,7 @@ func (h *Handler) Resource() rest.Resource {
 				"parent":           "The ID of the step that contains this step.",
 				"branch":           "The branch of the parent step that contains this step.",
 				"loop":             "Whether the step runs once for each item in a list.",
+				"rollout":          "Whether the step runs a job, a workflow or nested steps once per agent. `GET /v1/runs/{id}/targets` lists the agents of such a step.",
 				"has_compensation": "Whether the step has a compensation that rolls it back.",
 				"finally":          "Whether the step is in a `finally` list, either directly or nested inside another step. The list can belong to the workflow or to a step. You cannot retry a run from a step in a `finally` list.",
 				"signal":           "The name of the signal that the step waits for.",

@@ -4330,6 +4330,8 @@ export interface components {
             needs?: string[];
             /** @description The ID of the step that contains this step. */
             parent?: string;
+            /** @description Whether the step runs a job, a workflow or nested steps once per agent. `GET /v1/runs/{id}/targets` lists the agents of such a step. */
+            rollout?: boolean;
             /** @description The name of the signal that the step waits for. */
             signal?: string;
         };
