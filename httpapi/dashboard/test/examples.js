@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { pages } from "../web/pages.js";
-import { until } from "./harness.js";
+import { until, uploadArtifact } from "./harness.js";
 
 /**
  * Creates one resource of each kind, with the given text in every free-text field. Returns the
@@ -46,6 +46,13 @@ export async function makeExamples(api, text) {
   await api("PUT", "/v1/limits/database", { concurrency: 5, description });
   await api("POST", "/v1/limits/database/pause", { reason });
   const batch = await api("POST", "/v1/batches", { jobs: [{ type: "echo" }], description, tags, metadata: data });
+  const rollout = await api("POST", "/v1/rollouts", {
+    match: "id=ant",
+    command: ["sh", "-c", 'echo "$0" >&2; exit 1', text],
+    rollback_command: ["true"],
+  });
+  await until(async () => (await api("GET", `/v1/runs/${rollout.id}`)).finished_at);
+  const artifact = await uploadArtifact(api, text, "content");
   await api("PUT", "/v1/agents/ant/twin/desired", data);
   await api("PUT", "/v1/agents/ant/twin/reported", { other: text });
   await api("PATCH", "/v1/agents/ant", { server_labels: { rack: text } });
@@ -61,7 +68,8 @@ export async function makeExamples(api, text) {
     "jobs/:id": [`jobs/${job.id}`, `jobs/${failed.id}`],
     "workflows/:name": ["workflows/greet", "workflows/greet?tab=versions"],
     "workflows/:name/edit": ["workflows/greet/edit"],
-    "runs/:id": [`runs/${run.id}?step=each`],
+    "runs/:id": [`runs/${run.id}?step=each`, `runs/${rollout.id}`],
+    "artifacts/:digest": [`artifacts/${artifact}`],
     "schedules/:name": ["schedules/nightly"],
     "schedules/:name/edit": ["schedules/nightly/edit"],
     "queues/:name": ["queues/held"],
@@ -72,7 +80,7 @@ export async function makeExamples(api, text) {
   };
   const all = pages.flatMap((p) => views[p.path] ?? p.path);
   assert.deepEqual(
-    all.filter((p) => p.includes(":")),
+    all.filter((p) => p.includes("/:")),
     [],
     "every page with path parameters needs an entry in views",
   );

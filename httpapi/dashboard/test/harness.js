@@ -1,7 +1,7 @@
 // Runs real orrery nodes and agents on the loopback interface.
 
 import { execFileSync, spawn } from "node:child_process";
-import { randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -27,8 +27,8 @@ process.on("SIGTERM", () => process.exit(1));
  * @param {string[]} args
  * @param {string} ready
  */
-async function start(args, ready) {
-  const child = spawn(binaryPath, args, { cwd: import.meta.dirname, stdio: ["ignore", "pipe", "pipe"] });
+async function start(args, ready, env = process.env) {
+  const child = spawn(binaryPath, args, { cwd: import.meta.dirname, env, stdio: ["ignore", "pipe", "pipe"] });
   children.add(child);
   const ended = new Promise((done) => child.once("exit", done));
   await new Promise((resolve, reject) => {
@@ -87,7 +87,10 @@ export async function startCluster() {
      * @param {string[]} args
      */
     startAgent: (...args) =>
-      start(["agent", "--addr", addresses, "--token-file", tokenFile, "--exec", ...args], "connected"),
+      start(["agent", "--addr", addresses, "--token-file", tokenFile, "--exec", ...args], "connected", {
+        ...process.env,
+        XDG_CACHE_HOME: data, // agents cache artifacts there
+      }),
     stop: async () => {
       children.forEach((c) => c.kill("SIGKILL"));
       await Promise.all(nodes.map((n) => n.kill()));
@@ -116,24 +119,29 @@ export async function until(f, within = defaultTimeout) {
 
 /**
  * Returns a function that sends API requests to a node. It retries network errors and 5xx
- * responses, which occur during leader elections. A string body is sent as YAML.
+ * responses, which occur during leader elections. A string body is sent as YAML, and a Buffer as
+ * binary data.
  * @param {string} url
  * @returns {Api}
  */
 export const apiClient =
   (url, namespace = "default") =>
   async (method, path, body) => {
-    const yaml = typeof body === "string";
+    const rawType = typeof body === "string" ? "application/yaml" : Buffer.isBuffer(body) && "application/octet-stream";
     const headers = {
       Authorization: "Bearer " + token,
       "Orrery-Namespace": namespace,
       ...(method !== "GET" && {
-        "Content-Type": yaml ? "application/yaml" : "application/json",
+        "Content-Type": rawType || "application/json",
         "Orrery-Request-Id": randomUUID(),
       }),
     };
     const response = await until(async () => {
-      const a = await fetch(url + path, { method, headers, body: yaml ? body : JSON.stringify(body) });
+      const a = await fetch(url + path, {
+        method,
+        headers,
+        body: rawType ? /** @type {any} */ (body) : JSON.stringify(body),
+      });
       if (a.status >= 500) throw new Error(await a.text());
       return a;
     });
@@ -141,3 +149,15 @@ export const apiClient =
     if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
     return text ? JSON.parse(text) : null;
   };
+
+/**
+ * Uploads an artifact and returns its digest.
+ * @param {Api} api
+ * @param {string} name
+ * @param {string} content
+ */
+export async function uploadArtifact(api, name, content) {
+  const digest = "sha256:" + createHash("sha256").update(content).digest("hex");
+  await api("PUT", `/v1/artifacts/${digest}?name=${encodeURIComponent(name)}`, Buffer.from(content));
+  return digest;
+}

@@ -4,7 +4,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { pages } from "../web/pages.js";
 import { openBrowser, openTab } from "./browser.js";
-import { startCluster } from "./harness.js";
+import { startCluster, uploadArtifact } from "./harness.js";
 
 const release = `workflow: release
 description: Build, test and ship a version
@@ -54,6 +54,7 @@ try {
   await api("POST", "/v1/schedules/invoices/run");
   await api("PUT", "/v1/limits/smtp", { concurrency: 5, description: "The mail relay" });
   await api("PUT", "/v1/agents/web-1/twin/desired", { log_level: "debug" });
+  await api("POST", "/v1/rollouts", { match: "group=web", batch: ["1"], command: ["echo", "installed"] });
   const batch = await api("POST", "/v1/batches", {
     description: "Product catalog",
     jobs: [...Array(9).fill({ type: "image.resize" }), { type: "video.encode" }],
@@ -80,6 +81,7 @@ try {
     limits: "smtp",
     batches: batch.id,
     agents: "web-1",
+    artifacts: await uploadArtifact(api, "release-notes.txt", "Version 1.4.2"),
   };
   for (const { path } of pages) {
     await visit(path.replace(/(\w+)\/:\w+/, (_, kind) => `${kind}/${examples[kind]}`));

@@ -29,6 +29,7 @@ export const pages = [
   },
   { path: "runs", title: "Runs", icon: "runs", keys: "g r", load: () => import("./pages/runs.js") },
   { path: "runs/:id", title: "Run", load: () => import("./pages/run.js") },
+  { path: "rollouts", title: "Rollouts", icon: "rollouts", keys: "g u", load: () => import("./pages/rollouts.js") },
   { path: "schedules", title: "Schedules", icon: "schedules", keys: "g s", load: () => import("./pages/schedules.js") },
   { path: "schedules/new", title: "New schedule", needs: "operate", load: () => import("./pages/schedule-edit.js") },
   { path: "schedules/:name", title: "Schedule", load: () => import("./pages/schedule.js") },
@@ -81,6 +82,15 @@ export const pages = [
     keys: "g p",
     load: () => import("./pages/operations.js"),
   },
+  {
+    path: "artifacts",
+    title: "Artifacts",
+    icon: "artifacts",
+    group: "Work",
+    keys: "g f",
+    load: () => import("./pages/artifacts.js"),
+  },
+  { path: "artifacts/:digest", title: "Artifact", load: () => import("./pages/artifact.js") },
   {
     path: "agents",
     title: "Agents",

@@ -31,7 +31,7 @@ const keyName = (e) => (e.ctrlKey || e.metaKey ? "mod+" : "") + (e.key === " " ?
 
 /** @param {EventTarget | null} at */
 const isTextInput = (at) =>
-  at instanceof HTMLElement && (at.isContentEditable || /^(INPUT|TEXTAREA|SELECT)$/.test(at.tagName));
+  at instanceof HTMLElement && (at.isContentEditable || at.matches("input:not([type=radio]), textarea, select"));
 
 let pendingPrefix = "";
 /** @type {ReturnType<typeof setTimeout> | undefined} */

@@ -47,6 +47,8 @@ function JobPage({ job }) {
       <${Payload} title="Payload" job=${job} part="payload" />
       ${(job.result !== undefined || job.result_bytes) && html`<${Payload} title="Result" job=${job} part="result" />`}
     </div>
+    <${ArtifactLinks} title="Input artifacts" files=${/** @type {any} */ (job.payload)?.inputs} />
+    <${ArtifactLinks} title="Output artifacts" files=${/** @type {any} */ (job.result)?.artifacts} />
     <${Output} feed=${feed} job=${job} />
     <${Details} job=${job} />`;
 }
@@ -110,6 +112,22 @@ function Payload({ title, job, part }) {
               <${JsonView} value=${job[part]} />
             </div>`
     }
+  </>`;
+}
+
+/**
+ * Links to the artifacts in `files`, which maps file names to digests as in the payload and result
+ * of an exec job. Renders nothing for any other value.
+ * @param {{title: string, files: unknown}} props
+ */
+function ArtifactLinks({ title, files }) {
+  if (!files || typeof files !== "object" || Array.isArray(files)) return null;
+  const artifacts = Object.entries(files).filter(([, v]) => typeof v === "string" && /^sha256:[0-9a-f]{64}$/.test(v));
+  if (!artifacts.length) return null;
+  return html`<${Card} title=${title}>
+    <ul class="bar">
+      ${artifacts.map(([name, digest]) => html`<li key=${name}><a href=${link(["artifacts", digest])}>${name}</a></li>`)}
+    </ul>
   </>`;
 }
 

@@ -1,5 +1,5 @@
 // The run page. It shows a workflow run's live step graph, the approvals and signals that the run
-// is waiting for, and the available actions.
+// is waiting for, the targets of its rollouts, and the available actions.
 
 import { html, useEffect } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
@@ -13,6 +13,7 @@ import { Graph } from "./workflow-graph.js";
 import { PendingInputs } from "./run-approvals.js";
 import { retryWithInput, startRun } from "./run-start.js";
 import { StepDetails, errorCodes } from "./run-step.js";
+import { Targets } from "./run-targets.js";
 import { Timeline } from "./run-timeline.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -49,6 +50,13 @@ function defaultStepId(run) {
 const RECOVERY_STEP_ID = "~child-runs";
 
 /**
+ * Returns the run's agents steps that have selected their targets. An agents step inside a loop is
+ * not included, because it belongs to a child run.
+ * @param {Api<"Run">} run
+ */
+const startedRollouts = (run) => run.steps.filter((s) => s.items && run.graph?.some((n) => n.id === s.id && n.rollout));
+
+/**
  * A link to the step that a child run belongs to.
  * @param {{parent: {run: number, step: string}}} props
  */
@@ -81,6 +89,7 @@ function RunDetails({ run, step, reload }) {
     </>
     ${run.error && html`<${RunError} run=${run} />`}
     ${open && html`<${RunExplanation} key=${JSON.stringify(run.waiting)} run=${run} />`}
+    ${startedRollouts(run).map((s) => html`<${Targets} key=${s.id} run=${run.id} step=${s.id} />`)}
     <div class="beside">
       <${Card} title="Steps">
         <${Graph}
@@ -131,7 +140,17 @@ function RunActions({ run, open }) {
   // Only a top-level run can be retried.
   const isIteration = !!run.loop_step;
   const terminated = run.error?.kind === "terminated" && !run.error.step;
-  const retryable = !open && run.state !== "completed" && !run.parent && !terminated;
+  const isRollout = !!run.graph?.some((n) => n.rollout);
+  const compensations = run.steps.filter((s) => s.id.startsWith("~") && s.id !== RECOVERY_STEP_ID);
+  const rollbackStarted = compensations.length > 0;
+  const rollbackIncomplete =
+    run.error?.kind === "compensation_failed" || compensations.some((s) => s.state !== "completed");
+  const hasWorkLeft =
+    run.state !== "completed" || startedRollouts(run).some((s) => s.items && s.items.completed < s.items.total);
+  // After a rollback has started, a retry only repeats the compensations that failed.
+  const retryable = !open && !run.parent && !terminated && (rollbackStarted ? rollbackIncomplete : hasWorkLeft);
+  const canRollBack =
+    isRollout && !run.parent && !terminated && !rollbackStarted && !!run.graph?.some((n) => n.has_compensation);
   return html`<${Actions}
     of=${[
       open &&
@@ -163,14 +182,21 @@ function RunActions({ run, open }) {
         call: to("retry"),
         cli: ["run", "retry", run.id],
         done: `Retrying run ${run.id}`,
+        confirm:
+          isRollout &&
+          (rollbackIncomplete
+            ? "The rollback will run again on the targets that were not restored."
+            : "The rollout will run again on the targets that did not succeed. Targets that succeeded are not changed."),
       },
-      retryable && {
-        label: "Retry with changes",
-        needs: "submit",
-        call: to("retry"),
-        cli: ["run", "retry", run.id, "--input", JSON.stringify(run.input ?? {})],
-        run: () => void retryWithInput(run),
-      },
+      retryable &&
+        run.state !== "completed" &&
+        !rollbackStarted && {
+          label: "Retry with changes",
+          needs: "submit",
+          call: to("retry"),
+          cli: ["run", "retry", run.id, "--input", JSON.stringify(run.input ?? {})],
+          run: () => void retryWithInput(run),
+        },
       !run.parent && {
         label: "Run again",
         needs: "submit",
@@ -190,6 +216,16 @@ function RunActions({ run, open }) {
           confirm:
             "Running steps will be cancelled. Completed steps will be rolled back if the workflow is configured to compensate them.",
         },
+      canRollBack && {
+        label: "Roll back",
+        needs: "submit",
+        danger: true,
+        reason: true,
+        call: to("rollback"),
+        cli: ["rollout", "rollback", run.id],
+        done: `Rollback requested for run ${run.id}`,
+        confirm: `${open ? "Running targets will be cancelled. " : ""}The rollout's changes will be rolled back, newest batch first. You cannot resume the rollout afterward.`,
+      },
       open &&
         !run.parent && {
           label: "Terminate",
@@ -221,11 +257,12 @@ function RunActions({ run, open }) {
  * @param {{run: Api<"Run">}} props
  */
 function RunError({ run }) {
-  const { step, item, message } = run.error ?? {};
+  const { step, item, agent, message } = run.error ?? {};
+  const where = agent ? ` (agent ${agent})` : item ? ` (item ${item})` : "";
   return html`<section class="card why bad" aria-label="Error">
     <p>
       <b
-        >${step ? html`Step <a href=${link(["runs", run.id], { step })}>${step}</a>${item ? ` (item ${item})` : ""} failed` : "The run failed"}</b
+        >${step ? html`Step <a href=${link(["runs", run.id], { step })}>${step}</a>${where} failed` : "The run failed"}</b
       >
     </p>
     <pre>${message}</pre>

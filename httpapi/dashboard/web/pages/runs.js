@@ -28,16 +28,19 @@ export default function Runs({ query }) {
 
 /**
  * Renders a table of runs that updates live.
- * @param {{query: Record<string, string | number>, of?: string, empty?: any}} props  of is the workflow that all the
- *   runs belong to. Setting it hides the Workflow column.
+ * @param {object} props
+ * @param {Record<string, string | number>} props.query
+ * @param {import("../lib/table.js").Column[]} [props.about]  The columns that describe what each run does. The default
+ *   is one column with the workflow's name.
+ * @param {any} [props.empty]
  */
-export function RunTable({ query, of, empty }) {
+export function RunTable({ query, about = [{ title: "Workflow", width: "1.5fr", cell: (r) => r.workflow }], empty }) {
   const list = useList("/v1/runs", { items: "runs", key: (r) => String(r.id), kind: "run", query });
   /** @type {import("../lib/table.js").Column[]} */
   const columns = [
     { title: "ID", width: "5rem", cell: (r) => html`<a href=${link(["runs", r.id])}>${r.id}</a>` },
     { title: "State", width: "7.5rem", cell: (r) => html`<${StateBadge} of=${r.state} />` },
-    { title: "Workflow", width: "1.5fr", cell: (r) => r.workflow },
+    ...about,
     { title: "Current steps", width: "2fr", wide: true, cell: currentSteps },
     { title: "Started", width: "7rem", wide: true, end: true, cell: (r) => html`<${Time} at=${r.created_at} ago />` },
     {
@@ -54,7 +57,7 @@ export function RunTable({ query, of, empty }) {
     rows=${list.rows}
     rowKey=${(/** @type {any} */ r) => String(r.id)}
     onOpen=${(/** @type {any} */ r) => navigate(link(["runs", r.id]))}
-    columns=${columns.filter((c) => !of || c.title !== "Workflow")}
+    columns=${columns}
     empty=${
       empty ??
       html`<p>No runs found.</p>

@@ -15,7 +15,7 @@ const kindLabels = { steps: "group", set: "value", log: "note", until: "wait", d
 
 /** @param {Step} s */
 export const stepKindLabel = (s) =>
-  [s.loop ? "loop" : "", kindLabels[s.kind] ?? s.kind, s.name].filter(Boolean).join(" · ");
+  [s.rollout ? "rollout" : s.loop ? "loop" : "", kindLabels[s.kind] ?? s.kind, s.name].filter(Boolean).join(" · ");
 
 /**
  * @param {object} props

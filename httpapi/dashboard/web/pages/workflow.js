@@ -90,7 +90,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
     <${Card} title="Runs" class="holds-table" actions=${html`<a href=${link("runs", { filter: "workflow=" + w.name })}>View all</a>`}>
       <${RunTable}
         query=${{ workflow: w.name }}
-        of=${w.name}
+        about=${[]}
         empty=${html`<p>This workflow has not run yet.</p>
           ${hasPermission("submit") && html`<button type="button" class="primary" onClick=${() => startRun(w.name)}>Start a run</button>`}`}
       />

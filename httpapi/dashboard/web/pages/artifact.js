@@ -1,0 +1,71 @@
+// The artifact page: an artifact's metadata, with actions to download and delete it.
+
+import { html } from "../lib/ui.js";
+import { Actions } from "../lib/action.js";
+import { namespace, path, queryString } from "../lib/api.js";
+import { useResource } from "../lib/resource.js";
+import { navigate, link } from "../lib/router.js";
+import { Card, DetailList, PageHeader, Loaded } from "../lib/components.js";
+import { Time, formatBytes } from "../lib/format.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** How often artifacts are reloaded, in milliseconds. The change stream does not report them. */
+export const pollInterval = 5000;
+
+/**
+ * Returns the artifact's name, or the start of its hash if it has no name.
+ * @param {Api<"Artifact">} a
+ */
+export const artifactName = (a) => a.name || a.digest.replace("sha256:", "").slice(0, 12);
+
+/**
+ * Returns the URL of the artifact's content. A link to it lets the browser stream the file to disk.
+ * @param {Api<"Artifact">} a
+ */
+export const downloadUrl = (a) => path`v1/artifacts/${a.digest}/content` + queryString({ namespace: namespace.value });
+
+/** @param {{params: Record<string, string>}} props */
+export default function Artifact({ params }) {
+  const artifact = useResource(path`/v1/artifacts/${params["digest"] ?? ""}`, { every: pollInterval });
+  return html`<${Loaded} of=${artifact}>${(/** @type {any} */ a) => html`<${ArtifactDetails} artifact=${a} />`}</>`;
+}
+
+/** @param {{artifact: Api<"Artifact">}} props */
+function ArtifactDetails({ artifact: a }) {
+  const name = artifactName(a);
+  return html`<${PageHeader} title=${name} note=${html`<code>${a.digest}</code>`}>
+      <${Actions}
+        of=${[
+          {
+            label: "Download",
+            primary: true,
+            call: { method: "GET", path: path`/v1/artifacts/${a.digest}/content` },
+            cli: ["artifact", "download", a.digest, "FILE"],
+            run: () => Object.assign(document.createElement("a"), { href: downloadUrl(a), download: name }).click(),
+          },
+          {
+            label: "Delete",
+            needs: "operate",
+            danger: true,
+            confirm: "This permanently deletes the artifact. Jobs and runs that still need it may fail.",
+            call: { method: "DELETE", path: path`/v1/artifacts/${a.digest}` },
+            cli: ["artifact", "rm", a.digest],
+            done: `Artifact ${name} deleted`,
+            then: () => navigate(link("artifacts")),
+          },
+        ]}
+      />
+    </>
+    <${Card} title="Details">
+      <${DetailList}
+        of=${[
+          ["Size", formatBytes(a.size)],
+          ["Uploaded", html`<${Time} at=${a.created_at} />`],
+          ["Uploaded by", a.created_by],
+          ["Expires", html`<${Time} at=${a.expires_at} />`],
+        ]}
+      />
+      <p class="dim">An expired artifact is kept while an unfinished job or run, a schedule or a workflow refers to it.</p>
+    </>`;
+}

@@ -1,0 +1,47 @@
+// The list of artifacts, with the namespace's usage and quota.
+
+import { html } from "../lib/ui.js";
+import { useList } from "../lib/list.js";
+import { useResource } from "../lib/resource.js";
+import { navigate, link } from "../lib/router.js";
+import { PageHeader } from "../lib/components.js";
+import { Table } from "../lib/table.js";
+import { Time, formatBytes } from "../lib/format.js";
+import { artifactName, downloadUrl, pollInterval } from "./artifact.js";
+
+export default function Artifacts() {
+  const list = useList("/v1/artifacts", { items: "artifacts", key: (a) => a.digest, every: pollInterval });
+  const usage = useResource("/v1/artifacts", { query: { limit: 1 }, every: pollInterval }).data;
+  /** @type {import("../lib/table.js").Column[]} */
+  const columns = [
+    {
+      title: "Name",
+      width: "1.5fr",
+      cell: (a) => html`<a href=${link(["artifacts", a.digest])}>${artifactName(a)}</a>`,
+    },
+    { title: "Digest", wide: true, cell: (a) => html`<code>${a.digest}</code>` },
+    { title: "Size", width: "5rem", end: true, cell: (a) => formatBytes(a.size) },
+    { title: "Uploaded", width: "7rem", wide: true, end: true, cell: (a) => html`<${Time} at=${a.created_at} ago />` },
+    { title: "Expires", width: "7rem", wide: true, end: true, cell: (a) => html`<${Time} at=${a.expires_at} ago />` },
+    {
+      title: "Content",
+      width: "5.5rem",
+      end: true,
+      cell: (a) => html`<a href=${downloadUrl(a)} download=${artifactName(a)}>Download</a>`,
+    },
+  ];
+  return html`<${PageHeader}
+      title="Artifacts"
+      note=${usage && `${formatBytes(usage.used_bytes)} of ${formatBytes(usage.quota_bytes)} used`}
+    />
+    <${Table}
+      label="Artifacts"
+      list=${list}
+      rows=${list.rows}
+      rowKey=${(/** @type {any} */ a) => a.digest}
+      onOpen=${(/** @type {any} */ a) => navigate(link(["artifacts", a.digest]))}
+      columns=${columns}
+      empty=${html`<p>No artifacts yet. To upload one, run:</p>
+        <code>orrery artifact upload FILE</code>`}
+    />`;
+}

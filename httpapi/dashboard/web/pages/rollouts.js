@@ -1,0 +1,62 @@
+// The list of rollouts, which are the runs that have the tag "rollout".
+
+import { html } from "../lib/ui.js";
+import { Filter } from "../lib/filter.js";
+import { toQuery } from "../lib/filter-syntax.js";
+import { setQuery } from "../lib/router.js";
+import { PageHeader } from "../lib/components.js";
+import { formatNumber } from "../lib/format.js";
+import { RunTable } from "./runs.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @param {{query: Record<string, string>}} props */
+export default function Rollouts({ query }) {
+  const filter = query["filter"] ?? "";
+  return html`<${PageHeader} title="Rollouts" note="Commands and workflows that run on many agents, batch by batch" />
+    <div class="bar">
+      <${Filter}
+        path="/v1/runs"
+        value=${filter}
+        placeholder="state=running,paused …"
+        onChange=${(/** @type {string} */ text) => setQuery({ filter: text })}
+      />
+    </div>
+    <${RunTable}
+      query=${toQuery("tag=rollout " + filter)}
+      about=${[
+        { title: "Work", width: "2fr", cell: describeWork },
+        { title: "Agents", wide: true, cell: (/** @type {Api<"Run">} */ r) => rolloutRequest(r)?.agents.match },
+        { title: "Succeeded", width: "8rem", wide: true, cell: describeProgress },
+      ]}
+      empty=${html`<p>No rollouts found. To start one, run:</p>
+        <code>orrery rollout start --on 'id=*' --batch 25% -- uptime</code>`}
+    />`;
+}
+
+/**
+ * Returns the run's input if POST /v1/rollouts generated its workflow. The input then describes the
+ * rollout, and the workflow's name is only a hash.
+ * @param {Api<"Run">} run
+ */
+function rolloutRequest(run) {
+  const input = /** @type {any} */ (run.input);
+  return run.workflow.startsWith("rollout-") && typeof input?.agents?.match === "string" ? input : undefined;
+}
+
+/** @param {Api<"Run">} run */
+function describeWork(run) {
+  const { command, workflow } = rolloutRequest(run) ?? {};
+  if (Array.isArray(command)) return html`<code>${command.join(" ")}</code>`;
+  return typeof workflow === "string" ? workflow : run.workflow;
+}
+
+/**
+ * Returns how many targets have succeeded. A listed run does not identify its agents steps, so the
+ * result is empty if the run has several loops.
+ * @param {Api<"Run">} run
+ */
+function describeProgress(run) {
+  const [loop, another] = run.steps.flatMap((s) => (s.items && !s.id.startsWith("~") ? s.items : []));
+  return loop && !another ? `${formatNumber(loop.completed)} of ${formatNumber(loop.total)}` : "";
+}

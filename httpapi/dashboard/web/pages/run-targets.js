@@ -1,0 +1,228 @@
+// A grid of a rollout's targets by batch and result, with the details of the selected target.
+
+import { cx, html, useId, useState } from "../lib/ui.js";
+import { path } from "../lib/api.js";
+import { Icon } from "../lib/icons.js";
+import { useResource } from "../lib/resource.js";
+import { link } from "../lib/router.js";
+import { Card, DetailList, Loaded } from "../lib/components.js";
+import { formatCount, formatNumber } from "../lib/format.js";
+import { errorCodes } from "./run-step.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
+
+/**
+ * @typedef {Api<"RolloutTarget">} Target
+ *
+ * @typedef {object} Status  One value of a target's state or rollback state.
+ * @property {"state" | "rollback"} field
+ * @property {string} value
+ * @property {string} label
+ * @property {import("../lib/icons.js").IconName} icon  Unique, so that a status is recognizable without its color.
+ * @property {string} color
+ */
+
+/**
+ * The statuses in display order.
+ * @type {Status[]}
+ */
+const statuses = [
+  { field: "state", value: "succeeded", label: "succeeded", icon: "check", color: "good" },
+  { field: "state", value: "failed", label: "failed", icon: "close", color: "bad" },
+  { field: "state", value: "unknown", label: "unknown", icon: "question", color: "bad" },
+  { field: "state", value: "unreachable", label: "unreachable", icon: "blocked", color: "bad" },
+  { field: "state", value: "running", label: "running", icon: "runs", color: "busy" },
+  { field: "state", value: "waiting", label: "waiting", icon: "schedules", color: "waiting" },
+  { field: "state", value: "skipped", label: "skipped", icon: "minus", color: "quiet" },
+  { field: "state", value: "pending", label: "pending", icon: "dot", color: "quiet" },
+  { field: "rollback", value: "running", label: "rolling back", icon: "rewind", color: "busy" },
+  { field: "rollback", value: "restored", label: "restored", icon: "undo", color: "waiting" },
+  { field: "rollback", value: "failed", label: "not restored", icon: "dead", color: "bad" },
+];
+
+/** The maximum number of tiles that are rendered. */
+const pageSize = 500;
+
+/** Tiles show agent IDs only if at most this many targets match the filters. */
+const maxNamedTiles = 60;
+
+/** @param {Target} target @param {Status} status */
+const hasStatus = (target, status) => target[status.field] === status.value;
+
+/**
+ * Returns the target's state, followed by its rollback state if it has one.
+ * @param {Target} target
+ */
+const statusesOf = (target) => statuses.filter((s) => hasStatus(target, s));
+
+/** @param {Target[]} targets */
+const countStatuses = (targets) =>
+  statuses.map((status) => ({ status, count: targets.filter((t) => hasStatus(t, status)).length }));
+
+/** @param {Target[]} targets */
+const summarize = (targets) =>
+  countStatuses(targets)
+    .filter((c) => c.count)
+    .map((c) => `${formatNumber(c.count)} ${c.status.label}`)
+    .join(", ");
+
+/** @param {{run: number, step: string}} props */
+export function Targets({ run, step }) {
+  const resource = useResource(path`/v1/runs/${run}/targets`, { query: { step }, watch: ["run:" + run] });
+  return html`<${Card} class="targets" title=${`Targets of ${step}`}>
+    <${Loaded} of=${resource}>${(/** @type {Api<"RolloutTargets">} */ r) => html`<${TargetBrowser} targets=${r.targets} />`}</>
+  </>`;
+}
+
+/** @param {{targets: Target[]}} props */
+function TargetBrowser({ targets }) {
+  const [filter, setFilter] = useState({ status: /** @type {Status | null} */ (null), text: "", page: 0 });
+  const [selectedAgent, selectAgent] = useState("");
+  const counts = countStatuses(targets);
+  const text = filter.text.trim().toLowerCase();
+  // Targets without a batch come first, because they are usually offline.
+  const matches = targets
+    .filter((t) => (!filter.status || hasStatus(t, filter.status)) && t.agent.toLowerCase().includes(text))
+    .sort((a, b) => (a.batch ?? 0) - (b.batch ?? 0));
+  const lastPage = Math.max(0, Math.ceil(matches.length / pageSize) - 1);
+  const page = Math.min(filter.page, lastPage);
+  const visible = matches.slice(page * pageSize, (page + 1) * pageSize);
+  // Keep the user's selection even if it no longer matches, because its state can change at any time.
+  const selected =
+    targets.find((t) => t.agent === selectedAgent) ??
+    matches.find((t) => t.rollback === "failed") ??
+    matches.find((t) => t.state === "failed" || t.state === "unknown");
+  const chooseStatus = (/** @type {Status | null} */ status) => setFilter({ ...filter, status, page: 0 });
+  const pageButton = (/** @type {string} */ label, /** @type {number} */ to) => {
+    const exists = to >= 0 && to <= lastPage; // the button stays enabled so that it keeps the focus
+    return html`<button
+      type="button"
+      aria-disabled=${!exists}
+      onClick=${() => exists && setFilter({ ...filter, page: to })}
+    >
+      ${label}
+    </button>`;
+  };
+  return html`<div class="parts-bar" aria-hidden="true">
+      ${counts.map(({ status, count }) => status.field === "state" && count > 0 && html`<i class=${status.color} style=${{ flexGrow: count }}></i>`)}
+    </div>
+    <div class="bar" role="group" aria-label="Filter targets">
+      <button type="button" aria-pressed=${!filter.status} onClick=${() => chooseStatus(null)}>
+        ${formatCount(targets.length, "target")}
+      </button>
+      ${counts
+        .filter(({ status, count }) => count > 0 || status === filter.status)
+        .map(
+          ({ status, count }) =>
+            html`<button
+              key=${status.label}
+              type="button"
+              aria-pressed=${status === filter.status}
+              onClick=${() => chooseStatus(status)}
+            >
+              <${Icon} name=${status.icon} />${formatNumber(count)} ${status.label}
+            </button>`,
+        )}
+      <input
+        type="search"
+        aria-label="Find an agent"
+        placeholder="Find an agent"
+        spellcheck=${false}
+        value=${filter.text}
+        onInput=${(/** @type {any} */ e) => setFilter({ ...filter, text: e.target.value, page: 0 })}
+      />
+    </div>
+    ${
+      matches.length
+        ? html`<${TargetGrid}
+            targets=${targets}
+            visible=${visible}
+            named=${matches.length <= maxNamedTiles}
+            selected=${selected}
+            onSelect=${selectAgent}
+          />`
+        : html`<p class="dim">No targets match.</p>`
+    }
+    ${
+      lastPage > 0 &&
+      html`<div class="bar">
+        ${pageButton("Previous", page - 1)} ${pageButton("Next", page + 1)}
+        <small
+          >${`${formatNumber(page * pageSize + 1)} to ${formatNumber(page * pageSize + visible.length)} of ${formatNumber(matches.length)}`}</small
+        >
+      </div>`
+    }
+    ${selected && html`<${TargetDetails} target=${selected} />`}`;
+}
+
+/**
+ * Groups targets by their batch number. Targets without a batch are grouped under 0.
+ * @param {Target[]} targets
+ */
+function groupByBatch(targets) {
+  /** @type {Map<number, Target[]>} */
+  const batches = new Map();
+  for (const t of targets) {
+    const batch = batches.get(t.batch ?? 0);
+    if (batch) batch.push(t);
+    else batches.set(t.batch ?? 0, [t]);
+  }
+  return batches;
+}
+
+/**
+ * Renders one row of tiles for each batch of the visible targets. A row's summary counts all targets
+ * of its batch. The tiles are radio buttons, so the grid is one tab stop and the arrow keys select a
+ * target.
+ * @param {{targets: Target[], visible: Target[], named: boolean, selected?: Target, onSelect: (agent: string) => void}} props
+ */
+function TargetGrid({ targets, visible, named, selected, onSelect }) {
+  const group = useId();
+  const batches = groupByBatch(targets);
+  const tile = (/** @type {Target} */ t) => {
+    const own = statusesOf(t);
+    const label = `${t.agent}: ${own.map((s) => s.label).join(", ")}`;
+    return html`<label key=${t.agent} class=${cx("target", own.at(-1)?.color, named && "named")} title=${label}>
+      <input
+        type="radio"
+        name=${group}
+        aria-label=${label}
+        checked=${t === selected}
+        onClick=${() => onSelect(t.agent)}
+      />
+      ${own.map((s) => html`<${Icon} name=${s.icon} />`)}${named && t.agent}
+    </label>`;
+  };
+  return html`<div class="target-grid" role="radiogroup" aria-label="Targets">
+    ${[...groupByBatch(visible)].map(([number, members]) => {
+      const name = number ? `Batch ${formatNumber(number)}` : "No batch";
+      return html`<div key=${number} class="target-batch" role="group" aria-label=${name}>
+        <p><b>${name}</b> <small>${summarize(batches.get(number) ?? [])}</small></p>
+        <div class="tiles">${members.map(tile)}</div>
+      </div>`;
+    })}
+  </div>`;
+}
+
+/** @param {{target: Target}} props */
+function TargetDetails({ target: t }) {
+  const [state, rollback] = statusesOf(t).map((s) => html`<span class=${cx("state", s.color)}>${s.label}</span>`);
+  const error = (/** @type {string} */ title, /** @type {Api<"RunError"> | undefined} */ e) =>
+    e &&
+    html`<h3>${title}</h3>
+      <pre class="step-error" tabindex="0">${e.message}</pre>
+      <p class="dim">${errorCodes(e)}</p>`;
+  return html`<div class="target-details" role="group" aria-label="Selected target">
+    <${DetailList}
+      of=${[
+        ["Agent", html`<a href=${link(["agents", t.agent])}>${t.agent}</a>`],
+        ["State", state],
+        ["Rollback", rollback],
+        ["Batch", t.batch],
+        ["Job", t.job && html`<a href=${link(["jobs", t.job])}>job ${t.job}</a>`],
+        ["Run", t.run && html`<a href=${link(["runs", t.run])}>run ${t.run}</a>`],
+      ]}
+    />
+    ${error(t.state === "skipped" ? "Reason" : "Error", t.error)} ${error("Rollback error", t.rollback_error)}
+  </div>`;
+}
