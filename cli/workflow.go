@@ -33,7 +33,7 @@ parallel or once per item, and support conditions, approvals and compensation (r
 A run is one execution of a workflow; see "orrery run".`,
 	})
 	cmd.AddCommand(
-		newWorkflowApplyCmd(a), newWorkflowLsCmd(a), newWorkflowShowCmd(a), newWorkflowValidateCmd(a), newWorkflowGraphCmd(a), newWorkflowRunCmd(a), newWorkflowTestCmd(a), newWorkflowVersionsCmd(a), newWorkflowDiffCmd(a), newWorkflowRmCmd(a),
+		newWorkflowInitCmd(a), newWorkflowApplyCmd(a), newWorkflowLsCmd(a), newWorkflowShowCmd(a), newWorkflowValidateCmd(a), newWorkflowGraphCmd(a), newWorkflowRunCmd(a), newWorkflowTestCmd(a), newWorkflowVersionsCmd(a), newWorkflowDiffCmd(a), newWorkflowRmCmd(a),
 	)
 	return cmd
 }

@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/cli/internal/templates"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/spf13/cobra"
+)
+
+func newWorkflowInitCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "init [TEMPLATE [FILE]]",
+		Short: "Create a workflow file from a template",
+		Long: `Create a workflow file from a template. Without arguments, list the templates.
+
+FILE defaults to TEMPLATE.yaml, and - means stdout. An existing file is never overwritten.
+The command does not need a running node.`,
+		Example: `  orrery workflow init
+  orrery workflow init rolling-restart
+  orrery workflow init inventory - | orrery workflow apply -f -`,
+		Args:              requireArgCount(0, 2, "a template name and an optional file name"),
+		ValidArgsFunction: completeTemplateArgs,
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return a.listTemplates()
+			}
+			t, err := findTemplate(args[0])
+			if err != nil {
+				return err
+			}
+			if len(args) == 1 {
+				return a.writeTemplate(t, t.Name+".yaml")
+			}
+			return a.writeTemplate(t, args[1])
+		},
+	}
+}
+
+func completeTemplateArgs(_ *cobra.Command, args []string, prefix string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveDefault
+	}
+	for _, t := range templates.All() {
+		if strings.HasPrefix(t.Name, prefix) {
+			list = append(list, cobra.CompletionWithDesc(t.Name, t.Description))
+		}
+	}
+	return list, cobra.ShellCompDirectiveNoFileComp
+}
+
+func (a *app) listTemplates() error {
+	if a.out.JSONMode {
+		return output.PrintJSONLines(a.out, templates.All())
+	}
+	table := a.out.NewTable("TEMPLATE", "DESCRIPTION")
+	for _, t := range templates.All() {
+		table.AddRow(t.Name, t.Description)
+	}
+	return table.Flush()
+}
+
+func findTemplate(name string) (templates.Template, error) {
+	var names []string
+	for _, t := range templates.All() {
+		if t.Name == name {
+			return t, nil
+		}
+		names = append(names, t.Name)
+	}
+	return templates.Template{}, exit.Usagef("unknown template %q%s", output.CollapseAndTruncate(name, 40), textutil.DidYouMean(name, names)).
+		WithHint("use " + textutil.FormatChoices(names))
+}
+
+// writeTemplate writes t to a new file at path, or to stdout if path is "-".
+func (a *app) writeTemplate(t templates.Template, path string) error {
+	if path == "-" {
+		a.out.Printf("%s", t.Source)
+		return a.out.Err()
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if errors.Is(err, fs.ErrExist) {
+		return exit.Failuref("choose another name with `orrery workflow init "+t.Name+" FILE`", "%s already exists", path)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(t.Source)
+	if err := errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	if a.out.JSONMode {
+		return a.out.PrintJSON(map[string]string{"template": t.Name, "file": path})
+	}
+	a.out.Printf("created %s; edit it, and then run `orrery workflow apply -f %[1]s`\n", path)
+	return a.out.Err()
+}
