@@ -95,7 +95,8 @@ func (p *Part) statTarget() (fs.FileInfo, error) {
 }
 
 // Commit verifies the checksum, sets the mode, syncs the part and renames it to its target. If it
-// replaces a file, it keeps that file's owner and group, or fails. The caller syncs the directory.
+// replaces a file, it keeps that file's owner, group and Linux ACL, or fails. The caller syncs the
+// directory.
 //
 // If Commit fails, the target is unchanged. The part is then deleted, unless ctx was cancelled.
 func (p *Part) Commit(ctx context.Context, mode fs.FileMode) (err error) {
@@ -120,6 +121,9 @@ func (p *Part) Commit(ctx context.Context, mode fs.FileMode) (err error) {
 	}
 	if old != nil {
 		if err := copyOwner(p.File, old); err != nil {
+			return err
+		}
+		if err := copyACL(p.File, p.root, p.target); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,42 @@
+package filetree
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// aclAttribute is the extended attribute that holds a file's POSIX access control list (ACL).
+	aclAttribute = "system.posix_acl_access"
+	// maxAttributeBytes is XATTR_SIZE_MAX; see xattr(7).
+	maxAttributeBytes = 64 << 10
+)
+
+// copyACL gives f the ACL of the file with the given name. If that file has none, it removes any ACL that
+// f has inherited from its directory.
+//
+// Copying only the mode could grant access: if a file has an ACL, the group bits of its mode are the upper
+// limit for the ACL's entries, not the permissions of its group.
+func copyACL(f *os.File, root *os.Root, name string) error {
+	acl := make([]byte, maxAttributeBytes)
+	n, err := unix.Lgetxattr(filepath.Join(root.Name(), name), aclAttribute, acl)
+	if err == nil {
+		err = unix.Fsetxattr(int(f.Fd()), aclAttribute, acl[:n], 0)
+	} else if isMissingAttribute(err) {
+		if err = unix.Fremovexattr(int(f.Fd()), aclAttribute); isMissingAttribute(err) {
+			return nil
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("cannot keep the ACL of the existing file (%w); delete the file first", err)
+	}
+	return nil
+}
+
+func isMissingAttribute(err error) bool {
+	return errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP)
+}

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package filetree
+
+import "os"
+
+func copyACL(*os.File, *os.Root, string) error { return nil }
