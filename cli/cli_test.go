@@ -138,7 +138,7 @@ func TestUsage(t *testing.T) {
 		{"invalid job ID", []string{"job", "show", "seven"}, `invalid job ID "seven"`},
 		{"negative job ID", []string{"job", "show", "--", "-1"}, `invalid job ID "-1"`},
 		{"invalid JSON payload", []string{"job", "submit", "a", "--payload", "{a}"}, "the payload is not valid JSON"},
-		{"empty payload", []string{"job", "submit", "a", "--payload", ""}, "the input is empty"},
+		{"empty payload", []string{"job", "submit", "a", "--payload", ""}, "--payload is empty"},
 		{"payload and command", []string{"job", "submit", "exec", "--payload", "1", "--", "ls"}, "not both"},
 		{"missing command after separator", []string{"job", "submit", "exec", "--"}, "missing command after --"},
 		{"unknown state", []string{"job", "ls", "--state", "done"}, `--state: "done" is not a state; it must be scheduled, pending`},

@@ -177,13 +177,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	}
 	filtered := false
 	for _, name := range []string{"queue", "type", "tag", "meta", "error-kind", "error-group", "since"} {
-		flag := cmd.Flags().Lookup(name)
-		// Reject a filter flag with an empty value, which usually comes from an unset shell
-		// variable. An empty filter would match every dead letter.
-		if value := flag.Value.String(); flag.Changed && (value == "" || value == "[]") {
-			return exit.Usagef("--%s is empty", name).WithHint("to select all dead letters, use --all")
-		}
-		filtered = filtered || flag.Changed
+		filtered = filtered || cmd.Flags().Changed(name)
 	}
 	sel := client.DeadLetterSelection{IDs: ids, Queue: f.targetQueue}
 	if sel.Payload, err = a.readPayload(cmd, f.newPayload); err != nil {

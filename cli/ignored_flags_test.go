@@ -10,7 +10,7 @@ import (
 // TestIneffectiveFlagsAreRejected checks that a command fails with a usage error, and sends no
 // request, in two cases:
 //   - One of its flags would have no effect.
-//   - A filter flag has an empty value, which would select every job.
+//   - A flag or path is empty, which would select a default such as every job.
 func TestIneffectiveFlagsAreRejected(t *testing.T) {
 	for line, want := range map[string]string{
 		"agent --watch-settle 1s":                                   "--watch-settle requires --watch",
@@ -25,6 +25,13 @@ func TestIneffectiveFlagsAreRejected(t *testing.T) {
 		"job cancel --yes --filter=":                                "--filter is empty",
 		"job cancel --yes --filter=type=a --filter=&":               "--filter is empty",
 		"job cancel --yes --filter=state=failed;x":                  "invalid filter",
+		"exec --on= -- true":                                        "--on is empty",
+		"exec --selector= --all -- true":                            "--selector is empty",
+		"job submit a --requires=":                                  "--requires is empty",
+		"queue set q --namespace=":                                  "--namespace is empty",
+		"rollout start --on=id=* --health-command= -- true":         "--health-command is empty",
+		"agent --id=":                                               "--id is empty",
+		"cp -r --delete site a1:":                                   "--delete requires a path",
 		"dead purge --yes --filter=":                                "--filter is empty",
 		"dead purge --yes --type=":                                  "--type is empty",
 		"dead purge --yes --type=a --queue=":                        "--queue is empty",
@@ -55,5 +62,11 @@ func TestMissingFlagValueKeepsItsName(t *testing.T) {
 	_, _, errs := newFixture(t).runCLI("server", "--http")
 	if want := "--http requires a value: address\n"; !strings.Contains(errs, want) {
 		t.Errorf("got %q, want %q", errs, want)
+	}
+}
+
+func TestCopyRejectsEmptyPath(t *testing.T) {
+	if code, _, errs := newFixture(t).runCLI("cp", "-r", "--delete", "a1:site", ""); code != exit.Usage || !strings.Contains(errs, "a path is empty") {
+		t.Errorf("got exit code %d and %q, want a usage error", code, errs)
 	}
 }

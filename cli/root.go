@@ -73,5 +73,6 @@ Exit codes:
 	registerSuggestions(root)
 	a.registerCompletions(root)
 	flagtypes.RejectRepeatedFlags(root)
+	root.PersistentPreRunE = rejectEmptyFlags
 	return root
 }

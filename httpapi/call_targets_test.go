@@ -52,6 +52,7 @@ func TestCallReportsEveryRegisteredAgent(t *testing.T) {
 		check("echo?target=2&selector=env=prod&max_replies=1", "a1=unreachable a2=succeeded")
 		check("echo", "a2=succeeded")
 		a.post("/v1/call/echo?offline=later", `1`).wantProblem(400, "invalid_value")
+		a.post("/v1/call/echo?target=all&selector=", `1`).wantProblem(400, "invalid_selector")
 		if r := a.post("/v1/call/echo?selector=id=a1", `1`).wantStatus(404); !strings.Contains(string(r.body), "draining: a1") {
 			t.Errorf("the error does not name the offline agent: %s", r.body)
 		}

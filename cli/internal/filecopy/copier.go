@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,7 +55,16 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 	if c.opts.DeleteExtraneous && (!c.opts.Recursive || len(sources) > 1) {
 		return exit.Usagef("--delete requires --recursive and exactly one source")
 	}
+	if to == "" || slices.Contains(sources, "") {
+		return exit.Usagef("a path is empty").WithHint("use . for the current directory; if you used a shell variable, check that it is set")
+	}
+	if to == "-" {
+		return exit.Usagef("cannot copy to standard output").WithHint("to create a file named -, use ./-")
+	}
 	agent, target, up := splitRemotePath(to)
+	if up && target == "" && opts.DeleteExtraneous {
+		return exit.Usagef("--delete requires a path after %q", to).WithHint("use " + to + ". for the agent's whole shared directory")
+	}
 	for i, s := range sources {
 		from, name, remote := splitRemotePath(s)
 		switch {

@@ -17,6 +17,9 @@ import (
 // chooseTargetsFromQuery sets the agents of c from the selector, target and placement parameters.
 func (h *Handler) chooseTargetsFromQuery(ctx context.Context, namespace string, c *activeCall, q *rest.Query) error {
 	typ, s := c.callMessage.Type, agentapi.ParseSelector(q)
+	if text, ok := q.Values["selector"]; ok && strings.TrimSpace(text[0]) == "" {
+		q.AddErrorf("invalid_selector", "selector", "is empty; omit it, or use id=* to match all agents")
+	}
 	target, _ := q.String("target")
 	all, one := target == "all" || target == "100%", target == "" || target == "one" || target == "1"
 	placement := parsePlacement(q)
