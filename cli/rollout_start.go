@@ -105,7 +105,7 @@ func (f *rolloutStartFlags) check(cmd *cobra.Command, args []string) error {
 		return exit.Usagef("--input and --set require --workflow")
 	}
 	// An unset shell variable must not silently remove a safeguard.
-	for _, name := range []string{"rollback", "health-command", "health-workflow", "target", "spread", "lock"} {
+	for _, name := range []string{"rollback", "health-command", "health-workflow", "target", "spread", "lock", "queue"} {
 		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
 			return exit.Usagef("--%s cannot be empty", name)
 		}

@@ -35,7 +35,8 @@ func loopSteps(r *api.Run) []job.RunStep {
 }
 
 func loadRolloutStatus(ctx context.Context, c *client.Client, r *api.Run) (*rolloutStatus, error) {
-	if !slices.Contains(r.Tags, api.RolloutTag) {
+	isTarget := r.Parent != nil && len(loopSteps(r)) == 0 // a target's run inherits the tag
+	if isTarget || !slices.Contains(r.Tags, api.RolloutTag) {
 		return nil, exit.Failuref(fmt.Sprintf("use `orrery run watch %d`", r.ID), "run %d is not a rollout", r.ID)
 	}
 	status := &rolloutStatus{Run: r, Steps: []*api.RolloutTargets{}}

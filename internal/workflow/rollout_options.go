@@ -261,6 +261,7 @@ func spreadAcross(label string, agents []*model.Agent) []*model.Agent {
 // PlanRollout returns the targets that an "agents" step would choose among the given agents, with
 // their batches. options is the JSON form of the "agents" field; "match" and "between" are ignored.
 // A target is pending if it would start, and otherwise has the state that the "offline" option gives it.
+// If the step would fail at the start because of unreachable targets, the other targets are skipped.
 func PlanRollout(options job.JSON, agents []*model.Agent) ([]api.RolloutTarget, error) {
 	o := defaultRolloutOptions()
 	for _, name := range rolloutOptionNames {
@@ -272,10 +273,16 @@ func PlanRollout(options job.JSON, agents []*model.Agent) ([]api.RolloutTarget, 
 	}
 	chosen, r := o.plan(slices.SortedFunc(slices.Values(agents), func(a, b *model.Agent) int { return cmp.Compare(a.ID, b.ID) }))
 	targets := make([]api.RolloutTarget, len(chosen))
+	var offline int64
 	for i, a := range chosen {
 		if targets[i] = (api.RolloutTarget{Agent: a.ID, State: api.TargetPending}); !canStartOn(r, a) {
 			row := model.RunItem{State: offlineItemState(r), Error: offlineError(a.ID, a)}
 			targets[i].State, targets[i].Error = targetState(&row, false), row.Error
+			offline++
+		} else if r.Offline == failOffline && offline > r.ToleratedUnreachable && !r.PauseOverBudget { // offline agents come first
+			targets[i].State, targets[i].Error = api.TargetSkipped, &job.RunError{
+				Kind: model.AgentUnreachableErrorKind, Message: "too many agents are unreachable; connect or remove them, or set the offline option to skip or wait",
+			}
 		}
 	}
 	planBatches(*r, targets)

@@ -106,7 +106,7 @@ func (d *DefinitionCache) validateMessage(ctx context.Context, r *model.Run, m *
 	ended := r.State.Ended()
 	switch {
 	case m.Kind == model.RunRetry && !ended:
-		return wrongStateError(r, "cannot be retried", "only a run that failed, timed out or was cancelled can be retried; start a new run instead")
+		return wrongStateError(r, "cannot be retried", "only a finished run can be retried; resume it if it is paused, wait for it, or cancel it first")
 	case m.Kind == model.RunRetry:
 		return d.validateRetry(ctx, r, m)
 	case m.Kind == model.RunPause && ended:

@@ -2,6 +2,7 @@ package rolloutapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -20,6 +22,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
@@ -109,7 +113,57 @@ func (h *Handler) plan(ctx context.Context, response *rest.Response, req *reques
 	if err != nil {
 		return nil, job.Errorf(job.Invalid, "invalid_value", "%v", err)
 	}
-	return targets, nil
+	return targets, cmp.Or(checkSpread(req.Agents.Spread, agents), h.checkCanRunCommands(response, req, agents, targets))
+}
+
+// checkSpread rejects a label that none of the agents has. Such a label would have no effect.
+func checkSpread(label string, agents []*model.Agent) error {
+	if label == "" || slices.ContainsFunc(agents, func(a *model.Agent) bool { _, ok := a.Label(label); return ok }) {
+		return nil
+	}
+	var known []string
+	for _, l := range agents[0].AllLabels() {
+		known = append(known, l.Key)
+	}
+	return rest.InvalidField("invalid_value", "/spread", fmt.Sprintf("must be a label of a matching agent, not %.40q%s", label, textutil.DidYouMean(label, known)))
+}
+
+// checkCanRunCommands rejects a request if a connected target cannot receive its commands. The
+// rollout would otherwise wait for that target forever.
+func (h *Handler) checkCanRunCommands(response *rest.Response, req *request, agents []*model.Agent, targets []api.RolloutTarget) error {
+	if req.Command == nil && req.HealthCommand == nil {
+		return nil
+	}
+	queue := req.Queue
+	if t := h.Machine.Type(response.NamespacedKey("exec")); t != nil && t.Defaults != nil {
+		queue = cmp.Or(queue, t.Defaults.Queue)
+	}
+	queue = cmp.Or(queue, job.DefaultQueue)
+	isTarget := make(map[string]bool, len(targets))
+	for _, t := range targets {
+		isTarget[t.Agent] = true
+	}
+	var noHandler, noQueue []string
+	for _, a := range agents {
+		switch {
+		case !isTarget[a.ID] || !a.Available():
+		case !slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == "exec" }):
+			noHandler = append(noHandler, a.ID)
+		case !slices.Contains(a.Queues, queue):
+			noQueue = append(noQueue, a.ID)
+		}
+	}
+	reject := func(ids []string, missing, fix string) error {
+		return rest.InvalidField("invalid_value", "/match", fmt.Sprintf("selects %s without %s, such as %s; %s",
+			textutil.FormatCount(len(ids), "agent"), missing, slices.Min(ids), fix))
+	}
+	switch {
+	case noHandler != nil:
+		return reject(noHandler, "the exec handler", "start the agents with --exec, or add type=exec to the selector")
+	case noQueue != nil:
+		return reject(noQueue, "the queue "+queue, "choose another queue, or add queue="+queue+" to the selector")
+	}
+	return nil
 }
 
 // checkWorkflows checks that the workflows that the request names exist and accept their input.
