@@ -165,7 +165,7 @@ func runErrorText(e *job.RunError) string {
 	switch {
 	case e.Step == "":
 		return runErrorMessage(e)
-	case e.Item > 0:
+	case e.Item > 0 && e.Agent == "": // the message of a rollout's error already names the agent
 		return fmt.Sprintf("item %d of step %s: %s", e.Item, e.Step, runErrorMessage(e))
 	}
 	return fmt.Sprintf("step %s: %s", e.Step, runErrorMessage(e))

@@ -327,8 +327,10 @@ func offlineItemState(r *model.Rollout) job.RunStepState {
 
 func offlineError(id string, a *model.Agent) *job.RunError {
 	text := "the agent is no longer registered"
-	if a != nil {
-		text = "the agent's status is " + a.Status.String()
+	if a != nil && a.Status == job.AgentLeft {
+		text = "the agent has shut down"
+	} else if a != nil {
+		text = "the agent is " + a.Status.String()
 	}
 	return &job.RunError{Agent: id, Kind: model.AgentUnreachableErrorKind, Message: text}
 }

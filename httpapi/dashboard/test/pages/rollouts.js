@@ -70,7 +70,7 @@ export async function targets_update_live_and_are_retried_and_rolled_back(t) {
     await details.getByRole("link", { name: "bee" }).waitFor();
     await page.keyboard.press("ArrowLeft");
     await page.keyboard.press("ArrowLeft");
-    await details.getByText("the agent's status is left").waitFor();
+    await details.getByText("the agent has shut down").waitFor();
     await button("1 failed", batch("Filter targets")).press("Enter");
     await tile(page, "bee: succeeded").waitFor({ state: "detached" });
     await tile(page, "cat: failed").click();
