@@ -20,6 +20,9 @@ import (
 // rollout changes continuously, and its list of targets is long.
 const targetsRefreshInterval = 250 * time.Millisecond
 
+// quietPeriod is how long a rollout may go without a change before its slow targets are named.
+const quietPeriod = 15 * time.Second
+
 // rolloutStatus is the state of a rollout. It is also the JSON output of "orrery rollout watch".
 type rolloutStatus struct {
 	Run *api.Run `json:"run"`
@@ -67,7 +70,7 @@ func (s *rolloutStatus) prefix(step *api.RolloutTargets) string {
 func (a *app) watchRollout(ctx context.Context, c *client.Client, id job.ID, outcome func(*rolloutStatus) error) error {
 	var status *rolloutStatus
 	var loadedAt time.Time
-	progress := rolloutProgress{app: a, lastPrinted: map[string]string{}}
+	progress := newRolloutProgress(a)
 	_, err := followRun(ctx, c, id, func(r *api.Run) (err error) {
 		if !r.State.Ended() && time.Since(loadedAt) < targetsRefreshInterval {
 			return nil
@@ -99,13 +102,21 @@ func (a *app) watchRollout(ctx context.Context, c *client.Client, id job.ID, out
 
 // rolloutProgress prints a line to stderr for each change to a rollout or one of its batches.
 type rolloutProgress struct {
-	app         *app
-	lastPrinted map[string]string
+	app           *app
+	lastPrinted   map[string]string
+	lastPrintedAt time.Time
+	// batchCounts has the most batches seen for each step. A rollout that fails stops listing its later batches.
+	batchCounts map[string]int
+}
+
+func newRolloutProgress(a *app) *rolloutProgress {
+	return &rolloutProgress{app: a, lastPrinted: map[string]string{}, batchCounts: map[string]int{}}
 }
 
 func (p *rolloutProgress) printIfChanged(key, subject, text string) {
 	if p.lastPrinted[key] != text && text != "" {
-		p.app.out.StderrPrintf("%s %s\n", time.Now().Format(time.TimeOnly), output.Sanitize(subject+p.app.rewriteHintForCLI(text)))
+		p.lastPrintedAt = time.Now()
+		p.app.out.StderrPrintf("%s %s\n", p.lastPrintedAt.Format(time.TimeOnly), output.Sanitize(subject+p.app.rewriteHintForCLI(text)))
 	}
 	p.lastPrinted[key] = text
 }
@@ -119,9 +130,10 @@ func (p *rolloutProgress) print(s *rolloutStatus) {
 	}
 	for _, step := range s.Steps {
 		batches := groupByBatch(step.Targets)
+		p.batchCounts[step.Step] = max(p.batchCounts[step.Step], len(batches)-1)
 		for i, batch := range batches[1:] {
 			if slices.ContainsFunc(batch, func(t api.RolloutTarget) bool { return t.State != "pending" && t.State != "skipped" }) {
-				subject := fmt.Sprintf("%sbatch %d of %d: ", s.prefix(step), i+1, len(batches)-1)
+				subject := fmt.Sprintf("%sbatch %d of %d: ", s.prefix(step), i+1, p.batchCounts[step.Step])
 				p.printIfChanged(fmt.Sprint(step.Step, " ", i), subject, countTargets(batch))
 			}
 		}
@@ -129,6 +141,26 @@ func (p *rolloutProgress) print(s *rolloutStatus) {
 		p.printIfChanged(step.Step+" waiting", s.prefix(step)+"waiting for: ", output.CollapseAndTruncate(strings.Join(agentIDs(waiting), ", "), 200))
 	}
 	p.printIfChanged("status", name, rolloutWaitText(r))
+	if time.Since(p.lastPrintedAt) >= quietPeriod && p.lastPrinted["status"] == "" {
+		p.printIfChanged("slow", name, slowTargetsText(s))
+	}
+}
+
+// slowTargetsText names the running targets. They may be waiting for a lock, an approval or a cordoned agent.
+func slowTargetsText(s *rolloutStatus) string {
+	var running []api.RolloutTarget
+	for _, step := range s.Steps {
+		running = append(running, slices.DeleteFunc(slices.Clone(step.Targets), func(t api.RolloutTarget) bool { return t.State != api.TargetRunning })...)
+	}
+	if len(running) == 0 {
+		return ""
+	}
+	command := fmt.Sprint("orrery run explain ", running[0].Run)
+	if running[0].Job != 0 {
+		command = fmt.Sprint("orrery job explain ", running[0].Job)
+	}
+	return fmt.Sprintf("is still working on %s; to see what %s is doing, use `%s`",
+		output.CollapseAndTruncate(strings.Join(agentIDs(running), ", "), 200), running[0].Agent, command)
 }
 
 // rolloutWaitText describes what an operator must do for a rollout to continue. It is empty if the

@@ -32,6 +32,10 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 				addLine("The retry has a new input, which is discarded if the retry is cancelled before it starts.")
 			}
 		}
+		if r.LoopStep != "" {
+			addLine("The run is waiting for another rollout to release the lock %s.", r.ConcurrencyKey)
+			break
+		}
 		addLine("The run is waiting for other runs with the concurrency key %q to finish. The workflow's concurrency limit is %d.", r.ConcurrencyKey, max(d.concurrencyLimit(), 1))
 		if d.Concurrency != nil && d.Concurrency.WhenFull == job.CancelOldest {
 			addLine("The cancel_oldest policy waits for cancelled runs to stop. It does not cancel runs of a workflow version that has a different policy.")

@@ -243,6 +243,14 @@ func TestRolloutsWithTheSameLockExcludeEachOther(t *testing.T) {
 	})
 	second := f.start("second", `steps: [{agents: {lock: deploy}, steps: [{job: do, with: reboot}]}]`)
 	f.want(f.start("other", `steps: [{agents: {lock: other}, steps: [{job: do, with: read}]}]`), job.RunCompleted, "a1:1:succeeded", "stop@a1", "read@a1")
+	f.await("the second rollout explains its wait", func() bool {
+		list, err := f.RunTargets(t.Context(), second, "")
+		if err != nil || len(list.Targets) == 0 {
+			return false
+		}
+		explanation, err := f.ExplainRun(t.Context(), list.Targets[0].Run)
+		return err == nil && strings.Contains(fmt.Sprint(explanation), "release the lock deploy/a1")
+	})
 	f.must(f.SignalRun(t.Context(), first, "go", nil))
 	f.want(second, job.RunCompleted, "a1:1:succeeded", "start@a1", "reboot@a1")
 }
