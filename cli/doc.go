@@ -13,8 +13,8 @@
 //   - node.go, daemon.go, signals.go: running a node or an agent as a process
 //
 // The packages in cli/internal provide formatting (output), exit codes (exit), flag values
-// (flagtypes), server configuration (config), YAML definitions (definitions) and garbage collector
-// tuning (gctune), and implement the larger commands (bench, conformance, demo, filecopy, top).
+// (flagtypes), server configuration (config) and YAML definitions (definitions), and implement the
+// larger commands (bench, conformance, demo, filecopy, top).
 //
 // Script tests that use real nodes and agents are in testdata/cli at the root of the repository.
 package cli

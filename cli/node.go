@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/cli/internal/gctune"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/gctune"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server"

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/gctune"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/processtest"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -43,6 +44,8 @@ const (
 	clusterKeyFileEnv  = "ORRERY_TEST_KEY"
 	// memoryBytesEnv is Config.Memory.
 	memoryBytesEnv = "ORRERY_TEST_MEMORY"
+	// tuneGCEnv makes the node tune its garbage collector exactly as the CLI does.
+	tuneGCEnv = "ORRERY_TEST_TUNE_GC"
 	// noDiskReserveEnv disables the disk reserve, so that a test can fill the disk completely.
 	noDiskReserveEnv = "ORRERY_TEST_NO_RESERVE"
 	// openFileLimitEnv is the node's limit on open files, and maxConnectionsEnv is Config.MaxConnections.
@@ -135,6 +138,8 @@ func runChildNode(ctx context.Context) error {
 			return err
 		}
 		debug.SetMemoryLimit(memory.New(cfg.Memory).HeapLimit()) // limit the heap, as the CLI does
+	} else if os.Getenv(tuneGCEnv) != "" {
+		gctune.Start(ctx, memory.New(0))
 	} else {
 		testenv.ReduceGCFrequency()
 	}

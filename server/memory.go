@@ -96,7 +96,9 @@ func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Confi
 	// before their size can be checked.
 	cfg.MaxAppendEntries = int(min(max(b.Limit()/32/(2*mib), 4), 64))
 	cfg.MaxAppendBytes = memoryShareBytes(b, 64, 2, 32)
-	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 32)
+	// Keep the log cache small. An artifact upload fills it, and the heap grows to several times
+	// its live size between garbage collections.
+	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 4)
 	cfg.MaxEntryTouchedRowBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.IsMemoryFull = b.NearLimit
 	cfg.MemoryUsage = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.NearLimit()} }

@@ -29,6 +29,7 @@
 //   - Never set NoSync. NoFreelistSync is safe and keeps commits small (file.go).
 //   - Without a Timeout, opening a file that another process has locked blocks forever.
 //   - The file never shrinks. Freed pages are reused.
+//   - Every page that bbolt has read counts as resident memory until it is released (mmap_linux.go).
 //   - bbolt panics in a goroutine of its own when it opens a corrupt file, so corruption.go scans
 //     the file first.
 //

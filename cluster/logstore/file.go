@@ -46,7 +46,7 @@ func Open(dir string) (Backend, error) {
 	db, err := openBolt(path)
 	var log Backend
 	if err == nil {
-		if log, err = openJournal(dir, db); err != nil {
+		if log, err = openJournal(dir, withPageRelease(db)); err != nil {
 			err = errors.Join(err, db.Close())
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -18,9 +19,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// deleteBatchSize is the number of entries deleted per transaction. Small batches keep deletions
-// from delaying new entries.
-const deleteBatchSize = 256
+const (
+	// deleteBatchSize is the number of entries deleted per transaction. Small batches keep deletions
+	// from delaying new entries.
+	deleteBatchSize = 256
+	// deleteBatchBytes is the approximate size at which a batch of old entries ends early. bbolt maps
+	// the entries into memory while it deletes them.
+	deleteBatchBytes = 8 << 20
+)
 
 // Backend is the storage underneath a Store. [Open] returns the production implementation.
 type Backend interface {
@@ -74,6 +80,9 @@ type Store struct {
 	mu                  sync.Mutex
 	lastIndex, lastTerm uint64
 	wipeOnNextDelete    bool // set after a snapshot installation, to allow Raft to delete the whole log
+	// batchEnds holds the index of the last entry written each time the written entries reached
+	// another multiple of deleteBatchBytes.
+	batchEnds []uint64
 }
 
 var (
@@ -200,7 +209,11 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 		size += int64(len(l.Data))
 	}
 	s.bytesSinceMarker.Add(size)
-	s.totalBytesWritten.Add(size)
+	if total := s.totalBytesWritten.Add(size); total/deleteBatchBytes != (total-size)/deleteBatchBytes {
+		s.mu.Lock()
+		s.batchEnds = append(s.batchEnds, logs[len(logs)-1].Index)
+		s.mu.Unlock()
+	}
 	s.entriesSinceMarker.Add(int64(len(logs)))
 	if s.cfg.OnEntriesStored != nil {
 		s.cfg.OnEntriesStored(logs[len(logs)-1].Index)
@@ -361,7 +374,7 @@ func (s *Store) deletePrefix(low, high uint64) error {
 		return nil
 	}
 	for low <= high {
-		end := min(low+deleteBatchSize-1, high)
+		end := min(s.batchEnd(low), high)
 		stop := s.startWriteTimeout("truncating the log")
 		err := s.backend.DeleteRange(low, end)
 		stop()
@@ -371,6 +384,17 @@ func (s *Store) deletePrefix(low, high uint64) error {
 		low = end + 1
 	}
 	return nil
+}
+
+// batchEnd returns the last index of the batch that starts at low, the oldest entry of the log.
+func (s *Store) batchEnd(low uint64) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.batchEnds = slices.DeleteFunc(s.batchEnds, func(index uint64) bool { return index < low })
+	if len(s.batchEnds) == 0 {
+		return low + deleteBatchSize - 1
+	}
+	return min(low+deleteBatchSize-1, s.batchEnds[0])
 }
 
 func (s *Store) deleteSuffix(low, high uint64) error {

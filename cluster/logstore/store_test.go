@@ -100,6 +100,19 @@ func TestDeleteRange(t *testing.T) {
 	}
 }
 
+func TestLargeEntriesAreDeletedInSmallerBatches(t *testing.T) {
+	s := newStoreWithEntries(t, 1)
+	s.totalBytesWritten.Store(deleteBatchBytes - 250)
+	for _, l := range makeEntries(1, 2, 6, 100) {
+		if err := s.StoreLog(l); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if first, second := s.batchEnd(1), s.batchEnd(5); first != 4 || second != 4+deleteBatchSize {
+		t.Errorf("the batches end at %d and %d, want 4 and %d", first, second, 4+deleteBatchSize)
+	}
+}
+
 func TestStoreLogs(t *testing.T) {
 	for _, bad := range []*raft.Log{{Index: 12, Term: 1}, {Index: 10, Term: 1}, {Index: 11, Term: 0}} {
 		s := newStoreWithEntries(t, 10)

@@ -19,7 +19,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 const (
@@ -30,6 +29,9 @@ const (
 	transferMemoryBytes = 2 * model.ArtifactChunkBytes
 	// retryDelay is the time between two proposals of the same command.
 	retryDelay = 100 * time.Millisecond
+	// chunkPauseFactor is the ratio of the pause after a chunk to the time of its commit. The pause
+	// also covers the background writes of the chunk to the log file and the database.
+	chunkPauseFactor = 3
 	// maxChunkPause limits the pause after a chunk, so that an election does not cause a long one.
 	maxChunkPause = 250 * time.Millisecond
 	// abortTimeout limits the time spent on deleting a failed upload. If the deletion fails, the
@@ -100,8 +102,9 @@ func (h *Handler) parseUpload(r *http.Request, q *rest.Query, digest string) (*c
 	case c.Size < 0:
 		return nil, rest.InvalidHeader("Content-Length", "is required for an artifact upload")
 	case c.Size > settings.MaxArtifactBytes:
-		return nil, job.Errorf(job.TooLarge, "artifact_too_large", "the artifact has %d bytes; the limit is %s", c.Size, textutil.FormatBytes(settings.MaxArtifactBytes)).
-			WithHint("keep larger files in an object store and download them in your job, or raise the artifact_max_size setting")
+		setting, _ := model.FindSetting("artifact_max_size")
+		return nil, job.Errorf(job.TooLarge, "artifact_too_large", "the artifact has %d bytes; the limit is %d bytes (%s)", c.Size, settings.MaxArtifactBytes, setting.Format(settings.MaxArtifactBytes)).
+			WithHint(`serve the file over HTTP and add it to the inputs of an exec job as {"url":"…","sha256":"…"}, or raise the artifact_max_size setting`)
 	}
 	return c, nil
 }
@@ -138,9 +141,9 @@ func (h *Handler) storeContent(ctx context.Context, response *rest.Response, r *
 	}
 }
 
-// commitChunk commits a chunk and then pauses for as long as the commit took. This node's uploads
-// therefore occupy the Raft log at most half of the time, and they slow down when the cluster is
-// busy. A short chunk is the last of its upload and needs no pause.
+// commitChunk commits a chunk and then pauses in proportion to the time that the commit took. Most
+// other writes therefore do not wait for a chunk, and uploads slow down when the cluster is busy.
+// A short chunk is the last of its upload and needs no pause.
 func (h *Handler) commitChunk(ctx context.Context, response *rest.Response, c *command.AppendUpload) error {
 	select {
 	case h.chunkSlot <- struct{}{}:
@@ -151,7 +154,7 @@ func (h *Handler) commitChunk(ctx context.Context, response *rest.Response, c *c
 	start := time.Now()
 	_, err := h.propose(ctx, response, c)
 	if err == nil && len(c.Data) == model.ArtifactChunkBytes {
-		ctxutil.Sleep(ctx, min(time.Since(start), maxChunkPause))
+		ctxutil.Sleep(ctx, min(chunkPauseFactor*time.Since(start), maxChunkPause))
 	}
 	return err
 }

@@ -1,6 +1,9 @@
 package gctune
 
-import "testing"
+import (
+	"runtime/metrics"
+	"testing"
+)
 
 func TestGCPercent(t *testing.T) {
 	for _, tt := range []struct {
@@ -19,6 +22,31 @@ func TestGCPercent(t *testing.T) {
 				t.Errorf("got %d, want %d", got, tt.want)
 			}
 		})
+	}
+}
+
+var allocationSink []byte
+
+func TestBufferDetector(t *testing.T) {
+	var d bufferDetector
+	for _, step := range []struct {
+		name        string
+		count, size int
+		want        int
+	}{
+		{"many small objects", 100_000, 200, MaxGCPercent},
+		{"an upload", 80, 256 << 10, bufferGCPercent},
+		{"a pause in the upload", 100, 200, bufferGCPercent},
+		{"small objects again", 100_000, 200, MaxGCPercent},
+	} {
+		for range step.count {
+			allocationSink = make([]byte, step.size)
+		}
+		sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/allocs-by-size:bytes"}}
+		metrics.Read(sample)
+		if got := d.maxGCPercent(sample[0].Value.Uint64(), sample[1].Value.Float64Histogram()); got != step.want {
+			t.Errorf("%s: got %d, want %d", step.name, got, step.want)
+		}
 	}
 }
 

@@ -29,6 +29,38 @@ const (
 	gcTuneInterval  = 500 * time.Millisecond
 )
 
+// A node that mostly allocates large buffers, for example during an artifact upload, collects more
+// often. Buffers contain no pointers, so they add little to the cost of a collection. With
+// MaxGCPercent, they would add five times their size to the heap.
+const (
+	bufferGCPercent = 150
+	// bufferWindowBytes is how much the process allocates between two decisions.
+	bufferWindowBytes = 8 << 20
+)
+
+// bufferDetector detects whether large buffers account for most of the recently allocated bytes. A
+// buffer is large if it exceeds the runtime's size classes, which end at 32 KiB.
+type bufferDetector struct {
+	totalBytes, smallBytes float64 // allocated as of the last decision
+	mostlyBuffers          bool
+}
+
+// maxGCPercent returns the highest GOGC value that suits the recent allocations. Its arguments
+// describe all allocations since the process started: their total size, and their number by size.
+func (d *bufferDetector) maxGCPercent(allocated uint64, bySize *metrics.Float64Histogram) int {
+	if total := float64(allocated); total-d.totalBytes >= bufferWindowBytes {
+		small := 0.0
+		for i, count := range bySize.Counts[:len(bySize.Counts)-1] {
+			small += float64(count) * (bySize.Buckets[i+1] - 1) // the upper bound is exclusive
+		}
+		*d = bufferDetector{totalBytes: total, smallBytes: small, mostlyBuffers: small-d.smallBytes < (total-d.totalBytes)/3}
+	}
+	if d.mostlyBuffers {
+		return bufferGCPercent
+	}
+	return MaxGCPercent
+}
+
 // Start sets the Go memory limit from b. It also adjusts GOGC in the background until ctx is
 // cancelled. If GOMEMLIMIT or GOGC is set in the environment, Start leaves that setting alone.
 func Start(ctx context.Context, b *memory.Budget) {
@@ -78,20 +110,22 @@ func shouldReleaseMemory(allocated uint64, idleIntervals int) bool {
 // tuneGC periodically adjusts GOGC to the size of the live heap and releases memory when the
 // process is idle. It runs until ctx is done.
 func tuneGC(ctx context.Context, targetBytes float64) {
-	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/allocs-by-size:bytes"}}
+	var buffers bufferDetector
 	var freed, before uint64 // total bytes allocated, as of the last FreeOSMemory call (freed) and as of the previous tick (before)
 	tick := time.NewTicker(gcTuneInterval)
 	defer tick.Stop()
 	last, idleIntervals := 0, 0
 	for {
 		metrics.Read(sample)
+		allocated := sample[1].Value.Uint64()
+		p := min(gcPercentForLiveHeap(sample[0].Value.Uint64(), targetBytes), buffers.maxGCPercent(allocated, sample[2].Value.Float64Histogram()))
 		// Update GOGC only if the value has changed by more than 5%, because SetGCPercent briefly
 		// pauses all goroutines.
-		if p := gcPercentForLiveHeap(sample[0].Value.Uint64(), targetBytes); p > last+last/20 || p < last-last/20 {
+		if p > last+last/20 || p < last-last/20 {
 			debug.SetGCPercent(p)
 			last = p
 		}
-		allocated := sample[1].Value.Uint64()
 		if idleIntervals++; allocated-before >= maxAllocBytesPerIdleInterval {
 			idleIntervals = 0
 		}
