@@ -1,9 +1,7 @@
 package query
 
 import (
-	"bytes"
 	"context"
-	"maps"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -16,16 +14,6 @@ import (
 const (
 	sqlListArtifacts = `SELECT doc FROM artifacts WHERE name > ? AND name < ? ORDER BY name LIMIT ?`
 	sqlDueArtifacts  = `SELECT doc FROM artifacts INDEXED BY artifacts_due WHERE due <= ? ORDER BY due LIMIT ?`
-
-	// These queries return the documents that can refer to an artifact. They use indexes to skip
-	// finished jobs and runs.
-	sqlPendingJobDocs  = `SELECT doc FROM jobs INDEXED BY jobs_ready WHERE state = 2`
-	sqlOpenJobDocs     = `SELECT doc FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state < 5`
-	sqlOpenRunDocs     = `SELECT doc FROM runs INDEXED BY runs_state WHERE state <> 7 AND state < 7`
-	sqlRunItemDocs     = `SELECT doc FROM run_items WHERE run = ?`
-	sqlWorkflowVersion = `SELECT doc FROM workflow_versions WHERE name = ?`
-	sqlScheduleDocs    = `SELECT doc FROM schedules`
-	sqlWorkflowDocs    = `SELECT doc FROM workflows`
 )
 
 // ErrNoArtifact returns the error for an artifact that does not exist.
@@ -99,134 +87,4 @@ func (rd *Reader) queryArtifacts(ctx context.Context, query string, args ...any)
 		return nil, err
 	}
 	return list, nil
-}
-
-// UnreferencedArtifacts returns the artifact keys among candidates that nothing refers to. A
-// reference is the text of a digest anywhere in one of these rows of the same namespace:
-//   - An unfinished job.
-//   - An unfinished run, its loop items and the workflow version that it runs.
-//   - A schedule, or the current version of a workflow.
-//
-// It flushes first and then reads one consistent state, so it cannot miss a reference that moves
-// from one row to another. Its cost is proportional to the size of those rows.
-func (rd *Reader) UnreferencedArtifacts(ctx context.Context, candidates map[model.Key]bool) (map[model.Key]bool, error) {
-	if err := rd.flush(ctx); err != nil {
-		return nil, err
-	}
-	rd.live.SwapMu.RLock()
-	defer rd.live.SwapMu.RUnlock()
-	s := referenceScan{unreferenced: maps.Clone(candidates), scannedVersions: map[model.Key]bool{}}
-	err := rd.live.DB.InReadTx(ctx, func(tx database.Queryer) error {
-		s.tx = tx
-		return s.scanAll(ctx)
-	})
-	if err != nil {
-		return nil, rd.live.HandleReadError(err)
-	}
-	return s.unreferenced, nil
-}
-
-// referenceScan searches stored documents for artifact digests.
-type referenceScan struct {
-	tx              database.Queryer
-	unreferenced    map[model.Key]bool
-	scannedVersions map[model.Key]bool
-}
-
-func (s *referenceScan) scanAll(ctx context.Context) error {
-	for _, source := range []struct {
-		query string
-		scan  func(ctx context.Context, doc []byte) error
-	}{
-		{sqlPendingJobDocs, s.scanJob},
-		{sqlOpenJobDocs, s.scanJob},
-		{sqlOpenRunDocs, s.scanRun},
-		{sqlScheduleDocs, s.scanSchedule},
-		{sqlWorkflowDocs, s.scanWorkflow},
-	} {
-		if err := s.eachDoc(ctx, source.query, nil, func(doc []byte) error { return source.scan(ctx, doc) }); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// eachDoc calls f for each document of a query. It stops when every candidate has a reference.
-func (s *referenceScan) eachDoc(ctx context.Context, query string, args []any, f func(doc []byte) error) error {
-	return database.QueryRows(ctx, s.tx, query, args, func(r database.RowScanner) (bool, error) {
-		doc, err := r.ScanDoc()
-		if err == nil {
-			err = f(doc)
-		}
-		return len(s.unreferenced) > 0, err
-	})
-}
-
-func (s *referenceScan) scanJob(_ context.Context, doc []byte) error {
-	if !bytes.Contains(doc, []byte(api.DigestPrefix)) {
-		return nil
-	}
-	j, err := record.DecodeDoc[model.Job](doc)
-	if err == nil {
-		s.markReferences(j.Namespace, doc)
-	}
-	return err
-}
-
-func (s *referenceScan) scanSchedule(_ context.Context, doc []byte) error {
-	schedule, err := record.DecodeDoc[model.Schedule](doc)
-	if err == nil {
-		s.markReferences(schedule.Namespace, doc)
-	}
-	return err
-}
-
-func (s *referenceScan) scanWorkflow(ctx context.Context, doc []byte) error {
-	w, err := record.DecodeDoc[model.Workflow](doc)
-	if err != nil {
-		return err
-	}
-	return s.scanVersion(ctx, w.Namespace, w.Name, w.Version)
-}
-
-func (s *referenceScan) scanRun(ctx context.Context, doc []byte) error {
-	run, err := record.DecodeDoc[model.Run](doc)
-	if err != nil {
-		return err
-	}
-	s.markReferences(run.Namespace, doc)
-	if run.HasItemRows {
-		if err := s.scanDocs(ctx, run.Namespace, sqlRunItemDocs, int64(run.ID)); err != nil {
-			return err
-		}
-	}
-	return s.scanVersion(ctx, run.Namespace, run.Workflow, run.Version)
-}
-
-func (s *referenceScan) scanVersion(ctx context.Context, namespace, workflow string, version int) error {
-	key := model.WorkflowVersionKey(model.KeyOf(namespace, workflow), version)
-	if s.scannedVersions[key] {
-		return nil
-	}
-	s.scannedVersions[key] = true
-	return s.scanDocs(ctx, namespace, sqlWorkflowVersion, string(key))
-}
-
-func (s *referenceScan) scanDocs(ctx context.Context, namespace, query string, arg any) error {
-	return s.eachDoc(ctx, query, []any{arg}, func(doc []byte) error {
-		s.markReferences(namespace, doc)
-		return nil
-	})
-}
-
-// markReferences removes each digest that appears in doc from the unreferenced artifacts.
-func (s *referenceScan) markReferences(namespace string, doc []byte) {
-	for {
-		i := bytes.Index(doc, []byte(api.DigestPrefix))
-		if i < 0 || len(doc)-i < api.DigestLength {
-			return
-		}
-		delete(s.unreferenced, model.KeyOf(namespace, string(doc[i:i+api.DigestLength])))
-		doc = doc[i+len(api.DigestPrefix):]
-	}
 }

@@ -11,6 +11,7 @@
 //   - finished.go: finished jobs, for retention
 //   - dead_letters.go: groups of dead letters
 //   - logs.go: job logs
+//   - artifacts.go, artifact_references.go: artifacts, and the rows that keep them from expiring
 //   - listing.go: paging through batches and runs
 //   - batches.go, runs.go, run_tree.go, ticks.go: batches, runs and schedule history
 package query

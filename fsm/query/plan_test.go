@@ -49,6 +49,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "due jobs", SQL: sqlDueJobs},
 		{Name: "artifacts of a namespace", SQL: sqlListArtifacts},
 		{Name: "due artifacts", SQL: sqlDueArtifacts},
+		{Name: "jobs, for artifact references", SQL: sqlJobDocsAfterID},
 		{Name: "expiring jobs", SQL: sqlExpiringJobs},
 		{Name: "active jobs", SQL: sqlActiveJobs + "3" + sqlActiveOrder},
 		{Name: "finished jobs", SQL: sqlFinishedJobs},
