@@ -7,7 +7,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // uploadIdleTimeout is how long after its latest chunk an upload expires. It applies when the
@@ -39,8 +38,8 @@ func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) er
 		r.Existing = true
 		return nil
 	case c.Size > c.QuotaBytes-used:
-		return reject(job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %s: the namespace's artifacts and uploads use %s, and its quota is %s",
-			textutil.FormatBytes(c.Size), textutil.FormatBytes(used), textutil.FormatBytes(c.QuotaBytes)).
+		return reject(job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the namespace's artifacts and unfinished uploads use %d of its %d bytes",
+			c.Size, used, c.QuotaBytes).
 			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting"))
 	}
 	row := &model.Artifact{

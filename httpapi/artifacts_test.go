@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"crypto/sha256"
+	"io"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -72,5 +73,61 @@ func TestArtifacts(t *testing.T) {
 	a.sendRequest("PATCH", "/v1/settings", `{"artifact_quota":"1KiB"}`).wantStatus(200)
 	a.sendRequest("PUT", path, content).wantProblem(409, "artifact_quota_exceeded")
 	a.sendRequest("PATCH", "/v1/settings", `{"artifact_max_size":"1KiB"}`).wantStatus(200)
-	a.sendRequest("PUT", path, content).wantProblem(413, "artifact_too_large")
+	tooLarge := a.sendRequest("PUT", path, content)
+	tooLarge.wantProblem(413, "artifact_too_large")
+	if body := string(tooLarge.body); !strings.Contains(body, "600000 bytes; the limit is 1024 bytes (1KiB)") || !strings.Contains(body, `\"url\"`) {
+		t.Errorf("got %s, want both sizes in bytes and a hint about URL inputs", body)
+	}
+}
+
+// An upload reserves its full size when it starts, and releases it when it fails.
+func TestArtifactQuotaIncludesUnfinishedUploads(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	a.sendRequest("PATCH", "/v1/settings", `{"artifact_quota":"1KiB"}`).wantStatus(200)
+	a.sendRequest("PUT", "/v1/namespaces/team", "").wantStatus(201)
+	pathOf := func(content string) string {
+		sum := sha256.Sum256([]byte(content))
+		return "/v1/artifacts/" + api.FormatDigest(sum[:])
+	}
+	// startUpload sends the first byte. Its result sends the rest, or disconnects, and returns the status.
+	startUpload := func(content string) (finish func(complete bool) int) {
+		body, sender := io.Pipe()
+		r, w, done := httptest.NewRequest("PUT", pathOf(content), body), httptest.NewRecorder(), make(chan struct{})
+		r.Host, r.ContentLength = "127.0.0.1", int64(len(content))
+		go func() {
+			defer close(done)
+			defer body.Close()
+			a.ServeHTTP(w, r)
+		}()
+		_, _ = io.WriteString(sender, content[:1])
+		return func(complete bool) int {
+			if complete {
+				_, _ = io.WriteString(sender, content[1:])
+			}
+			_ = sender.Close()
+			<-done
+			return w.Code
+		}
+	}
+	want := func(got, status int, used int64) {
+		t.Helper()
+		var list api.ArtifactList
+		if a.get("/v1/artifacts?consistency=linearizable").wantStatus(200).decode(&list); got != status || list.UsedBytes != used {
+			t.Errorf("got status %d and %d used bytes, want %d and %d", got, list.UsedBytes, status, used)
+		}
+	}
+	x, y, z := strings.Repeat("x", 400), strings.Repeat("y", 624), strings.Repeat("z", 400)
+	first, second := startUpload(x), startUpload(x)
+	want(startUpload(z)(true), 409, 800)
+	want(first(true), 201, 800)
+	want(second(true), 201, 400) // the content is stored once
+	broken := startUpload(y)
+	want(startUpload(z)(true), 409, 1024)
+	want(broken(false), 400, 400)
+	want(startUpload(y)(true), 201, 1024)
+	want(startUpload(x)(true), 200, 1024) // a renewal needs no space
+	a.sendRequest("PUT", pathOf(z)+"?namespace=team", z).wantStatus(201)
+	a.sendRequest("DELETE", pathOf(x), "").wantStatus(204)
+	want(startUpload(z)(true), 201, 1024)
 }

@@ -54,8 +54,8 @@ func (e *episode) restoreBackup(n int, query string) {
 }
 
 // checkState runs cluster verification, which also records a hash of the leader's rows for later
-// comparison with the replicas. It then checks the job counters and the workflow runs of each
-// namespace.
+// comparison with the replicas. It then checks the job counters, the artifacts and the workflow
+// runs of each namespace.
 func (e *episode) checkState() {
 	e.asyncRequestWG.Wait()
 	e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/verify", MustSucceed: true})
@@ -65,6 +65,7 @@ func (e *episode) checkState() {
 		runs := listAll[runSummary](e, ns.Name, "/v1/runs?limit=500", "runs")
 		workflows := listAll[workflowSummary](e, ns.Name, "/v1/workflows?limit=500", "workflows")
 		e.checkJobCounters(ns, jobs)
+		e.checkArtifacts(ns.Name)
 		for _, w := range workflows {
 			e.checkRuns(ns.Name, w, runs)
 		}

@@ -38,6 +38,10 @@ type operation struct {
 	Async bool `json:"async,omitempty"`
 	// MustSucceed makes a response other than 2xx fail the test.
 	MustSucceed bool `json:"must,omitempty"`
+	// SlowBody makes the client pause for Duration before it sends the last byte of Body.
+	// BrokenBody makes it disconnect instead of sending that byte.
+	SlowBody   bool `json:"slow,omitempty"`
+	BrokenBody bool `json:"broken,omitempty"`
 
 	Agent      string        `json:"agent,omitempty"`
 	Duration   time.Duration `json:"for,omitempty"`
@@ -175,6 +179,9 @@ func (e *episode) send(o operation) *httptest.ResponseRecorder {
 		panic(err)
 	}
 	r.RemoteAddr = "127.0.0.1:1"
+	if o.SlowBody && o.Body != "" {
+		r.Body = newSlowBody(o)
+	}
 	switch {
 	case strings.HasPrefix(o.Path, "/v1/cluster/restore"):
 		r.Header.Set("Content-Type", "application/octet-stream")
