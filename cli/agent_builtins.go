@@ -36,7 +36,7 @@ func (b *builtinHandlerFlags) register(cmd *cobra.Command) {
 		"open_files=1000 or file_size=1GiB; may be repeated")
 	flags.StringVar(&b.execConfig.Cgroup, "exec-cgroup", "", "cgroup v2 `directory` for commands (default: the agent's own cgroup, if systemd delegates it)")
 	flags.BoolVar(&b.enableHTTP, "http-requests", false, "allow jobs to send HTTP requests to public addresses")
-	flags.StringSliceVar(&b.httpConfig.Allow, "http-allow", nil, "non-public `addresses` that HTTP requests may reach, such as 10.1.0.0/16,127.0.0.1:9000")
+	flags.StringSliceVar(&b.httpConfig.Allow, "http-allow", nil, "non-public `addresses` that HTTP requests and downloads may reach, such as 10.1.0.0/16,127.0.0.1:9000")
 	flags.StringVar(&b.fileConfig.Dir, "file", "", "`directory` in which jobs and \"orrery cp\" may read and write files")
 	flags.BoolVar(&b.fileConfig.ReadOnly, "file-read-only", false, "make the --file directory read-only")
 	flags.BoolVar(&b.enableSystemInfoHandlers, "system", false, "allow jobs to read this machine's system information and metrics")
@@ -52,6 +52,9 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 		limits, err := builtin.ParseLimits(b.execLimits)
 		if err != nil {
 			return exit.Usagef("--exec-limit: %s", err)
+		}
+		if b.execConfig.Dialer, err = builtin.PublicDialer(b.httpConfig.Allow); err != nil {
+			return exit.Usagef("--http-allow: %s", err)
 		}
 		b.execConfig.Limits, b.execConfig.Log = limits, cfg.Log
 		builtin.RegisterExec(ag, b.execConfig)

@@ -34,7 +34,7 @@ func newArtifactUploadCmd(a *app) *cobra.Command {
 		Use:   "upload FILE",
 		Short: "Upload a file and print its digest",
 		Long: `Upload a file and print its digest. If the cluster already has the content, only its
-retention is renewed.`,
+retention is renewed, and it keeps its name.`,
 		Example: `  orrery artifact upload firmware.bin --retention 90d`,
 		Args:    requireArgCount(1, 1, "a file name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -61,6 +61,9 @@ retention is renewed.`,
 			progress.Clear()
 			if err != nil {
 				return err
+			}
+			if name != "" && artifact.Name != name {
+				a.out.StderrPrintf("the cluster already has this content, so it keeps the name %q\n", artifact.Name)
 			}
 			return a.out.PrintResult(artifact, "%s\n", artifact.Digest)
 		}),

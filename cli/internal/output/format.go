@@ -42,10 +42,14 @@ func FormatAge(t job.Time, now time.Time) string {
 	return max(d, 0).Short()
 }
 
-// FormatTimeUntil returns the time until t: "in 5m", or "now" if t is due.
+// FormatTimeUntil returns the time until t: "in 5m", or "now" if t is due. Days are rounded to the
+// nearest day, so that a period of 90 days does not start as "in 89d".
 func FormatTimeUntil(t job.Time, now time.Time) string {
 	if t != 0 && t.Time().Before(now.Add(2*time.Second)) {
 		return "now"
+	}
+	if t.Time().Sub(now) >= 48*time.Hour {
+		t = t.Add(job.Day / 2)
 	}
 	return FormatAge(t, now)
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -48,6 +49,9 @@ type ExecConfig struct {
 	// it for each program. If Cgroup is empty, the agent uses its own cgroup as the parent. This
 	// default works only if systemd has delegated the cgroup to the agent.
 	Cgroup string
+	// Dialer opens the connections for input files that have a URL. The default connects only to
+	// public addresses. Use [PublicDialer] to allow others.
+	Dialer *net.Dialer
 	// Log receives warnings and errors, for example about processes that could not be killed. It
 	// defaults to slog.Default().
 	Log *slog.Logger
@@ -130,7 +134,7 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 	}
 	cfg.Grace, cfg.MaxOutput, cfg.Log = cmp.Or(cfg.Grace, 5*time.Second), cmp.Or(cfg.MaxOutput, job.MaxPayloadBytes), cmp.Or(cfg.Log, slog.Default())
 	cfg.Env = append(slices.Clone(cfg.Env), defaultInheritedEnv...)
-	h := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a), artifacts: newArtifactStore(a)}
+	h := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a), artifacts: newArtifactStore(a, cfg.Dialer)}
 	if h.cgroups, h.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup); h.cgroupsErr != nil && cfg.Cgroup != "" {
 		cfg.Log.Warn("cannot use the configured cgroup; exec programs will run without cgroups", "error", h.cgroupsErr)
 	}

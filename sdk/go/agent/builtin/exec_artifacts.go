@@ -9,6 +9,8 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +21,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/sdk/go/internal/download"
 )
 
 // maxCacheBytes limits the total size of the cached inputs. The least recently used files are
@@ -29,14 +32,19 @@ const maxCacheBytes = 2 << 30
 // safe for concurrent use.
 type artifactStore struct {
 	agent *agent.Agent
-	// slot is a semaphore that allows one download or eviction at a time.
-	slot chan struct{}
+	// urlClient downloads the inputs that have a URL.
+	urlClient *http.Client
 	// cacheDir returns the cache directory, which it creates on first use.
 	cacheDir func() (string, error)
+
+	mu sync.Mutex
+	// downloads holds a channel for each cache file that is being downloaded. The channel is closed
+	// when the download ends.
+	downloads map[string]chan struct{}
 }
 
-func newArtifactStore(a *agent.Agent) *artifactStore {
-	return &artifactStore{agent: a, slot: make(chan struct{}, 1), cacheDir: sync.OnceValues(func() (string, error) {
+func newArtifactStore(a *agent.Agent, dialer *net.Dialer) *artifactStore {
+	return &artifactStore{agent: a, urlClient: newURLClient(dialer), downloads: map[string]chan struct{}{}, cacheDir: sync.OnceValues(func() (string, error) {
 		if base, err := os.UserCacheDir(); err == nil {
 			dir := filepath.Join(base, "orrery", "artifacts", fmt.Sprintf("%x", sha256.Sum256([]byte(a.Namespace()+" "+a.ID())))[:16])
 			if os.MkdirAll(dir, 0o700) == nil {
@@ -56,16 +64,18 @@ func (s *artifactStore) newClient(ctx context.Context) (*client.Client, error) {
 	return client.New(client.Config{Addrs: s.agent.Addrs(), Token: token, HTTP: httpClient, Namespace: s.agent.Namespace(), Insecure: true})
 }
 
-// copyInputs copies artifacts into the working directory. The program gets its own copies, so it
+// copyInputs copies the input files into the working directory. The program gets its own copies, so it
 // cannot change the cache.
-func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]string, w *workdir) error {
-	for name, digest := range inputs {
-		src, err := s.open(ctx, digest)
+func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]execInput, w *workdir) error {
+	for name, in := range inputs {
+		src, err := s.open(ctx, in)
 		if err == nil {
 			err = errors.Join(w.copyFile(name, src), src.Close())
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		} else if e, ok := errors.AsType[*agent.Error](err); ok && e.Kind == "not_allowed" {
+			return notAllowedError("cannot get the input file %s: %s", name, e.Message)
 		} else if err != nil {
 			return newHandlerError("input_unavailable", "cannot get the input file %s: %s", name, err)
 		}
@@ -73,35 +83,68 @@ func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]string
 	return nil
 }
 
-// open opens the cached copy of an artifact, and downloads the artifact first if necessary.
-func (s *artifactStore) open(ctx context.Context, digest string) (*os.File, error) {
+// open opens the cached copy of an input, and downloads the input first if necessary.
+func (s *artifactStore) open(ctx context.Context, in execInput) (*os.File, error) {
 	dir, err := s.cacheDir()
 	if err != nil {
 		return nil, err
 	}
-	path := filepath.Join(dir, strings.TrimPrefix(digest, api.DigestPrefix))
+	path := filepath.Join(dir, strings.TrimPrefix(in.digest, api.DigestPrefix))
 	if f := openIntact(path); f != nil {
 		_ = os.Chtimes(path, time.Time{}, time.Now())
 		return f, nil
 	}
-	select {
-	case s.slot <- struct{}{}:
-		defer func() { <-s.slot }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	unlock, err := s.lockForDownload(ctx, dir, filepath.Base(path))
+	if err != nil {
+		return nil, err
 	}
+	defer unlock()
 	if f := openIntact(path); f != nil {
 		return f, nil // another job downloaded it in the meantime
 	}
-	c, err := s.newClient(ctx)
-	if err = errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	evictOldest(dir, maxCacheBytes)
-	if err := c.DownloadArtifact(ctx, digest, path, nil); err != nil {
+	if err := s.download(ctx, in, path); err != nil {
 		return nil, err
 	}
 	return os.Open(path)
+}
+
+func (s *artifactStore) download(ctx context.Context, in execInput, path string) error {
+	if in.url != nil {
+		return downloadURL(ctx, s.urlClient, in, path)
+	}
+	c, err := s.newClient(ctx)
+	if err != nil {
+		return err
+	}
+	return c.DownloadArtifact(ctx, in.digest, path, nil)
+}
+
+// lockForDownload waits until no other job is downloading the named cache file. It then evicts old
+// files, except for those that are being downloaded.
+func (s *artifactStore) lockForDownload(ctx context.Context, dir, name string) (unlock func(), err error) {
+	s.mu.Lock()
+	for s.downloads[name] != nil {
+		done := s.downloads[name]
+		s.mu.Unlock()
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+		s.mu.Lock()
+	}
+	defer s.mu.Unlock()
+	s.downloads[name] = make(chan struct{})
+	s.evictOldest(dir, maxCacheBytes)
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		close(s.downloads[name])
+		delete(s.downloads, name)
+	}, nil
 }
 
 // openIntact opens a cache file, whose name is the SHA-256 hash of its content. It returns nil if the
@@ -119,12 +162,13 @@ func openIntact(path string) *os.File {
 	return f
 }
 
-// evictOldest deletes the least recently modified files until dir holds at most maxBytes.
-func evictOldest(dir string, maxBytes int64) {
+// evictOldest deletes the least recently modified files until dir holds at most maxBytes. It skips
+// the files that are being downloaded. The caller must hold s.mu.
+func (s *artifactStore) evictOldest(dir string, maxBytes int64) {
 	entries, _ := os.ReadDir(dir)
 	var files []fs.FileInfo
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil {
+		if info, err := e.Info(); err == nil && s.downloads[strings.TrimSuffix(e.Name(), download.PartialSuffix)] == nil {
 			files = append(files, info)
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/supervise"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -36,10 +35,10 @@ type execPayload struct {
 	// directory is not created.
 	Files   map[string]textOrBase64 `json:"files"`
 	Outputs []string                `json:"outputs"`
-	// Inputs maps file names in that directory to artifact digests. Artifacts lists the files to
-	// upload afterward. Either field also creates the directory.
-	Inputs    map[string]string `json:"inputs"`
-	Artifacts []string          `json:"artifacts"`
+	// Inputs lists the files to download to that directory. Artifacts lists the files to upload
+	// afterward. Either field also creates the directory.
+	Inputs    map[string]execInput `json:"inputs"`
+	Artifacts []string             `json:"artifacts"`
 }
 
 // scalarText is a string that may be written as a JSON number or boolean, as in ["sleep", 5].
@@ -108,17 +107,15 @@ func (p *execPayload) validate() error {
 			return badPayloadError("has the path %q in outputs, which is not inside the program's working directory", name)
 		}
 	}
-	for name, digest := range p.Inputs {
-		if escapesDir(name) || !api.IsDigest(digest) {
-			return badPayloadError("has the invalid entry %q in inputs; map a path inside the program's working directory to an artifact digest", name)
-		}
+	if err := p.validateInputs(); err != nil {
+		return err
 	}
 	if i := slices.IndexFunc(p.Artifacts, escapesDir); i >= 0 {
 		return badPayloadError("has the path %q in artifacts, which is not inside the program's working directory", p.Artifacts[i])
 	}
 	if p.needsWorkdir() && p.Dir != "" && escapesDir(p.Dir) {
-		return badPayloadError("has files or outputs, so \"dir\" must be a relative path inside the program's temporary directory, " +
-			"such as \"src\"")
+		return badPayloadError("has files, outputs, inputs or artifacts, so \"dir\" must be a relative path inside the program's " +
+			"temporary directory, such as \"src\"")
 	}
 	return p.Limits.validate()
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"mime"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -57,15 +58,19 @@ func RegisterHTTP(a *agent.Agent, cfg HTTPConfig) error {
 	if err != nil {
 		return err
 	}
-	h := &httpHandler{largeBodySem: make(chan struct{}, maxConcurrentLargeResponses), transport: &http.Transport{
+	h := &httpHandler{largeBodySem: make(chan struct{}, maxConcurrentLargeResponses), transport: newHTTPTransport(dial)}
+	h.transport.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10} // the default would buffer 4 MiB for each unread response
+	agent.Handle(a, "http", h.run)
+	return nil
+}
+
+func newHTTPTransport(dial *net.Dialer) *http.Transport {
+	return &http.Transport{
 		// Leave Proxy unset. With a proxy, the address filter would see only the proxy's address,
 		// and the proxy could connect to any destination.
 		DialContext: dial.DialContext, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 30 * time.Second, MaxIdleConns: 100,
-		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}, // the default would buffer 4 MiB for each unread response
-	}}
-	agent.Handle(a, "http", h.run)
-	return nil
+	}
 }
 
 type httpHandler struct {
