@@ -35,9 +35,11 @@ type AgentLoad struct {
 	// prefetch, it can exceed the agent's slots.
 	Credit int `json:"credit"`
 	// Backoff is set while the leader limits dispatches to the agent after failed deliveries.
-	Backoff       *AgentBackoff      `json:"backoff,omitempty"`
-	LastHeartbeat job.Time           `json:"last_heartbeat,omitempty,omitzero"`
-	Gauges        map[string]float64 `json:"gauges,omitempty"`
+	Backoff       *AgentBackoff `json:"backoff,omitempty"`
+	LastHeartbeat job.Time      `json:"last_heartbeat,omitempty,omitzero"`
+	// Gauges holds the values from the latest heartbeat. On a node, it is nil only if the current
+	// leader has not received a heartbeat yet.
+	Gauges map[string]float64 `json:"gauges,omitempty"`
 }
 
 // AgentBackoff describes how the leader limits dispatches to an agent that repeatedly failed to
@@ -75,6 +77,7 @@ type AgentStopRequest struct {
 type AgentActionResult struct {
 	Agents  []string `json:"agents" doc:"The IDs of the matching agents."`
 	Changed int64    `json:"changed" doc:"The number of agents that the action changed."`
+	Offline []string `json:"offline,omitempty" doc:"The IDs of the matching agents that are offline. The change is stored for them, but they have not received it."`
 	DryRun  bool     `json:"dry_run,omitempty" doc:"True if this was a dry run and nothing was changed."`
 }
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -43,19 +45,13 @@ func newAgentActionCmd(a *app, spec agentActionCmdSpec) *cobra.Command {
 				s.DryRun = dryRun
 				return a.applyToSelectedAgents(ctx, s, spec.applyToSelected)
 			}
-			for _, id := range args {
+			return a.forEachAgent(args, func(id string) error {
 				ag, err := spec.applyToOne(ctx, c, id)
 				if err != nil {
 					return err
 				}
-				if a.out.JSONMode {
-					if err := a.out.PrintJSON(ag); err != nil {
-						return err
-					}
-				}
-				a.out.PrintfUnlessJSON("agent %s %s\n", ag.ID, spec.resultText(ag))
-			}
-			return nil
+				return a.out.PrintResult(ag, "agent %s %s\n", ag.ID, spec.resultText(ag))
+			})
 		}),
 	}
 	cmd.Flags().StringVar(&selector, "selector", "", selectorFlagHelp)
@@ -64,6 +60,31 @@ func newAgentActionCmd(a *app, spec agentActionCmdSpec) *cobra.Command {
 		spec.addFlags(cmd)
 	}
 	return cmd
+}
+
+// forEachAgent calls do for each agent. It continues if an agent is not found or is in the wrong
+// state, and stops at any other error. If there are several agents, it names all that were not changed.
+func (a *app) forEachAgent(ids []string, do func(id string) error) error {
+	if len(ids) == 1 {
+		return do(ids[0])
+	}
+	var failed []string
+	for i, id := range ids {
+		err := do(id)
+		if e, ok := errors.AsType[*client.Error](err); ok && (e.Kind() == job.NotFound || e.Kind() == job.Conflict) {
+			a.out.StderrPrintf("%s\n", output.Sanitize(e.Message()))
+			failed = append(failed, id)
+		} else if err != nil {
+			if rest := ids[i+1:]; len(rest) > 0 {
+				a.out.StderrPrintf("stopped at agent %s; not attempted: %s\n", id, strings.Join(rest, ", "))
+			}
+			return err
+		}
+	}
+	if len(failed) > 0 {
+		return exit.Failuref("", "%d of %d agents were not changed: %s", len(failed), len(ids), strings.Join(failed, ", "))
+	}
+	return nil
 }
 
 func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgents, apply func(context.Context, *client.SelectedAgents) (*api.AgentActionResult, error)) error {
@@ -79,6 +100,9 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 		a.out.Printf("%s\n", strings.Join(r.Agents, "\n"))
 	default:
 		a.out.Printf("agents matched: %d, changed: %d\n", len(r.Agents), r.Changed)
+	}
+	if len(r.Offline) > 0 {
+		a.out.StderrPrintf("offline: %s\n", strings.Join(r.Offline, ", "))
 	}
 	return nil
 }
@@ -165,10 +189,10 @@ in the meantime.` + extraHelp,
 		},
 		resultText: func(ag *api.Agent) string {
 			switch {
-			case ag.PendingStop != nil && ag.Load != nil && ag.Load.Held > 0:
-				return "will stop when its jobs finish; it has " + textutil.FormatCount(ag.Load.Held, "job") + " left"
 			case ag.PendingStop != nil && ag.Status.Offline():
 				return "is offline and will receive the request when it reconnects"
+			case ag.PendingStop != nil && ag.Load != nil && ag.Load.Held > 0:
+				return "will stop when its jobs finish; it has " + textutil.FormatCount(ag.Load.Held, "job") + " left"
 			case ag.Status == job.AgentLeft:
 				return "has stopped"
 			}
@@ -225,6 +249,14 @@ An offline agent is deleted automatically unless an operator has configured it. 
 agent_retention setting controls how long the agent is kept.`,
 		Example: `  orrery agents rm web-1 web-2`,
 		Args:    requireArgCount(1, -1, "one or more agent IDs"),
-		RunE:    a.runEForEachName("agent %s deleted\n", (*client.Client).DeleteAgent),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return a.forEachAgent(args, func(id string) error {
+				err := c.DeleteAgent(ctx, id)
+				if err == nil {
+					a.out.PrintfUnlessJSON("agent %s deleted\n", id)
+				}
+				return err
+			})
+		}),
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -24,7 +25,8 @@ A drained agent is also cordoned: if it starts again, it receives no jobs until 
 other agents.
 
 --timeout limits how long the agent waits for its running jobs. It does not limit --wait,
-which keeps this command running until the agents have stopped.`)
+which keeps this command running until the agents have stopped. --wait fails if an agent is
+lost before it has stopped, because its jobs may still be running.`)
 	// Remember which agents the selector matched, so that --wait can wait for those agents.
 	// Evaluating the selector again after the drain might give a different result.
 	var selected []string
@@ -72,10 +74,13 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 		if err != nil {
 			return err
 		}
-		left, jobs := countDrainingAgents(slices.DeleteFunc(agents, func(ag api.Agent) bool {
+		left, jobs, failed := countDrainingAgents(slices.DeleteFunc(agents, func(ag api.Agent) bool {
 			_, found := slices.BinarySearch(ids, ag.ID)
 			return !found
 		}))
+		if left == 0 && len(failed) > 0 {
+			return exit.Failuref("check the machines, or list their jobs with `orrery job ls`", "these agents did not finish draining: %s", strings.Join(failed, ", "))
+		}
 		if left == 0 {
 			a.out.PrintfUnlessJSON("all agents are drained\n")
 			return nil
@@ -92,17 +97,24 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 
 // countDrainingAgents returns the number of agents that are draining, and the number of jobs that
 // they hold. A disconnected agent counts, because it runs its jobs until its lease expires.
-func countDrainingAgents(agents []api.Agent) (left, jobs int) {
+// failed describes the agents that are no longer draining but are not known to have stopped.
+func countDrainingAgents(agents []api.Agent) (left, jobs int, failed []string) {
 	for _, ag := range agents {
-		if ag.PendingStop == nil || ag.PendingStop.Action != job.StopDrain || ag.Status == job.AgentLost || ag.Status == job.AgentLeft {
-			continue
-		}
-		left++
-		if ag.Load != nil {
-			jobs += ag.Load.Held
+		switch {
+		case ag.Status == job.AgentLeft:
+		case ag.PendingStop == nil && ag.Cordoned == nil:
+			failed = append(failed, ag.ID+" (uncordoned, which cancels the drain)")
+		case ag.PendingStop == nil: // the agent has stopped and started again
+		case ag.Status == job.AgentLost:
+			failed = append(failed, ag.ID+" (lost; its jobs may still be running)")
+		default:
+			left++
+			if ag.Load != nil {
+				jobs += ag.Load.Held
+			}
 		}
 	}
-	return left, jobs
+	return left, jobs, failed
 }
 
 func newAgentsHistoryCmd(a *app) *cobra.Command {

@@ -168,7 +168,7 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 	if err != nil {
 		return err
 	}
-	printer := callPrinter{app: a, multipleAgents: targetsMultipleAgents(opts), isExec: typ == "exec"}
+	printer := callPrinter{app: a, multipleAgents: targetsMultipleAgents(opts), isExec: typ == "exec", opts: opts}
 	for p, err := range c.Call(ctx, typ, payload, opts) {
 		if err != nil {
 			return err
@@ -192,6 +192,7 @@ type callPrinter struct {
 	app            *app
 	multipleAgents bool
 	isExec         bool // set for the exec command, which streams its output and so does not print the result
+	opts           client.CallOptions
 	failedReplies  []*api.CallReply
 	successCount   int
 	endSummary     api.CallEnd
@@ -265,6 +266,9 @@ func (c *callPrinter) reportFailures() error {
 	for _, t := range c.endSummary.Targets {
 		if status[t.Agent] = t.Status; t.Status == api.TargetUnreachable {
 			hint = "use --offline skip or --offline wait, or remove a retired agent with `orrery agents rm`"
+			if c.opts.Offline == "wait" {
+				hint = "use a longer --timeout or --offline skip, or remove a retired agent with `orrery agents rm`"
+			}
 		}
 	}
 	if !c.app.out.JSONMode {
@@ -281,5 +285,9 @@ func (c *callPrinter) reportFailures() error {
 	if len(c.failedReplies) == 0 && (!c.endSummary.TimedOut() || len(c.endSummary.UnresponsiveAgents) == 0) {
 		return nil
 	}
-	return exit.Failuref(hint, "the call succeeded on %d of %d agents", c.successCount, c.endSummary.CalledAgentCount)
+	result := "succeeded on"
+	if c.opts.FireAndForget {
+		result = "was sent to"
+	}
+	return exit.Failuref(hint, "the call %s %d of %d agents", result, c.successCount, c.endSummary.CalledAgentCount)
 }

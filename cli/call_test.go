@@ -28,3 +28,15 @@ func TestExecNamesOfflineAgents(t *testing.T) {
 		}
 	}
 }
+
+func TestFireAndForgetDoesNotClaimSuccess(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.stubResponse("POST /v1/call/exec", 200, `{"agent":"a1","reply":{"agent":"a1","outcome":"completed"}}
+{"agent":"a2","reply":{"agent":"a2","outcome":"failed","error":{"kind":"agent_not_connected"}}}
+{"end":{"targets":[{"agent":"a1","status":"unknown"},{"agent":"a2","status":"unreachable"}]}}`)
+	code, _, errs := f.runCLI("exec", "--all", "--fire-and-forget", "--offline", "wait", "--", "true")
+	if code != 1 || !strings.Contains(errs, "was sent to 1 of") || strings.Contains(errs, "--offline wait") {
+		t.Errorf("got exit code %d and %q", code, errs)
+	}
+}

@@ -187,8 +187,8 @@ func (a *API) Close() {
 	a.backend.Close()
 }
 
-// MatchingAgentIDs returns the sorted IDs of the registered agents that match a selector.
-func (a *API) MatchingAgentIDs(namespace, selector string) []string {
+// MatchingAgentIDs implements the method of workflow.Env for a namespace.
+func (a *API) MatchingAgentIDs(namespace, selector string) (ids, undecided []string) {
 	return a.agentHandler.MatchingAgentIDs(namespace, selector)
 }
 

@@ -72,7 +72,7 @@ func newCallTestAPIWithMemory(t *testing.T, budget MemoryBudget) *testAPI {
 	a := newTestAPI(t, func(c *Config) { c.Caller, c.MemoryBudget = new(fakeAgentCaller), budget })
 	for id, env := range map[string]string{"a1": "prod", "a2": "prod", "a3": "test"} {
 		var capabilities []job.Capability
-		for _, typ := range []string{"echo", "fail", "late", "parts", "away", "gone", "silent"} {
+		for _, typ := range []string{"echo", "fail", "late", "parts", "away", "gone", "silent", "exec"} {
 			capabilities = append(capabilities, job.Capability{Type: typ})
 		}
 		a.propose(&command.SetAgent{Agent: model.Agent{
@@ -248,7 +248,7 @@ func TestSelectionIncludesDisconnectedAgents(t *testing.T) {
 		}
 		end("a1", job.AgentDisconnected)
 		end("a3", job.AgentLeft)
-		if got := a.MatchingAgentIDs("", ""); !slices.Equal(got, []string{"a1", "a2", "a3"}) {
+		if got, _ := a.MatchingAgentIDs("", ""); !slices.Equal(got, []string{"a1", "a2", "a3"}) {
 			t.Errorf("targets = %v, want every registered agent", got)
 		}
 		if body := string(a.sendRequest("POST", "/v1/call/echo?target=all", `{}`).wantStatus(200).body); !strings.Contains(body, "agent_not_connected") {

@@ -32,7 +32,9 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	}
 	t.auditAgentCounters(a)
 	t.retryRegistration(a, fx)
-	a.gauges = hb.Gauges
+	if a.gauges = hb.Gauges; a.gauges == nil {
+		a.gauges = map[string]float64{} // nil would mean that the agent has not reported yet
+	}
 	t.placement.handleGaugeChange(a)
 	t.sendStopOrderIfDue(a, fx)
 	t.resendTwin(a, fx)

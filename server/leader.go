@@ -113,10 +113,12 @@ func (s *Server) newRunService() (*runs.Service, error) {
 	}
 	return runs.New(withRunsMemoryLimits(s.memoryBudget, runs.Config{
 		Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
-		Definitions:  s.workflowDefinitionCache,
-		Admitter:     s.admitter,
-		DiskLevel:    func() disk.SpaceLevel { return s.raftNode.DiskLevel() },
-		SelectAgents: func(namespace, selector string) []string { return s.httpAPI.MatchingAgentIDs(namespace, selector) },
+		Definitions: s.workflowDefinitionCache,
+		Admitter:    s.admitter,
+		DiskLevel:   func() disk.SpaceLevel { return s.raftNode.DiskLevel() },
+		SelectAgents: func(namespace, selector string) (ids, undecided []string) {
+			return s.httpAPI.MatchingAgentIDs(namespace, selector)
+		},
 		CallAgent: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.httpAPI.ExecuteCallStep(ctx, namespace, c)
 		},

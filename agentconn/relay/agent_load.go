@@ -62,6 +62,7 @@ func (r *Relay) fetchAgentLoads(leader string) map[model.Key]api.AgentLoad {
 }
 
 // serveAgentLoads returns the load of all agents as a gob, because JSON is too slow for 10,000 agents.
+// Gob also preserves the difference between nil gauges, which are not known, and empty gauges.
 func (r *Relay) serveAgentLoads(context.Context, string, []byte) ([]byte, error) {
 	all, ok := r.scheduler.AgentLoads()
 	if !ok {

@@ -143,7 +143,8 @@ func rewriteCELError(message string) string {
 	return message
 }
 
-// collectLabelAndGaugeNames records the labels and gauges that the expression reads.
+// collectLabelAndGaugeNames records the labels and gauges that the expression reads, and the agent
+// IDs that it names.
 //
 // It also returns an error if the expression uses <, <=, > or >= on strings. Those operators
 // compare alphabetically, which gives the wrong order for versions.
@@ -156,6 +157,7 @@ func (s *Selector) collectLabelAndGaugeNames(tree *ast.AST) (err error) {
 		} else if e.Kind() == ast.IdentKind && e.AsIdent() == "gauges" && len(s.gaugeNames) == 0 {
 			s.readsAllGauges = true
 		}
+		s.literalIDs = append(s.literalIDs, literalIDsOf(e)...)
 		for _, o := range tree.GetOverloadIDs(e.ID()) {
 			if slices.Contains([]string{overloads.LessString, overloads.LessEqualsString, overloads.GreaterString, overloads.GreaterEqualsString}, o) {
 				at := tree.SourceInfo().GetStartLocation(e.ID())

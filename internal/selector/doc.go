@@ -11,5 +11,5 @@
 // regardless of that error, as when the other operand of || is true.
 //
 // index_key.go derives keys for looking up candidate agents. mismatch.go explains why agents do not
-// match. version.go compares versions.
+// match. targets.go finds the agents whose match is not known. version.go compares versions.
 package selector

@@ -68,6 +68,8 @@ type Selector struct {
 	// labelNames and gaugeNames are the labels and gauges that the selector reads.
 	labelNames, gaugeNames []string
 	indexKeys              []IndexKey
+	// literalIDs are the agent IDs that the selector names without wildcards.
+	literalIDs []string
 	// readsAllGauges is set if the expression uses the gauges map as a whole, such as in a loop.
 	readsAllGauges bool
 }
@@ -143,14 +145,20 @@ func (s *Selector) Select(ctx context.Context, agents []AgentAttributes) ([]Agen
 		if s.MatchesWithin(a, b) {
 			matches = append(matches, a)
 		}
-		if errors.Is(b.Err(), budget.ErrExceeded) {
-			return nil, job.Errorf(job.Invalid, "invalid_selector", "the selector is too expensive to evaluate for %d agents", len(agents)).
-				WithHint("start the selector with a comparison that excludes most agents, or use fewer loops")
-		} else if b.Err() != nil {
-			return nil, b.Err()
+		if b.Err() != nil {
+			return nil, selectError(b, len(agents))
 		}
 	}
 	return matches, nil
+}
+
+// selectError returns the error of a selection that used the budget b, or nil if it succeeded.
+func selectError(b *budget.Budget, agentCount int) error {
+	if errors.Is(b.Err(), budget.ErrExceeded) {
+		return job.Errorf(job.Invalid, "invalid_selector", "the selector is too expensive to evaluate for %d agents", agentCount).
+			WithHint("start the selector with a comparison that excludes most agents, or use fewer loops")
+	}
+	return b.Err()
 }
 
 // DescribeUnknownNames helps to explain why no agent matches. It looks for a label or gauge that

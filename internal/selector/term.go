@@ -271,6 +271,7 @@ func (s *Selector) parseShortForm() error {
 		default:
 		}
 		s.shortFormTerms = append(s.shortFormTerms, t)
+		s.literalIDs = append(s.literalIDs, t.literalIDs()...)
 		if k, ok := t.indexKey(); ok {
 			s.indexKeys = append(s.indexKeys, k)
 		}

@@ -34,8 +34,8 @@ func (emptyEnv) LastEvent() job.EventID                                       { 
 func (emptyEnv) NewSeed() []byte                                              { return nil }
 func (e emptyEnv) Now() job.Time                                              { return e.now }
 
-func (emptyEnv) Item(string, int64) *model.RunItem { return nil }
-func (emptyEnv) MatchingAgentIDs(string) []string  { return nil }
+func (emptyEnv) Item(string, int64) *model.RunItem       { return nil }
+func (emptyEnv) MatchingAgentIDs(string) (_, _ []string) { return nil, nil }
 
 func (emptyEnv) Agent(string) *model.Agent      { return nil }
 func (emptyEnv) LoopCache() *workflow.LoopCache { return nil }

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // A step with an "agents" field is a loop whose items, called targets, are agent IDs. It differs
@@ -58,27 +59,37 @@ func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
 	return nil
 }
 
-// selectAgents returns the registered agents that match the selectors of s, sorted by ID.
+// selectAgents returns the agents that match the selectors of s, sorted by ID. It fails if the match
+// of any agent is not known.
 func (ev *evaluator) selectAgents(s *step) ([]*model.Agent, *evalError) {
-	ids, text, evalErr := ev.matchAgents(s, s.loop.agentSelector, "agents")
+	match, evalErr := ev.matchAgents(s, s.loop.agentSelector, "agents")
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	description, eligible := fmt.Sprintf("the selector %q", text), ids
+	description, requires := fmt.Sprintf("the selector %q", match.text), match
 	if s.loop.requires != nil {
-		if eligible, text, evalErr = ev.matchAgents(s, s.loop.requires, "requires"); evalErr != nil {
+		if requires, evalErr = ev.matchAgents(s, s.loop.requires, "requires"); evalErr != nil {
 			return nil, evalErr
 		}
-		description = fmt.Sprintf("both %s and the requires option %q", description, text)
+		description = fmt.Sprintf("both %s and the requires option %q", description, requires.text)
 	}
 	var agents []*model.Agent
-	for _, id := range ids {
-		if _, found := slices.BinarySearch(eligible, id); !found {
-			continue
-		}
-		if a := ev.env.Agent(id); a != nil {
+	var undecided []string
+	for _, id := range slices.Concat(match.ids, match.undecided) {
+		switch a := ev.env.Agent(id); {
+		case a != nil && !containsSorted(requires.ids, id) && !containsSorted(requires.undecided, id):
+		case containsSorted(match.undecided, id), a != nil && containsSorted(requires.undecided, id):
+			undecided = append(undecided, id)
+		case a == nil: // if it registers, its jobs still have the requires option
+			agents = append(agents, unregisteredAgent(id))
+		default:
 			agents = append(agents, a)
 		}
+	}
+	if len(undecided) > 0 {
+		return nil, &evalError{kind: "selector_undecided", message: fmt.Sprintf(
+			"cannot determine whether these agents match %s, because their gauges are not known or they are not registered: %s; "+
+				"retry when they are connected, or exclude them with id!=ID", description, textutil.ListNames(undecided))}
 	}
 	if len(agents) == 0 {
 		return nil, &evalError{kind: "no_agents", message: "no agent matches " + description}
@@ -86,23 +97,37 @@ func (ev *evaluator) selectAgents(s *step) ([]*model.Agent, *evalError) {
 	return agents, nil
 }
 
-// matchAgents evaluates the selector in the named field of a step. It returns the sorted IDs of the
-// matching agents and the text of the selector.
-func (ev *evaluator) matchAgents(s *step, t *template, field string) (ids []string, text string, evalErr *evalError) {
-	if text, evalErr = renderSelector(t, ev.scopeFor(s), field); evalErr != nil {
-		return nil, "", evalErr
+func containsSorted(ids []string, id string) bool {
+	_, found := slices.BinarySearch(ids, id)
+	return found
+}
+
+// unregisteredAgent returns an offline agent that represents an unregistered ID in a plan.
+func unregisteredAgent(id string) *model.Agent { return &model.Agent{ID: id, Status: job.AgentLost} }
+
+// agentMatch holds the text of a selector and the sorted results of Env.MatchingAgentIDs.
+type agentMatch struct {
+	text           string
+	ids, undecided []string
+}
+
+// matchAgents evaluates the selector in the named field of a step.
+func (ev *evaluator) matchAgents(s *step, t *template, field string) (agentMatch, *evalError) {
+	text, evalErr := renderSelector(t, ev.scopeFor(s), field)
+	if evalErr != nil {
+		return agentMatch{}, evalErr
 	}
 	if len(text) > selector.MaxSelectorBytes {
-		return nil, "", evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
+		return agentMatch{}, evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
 	}
-	ids = slices.Sorted(slices.Values(ev.env.MatchingAgentIDs(text)))
+	ids, undecided := ev.env.MatchingAgentIDs(text)
 	if len(ids) == 0 && inlineBudget(ev.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway
 		if _, err := selector.Parse(text); err != nil {
-			return nil, "", evalErrorf("the selector %q %v", text, err)
+			return agentMatch{}, evalErrorf("the selector %q %v", text, err)
 		}
 	}
 	ev.transitionBudget.Spend(yieldAfterCost / 4) // charge for matching the selector against every agent
-	return ids, text, nil
+	return agentMatch{text: text, ids: slices.Sorted(slices.Values(ids)), undecided: undecided}, nil
 }
 
 // runsPerAgent reports whether the items of s are agents. It is also true for the compensation of
@@ -326,7 +351,7 @@ func offlineItemState(r *model.Rollout) job.RunStepState {
 }
 
 func offlineError(id string, a *model.Agent) *job.RunError {
-	text := "the agent is no longer registered"
+	text := "the agent is not registered"
 	if a != nil && a.Status == job.AgentLeft {
 		text = "the agent has shut down"
 	} else if a != nil {

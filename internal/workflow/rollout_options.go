@@ -262,7 +262,8 @@ func spreadAcross(label string, agents []*model.Agent) []*model.Agent {
 // their batches. options is the JSON form of the "agents" field; "match" and "between" are ignored.
 // A target is pending if it would start, and otherwise has the state that the "offline" option gives it.
 // If the step would fail at the start because of unreachable targets, the other targets are skipped.
-func PlanRollout(options job.JSON, agents []*model.Agent) ([]api.RolloutTarget, error) {
+// unregistered holds the IDs that the selector names but that are not registered.
+func PlanRollout(options job.JSON, agents []*model.Agent, unregistered ...string) ([]api.RolloutTarget, error) {
 	o := defaultRolloutOptions()
 	for _, name := range rolloutOptionNames {
 		if value, ok := jsonField(options, name); ok {
@@ -271,12 +272,18 @@ func PlanRollout(options job.JSON, agents []*model.Agent) ([]api.RolloutTarget, 
 			}
 		}
 	}
+	for _, id := range unregistered {
+		agents = append(slices.Clip(agents), unregisteredAgent(id))
+	}
 	chosen, r := o.plan(slices.SortedFunc(slices.Values(agents), func(a, b *model.Agent) int { return cmp.Compare(a.ID, b.ID) }))
 	targets := make([]api.RolloutTarget, len(chosen))
 	var offline int64
 	for i, a := range chosen {
 		if targets[i] = (api.RolloutTarget{Agent: a.ID, State: api.TargetPending}); !canStartOn(r, a) {
 			row := model.RunItem{State: offlineItemState(r), Error: offlineError(a.ID, a)}
+			if slices.Contains(unregistered, a.ID) {
+				row.Error = offlineError(a.ID, nil)
+			}
 			targets[i].State, targets[i].Error = targetState(&row, false), row.Error
 			offline++
 		} else if r.Offline == failOffline && offline > r.ToleratedUnreachable && !r.PauseOverBudget { // offline agents come first

@@ -128,7 +128,7 @@ steps:
 		id := h.startRun("{}")
 		synctest.Wait()
 		agents := h.service.SelectAgents
-		h.service.SelectAgents = func(string, string) []string { panic("bug") }
+		h.service.SelectAgents = func(string, string) (_, _ []string) { panic("bug") }
 		signal := &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go"}}
 		h.MustApply(signal)
 		time.Sleep(maxConsecutivePanics * runRetryDelay)
@@ -185,7 +185,7 @@ func TestRunOfAnIncompatibleEngineIsAbortedAndCannotBeRetried(t *testing.T) {
 func TestRunAbortedBeforeItsFirstTransitionCanBeRetried(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{agents: env=prod, job: one}]}", false, func(h *harness) {
 		agents := h.service.SelectAgents
-		h.service.SelectAgents = func(string, string) []string { panic("bug") }
+		h.service.SelectAgents = func(string, string) (_, _ []string) { panic("bug") }
 		id := h.startRun("{}")
 		time.Sleep(maxConsecutivePanics * runRetryDelay)
 		h.executeJobsAndWantOutcome(id, job.RunFailed, "internal error")

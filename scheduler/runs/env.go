@@ -204,13 +204,13 @@ func (e *runEnv) Agent(id string) *model.Agent {
 }
 
 // MatchingAgentIDs implements workflow.Env.
-func (e *runEnv) MatchingAgentIDs(selector string) []string {
+func (e *runEnv) MatchingAgentIDs(selector string) (ids, undecided []string) {
 	if e.memoryOnly {
 		e.recordFirstErr(errNeedsStorage) // evaluating the selector for every agent is too slow for Prepare
-		return nil
+		return nil, nil
 	}
 	if e.term.SelectAgents == nil {
-		return nil
+		return nil, nil
 	}
 	return e.term.SelectAgents(e.run.Namespace, selector)
 }

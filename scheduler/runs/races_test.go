@@ -104,11 +104,11 @@ func TestRunIsRequeuedAfterError(t *testing.T) {
 	runTestOnce(t, "workflow: w\nsteps: [{id: a, job: one, agents: {match: x=y}}]\n", false, func(h *harness) {
 		h.stopTerm()
 		asked := 0
-		s := New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions, SelectAgents: func(string, string) []string {
+		s := New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions, SelectAgents: func(string, string) (_, _ []string) {
 			if asked++; asked == 1 {
 				panic("injected panic")
 			}
-			return []string{"a"}
+			return []string{"a"}, nil
 		}})
 		h.stopTerm = h.StartLeaderService(s.Lead)
 		id := h.startRun("{}")

@@ -79,7 +79,7 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 		// instead. The step must then use ["a"], not the cached list.
 		agents := []string{strings.Repeat("x", minCachedListBytes)}
 		h.MustApply(&command.SetAgent{Agent: model.Agent{ID: agents[0], Status: job.AgentReady}})
-		h.service.SelectAgents = func(string, string) []string { return agents }
+		h.service.SelectAgents = func(string, string) (_, _ []string) { return agents, nil }
 		h.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.AdvanceRun); ok && agents[0] != "a" {
 				agents = []string{"a"}

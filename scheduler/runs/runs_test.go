@@ -72,8 +72,8 @@ func runTestOnce(t *testing.T, source string, prepared bool, f func(h *harness))
 }
 
 func (h *harness) startTerm() {
-	s := New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions, SelectAgents: func(string, string) []string {
-		return []string{"a"}
+	s := New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions, SelectAgents: func(string, string) (_, _ []string) {
+		return []string{"a"}, nil
 	}})
 	if h.configure != nil {
 		h.configure(&s.Config)

@@ -32,9 +32,9 @@ type Config struct {
 	// Admitter validates the jobs that steps create and prepares them for submission. If it is nil,
 	// New creates one.
 	Admitter *admission.Admitter
-	// SelectAgents returns the IDs of the registered agents that match a selector, including offline
-	// agents. If it is nil, no agent matches.
-	SelectAgents func(namespace, selector string) []string
+	// SelectAgents implements workflow.Env.MatchingAgentIDs for a namespace. If it is nil, no agent
+	// matches.
+	SelectAgents func(namespace, selector string) (ids, undecided []string)
 	// CallAgent executes a call step. If it is nil, all call steps fail.
 	CallAgent func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError)
 	// SendNotification sends the HTTP request of a notify step. If it is nil, all notify steps

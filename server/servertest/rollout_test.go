@@ -308,3 +308,36 @@ func TestRolloutWaitsForAgentThatIsNoLongerRegistered(t *testing.T) {
 	f.connect("a2")
 	f.want(id, job.RunCompleted, "a2:2:succeeded a1:1:succeeded", "x@a1", "x@a2")
 }
+
+func TestRolloutReportsUnregisteredAgent(t *testing.T) {
+	f := startFleet(t, "a1")
+	const step = "steps: [{id: s, job: do, with: x, agents: {match: 'id=a1|b1', offline: %s}}]"
+	f.want(f.start("skip", fmt.Sprintf(step, "skip")), job.RunCompleted, "b1:0:skipped a1:1:succeeded", "x@a1")
+	id := f.start("wait", fmt.Sprintf(step, "wait"))
+	f.await("b1 is waiting", func() bool {
+		list, err := f.RunTargets(t.Context(), id, "")
+		return err == nil && len(list.Targets) == 2 && list.Targets[1].State == api.TargetSucceeded
+	})
+	f.connect("b1")
+	f.want(id, job.RunCompleted, "b1:2:succeeded a1:1:succeeded", "x@a1", "x@b1")
+}
+
+func TestRolloutFailsIfGaugesAreUnknown(t *testing.T) {
+	f := startFleet(t, "a1", "b1")
+	f.disconnect("b1")
+	f.await("a1 has sent a heartbeat", func() bool {
+		_, err := f.AgentsMatching("id=a1,!gauges.x").Uncordon(t.Context())
+		return err == nil
+	})
+	id := f.start("both", "steps: [{id: s, job: do, with: x, agents: '!gauges.x'}]")
+	var r *api.Run
+	f.await("the run has ended", func() bool {
+		var err error
+		r, err = f.GetRun(t.Context(), id)
+		return err == nil && r.State.Ended()
+	})
+	if r.Error == nil || r.Error.Kind != "selector_undecided" || !strings.Contains(r.Error.Message, "b1") {
+		t.Fatalf("got the error %+v, want selector_undecided for b1", r.Error)
+	}
+	f.want(f.start("one", "steps: [{id: s, job: do, with: x, agents: 'zone=a,!gauges.x'}]"), job.RunCompleted, "a1:1:succeeded", "x@a1")
+}

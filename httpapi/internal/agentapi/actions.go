@@ -1,6 +1,7 @@
 package agentapi
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -55,8 +56,10 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 			r.CurlExample = `-X POST ` + r.CurlExample
 		}
 		all = append(all, r)
+		r.ErrorStatuses = []int{http.StatusNotFound, http.StatusConflict}
 		r.OperationID, r.Path, r.Summary = id+"s", "/v1/agents"+verb, bulkSummary
 		r.Description = "Applies to every agent that matches the selector. Use id=* to match all agents. " +
+			"Returns 404 if the selector names an ID that is not registered, and 409 or 503 if it cannot be determined whether an agent matches. " +
 			"Agents are updated in batches of up to 1,000, and each batch is atomic. " + baseDoc
 		r.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Return the matching agents without changing them."}, rest.RequestIDParam()}
 		r.SuccessResponses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The matching agents and the number that changed.", JSONBodyType: reflect.TypeFor[api.AgentActionResult]()}}
@@ -227,15 +230,28 @@ func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int
 		if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
 			return err
 		}
-		agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(response.Namespace))
+		targets, err := h.SelectTargets(r.Context(), response.Namespace, s)
 		if err != nil {
 			return err
 		}
+		incomplete := UndecidedError(targets)
+		if len(targets.Unregistered) > 0 {
+			incomplete = UnregisteredError("agent_not_found", targets.Unregistered)
+		}
+		if incomplete != nil {
+			// A resent request that has already finished must still succeed.
+			if _, finished, err := h.Backend.RecordedResult(response, r, 0); err != nil || !finished {
+				return cmp.Or(err, incomplete)
+			}
+		}
 		result := &api.AgentActionResult{Agents: []string{}, DryRun: dryRun}
 		var keys []string
-		for _, a := range agents {
+		for _, a := range targets.Matching {
 			result.Agents = append(result.Agents, a.ID)
 			keys = append(keys, string(a.Key()))
+			if a.Status.Offline() {
+				result.Offline = append(result.Offline, a.ID)
+			}
 		}
 		if dryRun {
 			return response.WriteJSON(http.StatusOK, result)

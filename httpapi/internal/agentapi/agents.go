@@ -154,7 +154,7 @@ func (h *Handler) listAgents(response *rest.Response, r *http.Request, q *rest.Q
 	}
 	list, all := api.AgentList{Agents: []api.Agent{}}, h.Backend.AgentsInNamespace(response.Namespace)
 	newest := newestHandlerVersions(all)
-	selected, err := h.SelectAgents(r.Context(), s, all)
+	selected, err := h.filterAgents(r.Context(), s, all)
 	if err != nil {
 		return err
 	}

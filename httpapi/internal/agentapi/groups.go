@@ -40,7 +40,7 @@ func (h *Handler) groupAgents(response *rest.Response, r *http.Request, q *rest.
 	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(response.Namespace))
+	agents, err := h.filterAgents(r.Context(), s, h.Backend.AgentsInNamespace(response.Namespace))
 	if err != nil {
 		return err
 	}

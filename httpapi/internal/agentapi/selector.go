@@ -40,8 +40,9 @@ func (h *Handler) selectorInput(s *selector.Selector, agent *model.Agent) select
 	return a
 }
 
-// SelectAgents returns the agents that match s.
-func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents []*model.Agent) ([]*model.Agent, error) {
+// filterAgents returns the agents that match s by their last known gauges. It is for listings. An
+// operation that acts on agents must use SelectTargets.
+func (h *Handler) filterAgents(ctx context.Context, s *selector.Selector, agents []*model.Agent) ([]*model.Agent, error) {
 	if s == nil {
 		return agents, nil
 	}
@@ -55,6 +56,44 @@ func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents
 		selected[i] = x.Agent
 	}
 	return selected, err
+}
+
+// SelectTargets evaluates s for an operation that acts on agents. The gauges of an offline agent
+// count as unknown.
+func (h *Handler) SelectTargets(ctx context.Context, namespace string, s *selector.Selector) (selector.Targets, error) {
+	agents := h.Backend.AgentsInNamespace(namespace)
+	if s == nil {
+		return selector.Targets{Matching: agents}, nil
+	}
+	known := make([]selector.AgentAttributes, len(agents))
+	for i, a := range agents {
+		if known[i].Agent = a; !a.Status.Offline() {
+			known[i] = h.selectorInput(s, a)
+		}
+	}
+	return s.SelectTargets(ctx, known)
+}
+
+// UndecidedError returns an error that names the agents whose match is not known, or nil if there
+// are none. The error is retryable if all of them are connected.
+func UndecidedError(t selector.Targets) error {
+	ids := t.UndecidedIDs()
+	if len(ids) == 0 {
+		return nil
+	}
+	kind, reason, hint := job.Unavailable, "their gauges are not known yet", "retry when the cluster has a leader and the agents have sent a heartbeat"
+	if len(t.UndecidedUnregistered) > 0 || slices.ContainsFunc(t.Undecided, func(a *model.Agent) bool { return a.Status.Offline() }) {
+		kind, reason = job.Conflict, "they are offline or not registered"
+		hint = "connect the agents, or exclude them with id!=ID; to compare a label instead of a gauge, write labels.NAME"
+	}
+	return job.Errorf(kind, "selector_undecided", "cannot determine whether these agents match the selector, because %s: %s", reason, textutil.ListNames(ids)).
+		WithHint("%s", hint)
+}
+
+// UnregisteredError returns an error with the given code that names the agents in ids.
+func UnregisteredError(code string, ids []string) error {
+	return job.Errorf(job.NotFound, code, "the selector names agents that are not registered: %s", textutil.ListNames(ids)).
+		WithHint("correct or remove these IDs; list agents with GET /v1/agents")
 }
 
 // NoAgentForCallError returns an error that explains why none of the agents can accept a call of
@@ -90,21 +129,22 @@ func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *select
 		WithHint("list agents and their job types with GET /v1/agents")
 }
 
-// MatchingAgentIDs returns the sorted IDs of the registered agents that match the selector text,
-// including offline agents.
-func (h *Handler) MatchingAgentIDs(namespace, text string) []string {
+// MatchingAgentIDs implements the method of workflow.Env for a namespace.
+func (h *Handler) MatchingAgentIDs(namespace, text string) (ids, undecided []string) {
 	s, err := selector.Parse(text)
 	if err != nil {
-		return nil // not expected, because the selector was validated when the workflow was saved
+		return nil, nil // not expected, because the selector was validated when the workflow was saved
 	}
-	// SelectAgents returns an error if the selector is too expensive to evaluate. Ignoring the
-	// error is safe: no agents are selected in that case, and a workflow step fails when it selects
-	// no agents.
-	agents, _ := h.SelectAgents(context.Background(), s, h.Backend.AgentsInNamespace(namespace))
-	var ids []string
-	for _, a := range agents {
+	// SelectTargets returns an error if the selector is too expensive to evaluate. A workflow step
+	// fails when it selects no agents.
+	t, err := h.SelectTargets(context.Background(), namespace, s)
+	if err != nil {
+		return nil, nil
+	}
+	ids = t.Unregistered
+	for _, a := range t.Matching {
 		ids = append(ids, a.ID)
 	}
 	slices.Sort(ids)
-	return ids
+	return ids, t.UndecidedIDs()
 }

@@ -80,7 +80,7 @@ func (h *Handler) twinRoutes() []rest.Route {
 			Params:          []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Return the matching agents without changing their twins."}, rest.RequestIDParam()},
 			RequestBodyType: reflect.TypeFor[twinStateSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The matching agents and the number of twins that changed.", JSONBodyType: reflect.TypeFor[api.AgentActionResult]()}},
-			ErrorStatuses:    []int{http.StatusUnsupportedMediaType},
+			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType},
 			CurlExample:      `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
 			Handle:           h.bulkAgentActionHandler(h.decodeDesiredStatePatch, MaxTwinsPerCommand),
 		},

@@ -165,7 +165,12 @@ type activeCall struct {
 	spareAgents []*model.Agent
 	// skippedTargets are the matching agents that are reported without being called.
 	skippedTargets []api.CallTarget
-	offline        offlinePolicy
+	// undecidedIDs are the targets that may or may not match the selector. They are reported like
+	// offline agents, but are never called.
+	undecidedIDs []string
+	// unregisteredIDs are the agents that the selector names but that are not registered.
+	unregisteredIDs []string
+	offline         offlinePolicy
 }
 
 // readCallRequest parses and validates the query parameters and the payload. It is used by both

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash/crc32"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // parsePlacement parses the placement parameter. It returns nil if the parameter is absent.
@@ -64,6 +66,30 @@ func (h *Handler) sortByPlacement(agents []*model.Agent, p *model.Placement, n i
 		}
 	}
 	slices.SortStableFunc(agents, func(a, b *model.Agent) int { return cmp.Compare(ranks[a], ranks[b]) })
+}
+
+// checkPlacementGauge returns an error if p ranks agents by a gauge that no ready agent reports. It
+// returns nil if the gauges of any ready agent are not known.
+func (h *Handler) checkPlacementGauge(agents []*model.Agent, p *model.Placement) error {
+	if p == nil || p.Strategy != model.Lowest && p.Strategy != model.Highest {
+		return nil
+	}
+	var reported map[string]float64
+	for _, a := range agents {
+		if a.Status != job.AgentReady {
+			continue
+		}
+		load, _ := h.AgentHandler.Scheduler.AgentLoad(a.Key())
+		if _, ok := load.Gauges[p.Argument]; ok || load.Gauges == nil {
+			return nil
+		}
+		reported = load.Gauges
+	}
+	if reported == nil {
+		return nil
+	}
+	return job.Errorf(job.NotFound, "no_agent", "no matching agent reports the gauge %q%s", p.Argument, textutil.DidYouMean(p.Argument, slices.Sorted(maps.Keys(reported)))).
+		WithHint("list agents and their gauges with GET /v1/agents")
 }
 
 // rankByLoad ranks an agent by its jobs or gauges. Lower ranks are preferred.

@@ -1,11 +1,13 @@
 package callapi
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // callReport collects the status of each target agent of a call.
@@ -28,26 +30,43 @@ func (r *callReport) addReply(reply *api.CallReply) (offline bool) {
 		t.Status = api.TargetSucceeded
 	case reply.Error == nil:
 	case offlineReasons[reply.Error.Kind] != "":
-		t.Status, t.Reason, offline = api.TargetUnreachable, offlineReasons[reply.Error.Kind], true
-		if r.call.offline == offlineSkip {
-			t.Status = api.TargetSkipped
-		}
-		r.offlineReplies = append(r.offlineReplies, reply)
+		t.Reason = offlineReasons[reply.Error.Kind]
+		r.addOffline(t, reply)
+		return true
 	case slices.Contains([]string{"agent_gone", "link_broken", "memory_full"}, reply.Error.Kind):
 		t.Status, t.Reason = api.TargetUnknown, "the reply was lost"
 	}
 	r.targets = append(r.targets, t)
-	return offline
+	return false
+}
+
+// addOffline records a target whose handler did not start, as unreachable or skipped.
+func (r *callReport) addOffline(t api.CallTarget, reply *api.CallReply) {
+	if t.Status = api.TargetUnreachable; r.call.offline == offlineSkip {
+		t.Status = api.TargetSkipped
+	}
+	if slices.Contains(r.call.unregisteredIDs, t.Agent) {
+		t.Reason = "not registered"
+	}
+	r.targets, r.offlineReplies = append(r.targets, t), append(r.offlineReplies, reply)
+}
+
+// addUndecided records the targets that were not called because their match is not known.
+func (r *callReport) addUndecided() {
+	for _, id := range r.call.undecidedIDs {
+		failure := &wire.Failure{Kind: "selector_undecided", Message: fmt.Sprintf("cannot determine whether agent %q matches the selector", id)}
+		r.addOffline(api.CallTarget{Agent: id, Reason: "its gauges are not known"}, &api.CallReply{Agent: id, Outcome: job.OutcomeFailed.String(), Error: failure.Public()})
+	}
 }
 
 // end returns the summary of the call, with the reason all_replied.
 func (r *callReport) end() api.CallEnd {
 	c := r.call
-	end := api.CallEnd{Reason: "all_replied", CalledAgentCount: len(c.targetAgents), Targets: slices.Concat(r.targets, c.skippedTargets)}
+	end := api.CallEnd{Reason: "all_replied", CalledAgentCount: len(c.targetAgents) + len(c.undecidedIDs), Targets: slices.Concat(r.targets, c.skippedTargets)}
 	if c.offline == offlineSkip {
 		end.CalledAgentCount -= len(r.offlineReplies)
 	}
-	if len(r.targets) < len(c.targetAgents) {
+	if len(r.targets) < len(c.targetAgents)+len(c.undecidedIDs) {
 		replied := make(map[string]bool, len(r.targets))
 		for _, t := range r.targets {
 			replied[t.Agent] = true

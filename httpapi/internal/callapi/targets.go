@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // chooseTargetsFromQuery sets the agents of c from the selector, target and placement parameters.
@@ -26,53 +27,75 @@ func (h *Handler) chooseTargetsFromQuery(ctx context.Context, namespace string, 
 	if all && placement != nil {
 		q.AddErrorf("invalid_value", "placement", "has no effect on a call to all agents; set target to the number of agents to choose")
 	}
-	candidates, withoutHandler, err := h.callCandidates(ctx, namespace, typ, s, one && c.offline == offlineFail)
-	n := parseTargetCount(q, target, len(candidates))
+	found, err := h.callCandidates(ctx, namespace, typ, s, one && c.offline == offlineFail, c.offline == offlineWait)
+	candidates := found.Matching
+	n := parseTargetCount(q, target, len(candidates)+len(found.Unregistered)+len(found.UndecidedIDs()))
 	if err := cmp.Or(q.Err(), err); err != nil {
 		return err
 	}
 	if all {
-		for _, a := range withoutHandler {
+		for _, a := range found.withoutHandler {
 			c.skippedTargets = append(c.skippedTargets, api.CallTarget{Agent: a.ID, Status: api.TargetSkipped, Reason: "no handler for " + typ})
 		}
 	} else {
+		if err := h.checkPlacementGauge(candidates, placement); err != nil {
+			return err
+		}
 		h.sortByPlacement(candidates, placement, n)
 	}
-	c.chooseTargets(candidates, n)
+	for _, id := range found.Unregistered {
+		candidates = append(candidates, &model.Agent{Namespace: namespace, ID: id, Status: job.AgentLost})
+	}
+	c.unregisteredIDs = slices.Concat(found.Unregistered, found.UndecidedUnregistered)
+	c.undecidedIDs = found.UndecidedIDs()[:max(0, n-len(candidates))]
+	c.chooseTargets(candidates, min(n, len(candidates)))
 	return nil
 }
 
-// callCandidates returns the registered agents that match s, divided by whether they handle the
-// given type. If availableOnly is set, the candidates exclude agents that are draining or are not
-// expected to reconnect. It returns an error if there are no candidates.
-func (h *Handler) callCandidates(ctx context.Context, namespace, typ string, s *selector.Selector, availableOnly bool) (candidates, withoutHandler []*model.Agent, _ error) {
-	all := h.Backend.AgentsInNamespace(namespace)
-	matches, err := h.AgentHandler.SelectAgents(ctx, s, all)
+// candidateSet is the result of a call's selector. Its Matching and Undecided fields hold only agents
+// that handle the call's type.
+type candidateSet struct {
+	selector.Targets
+	withoutHandler []*model.Agent
+}
+
+// callCandidates evaluates s for a call of the given type. If availableOnly is set, it excludes agents
+// that are draining or are not expected to reconnect. It returns an error if no registered agent is
+// known to qualify, unless the call waits and s names an agent that could still register.
+func (h *Handler) callCandidates(ctx context.Context, namespace, typ string, s *selector.Selector, availableOnly, waits bool) (candidateSet, error) {
+	targets, err := h.AgentHandler.SelectTargets(ctx, namespace, s)
 	if err != nil {
-		return nil, nil, err
+		return candidateSet{}, err
 	}
+	found := candidateSet{Targets: targets}
 	var unavailable []string
-	for _, a := range matches {
-		switch {
-		case !slices.ContainsFunc(a.Capabilities, func(has job.Capability) bool { return has.Type == typ }):
-			withoutHandler = append(withoutHandler, a)
-		case availableOnly && !a.Available():
-			unavailable = append(unavailable, a.ID)
-		default:
-			candidates = append(candidates, a)
+	filter := func(agents []*model.Agent) (usable []*model.Agent) {
+		for _, a := range agents {
+			switch {
+			case !slices.ContainsFunc(a.Capabilities, func(has job.Capability) bool { return has.Type == typ }):
+				found.withoutHandler = append(found.withoutHandler, a)
+			case availableOnly && !a.Available():
+				unavailable = append(unavailable, a.ID)
+			default:
+				usable = append(usable, a)
+			}
 		}
+		return usable
 	}
-	switch {
-	case len(candidates) > 0:
-		return candidates, withoutHandler, nil
+	found.Matching = filter(targets.Matching)
+	found.Undecided = filter(targets.Undecided)
+	switch missing := slices.Concat(found.Unregistered, found.UndecidedUnregistered); {
+	case len(found.Matching) > 0, waits && len(found.Unregistered) > 0:
+		return found, nil
+	case len(found.Undecided) > 0:
+		return found, agentapi.UndecidedError(selector.Targets{Undecided: found.Undecided})
+	case len(missing) > 0:
+		return found, agentapi.UnregisteredError("no_agent", missing)
 	case len(unavailable) == 0:
-		return nil, nil, h.AgentHandler.NoAgentForCallError(ctx, typ, s, all)
+		return found, h.AgentHandler.NoAgentForCallError(ctx, typ, s, h.Backend.AgentsInNamespace(namespace))
 	}
-	const maxNames = 10
-	if slices.Sort(unavailable); len(unavailable) > maxNames {
-		unavailable = append(unavailable[:maxNames], "...")
-	}
-	return nil, nil, job.Errorf(job.NotFound, "no_agent", "every matching agent that handles job type %q is offline or draining: %s", typ, strings.Join(unavailable, ", ")).
+	slices.Sort(unavailable)
+	return found, job.Errorf(job.NotFound, "no_agent", "every matching agent that handles job type %q is offline or draining: %s", typ, textutil.ListNames(unavailable)).
 		WithHint("list agents and their states with GET /v1/agents")
 }
 

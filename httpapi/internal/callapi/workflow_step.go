@@ -17,6 +17,9 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
+// retryableCallKinds are the kinds of temporary errors after which no handler has started.
+var retryableCallKinds = []string{"agent_not_connected", "agent_busy", "too_many_streams", "node_unreachable", "selector_undecided"}
+
 // ExecuteCallStep executes a workflow step that calls an agent. If the call is rejected because the
 // agents are reconnecting, or because they or their nodes are too busy, ExecuteCallStep retries
 // until the step's timeout. Retrying is safe, because a rejected call never reached a handler.
@@ -24,7 +27,7 @@ func (h *Handler) ExecuteCallStep(ctx context.Context, namespace string, step *w
 	deadline := time.Now().Add(step.Timeout.Duration())
 	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
 		output, failed := h.tryCallStep(ctx, namespace, step)
-		if failed == nil || !slices.Contains([]string{"agent_not_connected", "agent_busy", "too_many_streams"}, failed.Kind) || time.Until(deadline) < backoff {
+		if failed == nil || !slices.Contains(retryableCallKinds, failed.Kind) || time.Until(deadline) < backoff {
 			return output, failed
 		}
 		if !ctxutil.Sleep(ctx, backoff/2+rand.N(backoff/2)) {
@@ -43,13 +46,13 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	if err := h.admitCallPayload(namespace, &call); err != nil {
 		return nil, toRunError(err)
 	}
-	candidates, _, err := h.callCandidates(ctx, namespace, step.Type, s, true)
+	found, err := h.callCandidates(ctx, namespace, step.Type, s, true, false)
 	if err != nil {
 		return nil, toRunError(err)
 	}
 	c := &activeCall{callMessage: call, timeout: step.Timeout.Duration()}
-	shuffle(candidates)
-	c.chooseTargets(candidates, 1)
+	shuffle(found.Matching)
+	c.chooseTargets(found.Matching, 1)
 	if a := c.targetAgents[0]; a.Status.Offline() {
 		return nil, &job.RunError{Kind: "agent_not_connected", Message: fmt.Sprintf("agent %q is not connected", a.ID)}
 	}

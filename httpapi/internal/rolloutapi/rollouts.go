@@ -97,11 +97,11 @@ func (h *Handler) plan(ctx context.Context, response *rest.Response, req *reques
 	if err := h.checkWorkflows(ctx, response, req); err != nil {
 		return nil, err
 	}
-	agents, err := h.AgentHandler.SelectAgents(ctx, req.selector, h.Backend.AgentsInNamespace(response.Namespace))
-	if err != nil {
+	selected, err := h.AgentHandler.SelectTargets(ctx, response.Namespace, req.selector)
+	if err := cmp.Or(err, agentapi.UndecidedError(selected)); err != nil {
 		return nil, err
 	}
-	if len(agents) == 0 {
+	if len(selected.Matching) == 0 && (len(selected.Unregistered) == 0 || req.Agents.Offline != "wait") {
 		return nil, job.Errorf(job.NotFound, "no_agent", "no registered agent matches the selector %.200q", req.Agents.Match).
 			WithHint("list agents and their labels with GET /v1/agents")
 	}
@@ -109,16 +109,16 @@ func (h *Handler) plan(ctx context.Context, response *rest.Response, req *reques
 	if err != nil {
 		return nil, fmt.Errorf("encode the rollout's options: %w", err)
 	}
-	targets, err := workflow.PlanRollout(options, agents)
+	targets, err := workflow.PlanRollout(options, selected.Matching, selected.Unregistered...)
 	if err != nil {
 		return nil, job.Errorf(job.Invalid, "invalid_value", "%v", err)
 	}
-	return targets, cmp.Or(checkSpread(req.Agents.Spread, agents), h.checkCanRunCommands(response, req, agents, targets))
+	return targets, cmp.Or(checkSpread(req.Agents.Spread, selected.Matching), h.checkCanRunCommands(response, req, selected.Matching, targets))
 }
 
 // checkSpread rejects a label that none of the agents has. Such a label would have no effect.
 func checkSpread(label string, agents []*model.Agent) error {
-	if label == "" || slices.ContainsFunc(agents, func(a *model.Agent) bool { _, ok := a.Label(label); return ok }) {
+	if label == "" || len(agents) == 0 || slices.ContainsFunc(agents, func(a *model.Agent) bool { _, ok := a.Label(label); return ok }) {
 		return nil
 	}
 	var known []string

@@ -313,9 +313,9 @@ func (r *simulatedRun) Agent(id string) *model.Agent {
 }
 
 // MatchingAgentIDs implements workflow.Env.
-func (r *simulatedRun) MatchingAgentIDs(selector string) []string {
+func (r *simulatedRun) MatchingAgentIDs(selector string) (ids, undecided []string) {
 	if r.sim.Agents == nil {
-		return nil
+		return nil, nil
 	}
-	return r.sim.Agents(selector)
+	return r.sim.Agents(selector), nil
 }

@@ -59,6 +59,8 @@ export interface components {
             changed: number;
             /** @description True if this was a dry run and nothing was changed. */
             dry_run?: boolean;
+            /** @description The IDs of the matching agents that are offline. The change is stored for them, but they have not received it. */
+            offline?: string[];
         };
         AgentBackoff: {
             /** Format: int64 */
