@@ -30,6 +30,7 @@ func TestIneffectiveFlagsAreRejected(t *testing.T) {
 		"job submit a --requires=":                                  "--requires is empty",
 		"queue set q --namespace=":                                  "--namespace is empty",
 		"rollout start --on=id=* --health-command= -- true":         "--health-command is empty",
+		"rollout start --on=id=* --batch= -- true":                  "--batch is empty",
 		"agent --id=":                                               "--id is empty",
 		"cp -r --delete site a1:":                                   "--delete requires a path",
 		"dead purge --yes --filter=":                                "--filter is empty",

@@ -104,15 +104,6 @@ func (f *rolloutStartFlags) check(cmd *cobra.Command, args []string) error {
 	case f.req.Workflow == "" && (f.input != "" || len(f.inputValues) > 0):
 		return exit.Usagef("--input and --set require --workflow")
 	}
-	// An unset shell variable must not silently remove a safeguard.
-	for _, name := range []string{"rollback", "health-command", "health-workflow", "target", "spread", "lock", "queue"} {
-		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
-			return exit.Usagef("--%s cannot be empty", name)
-		}
-	}
-	if cmd.Flags().Changed("batch") && len(f.req.Batch) == 0 {
-		return exit.Usagef("--batch cannot be empty")
-	}
 	return flagtypes.RejectExplicitZero(cmd, "timeout", "unreachable-after")
 }
 
