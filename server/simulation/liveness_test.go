@@ -297,7 +297,7 @@ func (v *unfinishedWorkView) pendingJobWaitCauses(j *model.Job) (causes []string
 func (v *unfinishedWorkView) runWaitCauses(r *model.Run) (causes []string) {
 	if r.State == job.RunPending {
 		if v.concurrencyKeyHeld(r) {
-			return []string{"key"}
+			return []string{"key", "lock"} // the key of a rollout's target is called a lock
 		}
 		return nil
 	}
