@@ -108,6 +108,8 @@ type PlannedStep struct {
 	// Items is the number of items of a loop step. It is zero if the number is unknown or the step
 	// is not a loop.
 	Items int64 `json:"items,omitempty"`
+	// Targets is set for a step with an "agents" field.
+	Targets []RolloutTarget `json:"targets,omitempty" doc:"For an agents step, the targets and batches that it would have if it started now. Absent if they depend on other steps."`
 }
 
 // JSONObject is an encoded JSON object.

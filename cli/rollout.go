@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -116,7 +118,7 @@ retry it or roll it back later. To let the running targets finish, use "orrery r
 }
 
 func newRolloutRollbackCmd(a *app) *cobra.Command {
-	var detach bool
+	var detach, yes bool
 	var reason string
 	cmd := &cobra.Command{
 		Use:   "rollback ID",
@@ -124,10 +126,18 @@ func newRolloutRollbackCmd(a *app) *cobra.Command {
 		Long: `Roll back a rollout, newest batch first. A rollout that has not finished is stopped first. The
 rollout needs a rollback command, or a workflow with "compensate" fields.
 
+If a newer rollout of the same workflow has changed any of its agents, the command asks for
+confirmation, because the rollback could undo that work too.
+
 The exit code is 3 if a target could not be restored.`,
 		Example: `  orrery rollout rollback 42 --reason "error rate doubled"`,
 		Args:    requireArgCount(1, 1, "a rollout ID"),
 		RunE: a.withID("rollout", func(ctx context.Context, c *client.Client, id job.ID) error {
+			if !yes {
+				if err := a.confirmIfSuperseded(ctx, c, id); err != nil {
+					return err
+				}
+			}
 			r, err := c.RollBackRun(ctx, id, reason)
 			switch {
 			case err != nil:
@@ -140,7 +150,56 @@ The exit code is 3 if a target could not be restored.`,
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record on the rollout")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return without waiting for the rollback to finish")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
+}
+
+// confirmIfSuperseded asks for confirmation if a newer run of a rollout's workflow has worked on any of
+// the same agents, and has not been rolled back.
+func (a *app) confirmIfSuperseded(ctx context.Context, c *client.Client, id job.ID) error {
+	r, err := c.GetRun(ctx, id)
+	if err != nil {
+		return err
+	}
+	changed, err := changedAgents(ctx, c, r)
+	if err != nil {
+		return err
+	}
+	for newer, err := range c.Runs(ctx, client.RunListOptions{Workflow: r.Workflow, Linearizable: true}) {
+		if err != nil || newer.ID <= id {
+			return err
+		}
+		if newer, err = c.GetRun(ctx, newer.ID); err != nil {
+			return err
+		}
+		agents, err := changedAgents(ctx, c, newer)
+		if err != nil {
+			return err
+		}
+		for _, agent := range slices.Sorted(maps.Keys(agents)) {
+			if changed[agent] {
+				return a.requireConfirmation(ctx, fmt.Sprintf("rollout %d is newer and has also changed agent %s, so this rollback could undo its work. Continue?", newer.ID, agent))
+			}
+		}
+	}
+	return nil
+}
+
+// changedAgents returns the agents on which a rollout has started work that it has not rolled back.
+func changedAgents(ctx context.Context, c *client.Client, r *api.Run) (map[string]bool, error) {
+	status, err := loadRolloutStatus(ctx, c, r)
+	if err != nil {
+		return nil, err
+	}
+	agents := map[string]bool{}
+	for _, step := range status.Steps {
+		for _, t := range step.Targets {
+			if (t.Job != 0 || t.Run != 0) && t.Rollback != api.RollbackRestored {
+				agents[t.Agent] = true
+			}
+		}
+	}
+	return agents, nil
 }
 
 func newRolloutRetryCmd(a *app) *cobra.Command {

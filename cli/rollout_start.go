@@ -150,10 +150,15 @@ func (a *app) showRolloutPlan(ctx context.Context, c *client.Client, req api.Rol
 	if a.out.JSONMode {
 		return a.out.PrintJSON(plan)
 	}
-	batches := groupByBatch(plan.Targets)
-	for i, batch := range batches[1:] {
-		a.out.Printf("batch %d (%s): %s\n", i+1, textutil.FormatCount(len(batch), "agent"), strings.Join(agentIDs(batch), ", "))
-	}
-	a.printTargetGroups(batches[0], func(t api.RolloutTarget) (string, *job.RunError) { return string(t.State), t.Error })
+	a.printPlannedTargets("", plan.Targets)
 	return a.out.Err()
+}
+
+// printPlannedTargets prints the batches, and then the targets that would not start.
+func (a *app) printPlannedTargets(indent string, targets []api.RolloutTarget) {
+	batches := groupByBatch(targets)
+	for i, batch := range batches[1:] {
+		a.out.Printf("%sbatch %d (%s): %s\n", indent, i+1, textutil.FormatCount(len(batch), "agent"), strings.Join(agentIDs(batch), ", "))
+	}
+	a.printTargetGroups(batches[0], func(t api.RolloutTarget) (string, *job.RunError) { return indent + string(t.State), t.Error })
 }

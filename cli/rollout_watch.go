@@ -290,7 +290,11 @@ func rolloutOutcome(s *rolloutStatus) error {
 	}
 	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d %s", r.ID, textutil.StatePhrase(r.State.String()))}
 	if r.Error != nil {
-		e.Message += ": " + runErrorMessage(r.Error)
+		if e.Message += ": "; r.Error.Agent != "" {
+			e.Message += runErrorMessage(r.Error)
+		} else { // a gate or another step failed
+			e.Message += runErrorText(r.Error)
+		}
 	}
 	switch {
 	case isTerminated(r):

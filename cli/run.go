@@ -246,7 +246,7 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 		return e.WithHint("a terminated run cannot be retried; start a new run")
 	}
 	if isRolledBack(r) {
-		return e.WithHint("its steps were rolled back, so it cannot be retried; start a new run with the same input")
+		return e.WithHint("its steps were rolled back, so it cannot be retried; fix the cause, and then start a new run")
 	}
 	if r.Error != nil && slices.ContainsFunc(r.Graph, func(s api.WorkflowStep) bool { return s.ID == r.Error.Step && s.Kind == "fail" }) {
 		return e.WithHint(fmt.Sprintf("a plain retry would return to the fail step; repeat an earlier step or a whole race with `orrery run retry %d --from STEP`", r.ID))

@@ -392,6 +392,7 @@ func (a *app) showRunPlan(ctx context.Context, c *client.Client, name string, in
 			items = fmt.Sprintf("for %s", textutil.FormatCount(s.Items, "item"))
 		}
 		a.out.Printf("%-6s %-24s %s\n", s.Action, s.ID, s.Reason+items)
+		a.printPlannedTargets("         ", s.Targets)
 	}
 	return nil
 }

@@ -72,6 +72,9 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		if j.Error != nil && j.State != job.Cancelled {
 			m.Error = &job.RunError{Kind: j.Error.Kind, Message: record.TruncateEventDetail(j.Error.Message), ExitCode: j.Error.ExitCodeOrZero(), HTTPStatus: j.Error.HTTPStatus}
 		}
+		if !j.EverStarted() {
+			m.Flags = model.JobNeverStarted
+		}
 		// A handler can also report this kind, but then the job has started.
 		if j.Error != nil && j.Error.Kind == model.AgentUnreachableErrorKind {
 			if m.State, m.Error.Kind = job.StepFailed, model.AgentUnreachableErrorKind; j.EverStarted() {

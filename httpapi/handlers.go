@@ -47,7 +47,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions,
 		Auth: a.authenticator, LookupWebhookSecret: cfg.WebhookSecret, DiskLow: cfg.DiskLow,
 	}
-	workflows := &workflowapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, RunHandler: runs}
+	workflows := &workflowapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, MatchingAgentIDs: a.MatchingAgentIDs}
 	schedules := &scheduleapi.Handler{
 		Backend: b, Machine: m, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions, RunHandler: runs,
 	}

@@ -73,7 +73,7 @@ func (c *limitChecker) checkWorkflow(source, input string) {
 	}
 	c.runWithinLimits("plan", func() string {
 		d.ValidateInput(job.JSON(input))
-		d.Plan(c.t.Context(), job.JSON(input))
+		d.Plan(c.t.Context(), job.JSON(input), nil)
 		return ""
 	})
 	c.runWithinLimits("transition", func() string {

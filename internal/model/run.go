@@ -281,6 +281,9 @@ type RunStatus struct {
 	CompensationRequested bool `json:"compensation_requested,omitempty" msg:"ud,omitempty"`
 	// RollBackWhenStopped is set if a user has requested a rollback of this run before it finished.
 	RollBackWhenStopped bool `json:"-" msg:"rw,omitempty"`
+	// CompletedEarlier is set if the run had completed before it was retried. A failure of the retry then
+	// starts no rollback, which would undo work that the user wanted to keep.
+	CompletedEarlier bool `json:"-" msg:"ce,omitempty"`
 	// OutcomeBeforeRollback and ErrorBeforeRollback save the run's original Outcome and Error when
 	// a compensation fails at any depth, because that failure overwrites both fields. The saved
 	// values are restored when the failed compensations are retried.
@@ -517,6 +520,8 @@ const (
 	// RollbackIncomplete means that a compensation failed in the run or in one of its descendants,
 	// and has not completed since.
 	RollbackIncomplete
+	// JobNeverStarted means that the step's job ended before any agent had started it.
+	JobNeverStarted
 )
 
 // Has reports whether any of the given flags is set.

@@ -2809,8 +2809,8 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(35)
-	var zb0001Mask uint64 /* 35 bits */
+	zb0001Len := uint32(36)
+	var zb0001Mask uint64 /* 36 bits */
 	_ = zb0001Mask
 	if z.StateVersion == 0 {
 		zb0001Len--
@@ -2932,21 +2932,25 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.OutcomeBeforeRollback == 0 {
+	if z.CompletedEarlier == false {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.ErrorBeforeRollback == nil {
+	if z.OutcomeBeforeRollback == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.Recovery == nil {
+	if z.ErrorBeforeRollback == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if len(z.Seed) == 0 {
+	if z.Recovery == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
+	}
+	if len(z.Seed) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3155,11 +3159,16 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.RollBackWhenStopped)
 		}
 		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+			// string "ce"
+			o = append(o, 0xa2, 0x63, 0x65)
+			o = msgp.AppendBool(o, z.CompletedEarlier)
+		}
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.OutcomeBeforeRollback))
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "be"
 			o = append(o, 0xa2, 0x62, 0x65)
 			if z.ErrorBeforeRollback == nil {
@@ -3172,7 +3181,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "rc"
 			o = append(o, 0xa2, 0x72, 0x63)
 			if z.Recovery == nil {
@@ -3217,7 +3226,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -3561,6 +3570,12 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "RollBackWhenStopped")
 				return
 			}
+		case "ce":
+			z.CompletedEarlier, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CompletedEarlier")
+				return
+			}
 		case "bo":
 			{
 				var zb0018 uint8
@@ -3682,7 +3697,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	} else {
 		s += z.QueuedRetry.Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3
 	if z.ErrorBeforeRollback == nil {
 		s += msgp.NilSize
 	} else {

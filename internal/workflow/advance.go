@@ -168,7 +168,7 @@ func (ev *evaluator) advanceMainSteps() {
 	status.State, status.Deadline = job.RunFinishing, 0
 	if ev.def.isLoopBody() {
 		status.EventCursor = ev.latestEventCursor(ev.def.mainSteps)
-	} else if status.Outcome != job.RunCompleted && (ev.def.onFailure == compensateOnFailure || status.RollBackWhenStopped) {
+	} else if status.Outcome != job.RunCompleted && (ev.def.onFailure == compensateOnFailure && !status.CompletedEarlier || status.RollBackWhenStopped) {
 		status.State, status.RollBackWhenStopped = job.RunCompensating, false
 		return
 	}

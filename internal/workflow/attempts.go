@@ -167,7 +167,7 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 	if s.compensatedStep != nil {
 		return ev.compensationResult(s, m)
 	}
-	result := model.RunItem{State: m.State, Job: m.Job, Child: m.Run, Flags: s.executionFlags(m)}
+	result := model.RunItem{State: m.State, Job: m.Job, Child: m.Run, Flags: ev.executionFlags(s, m)}
 	switch st := ev.stepState(s); {
 	case m.Flags.Has(model.RollbackIncomplete):
 		result.State, result.Error = job.StepFailed, errorFromMessage(s, m)

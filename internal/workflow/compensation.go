@@ -19,12 +19,16 @@ const compensationFlags = model.NeedsCompensation | model.HasUncompensatedWork
 
 // executionFlags returns the result flags to store for one execution of the step s. It derives them
 // from m, the message that reports the execution's result.
-func (s *step) executionFlags(m *model.RunMessage) model.ResultFlags {
+func (ev *evaluator) executionFlags(s *step, m *model.RunMessage) model.ResultFlags {
 	flags := m.Flags & (model.SucceededEarly | model.RollbackIncomplete)
 	if m.Run != 0 && m.State != job.StepCompleted && !m.Flags.Has(model.RolledBack) && !isTermination(m.Error) {
 		flags |= model.Resumable
 	}
 	started := m.Job != 0 || m.Run != 0 || m.AttemptID != 0
+	// After a retry, an earlier job may have done work, and this result replaces its record.
+	if m.Flags.Has(model.JobNeverStarted) && ev.status.Retries == 0 && ev.stepState(s).StartCount == 1 {
+		started = false
+	}
 	switch u := s.compensation; {
 	case u == nil:
 	case u.handler != nil && (m.State == job.StepCompleted || s.compensateAlways && started):

@@ -208,7 +208,7 @@ func TestRecordedValues(t *testing.T) {
 	if d == nil {
 		t.Fatal(problems)
 	}
-	for _, step := range d.Plan(t.Context(), nil) {
+	for _, step := range d.Plan(t.Context(), nil, nil) {
 		if step.Action != "maybe" {
 			t.Errorf("the plan for step %s is %q, want maybe", step.ID, step.Action)
 		}

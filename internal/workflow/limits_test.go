@@ -52,7 +52,7 @@ func TestCostlyStepsAreSpreadOverTransitions(t *testing.T) {
 	if r := s.StoredRun(id); r.State != job.RunCompleted || r.TransitionCount < 4 {
 		t.Errorf("got state %s after %d transitions (error %+v), want completed after at least 4", r.State, r.TransitionCount, r.Error)
 	}
-	plan := d.Plan(t.Context(), costlyInput())
+	plan := d.Plan(t.Context(), costlyInput(), nil)
 	if plan[0].Action != "run" || plan[11].Action != "maybe" {
 		t.Errorf("plan: %+v", plan)
 	}
@@ -74,7 +74,7 @@ func TestParseAndPlanStopWhenCanceled(t *testing.T) {
 	if d, problems := workflow.ParseContext(ctx, []byte(source), workflow.ParseOptions{}); d != nil || !strings.Contains(problems[0].Message, "cancelled") {
 		t.Errorf("got problems %v, want a cancellation error", problems)
 	}
-	if plan := mustParse(t, source).Plan(ctx, costlyInput()); plan[0].Action != "maybe" {
+	if plan := mustParse(t, source).Plan(ctx, costlyInput(), nil); plan[0].Action != "maybe" {
 		t.Errorf("plan: %+v", plan)
 	}
 }

@@ -225,7 +225,7 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		p.errorf(n, path, `a step in "between" cannot end the run with succeed; use fail to stop the rollout`)
 	}
 	outer := p.unpinned
-	s.unpinned = p.readUnpinned(s, n, path)
+	s.unpinned, s.inUnpinnedGroup = p.readUnpinned(s, n, path), outer
 	p.unpinned = s.unpinned // for the nested steps, but not for the catch handlers and finally steps
 	s.handler = k.read(p, s, n, mappingValue(n, k.keyword), path)
 	p.unpinned = outer
@@ -248,7 +248,7 @@ func (p *parser) readUnpinned(s *step, n *yaml.Node, path string) bool {
 	case v == nil:
 		return p.unpinned && !s.runsPerAgent()
 	case s.runsPerAgent():
-		p.errorf(v, joinPath(path, "pin"), `"pin" cannot be combined with "agents"; set it on a nested step`)
+		p.errorf(v, joinPath(path, "pin"), `"pin" cannot be combined with "agents"; set it on a nested step or on an enclosing group`)
 	}
 	return !p.readBool(v, joinPath(path, "pin"))
 }

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"context"
+	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -18,20 +19,46 @@ const (
 )
 
 // Plan predicts which steps a run with the given input would execute if every step succeeds. The
-// input must already be validated. The result is incomplete if ctx is cancelled.
-func (d *Definition) Plan(ctx context.Context, input job.JSON) []api.PlannedStep {
+// input must already be validated. The result is incomplete if ctx is cancelled. If agents is nil, the
+// plan lists no targets.
+func (d *Definition) Plan(ctx context.Context, input job.JSON, agents AgentDirectory) []api.PlannedStep {
 	defer budget.ClientParsing.Acquire()()
 	r := &model.Run{RunSpec: model.RunSpec{Workflow: d.Name, Input: input}}
-	p := planner{scope: &evalScope{runView: newRunView(d, r, nil)}}
+	p := planner{agents: agents, scope: &evalScope{runView: newRunView(d, r, nil)}}
 	p.scope.transitionBudget = budget.New(ctx, maxPlanCost)
 	p.planBranch(&d.mainSteps[0], verdictRun, "")
 	p.planBranch(&d.finallySteps[0], verdictRun, "")
 	return p.plannedSteps
 }
 
+// maxPlannedRollouts limits the steps whose targets a plan lists, because each list can be long.
+const maxPlannedRollouts = 8
+
 type planner struct {
 	scope        *evalScope
+	agents       AgentDirectory
+	rolloutCount int
 	plannedSteps []api.PlannedStep
+}
+
+// planTargets adds the targets of s to its plan, unless they are only known at run time.
+func (p *planner) planTargets(s *step, planned *api.PlannedStep) {
+	if p.agents == nil || p.rolloutCount == maxPlannedRollouts || !s.loop.agentSelector.readsOnlyInput() ||
+		s.loop.requires != nil && !s.loop.requires.readsOnlyInput() ||
+		slices.ContainsFunc(s.loop.options, func(o optionTemplate) bool { return !o.value.readsOnlyInput() }) {
+		return
+	}
+	for outer := s.enclosingStep(); outer != nil; outer = outer.enclosingStep() {
+		if outer.runsPerAgent() {
+			return
+		}
+	}
+	p.rolloutCount++
+	if chosen, r, evalErr := chooseTargets(p.scope, s, p.agents); evalErr == nil {
+		planned.Targets = plannedTargets(chosen, r, func(id string) bool { return p.agents.Agent(id) != nil })
+	} else if planned.Action == verdictRun {
+		planned.Action, planned.Reason = p.verdictForError(evalErr)
+	}
 }
 
 // planBranch predicts which steps in a list would be executed. The verdict and inheritedReason
@@ -55,6 +82,9 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 			} else if a, ok := indexJSONArray(raw); ok {
 				step.Items = int64(len(a.elementOffsets))
 			}
+		}
+		if s.runsPerAgent() && (step.Action == verdictRun || step.Action == verdictMaybe) {
+			p.planTargets(s, &step)
 		}
 		step.Reason = sanitizeAndTruncate(step.Reason, 512) // keep the plan small; a reason can quote the input and is copied to nested steps
 		p.plannedSteps = append(p.plannedSteps, step)

@@ -34,7 +34,7 @@ finally: [{id: last, job: x}]
 		t.Fatal(fieldErrs)
 	}
 	var got []string
-	for _, p := range d.Plan(t.Context(), in) {
+	for _, p := range d.Plan(t.Context(), in, nil) {
 		got = append(got, fmt.Sprintf("%s %s %d", p.ID, p.Action, p.Items))
 		if (p.Action == "run") != (p.Reason == "") {
 			t.Errorf("%+v", p)
@@ -61,7 +61,7 @@ steps:
   - {foreach: "${{ input.names[7] }}", job: x, finally: [{id: bad_list, job: x}]}
 `)
 	var got []string
-	for _, p := range d.Plan(t.Context(), job.JSON(`{"names":["a","b"]}`)) {
+	for _, p := range d.Plan(t.Context(), job.JSON(`{"names":["a","b"]}`), nil) {
 		got = append(got, fmt.Sprintf("%s %s %d", p.ID, p.Action, p.Items))
 	}
 	want := []string{

@@ -126,10 +126,10 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		if err := ev.reopenCompletedRollout(from); err != nil {
 			return err
 		}
-		from = ""
+		from, status.CompletedEarlier = "", true
 	case rolledBack && (hasOptions || !incomplete && ev.rollbackFlags() == model.RolledBack):
 		return job.Errorf(job.Conflict, "compensated", "the run cannot be resumed, because its steps have been compensated").
-			WithHint("start a new run; if a compensation failed, retry the run without options to repeat that compensation")
+			WithHint("start a new run; only a failed compensation can be retried, with a retry that has no options")
 	case incomplete && hasOptions:
 		return job.Errorf(job.Conflict, "rollback_incomplete", "the run cannot be resumed yet, because the rollback of a child run is incomplete").
 			WithHint("first retry the run without options to repeat the failed compensations")

@@ -9,8 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/selector"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // A step with an "agents" field is a loop whose items, called targets, are agent IDs. It differs
@@ -28,24 +26,10 @@ const maxNamedAgents = 10
 
 // startRollout evaluates the options of s, and records them with its targets.
 func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
-	o := defaultRolloutOptions()
-	for _, option := range s.loop.options {
-		value, evalErr := option.value.render(ev.scopeFor(s))
-		if evalErr != nil {
-			return evalErr
-		}
-		if problem := o.set(option.name, value); problem != "" {
-			return evalErrorf("agents.%s is %.100s, but %s", option.name, value, problem)
-		}
-	}
-	if problem := o.checkForStep(s); problem != "" {
-		return evalErrorf("%s", problem)
-	}
-	agents, evalErr := ev.selectAgents(s)
+	targets, r, evalErr := chooseTargets(ev.scopeFor(s), s, ev.env)
 	if evalErr != nil {
 		return evalErr
 	}
-	targets, r := o.plan(agents)
 	ids := make([]string, len(targets))
 	for i, a := range targets {
 		ids[i] = a.ID
@@ -57,77 +41,6 @@ func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
 	ev.putItem(s.id, model.ItemListRunItemNumber, model.RunItem{Output: raw})
 	st.Loop = &model.LoopProgress{Total: int64(len(ids)), NextItem: 1, Rollout: r}
 	return nil
-}
-
-// selectAgents returns the agents that match the selectors of s, sorted by ID. It fails if the match
-// of any agent is not known.
-func (ev *evaluator) selectAgents(s *step) ([]*model.Agent, *evalError) {
-	match, evalErr := ev.matchAgents(s, s.loop.agentSelector, "agents")
-	if evalErr != nil {
-		return nil, evalErr
-	}
-	description, requires := fmt.Sprintf("the selector %q", match.text), match
-	if s.loop.requires != nil {
-		if requires, evalErr = ev.matchAgents(s, s.loop.requires, "requires"); evalErr != nil {
-			return nil, evalErr
-		}
-		description = fmt.Sprintf("both %s and the requires option %q", description, requires.text)
-	}
-	var agents []*model.Agent
-	var undecided []string
-	for _, id := range slices.Concat(match.ids, match.undecided) {
-		switch a := ev.env.Agent(id); {
-		case a != nil && !containsSorted(requires.ids, id) && !containsSorted(requires.undecided, id):
-		case containsSorted(match.undecided, id), a != nil && containsSorted(requires.undecided, id):
-			undecided = append(undecided, id)
-		case a == nil: // if it registers, its jobs still have the requires option
-			agents = append(agents, unregisteredAgent(id))
-		default:
-			agents = append(agents, a)
-		}
-	}
-	if len(undecided) > 0 {
-		return nil, &evalError{kind: "selector_undecided", message: fmt.Sprintf(
-			"cannot determine whether these agents match %s, because their gauges are not known or they are not registered: %s; "+
-				"retry when they are connected, or exclude them with id!=ID", description, textutil.ListNames(undecided))}
-	}
-	if len(agents) == 0 {
-		return nil, &evalError{kind: "no_agents", message: "no agent matches " + description}
-	}
-	return agents, nil
-}
-
-func containsSorted(ids []string, id string) bool {
-	_, found := slices.BinarySearch(ids, id)
-	return found
-}
-
-// unregisteredAgent returns an offline agent that represents an unregistered ID in a plan.
-func unregisteredAgent(id string) *model.Agent { return &model.Agent{ID: id, Status: job.AgentLost} }
-
-// agentMatch holds the text of a selector and the sorted results of Env.MatchingAgentIDs.
-type agentMatch struct {
-	text           string
-	ids, undecided []string
-}
-
-// matchAgents evaluates the selector in the named field of a step.
-func (ev *evaluator) matchAgents(s *step, t *template, field string) (agentMatch, *evalError) {
-	text, evalErr := renderSelector(t, ev.scopeFor(s), field)
-	if evalErr != nil {
-		return agentMatch{}, evalErr
-	}
-	if len(text) > selector.MaxSelectorBytes {
-		return agentMatch{}, evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
-	}
-	ids, undecided := ev.env.MatchingAgentIDs(text)
-	if len(ids) == 0 && inlineBudget(ev.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway
-		if _, err := selector.Parse(text); err != nil {
-			return agentMatch{}, evalErrorf("the selector %q %v", text, err)
-		}
-	}
-	ev.transitionBudget.Spend(yieldAfterCost / 4) // charge for matching the selector against every agent
-	return agentMatch{text: text, ids: slices.Sorted(slices.Values(ids)), undecided: undecided}, nil
 }
 
 // runsPerAgent reports whether the items of s are agents. It is also true for the compensation of
@@ -352,9 +265,13 @@ func offlineItemState(r *model.Rollout) job.RunStepState {
 
 func offlineError(id string, a *model.Agent) *job.RunError {
 	text := "the agent is not registered"
-	if a != nil && a.Status == job.AgentLeft {
+	switch {
+	case a == nil:
+	case a.Status == job.AgentLeft:
 		text = "the agent has shut down"
-	} else if a != nil {
+	case a.Available() && a.Cordoned != nil:
+		text = "the agent is cordoned"
+	default:
 		text = "the agent is " + a.Status.String()
 	}
 	return &job.RunError{Agent: id, Kind: model.AgentUnreachableErrorKind, Message: text}
@@ -364,13 +281,27 @@ func offlineError(id string, a *model.Agent) *job.RunError {
 func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent, earlier *model.RunItem) {
 	r := ev.stepState(s).Loop.Rollout
 	row := *cmp.Or(earlier, new(model.RunItem)) // keep what a rollback or a retry needs
-	row.State, row.Error = offlineItemState(r), offlineError(id, a)
-	if a == nil && r.Round > 1 { // removing an agent is how an operator lets a retry continue without it
+	ev.startsLeft--
+	isRemoved := a == nil && r.Round > 1 // removing an agent is how an operator lets a retry continue without it
+	if row.State = offlineItemState(r); isRemoved {
 		row.State = job.StepSkipped
 	}
-	row.Error.Step, row.Error.Item = s.id, n
+	switch {
+	case earlier == nil || !hasRun(earlier):
+		row.Error = offlineError(id, a)
+		row.Error.Step, row.Error.Item = s.id, n
+	case row.State != job.StepWaiting: // the machine may be half changed, so the earlier failure stands
+		failure := *cmp.Or(row.Error, offlineError(id, a))
+		if wasStopped(earlier.State, earlier.Error) {
+			failure.Kind = job.StepFailed.String()
+		}
+		if row.State, row.Error = job.StepFailed, &failure; isRemoved {
+			ev.mutableStep(s).Loop.Rollout.ExcusedFailed++
+		}
+		ev.countFailedTarget(s, n, id, row)
+		return
+	}
 	ev.countOfflineTarget(s, n, row)
-	ev.startsLeft--
 }
 
 func (ev *evaluator) countOfflineTarget(s *step, n int64, row model.RunItem) {
@@ -403,6 +334,9 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	id := targetID(ev.loopItems(cmp.Or(s.compensatedStep, s)), n)
 	result.Error = new(*result.Error)
 	if e := result.Error; e.Agent == "" {
+		if e.Kind == model.AgentUnreachableErrorKind && s.compensatedStep == nil && r.Round > 1 { // an earlier round may have done work
+			e.Kind = model.AgentLostErrorKind
+		}
 		if e.Agent = id; s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
 			result.State = offlineItemState(r)
 			ev.countOfflineTarget(s, n, result)
@@ -414,7 +348,15 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	if s.compensatedStep != nil {
 		nameAgent(r, id)
 	}
+	ev.countFailedTarget(s, n, id, result)
+}
+
+// countFailedTarget stores the result of a target that failed or was stopped. If that becomes the step's
+// error, it adds the agent's ID to the message.
+func (ev *evaluator) countFailedTarget(s *step, n int64, id string, result model.RunItem) {
+	st := ev.mutableStep(s)
 	first := st.Error
+	result.Round = st.Loop.Rollout.Round
 	if ev.countItem(s, n, result); st.Error != first {
 		prefix := "agent " + id + ": " // a nested rollout may have added it
 		st.Error = new(*st.Error)

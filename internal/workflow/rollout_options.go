@@ -228,9 +228,10 @@ func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rol
 }
 
 // canStartOn reports whether work can start on an agent, which is nil if it is not registered. An
-// agent that is expected to reconnect counts, unless the rollout can set it aside until it does.
+// agent that is expected to reconnect counts, unless the rollout can set it aside until it does. A cordoned
+// agent receives no jobs, so it counts as offline.
 func canStartOn(r *model.Rollout, a *model.Agent) bool {
-	return a != nil && (a.Status == job.AgentReady || a.Available() && r.Offline != waitOffline)
+	return a != nil && a.Cordoned == nil && (a.Status == job.AgentReady || a.Available() && r.Offline != waitOffline)
 }
 
 // spreadAcross orders agents so that each value of a label has about the same share of every
@@ -276,12 +277,17 @@ func PlanRollout(options job.JSON, agents []*model.Agent, unregistered ...string
 		agents = append(slices.Clip(agents), unregisteredAgent(id))
 	}
 	chosen, r := o.plan(slices.SortedFunc(slices.Values(agents), func(a, b *model.Agent) int { return cmp.Compare(a.ID, b.ID) }))
+	return plannedTargets(chosen, r, func(id string) bool { return !slices.Contains(unregistered, id) }), nil
+}
+
+// plannedTargets returns the states and batches with which a rollout would start.
+func plannedTargets(chosen []*model.Agent, r *model.Rollout, isRegistered func(id string) bool) []api.RolloutTarget {
 	targets := make([]api.RolloutTarget, len(chosen))
 	var offline int64
 	for i, a := range chosen {
 		if targets[i] = (api.RolloutTarget{Agent: a.ID, State: api.TargetPending}); !canStartOn(r, a) {
 			row := model.RunItem{State: offlineItemState(r), Error: offlineError(a.ID, a)}
-			if slices.Contains(unregistered, a.ID) {
+			if !isRegistered(a.ID) {
 				row.Error = offlineError(a.ID, nil)
 			}
 			targets[i].State, targets[i].Error = targetState(&row, false), row.Error
@@ -293,7 +299,7 @@ func PlanRollout(options job.JSON, agents []*model.Agent, unregistered ...string
 		}
 	}
 	planBatches(*r, targets)
-	return targets, nil
+	return targets
 }
 
 // planBatches sets the batch in which each pending target will start, if no agent goes offline.

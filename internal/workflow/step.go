@@ -68,6 +68,9 @@ type step struct {
 	inGate bool
 	// unpinned is set if the step or an enclosing group has "pin: false".
 	unpinned bool
+	// inUnpinnedGroup is set if the enclosing group has "pin: false". Otherwise, an "agents" step inside
+	// a target selects only that target's agent.
+	inUnpinnedGroup bool
 }
 
 // loopBody returns the definition of the step's loop body, or nil if it has none.

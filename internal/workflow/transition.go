@@ -22,15 +22,20 @@ type Env interface {
 	LastEvent() job.EventID
 	// NewSeed returns at least 16 random bytes.
 	NewSeed() []byte
+	// LoopCache returns the cache that holds the run's item lists between transitions. It may
+	// return an empty cache or nil at any time.
+	LoopCache() *LoopCache
+	AgentDirectory
+}
+
+// AgentDirectory looks up the agents of one namespace.
+type AgentDirectory interface {
 	// MatchingAgentIDs returns the IDs of the agents that match a selector. They include offline
 	// agents, and IDs that the selector names but that are not registered. undecided holds the sorted
 	// IDs of the agents whose match depends on gauges or attributes that are not known.
 	MatchingAgentIDs(selector string) (ids, undecided []string)
 	// Agent returns the current state of an agent, or nil if it is not registered.
 	Agent(id string) *model.Agent
-	// LoopCache returns the cache that holds the run's item lists between transitions. It may
-	// return an empty cache or nil at any time.
-	LoopCache() *LoopCache
 }
 
 // Transition is the result of Advance. It holds the changes to a run. It also lists the jobs and

@@ -26,8 +26,8 @@ type targetWatch struct {
 	action           *leaderAction
 	agents           []string
 	unreachableAfter job.Duration
-	// offlineSince is indexed like agents, and is zero for a connected agent. It is kept only in memory,
-	// so a new leader counts from zero again.
+	// offlineSince is indexed like agents, and is zero for a connected agent that is not cordoned. It is kept
+	// only in memory, so a new leader counts from zero again.
 	offlineSince []time.Time
 	// searchedAt is the run's TransitionCount at the latest search that found no waiting target to
 	// release. It is reset when an agent connects.
@@ -79,7 +79,7 @@ func (t *leaderTerm) checkTargets(ctx context.Context, w *targetWatch) error {
 func (w *targetWatch) updateOfflineTimes(e *runEnv) (anyUnreachable bool) {
 	for i, id := range w.agents {
 		switch a := e.Agent(id); {
-		case (a != nil && a.Status == job.AgentReady) == w.offlineSince[i].IsZero():
+		case (a != nil && a.Status == job.AgentReady && a.Cordoned == nil) == w.offlineSince[i].IsZero():
 		case w.offlineSince[i].IsZero():
 			w.offlineSince[i] = time.Now()
 		default:
@@ -98,7 +98,7 @@ func (w *targetWatch) isUnreachable(item int64) bool {
 // cancelUnreachable returns the commands that cancel the pending jobs for unreachable agents. It skips
 // dispatched jobs, which become pending again when their leases expire.
 func (w *targetWatch) cancelUnreachable(e *runEnv) (items []command.Item) {
-	reason := "the agent has been unreachable for " + w.unreachableAfter.String()
+	reason := "the agent has been offline or cordoned for " + w.unreachableAfter.String()
 	for _, target := range e.runningItems(w.action.step) {
 		if len(items) >= maxTargetCommands || target.Item > int64(len(w.agents)) || !w.isUnreachable(target.Item) {
 			continue

@@ -43,7 +43,7 @@ steps:
 		after(50*time.Second, id, job.RunRunning)
 		after(30*time.Second, id, job.RunCompensating)
 		after(time.Minute, id, job.RunFailed)
-		if e := h.getRun(id).Error; !strings.Contains(e.Message, "compensation failed for a: could not restore a; agent a: the agent has been unreachable for 1m") {
+		if e := h.getRun(id).Error; !strings.Contains(e.Message, "compensation failed for a: could not restore a; agent a: the agent has been offline or cordoned for 1m") {
 			h.t.Errorf("run error = %+v, want a failed compensation on an unreachable agent", e)
 		}
 		setStatus(job.AgentReady)

@@ -8,8 +8,10 @@ import (
 	"log/slog"
 	"reflect"
 	"runtime/debug"
+	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/budget"
@@ -478,5 +480,8 @@ func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow
 	}
 	spec.Workflow, spec.Version, spec.Input, spec.ConcurrencyKey, spec.Retention = resolved.Workflow, resolved.Version, resolved.Input, resolved.ConcurrencyKey, resolved.Retention
 	spec.StepCount = resolved.StepCount
+	if slices.Contains(resolved.Tags, api.RolloutTag) && !slices.Contains(spec.Tags, api.RolloutTag) {
+		spec.Tags = append(slices.Clip(spec.Tags), api.RolloutTag)
+	}
 	return spec, nil
 }

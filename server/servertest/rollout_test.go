@@ -341,3 +341,99 @@ func TestRolloutFailsIfGaugesAreUnknown(t *testing.T) {
 	}
 	f.want(f.start("one", "steps: [{id: s, job: do, with: x, agents: 'zone=a,!gauges.x'}]"), job.RunCompleted, "a1:1:succeeded", "x@a1")
 }
+
+func TestFailedRetryOfCompletedRolloutRollsNothingBack(t *testing.T) {
+	f := startFleet(t, "a1", "a2")
+	f.disconnect("a2")
+	f.setFailing("x@a2")
+	id := f.start("w", `
+on_failure: compensate
+steps: [{agents: {offline: skip}, job: do, with: x, compensate: {job: do, with: undo}}]`)
+	f.want(id, job.RunCompleted, "a2:0:skipped a1:1:succeeded", "x@a1")
+	f.connect("a2")
+	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunFailed, "a2:2:failed a1:1:succeeded", "x@a2")
+	f.want(f.must(f.RollBackRun(t.Context(), id, "")), job.RunFailed, "a2:2:failed a1:1:succeeded:restored", "undo@a1")
+}
+
+func TestRetryKeepsTheFailureOfAnOfflineTarget(t *testing.T) {
+	for _, offline := range []string{"fail", "skip", "wait"} {
+		t.Run(offline, func(t *testing.T) {
+			f := startFleet(t, "a1", "a2")
+			f.setFailing("x@a1")
+			id := f.start("w", `steps: [{agents: {batch: 1, offline: `+offline+`}, job: do, with: x}]`)
+			f.want(id, job.RunFailed, "a1:1:failed a2:0:skipped", "x@a1")
+			f.disconnect("a1")
+			f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{}))
+			if offline == "wait" {
+				f.await("the connected agent has finished", func() bool { return f.targets(id) == "a1:1:waiting a2:2:succeeded" })
+				f.want(f.must(f.CancelRun(t.Context(), id, "")), job.RunCancelled, "a1:1:failed a2:2:succeeded", "x@a2")
+				return
+			}
+			if r := f.want(id, job.RunFailed, "a1:1:failed a2:0:skipped"); r.Error.Message != "agent a1: broken" {
+				t.Errorf("got the error %+v, want the original failure", r.Error)
+			}
+			if err := f.DeleteAgent(t.Context(), "a1"); err != nil {
+				t.Fatal(err)
+			}
+			f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:1:failed a2:2:succeeded", "x@a2")
+		})
+	}
+}
+
+func TestCordonedAgentCountsAsOffline(t *testing.T) {
+	f := startFleet(t, "a1", "a2")
+	id := f.start("w", `steps: [{agents: {batch: 1, unreachable_after: 1ms}, job: do, with: x, compensate: {job: do, with: undo}}]`)
+	f.want(id, job.RunCompleted, "a1:1:succeeded a2:2:succeeded", "x@a1", "x@a2")
+	if _, err := f.CordonAgent(t.Context(), "a2", "", time.Time{}); err != nil {
+		t.Fatal(err)
+	}
+	f.want(f.must(f.RollBackRun(t.Context(), id, "")), job.RunFailed, "a1:1:succeeded:restored a2:2:succeeded:failed", "undo@a1")
+
+	id = f.start("wait", `steps: [{agents: {offline: wait}, job: do, with: y}]`)
+	f.await("the other agent has finished", func() bool { return f.targets(id) == "a2:0:waiting a1:1:succeeded" })
+	if _, err := f.UncordonAgent(t.Context(), "a2"); err != nil {
+		t.Fatal(err)
+	}
+	f.want(id, job.RunCompleted, "a2:2:succeeded a1:1:succeeded", "y@a1", "y@a2")
+}
+
+func TestRollbackSkipsTargetWhoseJobNeverStarted(t *testing.T) {
+	f := startFleet(t, "a1")
+	const work = `job: do, queue: unserved, with: x, compensate: {job: do, queue: default, with: undo, always: true}`
+	for name, step := range map[string]string{"job": work, "group": "steps: [{" + work + "}]"} {
+		id := f.start(name, "on_failure: compensate\nsteps: [{agents: {}, "+step+"}]")
+		f.await("the job exists", func() bool {
+			for range f.List(t.Context(), client.ListOptions{Filter: client.Filter{States: []job.State{job.Pending}}}) {
+				return true
+			}
+			return false
+		})
+		f.want(f.must(f.CancelRun(t.Context(), id, "")), job.RunCancelled, "a1:1:failed")
+	}
+}
+
+func TestNestedRolloutStaysOnItsTarget(t *testing.T) {
+	f := startFleet(t, "a1", "a2")
+	f.define("fleet", `steps: [{agents: {}, job: do, with: x}]`)
+	f.want(f.start("pinned", `steps: [{agents: id=a1, workflow: fleet}]`), job.RunCompleted, "a1:1:succeeded", "x@a1")
+	f.want(f.start("inline", `steps: [{agents: id=a1, steps: [{agents: {}, job: do, with: x}]}]`), job.RunCompleted, "a1:1:succeeded", "x@a1")
+	f.want(f.start("unpinned", `steps: [{agents: id=a1, steps: [{pin: false, steps: [{agents: id=a2, job: do, with: y}]}, {pin: false, workflow: fleet}]}]`),
+		job.RunCompleted, "a1:1:succeeded", "y@a2", "x@a1 x@a2")
+}
+
+func TestPlanOfAWorkflowListsBatches(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3")
+	f.define("w", `
+input: {zone: {type: string}}
+steps:
+  - {id: known, agents: {match: "zone=${{ input.zone }}", batch: [1, 2]}, job: do}
+  - {agents: "id=${{ steps.known.items.total }}", job: do}`)
+	steps, err := f.PlanRun(t.Context(), "w", map[string]string{"zone": "a"}, 0)
+	want := []api.RolloutTarget{{Agent: "a1", State: "pending", Batch: 1}, {Agent: "a2", State: "pending", Batch: 2}, {Agent: "a3", State: "pending", Batch: 2}}
+	if err != nil || !slices.Equal(steps[0].Targets, want) || steps[1].Targets != nil {
+		t.Errorf("got the plan %+v and the error %v, want targets only for the first step", steps, err)
+	}
+	if steps, err = f.PlanRun(t.Context(), "w", map[string]string{"zone": "b"}, 0); err != nil || steps[0].Action != "fail" {
+		t.Errorf("got the plan %+v and the error %v, want a failure because no agent matches", steps, err)
+	}
+}

@@ -8,7 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const description = "Generated for rollouts. You can delete this workflow; the next rollout that needs it creates it again."
+const description = "Generated for rollouts. If you delete this workflow, its earlier rollouts can no longer be retried or rolled back."
 
 type object = map[string]any
 

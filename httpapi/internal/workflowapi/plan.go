@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -54,12 +55,12 @@ func (h *Handler) planRun(response *rest.Response, r *http.Request, _ *rest.Quer
 	if err != nil {
 		return err
 	}
-	return response.WriteJSON(http.StatusOK, &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: plannedSteps(r.Context(), d, c.Spec.Input)})
+	return response.WriteJSON(http.StatusOK, &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: h.plannedSteps(r.Context(), response.Namespace, d, c.Spec.Input)})
 }
 
 // planForInput validates rawInput and returns the steps that the workflow definition d would
 // execute for that input.
-func planForInput(ctx context.Context, d *workflow.Definition, rawInput []byte) ([]api.PlannedStep, error) {
+func (h *Handler) planForInput(ctx context.Context, namespace string, d *workflow.Definition, rawInput []byte) ([]api.PlannedStep, error) {
 	if e := rest.CheckJSON("the input", rawInput); e != nil {
 		return nil, e
 	}
@@ -67,9 +68,24 @@ func planForInput(ctx context.Context, d *workflow.Definition, rawInput []byte) 
 	if len(fieldErrs) > 0 {
 		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), fieldErrs))
 	}
-	return plannedSteps(ctx, d, input), nil
+	return h.plannedSteps(ctx, namespace, d, input), nil
 }
 
-func plannedSteps(ctx context.Context, d *workflow.Definition, input job.JSON) []api.PlannedStep {
-	return append([]api.PlannedStep{}, d.Plan(ctx, input)...) // never nil, so that it encodes as []
+func (h *Handler) plannedSteps(ctx context.Context, namespace string, d *workflow.Definition, input job.JSON) []api.PlannedStep {
+	return append([]api.PlannedStep{}, d.Plan(ctx, input, agentDirectory{h, namespace})...) // never nil, so that it encodes as []
+}
+
+// agentDirectory implements workflow.AgentDirectory.
+type agentDirectory struct {
+	handler   *Handler
+	namespace string
+}
+
+func (d agentDirectory) MatchingAgentIDs(selector string) (ids, undecided []string) {
+	return d.handler.MatchingAgentIDs(d.namespace, selector)
+}
+
+func (d agentDirectory) Agent(id string) *model.Agent {
+	a, _ := d.handler.Machine.Agent(model.KeyOf(d.namespace, id)) // nil if the agent is not registered
+	return a
 }

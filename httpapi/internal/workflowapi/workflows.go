@@ -31,6 +31,8 @@ type Handler struct {
 	Machine     *fsm.Machine
 	Definitions *runs.DefinitionCache
 	RunHandler  *runapi.Handler
+	// MatchingAgentIDs implements the method of workflow.AgentDirectory for a namespace.
+	MatchingAgentIDs func(namespace, selector string) (ids, undecided []string)
 }
 
 func nonNilProblems(problems []api.WorkflowProblem) []api.WorkflowProblem {
@@ -317,7 +319,7 @@ func (h *Handler) validateWorkflow(response *rest.Response, r *http.Request, q *
 		check.Steps, check.Input = d.Graph(), api.JSONObject(d.InputSchema())
 	}
 	if d != nil && dryRun {
-		if check.Plan, err = planForInput(r.Context(), d, []byte(input)); err != nil {
+		if check.Plan, err = h.planForInput(r.Context(), response.Namespace, d, []byte(input)); err != nil {
 			return err
 		}
 	}

@@ -2215,6 +2215,8 @@ export interface components {
             items?: number;
             /** @description The reason for the predicted action, if the action is skip, fail or maybe. */
             reason?: string;
+            /** @description For an agents step, the targets and batches that it would have if it started now. Absent if they depend on other steps. */
+            targets?: components["schemas"]["RolloutTarget"][];
         };
         PlannedTime: {
             /**

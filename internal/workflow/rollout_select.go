@@ -1,0 +1,112 @@
+package workflow
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// chooseTargets evaluates the selectors and options of s. It returns the targets in the order in which
+// they start, and the initial state of the rollout.
+func chooseTargets(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Agent, *model.Rollout, *evalError) {
+	o := defaultRolloutOptions()
+	for _, option := range s.loop.options {
+		value, evalErr := option.value.render(sc)
+		if evalErr != nil {
+			return nil, nil, evalErr
+		}
+		if problem := o.set(option.name, value); problem != "" {
+			return nil, nil, evalErrorf("agents.%s is %.100s, but %s", option.name, value, problem)
+		}
+	}
+	if problem := o.checkForStep(s); problem != "" {
+		return nil, nil, evalErrorf("%s", problem)
+	}
+	agents, evalErr := selectAgents(sc, s, directory)
+	if evalErr != nil {
+		return nil, nil, evalErr
+	}
+	targets, r := o.plan(agents)
+	return targets, r, nil
+}
+
+// selectAgents returns the agents that match the selectors of s, sorted by ID. It fails if the match
+// of any agent is not known.
+func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Agent, *evalError) {
+	match, evalErr := matchAgents(sc, s, directory, s.loop.agentSelector, "agents")
+	if evalErr != nil {
+		return nil, evalErr
+	}
+	description, requires := fmt.Sprintf("the selector %q", match.text), match
+	if s.loop.requires != nil {
+		if requires, evalErr = matchAgents(sc, s, directory, s.loop.requires, "requires"); evalErr != nil {
+			return nil, evalErr
+		}
+		description = fmt.Sprintf("both %s and the requires option %q", description, requires.text)
+	}
+	var agents []*model.Agent
+	var undecided []string
+	for _, id := range slices.Concat(match.ids, match.undecided) {
+		switch a := directory.Agent(id); {
+		case a != nil && !containsSorted(requires.ids, id) && !containsSorted(requires.undecided, id):
+		case containsSorted(match.undecided, id), a != nil && containsSorted(requires.undecided, id):
+			undecided = append(undecided, id)
+		case a == nil: // if it registers, its jobs still have the requires option
+			agents = append(agents, unregisteredAgent(id))
+		default:
+			agents = append(agents, a)
+		}
+	}
+	if len(undecided) > 0 {
+		return nil, &evalError{kind: "selector_undecided", message: fmt.Sprintf(
+			"cannot determine whether these agents match %s, because their gauges are not known or they are not registered: %s; "+
+				"retry when they are connected, or exclude them with id!=ID", description, textutil.ListNames(undecided))}
+	}
+	if len(agents) == 0 {
+		if sc.run.Agent != nil && !s.inUnpinnedGroup {
+			description += `; inside a target, a step reaches other agents only from a group with "pin: false"`
+		}
+		return nil, &evalError{kind: "no_agents", message: "no agent matches " + description}
+	}
+	return agents, nil
+}
+
+func containsSorted(ids []string, id string) bool {
+	_, found := slices.BinarySearch(ids, id)
+	return found
+}
+
+// unregisteredAgent returns an offline agent that represents an unregistered ID in a plan.
+func unregisteredAgent(id string) *model.Agent { return &model.Agent{ID: id, Status: job.AgentLost} }
+
+// agentMatch holds the text of a selector and the sorted results of AgentDirectory.MatchingAgentIDs.
+type agentMatch struct {
+	text           string
+	ids, undecided []string
+}
+
+// matchAgents evaluates the selector in the named field of a step.
+func matchAgents(sc *evalScope, s *step, directory AgentDirectory, t *template, field string) (agentMatch, *evalError) {
+	text, evalErr := renderSelector(t, sc, field)
+	if evalErr != nil {
+		return agentMatch{}, evalErr
+	}
+	if len(text) > selector.MaxSelectorBytes {
+		return agentMatch{}, evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
+	}
+	if sc.run.Agent != nil && !s.inUnpinnedGroup {
+		text = selector.RestrictToAgent(text, sc.run.Agent.ID)
+	}
+	ids, undecided := directory.MatchingAgentIDs(text)
+	if len(ids) == 0 && inlineBudget(sc.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway
+		if _, err := selector.Parse(text); err != nil {
+			return agentMatch{}, evalErrorf("the selector %q %v", text, err)
+		}
+	}
+	sc.transitionBudget.Spend(yieldAfterCost / 4) // charge for matching the selector against every agent
+	return agentMatch{text: text, ids: slices.Sorted(slices.Values(ids)), undecided: undecided}, nil
+}
