@@ -126,8 +126,8 @@ func newRolloutRollbackCmd(a *app) *cobra.Command {
 		Long: `Roll back a rollout, newest batch first. A rollout that has not finished is stopped first. The
 rollout needs a rollback command, or a workflow with "compensate" fields.
 
-If a newer rollout of the same workflow has changed any of its agents, the command asks for
-confirmation, because the rollback could undo that work too.
+If a newer rollout has worked on any of its agents, the command asks for confirmation,
+because the rollback could undo that work too.
 
 The exit code is 3 if a target could not be restored.`,
 		Example: `  orrery rollout rollback 42 --reason "error rate doubled"`,
@@ -154,8 +154,8 @@ The exit code is 3 if a target could not be restored.`,
 	return cmd
 }
 
-// confirmIfSuperseded asks for confirmation if a newer run of a rollout's workflow has worked on any of
-// the same agents, and has not been rolled back.
+// confirmIfSuperseded asks for confirmation if a newer rollout has worked on any of the same agents,
+// and has not been rolled back.
 func (a *app) confirmIfSuperseded(ctx context.Context, c *client.Client, id job.ID) error {
 	r, err := c.GetRun(ctx, id)
 	if err != nil {
@@ -165,7 +165,7 @@ func (a *app) confirmIfSuperseded(ctx context.Context, c *client.Client, id job.
 	if err != nil {
 		return err
 	}
-	for newer, err := range c.Runs(ctx, client.RunListOptions{Workflow: r.Workflow, Linearizable: true}) {
+	for newer, err := range c.Runs(ctx, client.RunListOptions{Tags: []string{api.RolloutTag}, Linearizable: true}) {
 		if err != nil || newer.ID <= id {
 			return err
 		}
@@ -178,7 +178,7 @@ func (a *app) confirmIfSuperseded(ctx context.Context, c *client.Client, id job.
 		}
 		for _, agent := range slices.Sorted(maps.Keys(agents)) {
 			if changed[agent] {
-				return a.requireConfirmation(ctx, fmt.Sprintf("rollout %d is newer and has also changed agent %s, so this rollback could undo its work. Continue?", newer.ID, agent))
+				return a.requireConfirmation(ctx, fmt.Sprintf("rollout %d is newer and has also worked on agent %s, so this rollback could undo its work. Continue?", newer.ID, agent))
 			}
 		}
 	}

@@ -35,11 +35,8 @@ func (t *testCluster) startFleet(count int, do func(ctx context.Context, agentID
 		running.Go(func() { _ = a.Run(ctx) })
 	}
 	t.eventually("all agents are registered", func() (bool, string) {
-		plan, err := t.nodes[0].client.PlanRollout(timeoutContext(t.t), api.RolloutRequest{Match: "id=*", Command: []string{"true"}})
-		if err != nil {
-			return false, err.Error()
-		}
-		return len(plan.Targets) == count, fmt.Sprintf("%d agents", len(plan.Targets))
+		agents, err := t.nodes[0].client.Agents(timeoutContext(t.t))
+		return len(agents) == count, fmt.Sprintf("%d agents, %v", len(agents), err)
 	})
 }
 

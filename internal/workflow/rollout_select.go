@@ -13,6 +13,12 @@ import (
 // chooseTargets evaluates the selectors and options of s. It returns the targets in the order in which
 // they start, and the initial state of the rollout.
 func chooseTargets(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Agent, *model.Rollout, *evalError) {
+	// Selecting other agents would change machines outside the enclosing rollout. Selecting only its target
+	// would silently disable this step's batches, gates and budgets.
+	if sc.run.Agent != nil && !s.inUnpinnedGroup {
+		return nil, nil, &evalError{kind: "nested_rollout", message: fmt.Sprintf(
+			`a step that runs for agent %s cannot have an "agents" field; to select other agents, put the step in a group with "pin: false"`, sc.run.Agent.ID)}
+	}
 	o := defaultRolloutOptions()
 	for _, option := range s.loop.options {
 		value, evalErr := option.value.render(sc)
@@ -67,9 +73,6 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 				"retry when they are connected, or exclude them with id!=ID", description, textutil.ListNames(undecided))}
 	}
 	if len(agents) == 0 {
-		if sc.run.Agent != nil && !s.inUnpinnedGroup {
-			description += `; inside a target, a step reaches other agents only from a group with "pin: false"`
-		}
 		return nil, &evalError{kind: "no_agents", message: "no agent matches " + description}
 	}
 	return agents, nil
@@ -97,9 +100,6 @@ func matchAgents(sc *evalScope, s *step, directory AgentDirectory, t *template, 
 	}
 	if len(text) > selector.MaxSelectorBytes {
 		return agentMatch{}, evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
-	}
-	if sc.run.Agent != nil && !s.inUnpinnedGroup {
-		text = selector.RestrictToAgent(text, sc.run.Agent.ID)
 	}
 	ids, undecided := directory.MatchingAgentIDs(text)
 	if len(ids) == 0 && inlineBudget(sc.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway

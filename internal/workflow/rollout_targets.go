@@ -14,6 +14,17 @@ import (
 // IsRollout reports whether the workflow has a step with an "agents" field, other than a call.
 func (d *Definition) IsRollout() bool { return d.root.isRollout }
 
+// CanRunPerTarget reports whether the workflow can be the work of a rollout's target. It cannot if it has
+// an "agents" step outside a group with "pin: false".
+func (d *Definition) CanRunPerTarget() bool {
+	for _, s := range d.stepsByID {
+		if s.runsPerAgent() && s.compensatedStep == nil && !s.inUnpinnedGroup {
+			return false
+		}
+	}
+	return true
+}
+
 // Targets returns the targets of a run's step with an "agents" field, in the order in which they were
 // planned. If stepID is "", it uses the latest such step to have started. The list is empty if the step
 // has not chosen its targets.

@@ -68,8 +68,8 @@ type step struct {
 	inGate bool
 	// unpinned is set if the step or an enclosing group has "pin: false".
 	unpinned bool
-	// inUnpinnedGroup is set if the enclosing group has "pin: false". Otherwise, an "agents" step inside
-	// a target selects only that target's agent.
+	// inUnpinnedGroup is set if the enclosing group has "pin: false". Only such a step may have an "agents"
+	// field inside a rollout's target.
 	inUnpinnedGroup bool
 }
 

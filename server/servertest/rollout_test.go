@@ -268,7 +268,7 @@ func TestRolloutRetryDoesNotBypassTheGate(t *testing.T) {
 
 func TestRolloutLocksCannotBeNested(t *testing.T) {
 	f := startFleet(t, "a1", "a2")
-	id := f.start("w", `steps: [{agents: {lock: outer}, steps: [{agents: {lock: inner}, steps: [{job: do, with: x}]}]}]`)
+	id := f.start("w", `steps: [{agents: {lock: outer}, steps: [{pin: false, steps: [{agents: {lock: inner}, steps: [{job: do, with: x}]}]}]}]`)
 	if r := f.want(id, job.RunFailed, "a1:1:failed a2:1:failed"); !strings.Contains(r.Error.Message, "locks cannot be nested") {
 		t.Errorf("got the error %+v, want one about nested locks", r.Error)
 	}
@@ -412,11 +412,17 @@ func TestRollbackSkipsTargetWhoseJobNeverStarted(t *testing.T) {
 	}
 }
 
-func TestNestedRolloutStaysOnItsTarget(t *testing.T) {
+func TestNestedRolloutMustBeUnpinned(t *testing.T) {
 	f := startFleet(t, "a1", "a2")
 	f.define("fleet", `steps: [{agents: {}, job: do, with: x}]`)
-	f.want(f.start("pinned", `steps: [{agents: id=a1, workflow: fleet}]`), job.RunCompleted, "a1:1:succeeded", "x@a1")
-	f.want(f.start("inline", `steps: [{agents: id=a1, steps: [{agents: {}, job: do, with: x}]}]`), job.RunCompleted, "a1:1:succeeded", "x@a1")
+	for name, work := range map[string]string{"child": "workflow: fleet", "inline": "steps: [{agents: {}, job: do, with: x}]"} {
+		if r := f.want(f.start(name, "steps: [{agents: id=a1, "+work+"}]"), job.RunFailed, "a1:1:failed"); r.Error.Kind != "nested_rollout" {
+			t.Errorf("%s: got the error %+v, want nested_rollout", name, r.Error)
+		}
+	}
+	if _, err := f.PlanRollout(t.Context(), api.RolloutRequest{Match: "id=a1", Workflow: "fleet"}); err == nil || !strings.Contains(err.Error(), "already a rollout") {
+		t.Errorf("got the error %v, want the workflow to be rejected", err)
+	}
 	f.want(f.start("unpinned", `steps: [{agents: id=a1, steps: [{pin: false, steps: [{agents: id=a2, job: do, with: y}]}, {pin: false, workflow: fleet}]}]`),
 		job.RunCompleted, "a1:1:succeeded", "y@a2", "x@a1 x@a2")
 }
@@ -436,4 +442,17 @@ steps:
 	if steps, err = f.PlanRun(t.Context(), "w", map[string]string{"zone": "b"}, 0); err != nil || steps[0].Action != "fail" {
 		t.Errorf("got the plan %+v and the error %v, want a failure because no agent matches", steps, err)
 	}
+}
+
+func TestRetryOfCompletedRolloutKeepsTheRollbackOrder(t *testing.T) {
+	f := startFleet(t, "a1", "a2")
+	f.setFailing("v1@a2")
+	id := f.start("w", `
+steps:
+  - {agents: {tolerate: 1}, job: do, with: v1, compensate: {job: do, with: undo1}}
+  - {agents: id=a1, job: do, with: v2, compensate: {job: do, with: undo2}}`)
+	f.want(id, job.RunCompleted, "a1:1:succeeded", "v1@a1 v1@a2", "v2@a1")
+	f.setFailing()
+	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:1:succeeded", "v1@a2")
+	f.want(f.must(f.RollBackRun(t.Context(), id, "")), job.RunCancelled, "a1:1:succeeded:restored", "undo2@a1", "undo1@a2", "undo1@a1")
 }

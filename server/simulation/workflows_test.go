@@ -134,7 +134,7 @@ func (b *opBuilder) randomStep(callees []string, depth int) jsonObject {
 		inner := func() []any { return b.randomSteps(callees, depth+1) }
 		switch b.IntN(5) {
 		case 4:
-			return jsonObject{"steps": inner(), "agents": withFields(b.randomRolloutOptions(), b.randomFields(30, "lock", pick(b, "a", "b")))}
+			return jsonObject{"steps": []any{jsonObject{"pin": b.chance(70), "steps": inner()}}, "agents": withFields(b.randomRolloutOptions(), b.randomFields(30, "lock", pick(b, "a", "b")))}
 		case 0:
 			return withFields(jsonObject{"steps": inner()}, b.randomFields(40, "timeout", "3s", "retry", withFields(b.randomStepRetry(), jsonObject{"max_attempts": 2})))
 		case 1:

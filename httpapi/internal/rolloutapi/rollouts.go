@@ -170,12 +170,20 @@ func (h *Handler) checkCanRunCommands(response *rest.Response, req *request, age
 // Otherwise, a mistake in the health workflow would be found only after the first batch.
 func (h *Handler) checkWorkflows(ctx context.Context, response *rest.Response, req *request) error {
 	if req.Workflow != "" {
-		_, err := h.Definitions.NewRunSpecWithin(ctx, response.Namespace, req.Workflow, 0, req.Input, response.AdmissionWorkBudget)
+		spec, err := h.Definitions.NewRunSpecWithin(ctx, response.Namespace, req.Workflow, 0, req.Input, response.AdmissionWorkBudget)
 		if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 			return rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
 		}
 		if err != nil {
 			return err
+		}
+		d, err := h.Definitions.Get(ctx, response.NamespacedKey(req.Workflow), spec.Version)
+		if err != nil {
+			return err
+		}
+		if !d.CanRunPerTarget() {
+			return rest.InvalidField("invalid_value", "/workflow", fmt.Sprintf(
+				"has its own agents step, so it is already a rollout; start it with `orrery workflow run %s`", req.Workflow))
 		}
 	}
 	if req.healthWorkflow == "" {
