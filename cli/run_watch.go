@@ -59,11 +59,9 @@ func followRun(ctx context.Context, c *client.Client, id job.ID, show func(*api.
 			}
 		}
 	}()
-	// Refresh once per second as well as on each event. This keeps the displayed step durations
-	// current. It also picks up changes that happened before the event stream connected.
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
+	// Refresh once per second as well as on each event, to keep the displayed step durations current.
+	// The first refreshes come sooner, to pick up changes from before the event stream connected.
+	for interval := 25 * time.Millisecond; ; interval = min(2*interval, time.Second) {
 		r, err := c.GetRun(ctx, id)
 		if err != nil {
 			return nil, err
@@ -81,7 +79,7 @@ func followRun(ctx context.Context, c *client.Client, id job.ID, show func(*api.
 			if err != nil && !errors.Is(err, context.Canceled) {
 				return nil, err
 			}
-		case <-tick.C:
+		case <-time.After(interval):
 		}
 	}
 }
