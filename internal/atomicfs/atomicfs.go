@@ -32,6 +32,31 @@ func LockDir(dir, owner string) (io.Closer, error) {
 	return dirLock{f}, nil
 }
 
+// TryLock creates and locks a temporary lock file, without waiting. The returned function deletes the
+// file and releases the lock. The function is nil if the lock is held, by this process or another one.
+func TryLock(path string) (unlock func(), err error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := lock(f); errors.Is(err, errLocked) {
+		return nil, f.Close()
+	} else if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	// The previous holder may have deleted the file after it was opened here.
+	locked, _ := f.Stat()
+	if named, _ := os.Stat(path); !os.SameFile(locked, named) {
+		return nil, UnlockAndClose(f)
+	}
+	return func() {
+		_ = os.Remove(path)
+		_ = UnlockAndClose(f)
+	}, nil
+}
+
+var errLocked = errors.New("the directory is in use by another process")
+
 type dirLock struct{ file *os.File }
 
 func (l dirLock) Close() error { return UnlockAndClose(l.file) }

@@ -15,44 +15,79 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
+	"syscall"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/sdk/go/internal/download"
+	"github.com/shirou/gopsutil/v4/disk"
 )
 
-// maxCacheBytes limits the total size of the cached inputs. The least recently used files are
-// evicted before each download, so the cache can exceed the limit by the files that are in use.
-const maxCacheBytes = 2 << 30
+const (
+	// maxCacheBytes limits the total size of the cached inputs. The least recently used files are
+	// evicted before each download, so the cache can exceed the limit by the files that are in use.
+	maxCacheBytes = 2 << 30
+	// lockSuffix is appended to the name of a download to get the name of its lock file.
+	lockSuffix = ".lock"
+	// lockPollInterval is how often a job checks a download that another job has locked.
+	lockPollInterval = 200 * time.Millisecond
+)
 
-// artifactStore transfers the input and output files of programs. It caches inputs by digest. It is
-// safe for concurrent use.
+// errTooLarge is wrapped by the error for an input that exceeds its max_size or the disk space.
+var errTooLarge = errors.New("the file is too large")
+
+// artifactStore transfers the input and output files of programs. It is safe for concurrent use.
+//
+// It caches inputs by digest, in a directory that all agents with the same user and namespace share.
+// A verified file is named by its hash. A download is named HASH-SOURCE, so that a slow server does not
+// delay jobs that get the same content from another source. Only the holder of a download's lock may
+// change or delete its files.
 type artifactStore struct {
 	agent *agent.Agent
 	// urlClient downloads the inputs that have a URL.
 	urlClient *http.Client
-	// cacheDir returns the cache directory, which it creates on first use.
+	// cacheDir returns the cache directory, which it creates if necessary.
 	cacheDir func() (string, error)
-
-	mu sync.Mutex
-	// downloads holds a channel for each cache file that is being downloaded. The channel is closed
-	// when the download ends.
-	downloads map[string]chan struct{}
+	// freeBytes returns the available space on the file system that holds dir.
+	freeBytes func(dir string) int64
 }
 
 func newArtifactStore(a *agent.Agent, dialer *net.Dialer) *artifactStore {
-	return &artifactStore{agent: a, urlClient: newURLClient(dialer), downloads: map[string]chan struct{}{}, cacheDir: sync.OnceValues(func() (string, error) {
-		if base, err := os.UserCacheDir(); err == nil {
-			dir := filepath.Join(base, "orrery", "artifacts", fmt.Sprintf("%x", sha256.Sum256([]byte(a.Namespace()+" "+a.ID())))[:16])
-			if os.MkdirAll(dir, 0o700) == nil {
-				return dir, nil
-			}
+	return &artifactStore{
+		agent: a, urlClient: newURLClient(dialer), freeBytes: freeDiskBytes,
+		cacheDir: func() (string, error) { return createCacheDir(shortHash(a.Namespace())) },
+	}
+}
+
+func shortHash(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
+
+func createCacheDir(name string) (string, error) {
+	if base, err := os.UserCacheDir(); err == nil {
+		if dir := filepath.Join(base, "orrery", "artifacts", name); os.MkdirAll(dir, 0o700) == nil {
+			return dir, nil
 		}
-		return os.MkdirTemp("", "orrery-artifacts-")
-	})}
+	}
+	// Another user may have created this path first.
+	dir := filepath.Join(os.TempDir(), fmt.Sprintf("orrery-artifacts-%d-%s", os.Geteuid(), name))
+	_ = os.Mkdir(dir, 0o700)
+	info, err := os.Lstat(dir)
+	if err != nil || !info.IsDir() || !isOwnedBy(info, uint32(os.Geteuid())) { //nolint:gosec // user IDs have 32 bits
+		return "", fmt.Errorf("cannot use %s as the cache directory; set XDG_CACHE_HOME or HOME to a writable directory", dir)
+	}
+	return dir, nil
+}
+
+// freeDiskBytes returns the available space in dir, or a huge number if it is not known.
+func freeDiskBytes(dir string) int64 {
+	usage, err := disk.Usage(dir)
+	if err != nil || usage.Total == 0 {
+		return math.MaxInt64
+	}
+	return int64(min(usage.Free, math.MaxInt64)) //nolint:gosec // limited by min
 }
 
 func (s *artifactStore) newClient(ctx context.Context) (*client.Client, error) {
@@ -75,7 +110,7 @@ func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]execIn
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		} else if e, ok := errors.AsType[*agent.Error](err); ok && e.Kind == "not_allowed" {
-			return notAllowedError("cannot get the input file %s: %s", name, e.Message)
+			return notAllowedError("cannot get the input file %s: %s", name, strings.TrimSuffix(e.Message, notifyAllowHint))
 		} else if err != nil {
 			return newHandlerError("input_unavailable", "cannot get the input file %s: %s", name, err)
 		}
@@ -90,61 +125,72 @@ func (s *artifactStore) open(ctx context.Context, in execInput) (*os.File, error
 		return nil, err
 	}
 	path := filepath.Join(dir, strings.TrimPrefix(in.digest, api.DigestPrefix))
-	if f := openIntact(path); f != nil {
-		_ = os.Chtimes(path, time.Time{}, time.Now())
-		return f, nil
+	source := ""
+	if in.url != nil {
+		source = redactURL(in.url) // a new signature must not prevent resuming
 	}
-	unlock, err := s.lockForDownload(ctx, dir, filepath.Base(path))
-	if err != nil {
-		return nil, err
+	downloadPath := path + "-" + shortHash(source)
+	for {
+		if f := openIntact(path); f != nil {
+			_ = os.Chtimes(path, time.Time{}, time.Now())
+			return f, nil
+		}
+		unlock, err := atomicfs.TryLock(downloadPath + lockSuffix)
+		if err != nil {
+			return nil, err
+		}
+		if unlock != nil {
+			defer unlock()
+			break
+		}
+		if !ctxutil.Sleep(ctx, lockPollInterval) {
+			return nil, context.Cause(ctx)
+		}
 	}
-	defer unlock()
 	if f := openIntact(path); f != nil {
 		return f, nil // another job downloaded it in the meantime
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	evictOldest(dir, maxCacheBytes)
+	if err := s.download(ctx, in, downloadPath); err != nil {
+		if errors.Is(err, errTooLarge) || errors.Is(err, syscall.ENOSPC) {
+			_ = os.Remove(downloadPath + download.PartialSuffix)
+		}
+		if errors.Is(err, syscall.ENOSPC) {
+			evictOldest(dir, 0)
+		}
 		return nil, err
 	}
-	if err := s.download(ctx, in, path); err != nil {
-		return nil, err
-	}
-	return os.Open(path)
+	// Open the file first, because another job may evict it as soon as it is renamed.
+	f, err := os.Open(downloadPath)
+	_ = os.Rename(downloadPath, path) // after a failure, the file is only missing from the cache
+	return f, err
 }
 
+// download writes an input to path. It fails with errTooLarge if the input exceeds its max_size, or if
+// the disk has no space for the program's copy even after the cache is emptied.
 func (s *artifactStore) download(ctx context.Context, in execInput, path string) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	dir := filepath.Dir(path)
+	checkSize := func(done, total int64) {
+		size := max(done, total)
+		fits := func() bool { return size <= s.freeBytes(dir)/2+done/2 }
+		if in.maxSize > 0 && Size(size) > in.maxSize {
+			cancel(fmt.Errorf("%w: it exceeds its max_size of %s", errTooLarge, in.maxSize))
+		} else if !fits() {
+			if evictOldest(dir, 0); !fits() {
+				cancel(fmt.Errorf("%w: it has at least %s, and the disk of %s has no space for two copies", errTooLarge, Size(size), dir))
+			}
+		}
+	}
 	if in.url != nil {
-		return downloadURL(ctx, s.urlClient, in, path)
+		return downloadURL(ctx, s.urlClient, in, path, checkSize)
 	}
 	c, err := s.newClient(ctx)
 	if err != nil {
 		return err
 	}
-	return c.DownloadArtifact(ctx, in.digest, path, nil)
-}
-
-// lockForDownload waits until no other job is downloading the named cache file. It then evicts old
-// files, except for those that are being downloaded.
-func (s *artifactStore) lockForDownload(ctx context.Context, dir, name string) (unlock func(), err error) {
-	s.mu.Lock()
-	for s.downloads[name] != nil {
-		done := s.downloads[name]
-		s.mu.Unlock()
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-		s.mu.Lock()
-	}
-	defer s.mu.Unlock()
-	s.downloads[name] = make(chan struct{})
-	s.evictOldest(dir, maxCacheBytes)
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		close(s.downloads[name])
-		delete(s.downloads, name)
-	}, nil
+	return c.DownloadArtifact(ctx, in.digest, path, checkSize)
 }
 
 // openIntact opens a cache file, whose name is the SHA-256 hash of its content. It returns nil if the
@@ -163,19 +209,27 @@ func openIntact(path string) *os.File {
 }
 
 // evictOldest deletes the least recently modified files until dir holds at most maxBytes. It skips
-// the files that are being downloaded. The caller must hold s.mu.
-func (s *artifactStore) evictOldest(dir string, maxBytes int64) {
+// the files that are being downloaded. A job that has opened a deleted file can still read it.
+func evictOldest(dir string, maxBytes int64) {
 	entries, _ := os.ReadDir(dir)
 	var files []fs.FileInfo
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && s.downloads[strings.TrimSuffix(e.Name(), download.PartialSuffix)] == nil {
+		if info, err := e.Info(); err == nil {
 			files = append(files, info)
 		}
 	}
 	slices.SortFunc(files, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
 	for _, f := range files {
-		if maxBytes -= f.Size(); maxBytes < 0 {
+		if maxBytes -= f.Size(); maxBytes >= 0 {
+			continue
+		}
+		name, _, _ := strings.Cut(f.Name(), ".")
+		if !strings.Contains(name, "-") { // not a download
 			_ = os.Remove(filepath.Join(dir, f.Name()))
+		} else if unlock, _ := atomicfs.TryLock(filepath.Join(dir, name+lockSuffix)); unlock != nil {
+			_ = os.Remove(filepath.Join(dir, name+download.PartialSuffix))
+			_ = os.Remove(filepath.Join(dir, name))
+			unlock()
 		}
 	}
 }

@@ -19,10 +19,11 @@ import (
 )
 
 // execInput is the source of an input file. In JSON, it is the digest of an artifact, or an object
-// of the form {"url":"…","sha256":"…"}.
+// of the form {"url":"…","sha256":"…"} with an optional "max_size".
 type execInput struct {
-	digest string
-	url    *url.URL // nil for an artifact
+	digest  string
+	url     *url.URL // nil for an artifact
+	maxSize Size     // zero means no limit
 }
 
 // UnmarshalJSON implements json.Unmarshaler. Its errors omit the URL, which may contain secrets.
@@ -32,8 +33,9 @@ func (in *execInput) UnmarshalJSON(b []byte) error {
 		return nil
 	}
 	var source struct {
-		URL    string `json:"url"`
-		SHA256 string `json:"sha256"`
+		URL     string `json:"url"`
+		SHA256  string `json:"sha256"`
+		MaxSize Size   `json:"max_size"`
 	}
 	if err := decodeStrict(b, &source); err != nil {
 		return err
@@ -42,7 +44,7 @@ func (in *execInput) UnmarshalJSON(b []byte) error {
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return badPayloadError(`has an entry in inputs without an http or https URL in "url"`)
 	}
-	in.url, in.digest = u, api.DigestPrefix+strings.ToLower(source.SHA256)
+	*in = execInput{url: u, digest: api.DigestPrefix + strings.ToLower(source.SHA256), maxSize: source.MaxSize}
 	return nil
 }
 
@@ -79,9 +81,9 @@ func newURLClient(dialer *net.Dialer) *http.Client {
 
 // downloadURL downloads an input to the file at path, and verifies its digest. Its errors omit the
 // URL's user information and query.
-func downloadURL(ctx context.Context, client *http.Client, in execInput, path string) error {
+func downloadURL(ctx context.Context, client *http.Client, in execInput, path string, progress func(done, total int64)) error {
 	return download.ToPath(ctx, path, download.Source{
-		Digest: in.digest,
+		Digest: in.digest, Progress: progress,
 		Get: func(ctx context.Context, header http.Header) (*http.Response, error) {
 			req, err := http.NewRequestWithContext(ctx, http.MethodGet, in.url.String(), nil)
 			if err != nil {
@@ -100,7 +102,9 @@ func downloadURL(ctx context.Context, client *http.Client, in execInput, path st
 			if resp.StatusCode == http.StatusRequestedRangeNotSatisfiable {
 				return nil, download.ErrRangeNotSatisfiable
 			}
-			return nil, unexpectedStatusError(resp, nil) // omit the body, which may repeat the URL
+			// Omit the body and the server's status text, which may repeat the URL.
+			resp.Status = fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))
+			return nil, unexpectedStatusError(resp, nil)
 		},
 		Retryable: func(err error) bool {
 			e, ok := errors.AsType[*agent.Error](err)

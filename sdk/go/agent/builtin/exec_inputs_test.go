@@ -1,8 +1,11 @@
 package builtin
 
 import (
+	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -11,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -32,6 +36,9 @@ func TestExecDownloadsInputsFromURLs(t *testing.T) {
 			http.Redirect(w, r, "/file", http.StatusFound)
 		case "/internal":
 			http.Redirect(w, r, "http://169.254.169.254/?secret", http.StatusFound)
+		case "/malformed":
+			w.Header().Set("Location", "/100%/f?key=secret")
+			w.WriteHeader(http.StatusFound)
 		case "/other":
 			fmt.Fprint(w, "other content")
 		case "/file":
@@ -73,7 +80,15 @@ func TestExecDownloadsInputsFromURLs(t *testing.T) {
 	wantError(n, "/internal", "not_allowed", "169.254.169.254")
 	wantError(n, "/denied", "input_unavailable", "/denied returned 403")
 	wantError(n, "/other", "input_unavailable", "checksum mismatch")
-	for range 2 { // the second job uses the cache
+	malformed, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL+"/malformed", nil)
+	if resp, err := server.Client().Do(malformed); err == nil {
+		_ = resp.Body.Close()
+		t.Error("followed a malformed redirect")
+	} else if err = transportError(t.Context(), malformed, err); strings.Contains(err.Error(), "secret") {
+		t.Errorf("the error reveals the query: %v", err)
+	}
+	for range 2 { // the second agent uses the cache of the first
+		n := startAgentWithHandlers(t, func(a *agent.Agent) { RegisterExec(a, ExecConfig{Dialer: dialer}) })
 		if got := execResultOf(t, n.runJob("exec", payload("/moved"))).Stdout; got != content {
 			t.Errorf("the program read %q", got)
 		}
@@ -110,20 +125,104 @@ func TestExecRejectsInvalidInputs(t *testing.T) {
 	}
 }
 
-func TestEvictionKeepsDownloadsInProgress(t *testing.T) {
-	dir, s := t.TempDir(), newArtifactStore(nil, nil)
-	for _, name := range []string{"a.partial", "b.partial", "c"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("data"), 0o600); err != nil {
-			t.Fatal(err)
+// inputTransport returns the body for a request. It implements http.RoundTripper.
+type inputTransport func(*http.Request) io.Reader
+
+func (f inputTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, ContentLength: -1, Body: io.NopCloser(f(r))}, nil
+}
+
+// readerFunc implements io.Reader.
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+// newTestStore returns a store that caches in dir, on a simulated disk of 1 MiB. The URL path /good
+// returns "data", /endless never ends, and /stalled stops after one byte.
+func newTestStore(dir string) *artifactStore {
+	return &artifactStore{
+		cacheDir: func() (string, error) { return dir, nil },
+		freeBytes: func(string) int64 {
+			free := int64(1 << 20)
+			entries, _ := os.ReadDir(dir)
+			for _, e := range entries {
+				if info, err := e.Info(); err == nil {
+					free -= info.Size()
+				}
+			}
+			return free
+		},
+		urlClient: &http.Client{Transport: inputTransport(func(r *http.Request) io.Reader {
+			switch r.URL.Path {
+			case "/endless":
+				return readerFunc(func(p []byte) (int, error) { return len(p), r.Context().Err() })
+			case "/stalled":
+				return io.MultiReader(strings.NewReader("d"), readerFunc(func([]byte) (int, error) {
+					<-r.Context().Done()
+					return 0, r.Context().Err()
+				}))
+			}
+			return strings.NewReader("data")
+		})},
+	}
+}
+
+// fetchInput gets the content "data" from the given URL path of a store from newTestStore.
+func fetchInput(ctx context.Context, s *artifactStore, path, extraFields string) error {
+	var in execInput
+	if err := in.UnmarshalJSON(fmt.Appendf(nil, `{"url":"http://h%s","sha256":"%x"%s}`, path, sha256.Sum256([]byte("data")), extraFields)); err != nil {
+		return err
+	}
+	f, err := s.open(ctx, in)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+func TestOversizedInputLeavesNoFiles(t *testing.T) {
+	for fields, want := range map[string]string{"": "no space for two copies", `,"max_size":"100KiB"`: "max_size of 100KiB"} {
+		dir := t.TempDir()
+		err := fetchInput(t.Context(), newTestStore(dir), "/endless", fields)
+		if left, _ := os.ReadDir(dir); err == nil || !strings.Contains(err.Error(), want) || len(left) > 0 {
+			t.Errorf("got the error %v and the files %v, want %q and no files", err, left, want)
 		}
 	}
-	unlock, err := s.lockForDownload(t.Context(), dir, "a")
-	if err != nil {
+}
+
+func TestInputsAreEvictedIfTheDiskIsFull(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "a-b.partial"), make([]byte, 1<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	defer unlock()
-	s.evictOldest(dir, 1)
-	if left, _ := os.ReadDir(dir); len(left) != 1 || left[0].Name() != "a.partial" {
-		t.Errorf("got %v, want only a.partial", left)
+	err := fetchInput(t.Context(), newTestStore(dir), "/good", "")
+	if left, _ := filepath.Glob(filepath.Join(dir, "*-*")); err != nil || len(left) > 0 {
+		t.Errorf("got the error %v and the downloads %v, want neither", err, left)
 	}
+}
+
+func TestStalledInputDoesNotBlockOtherJobs(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		stalled, waiting := make(chan error, 1), make(chan error, 1)
+		go func() { stalled <- fetchInput(t.Context(), newTestStore(dir), "/stalled", "") }()
+		synctest.Wait()
+		evictOldest(dir, 0)
+		if partial, _ := filepath.Glob(filepath.Join(dir, "*.partial")); len(partial) != 1 {
+			t.Errorf("got the partial files %v after an eviction, want the download in progress", partial)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := fetchInput(ctx, newTestStore(dir), "/stalled", ""); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v for the same URL, want the job's own timeout", err)
+		}
+		go func() { waiting <- fetchInput(t.Context(), newTestStore(dir), "/stalled", "") }()
+		synctest.Wait()
+		if err := errors.Join(fetchInput(t.Context(), newTestStore(dir), "/good", ""), <-waiting); err != nil || len(stalled) > 0 {
+			t.Errorf("got %v, want both jobs to get the file before the stalled download ends", err)
+		}
+		if err := <-stalled; err == nil || !strings.Contains(err.Error(), "sent no data for 1m") {
+			t.Errorf("got %v, want an idle timeout", err)
+		}
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -274,8 +275,12 @@ func transportError(ctx context.Context, req *http.Request, err error) error {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err // omit the URL, which may contain a secret
 	}
-	return newHandlerError("unreachable", "%s: %s", redactURL(req.URL), err)
+	return newHandlerError("unreachable", "%s: %s", redactURL(req.URL), responseExcerpt.ReplaceAllString(err.Error(), "…"))
 }
+
+// responseExcerpt matches the parts of a net/http error that may repeat a URL from a malformed
+// response: quoted text and queries.
+var responseExcerpt = regexp.MustCompile(`"(\\.|[^"\\])*"|\?\S+`)
 
 // redactURL formats u without its user information, query and fragment, which may contain secrets.
 func redactURL(u *url.URL) string { return u.Scheme + "://" + u.Host + u.EscapedPath() }

@@ -165,6 +165,8 @@ func (t *transfer) fetch(ctx context.Context) (retryable bool, err error) {
 		switch {
 		case readErr == io.EOF: //nolint:errorlint // readers return io.EOF unwrapped
 			return false, nil
+		case readErr != nil && ctx.Err() != nil: // run reports a cancellation by the caller
+			return true, fmt.Errorf("the server sent no data for %s after %d bytes", stallTimeout, t.size)
 		case readErr != nil:
 			return true, fmt.Errorf("the download was interrupted after %d bytes: %w", t.size, readErr)
 		}
