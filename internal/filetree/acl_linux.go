@@ -20,12 +20,16 @@ const (
 // f has inherited from its directory.
 //
 // Copying only the mode could grant access: if a file has an ACL, the group bits of its mode are the upper
-// limit for the ACL's entries, not the permissions of its group.
-func copyACL(f *os.File, root *os.Root, name string) error {
+// limit for the ACL's entries, not the permissions of its group. For the same reason, copyACL fails if
+// mode, the new mode of f, would make Linux ignore the ACL while other users have access.
+func copyACL(f *os.File, root *os.Root, name string, mode os.FileMode) error {
 	acl := make([]byte, maxAttributeBytes)
 	n, err := unix.Lgetxattr(filepath.Join(root.Name(), name), aclAttribute, acl)
 	if err == nil {
 		err = unix.Fsetxattr(int(f.Fd()), aclAttribute, acl[:n], 0)
+		if info, _ := f.Stat(); err == nil && mode&0o070 == 0 && mode&0o007 != 0 && (info == nil || info.Mode()&0o070 != 0) {
+			err = fmt.Errorf("the mode %04o would disable it", uint32(mode.Perm()))
+		}
 	} else if isMissingAttribute(err) {
 		if err = unix.Fremovexattr(int(f.Fd()), aclAttribute); isMissingAttribute(err) {
 			return nil

@@ -60,3 +60,26 @@ func TestReplacingAFileKeepsItsACL(t *testing.T) {
 		})
 	}
 }
+
+func TestReplacingAFileDoesNotDisableItsACL(t *testing.T) {
+	dir := t.TempDir()
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	if err := root.WriteFile("file", nil, 0o640); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Setxattr(filepath.Join(dir, "file"), aclAttribute, readableByOneUser(), 0); err != nil {
+		t.Skipf("the file system does not support this ACL: %v", err)
+	}
+	sum, _, _ := Checksum(t.Context(), strings.NewReader(""))
+	part, err := OpenPart(root, "file", sum, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := part.Commit(t.Context(), 0o604); err == nil || !strings.Contains(err.Error(), "would disable") {
+		t.Errorf("got %v, want an error about the ACL", err)
+	}
+}

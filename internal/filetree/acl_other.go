@@ -4,4 +4,4 @@ package filetree
 
 import "os"
 
-func copyACL(*os.File, *os.Root, string) error { return nil }
+func copyACL(*os.File, *os.Root, string, os.FileMode) error { return nil }

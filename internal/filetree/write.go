@@ -123,7 +123,7 @@ func (p *Part) Commit(ctx context.Context, mode fs.FileMode) (err error) {
 		if err := copyOwner(p.File, old); err != nil {
 			return err
 		}
-		if err := copyACL(p.File, p.root, p.target); err != nil {
+		if err := copyACL(p.File, p.root, p.target, mode); err != nil {
 			return err
 		}
 	}
