@@ -92,6 +92,8 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 	switch {
 	case err != nil:
 		return err
+	case len(r.Agents) == 0 && !s.DryRun:
+		return exit.Failuref("", "no agents match the selector").WithHint(`list agents with "orrery agents"`)
 	case a.out.JSONMode:
 		return a.out.PrintJSON(r)
 	case len(r.Agents) == 0:

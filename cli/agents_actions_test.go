@@ -49,3 +49,13 @@ func TestAgentCommandsContinueAfterFailure(t *testing.T) {
 		}
 	}
 }
+
+func TestBulkAgentCommandFailsIfNoAgentMatches(t *testing.T) {
+	f := newFixture(t)
+	f.stubResponse("POST /v1/agents/drain", 200, `{"agents":[],"changed":0}`)
+	for flag, want := range map[string]int{"--wait": 1, "--json": 1, "--dry-run": 0} {
+		if code, out, errs := f.runCLI("agents", "drain", "--selector", "group=wbe", flag); code != want || !strings.Contains(out+errs, "no agents match") {
+			t.Errorf("%s: got the exit code %d, %q and %q, want %d", flag, code, out, errs, want)
+		}
+	}
+}

@@ -72,13 +72,33 @@ type Selector struct {
 	literalIDs []string
 	// readsAllGauges is set if the expression uses the gauges map as a whole, such as in a loop.
 	readsAllGauges bool
+	// missingValueErr is the result of Validate.
+	missingValueErr error
 }
 
 // Parse parses a selector in the short form or in CEL. It returns nil for a blank string.
 //
 // Any error is an *expression.RequestFieldError. The error's message is a phrase such as "is not valid
 // UTF-8", so the caller should put the name of the request field in front of it.
-func Parse(text string) (*Selector, error) { return parse(text, nil) }
+func Parse(text string) (*Selector, error) {
+	s, err := parse(text, nil)
+	if err = cmp.Or(err, s.Validate()); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// ParseStored is like Parse, but does not call Validate, so that a stored selector remains usable.
+func ParseStored(text string) (*Selector, error) { return parse(text, nil) }
+
+// Validate returns an error if a value is missing, as in "id=a1|" after an unset variable was expanded.
+// The error has the same form as those of Parse.
+func (s *Selector) Validate() error {
+	if s == nil {
+		return nil
+	}
+	return s.missingValueErr
+}
 
 func parse(text string, b *budget.Budget) (*Selector, error) {
 	if strings.TrimSpace(text) == "" {
@@ -215,7 +235,7 @@ const maxCachedSelectors = 1000
 
 const defaultCacheBytes = 16 << 20
 
-// Parse is like the Parse function, but returns a cached selector if there is one.
+// Parse is like ParseStored, but returns a cached selector if there is one.
 func (c *Cache) Parse(text string) (*Selector, error) { return c.ParseWithin(text, nil) }
 
 // ParseWithin is like Parse, but charges its work to the budget b, which may be nil. A cached

@@ -143,6 +143,9 @@ func TestParseErrors(t *testing.T) {
 		"queue>a":                  "queue supports only the operators = and !=",
 		"gauges.gpus=many":         `a gauge must be compared with a single number, not "many"`,
 		"gpus<1|2":                 "gpus must be compared with a single number or version",
+		"id=a1|":                   "character 7: expected a value",
+		"env=|prod":                "character 5: expected a value",
+		"group=web,id!=":           "character 15: expected a value",
 		"gpus<":                    "gpus must be compared with a single number or version",
 		"env=prod && group=web":    "is invalid: line 1, column 4: use == in a CEL selector; a single = works only in the short form, as in env=prod,group=web",
 		`label.env == "a" && true`: `is invalid: line 1, column 1: unknown variable "label"; did you mean "labels"?`,
@@ -308,4 +311,10 @@ func BenchmarkMatches(b *testing.B) {
 var benchmarkSelectors = map[string]string{
 	"short": "env=prod,group!=mail,gpu_utilization<50",
 	"cel":   `labels.env == "prod" && group != "mail" && gauges.gpu_utilization < 50`,
+}
+
+func TestStoredSelectorMayLackAValue(t *testing.T) {
+	if s, err := new(Cache).Parse("id=a1|"); err != nil || s.Validate() == nil {
+		t.Errorf("got the error %v, want a selector that only Validate rejects", err)
+	}
 }

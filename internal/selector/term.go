@@ -253,6 +253,8 @@ func (t *term) opAcceptsOrdering(c int) bool {
 type termParser struct {
 	text   string
 	offset int // in bytes
+	// missingValueErr describes the first missing value. It does not stop the parser.
+	missingValueErr error
 }
 
 // parseShortForm parses s.text as a comma-separated list of terms.
@@ -276,6 +278,7 @@ func (s *Selector) parseShortForm() error {
 			s.indexKeys = append(s.indexKeys, k)
 		}
 		if p.skipSpaces(); p.offset == len(p.text) {
+			s.missingValueErr = p.missingValueErr
 			return nil
 		}
 		if p.text[p.offset] != ',' {
@@ -386,7 +389,12 @@ func (p *termParser) parseOperands(t *term, name string) error {
 			return err
 		}
 		t.operands = append(t.operands, v)
-		if p.offset == len(p.text) || p.text[p.offset] != '|' {
+		isLast := p.offset == len(p.text) || p.text[p.offset] != '|'
+		isBuiltin := t.source >= sourceID && t.source <= sourceType
+		if v == (globValue{}) && (isBuiltin || !isLast || len(t.operands) > 1) && p.missingValueErr == nil {
+			p.missingValueErr = p.errorAt(p.offset, `expected a value; to match an empty value, write ""`)
+		}
+		if isLast {
 			break
 		}
 		p.offset++

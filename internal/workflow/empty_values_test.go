@@ -123,3 +123,16 @@ func TestEmptyRestrictionsAreInvalid(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyLiteralSelectorIsInvalid(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{`job: t, agents: ""`, `job: t, agents: {match: " "}`, `call: t, agents: ""`} {
+		_, problems := workflow.Parse([]byte("{workflow: w, steps: [{"+step+"}]}"), workflow.ParseOptions{})
+		if len(problems) != 1 || !strings.Contains(problems[0].Message, "id=*") {
+			t.Errorf("%s: got %+v, want a problem that recommends id=*", step, problems)
+		}
+		if _, problems := workflow.Parse([]byte("{workflow: w, steps: [{"+step+"}]}"), workflow.ParseOptions{AlreadyStored: true}); len(problems) > 0 {
+			t.Errorf("%s: got %+v for a stored workflow", step, problems)
+		}
+	}
+}

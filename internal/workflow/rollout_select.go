@@ -53,6 +53,7 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 			return nil, evalErr
 		}
 		description = fmt.Sprintf("both %s and the requires option %q", description, requires.text)
+		match.addUnregistered(directory, slices.Concat(requires.ids, requires.undecided))
 	}
 	var agents []*model.Agent
 	var undecided []string
@@ -70,7 +71,7 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 	if len(undecided) > 0 {
 		return nil, &evalError{kind: "selector_undecided", message: fmt.Sprintf(
 			"cannot determine whether these agents match %s, because their gauges are not known or they are not registered: %s; "+
-				"retry when they are connected, or exclude them with id!=ID", description, textutil.ListNames(undecided))}
+				"retry when they are connected, or exclude them with id!=ID; to compare a label instead of a gauge, write labels.NAME", description, textutil.ListNames(undecided))}
 	}
 	if len(agents) == 0 {
 		return nil, &evalError{kind: "no_agents", message: "no agent matches " + description}
@@ -90,6 +91,18 @@ func unregisteredAgent(id string) *model.Agent { return &model.Agent{ID: id, Sta
 type agentMatch struct {
 	text           string
 	ids, undecided []string
+}
+
+// addUnregistered adds the unregistered IDs among ids to m, unless its selector excludes them.
+func (m *agentMatch) addUnregistered(directory AgentDirectory, ids []string) {
+	for _, id := range ids {
+		if directory.Agent(id) == nil && !slices.Contains(m.ids, id) && !slices.Contains(m.undecided, id) {
+			matching, undecided := directory.MatchingAgentIDs(selector.RestrictToAgent(m.text, id))
+			m.ids, m.undecided = slices.Concat(m.ids, matching), slices.Concat(m.undecided, undecided)
+		}
+	}
+	slices.Sort(m.ids)
+	slices.Sort(m.undecided)
 }
 
 // matchAgents evaluates the selector in the named field of a step.

@@ -299,10 +299,17 @@ func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *templa
 	if raw, ok := t.constantValue(); ok {
 		text, isText := decodeJSONString(raw)
 		p.spendOrAbort(estimateSelectorCost(text))
-		if !isText {
+		s, err := selector.ParseStored(text)
+		switch {
+		case !isText:
 			p.errorf(n, path, "%s must be a selector string, such as env=prod", path)
-		} else if _, err := selector.Parse(text); err != nil {
+		case err != nil:
 			p.errorf(n, path, "the selector %v", err)
+		case p.options.AlreadyStored:
+		case s.Validate() != nil:
+			p.errorf(n, path, "the selector %v", s.Validate())
+		case s == nil && !strings.HasSuffix(path, "requires"): // an empty "requires" overrides a default
+			p.errorf(n, path, "%s is empty; use id=* to match every agent", path)
 		}
 	}
 	return t

@@ -240,7 +240,11 @@ func (a *Admitter) validateSelector(text string) []job.FieldError {
 	if text == "" {
 		return nil
 	}
-	if _, err := a.CompileSelector(text); err != nil {
+	s, err := a.CompileSelector(text)
+	if err == nil {
+		err = s.Validate()
+	}
+	if err != nil {
 		return []job.FieldError{{Pointer: "/requires", Detail: err.Error()}}
 	}
 	return nil

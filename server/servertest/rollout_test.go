@@ -342,6 +342,16 @@ func TestRolloutFailsIfGaugesAreUnknown(t *testing.T) {
 	f.want(f.start("one", "steps: [{id: s, job: do, with: x, agents: 'zone=a,!gauges.x'}]"), job.RunCompleted, "a1:1:succeeded", "x@a1")
 }
 
+func TestRolloutReportsUnregisteredIDInRequires(t *testing.T) {
+	f := startFleet(t, "a1")
+	r := f.want(f.start("undecided", "steps: [{job: do, with: x, agents: zone=a, requires: 'id=a1|typo'}]"), job.RunFailed, "")
+	if r.Error.Kind != "selector_undecided" || !strings.Contains(r.Error.Message, "typo") {
+		t.Errorf("got the error %+v, want selector_undecided for typo", r.Error)
+	}
+	f.want(f.start("offline", "steps: [{job: do, with: x, agents: {}, requires: 'id=a1|typo'}]"), job.RunFailed, "typo:0:unreachable a1:0:skipped")
+	f.want(f.start("excluded", "steps: [{job: do, with: x, agents: id=a1, requires: 'id=a1|typo'}]"), job.RunCompleted, "a1:1:succeeded", "x@a1")
+}
+
 func TestFailedRetryOfCompletedRolloutRollsNothingBack(t *testing.T) {
 	f := startFleet(t, "a1", "a2")
 	f.disconnect("a2")

@@ -42,7 +42,7 @@ export default function Agents({ query }) {
           spellcheck=${false}
           autocapitalize="off"
           autocomplete="off"
-          placeholder="env=prod,disk>=200 …"
+          placeholder="env=prod,labels.disk>=200 …"
           value=${typed}
           onInput=${(/** @type {any} */ e) => setTyped(e.target.value)}
           onBlur=${(/** @type {any} */ e) => setQuery({ select: e.target.value.trim() })}
