@@ -78,10 +78,7 @@ func (v *runView) mayRollBack() bool {
 func (ev *evaluator) countForCompensation(s *step, flags model.ResultFlags) {
 	if flags.Has(compensationFlags) {
 		st := ev.mutableStep(s)
-		// A retry of a completed run does not repeat the later steps, so they must still be undone first.
-		if st.CompensationCount++; st.CompensationCount == 1 || !ev.status.CompletedEarlier {
-			st.CompensationOrder = ev.nextSequence()
-		}
+		st.CompensationCount, st.CompensationOrder = st.CompensationCount+1, ev.nextSequence()
 	}
 }
 

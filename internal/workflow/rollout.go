@@ -339,6 +339,7 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		}
 		if e.Agent = id; s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
 			result.State = offlineItemState(r)
+			r.BatchRoom++ // another target takes its place; otherwise a canary batch could pass without testing anything
 			ev.countOfflineTarget(s, n, result)
 			return
 		}
@@ -484,6 +485,10 @@ func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
 			continue
 		}
 		if st.State == job.StepCompleted && st.Catch == 0 && !succeededEarly(st) && st.Loop.Completed < st.Loop.Total {
+			if later := ev.laterChange(s); later != nil {
+				return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d cannot be retried, because its work would happen after that of the later step %s", s.id, ev.run.ID, later.id).
+					WithHint("start a new run for the agents that did not succeed")
+			}
 			for ; s != nil; s = s.parentGroup {
 				ev.markInterrupted(s)
 			}
@@ -493,4 +498,24 @@ func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
 	}
 	return job.Errorf(job.Conflict, "wrong_state", "run %d has completed and cannot be retried", ev.run.ID).
 		WithHint("a completed run can be retried only if an agents step has targets that did not succeed; start a new run instead")
+}
+
+// laterChange returns a step that ended after the rollout s and is either another rollout or has work to
+// compensate. It returns nil if there is none. Repeating s after such a step would change machines, and
+// later roll them back, in the wrong order.
+func (ev *evaluator) laterChange(s *step) *step {
+	var groups []*step
+	for group := s.parentGroup; group != nil; group = group.parentGroup {
+		groups = append(groups, group)
+	}
+	for _, other := range ev.def.steps {
+		st := ev.stepState(other)
+		if st == nil || other.inFinally || st.EndOrder <= ev.stepState(s).EndOrder || slices.Contains(groups, other) {
+			continue
+		}
+		if st.CompensationCount > 0 || other.runsPerAgent() && st.Loop != nil {
+			return other
+		}
+	}
+	return nil
 }

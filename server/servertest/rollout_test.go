@@ -454,15 +454,31 @@ steps:
 	}
 }
 
-func TestRetryOfCompletedRolloutKeepsTheRollbackOrder(t *testing.T) {
+func TestCompletedRolloutIsNotRetriedOutOfOrder(t *testing.T) {
 	f := startFleet(t, "a1", "a2")
-	f.setFailing("v1@a2")
+	f.setFailing("stop@a2")
+	for name, later := range map[string]string{"rollout": "agents: id=a1", "compensation": "requires: id=a1, compensate: {job: do}"} {
+		id := f.start(name, `steps: [{agents: {tolerate: 1}, job: do, with: stop}, {id: start, job: do, with: start, `+later+`}]`)
+		if _, err := f.WaitRun(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := f.RetryRun(t.Context(), id, api.RetryRunRequest{}); err == nil || !strings.Contains(err.Error(), "the later step start") {
+			t.Errorf("%s: got the error %v, want the retry to be rejected", name, err)
+		}
+	}
+}
+
+func TestOfflineCanaryIsReplaced(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3")
+	f.setFailing("x@a2")
 	id := f.start("w", `
 steps:
-  - {agents: {tolerate: 1}, job: do, with: v1, compensate: {job: do, with: undo1}}
-  - {agents: id=a1, job: do, with: v2, compensate: {job: do, with: undo2}}`)
-	f.want(id, job.RunCompleted, "a1:1:succeeded", "v1@a1 v1@a2", "v2@a1")
-	f.setFailing()
-	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:1:succeeded", "v1@a2")
-	f.want(f.must(f.RollBackRun(t.Context(), id, "")), job.RunCancelled, "a1:1:succeeded:restored", "undo2@a1", "undo1@a2", "undo1@a1")
+  - agents: {batch: [1, 100%], offline: skip, unreachable_after: 1ms}
+    steps: [{wait: {signal: go}, if: "${{ agent.id == 'a1' }}"}, {job: do, with: x}]`)
+	f.await("the canary has been chosen", func() bool {
+		r, err := f.GetRun(t.Context(), id)
+		return err == nil && len(r.Waiting) > 0
+	})
+	f.disconnect("a1")
+	f.want(f.must(f.SignalRun(t.Context(), id, "go", nil)), job.RunFailed, "a1:1:skipped a2:1:failed a3:0:skipped", "x@a2")
 }
