@@ -339,7 +339,9 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		}
 		if e.Agent = id; s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
 			result.State = offlineItemState(r)
-			r.BatchRoom++ // another target takes its place; otherwise a canary batch could pass without testing anything
+			// Another target takes its place. Otherwise a canary batch could pass without testing anything.
+			r.BatchRoom++
+			ev.putBatch(s, r.Batch, slices.DeleteFunc(ev.batchMembers(s, r.Batch), func(member int64) bool { return member == n }))
 			ev.countOfflineTarget(s, n, result)
 			return
 		}
@@ -410,9 +412,9 @@ func (ev *evaluator) noteLostAgent() {
 // batchRowStep returns the Step key of the rows that list the item numbers of each batch.
 func (s *step) batchRowStep() string { return s.id + ".batch" }
 
-// putBatch stores the members of a batch, unless there are none.
+// putBatch stores the members of a batch, unless members is nil.
 func (ev *evaluator) putBatch(s *step, batch int64, members []int64) {
-	if len(members) > 0 {
+	if members != nil {
 		raw, _ := json.Marshal(members) //nolint:errchkjson // integers can always be encoded
 		ev.putItem(s.batchRowStep(), batch, model.RunItem{State: job.StepCompleted, Output: raw})
 	}
@@ -487,7 +489,7 @@ func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
 		if st.State == job.StepCompleted && st.Catch == 0 && !succeededEarly(st) && st.Loop.Completed < st.Loop.Total {
 			if later := ev.laterChange(s); later != nil {
 				return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d cannot be retried, because its work would happen after that of the later step %s", s.id, ev.run.ID, later.id).
-					WithHint("start a new run for the agents that did not succeed")
+					WithHint("start a new run for the agents that did not succeed, or retry only the last agents step with `orrery run retry %d --from STEP`", ev.run.ID)
 			}
 			for ; s != nil; s = s.parentGroup {
 				ev.markInterrupted(s)
@@ -500,9 +502,9 @@ func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
 		WithHint("a completed run can be retried only if an agents step has targets that did not succeed; start a new run instead")
 }
 
-// laterChange returns a step that ended after the rollout s and is either another rollout or has work to
-// compensate. It returns nil if there is none. Repeating s after such a step would change machines, and
-// later roll them back, in the wrong order.
+// laterChange returns a step that ended after the rollout s and has work to compensate, is a rollout or
+// has child runs, which may contain one. It returns nil if there is none. Repeating s after such a step
+// would change machines, and later roll them back, in the wrong order.
 func (ev *evaluator) laterChange(s *step) *step {
 	var groups []*step
 	for group := s.parentGroup; group != nil; group = group.parentGroup {
@@ -513,7 +515,7 @@ func (ev *evaluator) laterChange(s *step) *step {
 		if st == nil || other.inFinally || st.EndOrder <= ev.stepState(s).EndOrder || slices.Contains(groups, other) {
 			continue
 		}
-		if st.CompensationCount > 0 || other.runsPerAgent() && st.Loop != nil {
+		if st.CompensationCount > 0 || st.StartCount > 0 && (other.runsPerAgent() || other.startsRuns()) {
 			return other
 		}
 	}

@@ -212,7 +212,12 @@ func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rol
 		}
 	}
 	total := min(int64(len(agents)), o.target.ceilOf(int64(len(agents))))
-	online = spreadAcross(o.spread, online)[:min(total, int64(len(online)))]
+	isSample := total < int64(len(agents))
+	online = spreadAcross(o.spread, online)
+	if isSample { // prefer connected agents to those that are only expected to reconnect
+		slices.SortStableFunc(online, func(a, b *model.Agent) int { return cmp.Compare(a.Status, b.Status) })
+	}
+	online = online[:min(total, int64(len(online)))]
 	offline = offline[:total-int64(len(online))]
 
 	// Percentages refer to the targets that are expected to run.
@@ -224,6 +229,12 @@ func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rol
 		r.BatchSizes = append(r.BatchSizes, max(size.ceilOf(base), 1))
 	}
 	r.Tolerated, r.ToleratedUnreachable = o.tolerate.floorOf(base), o.tolerateUnreachable.floorOf(total)
+	if isSample { // a sample is usually a canary, which must not pass without running anywhere
+		if r.Offline == skipOffline {
+			r.Offline, r.ToleratedUnreachable = failOffline, total
+		}
+		r.ToleratedUnreachable = min(r.ToleratedUnreachable, max(total-1, 0))
+	}
 	return append(offline, online...), r
 }
 

@@ -457,8 +457,14 @@ steps:
 func TestCompletedRolloutIsNotRetriedOutOfOrder(t *testing.T) {
 	f := startFleet(t, "a1", "a2")
 	f.setFailing("stop@a2")
-	for name, later := range map[string]string{"rollout": "agents: id=a1", "compensation": "requires: id=a1, compensate: {job: do}"} {
-		id := f.start(name, `steps: [{agents: {tolerate: 1}, job: do, with: stop}, {id: start, job: do, with: start, `+later+`}]`)
+	f.define("child", "steps: [{agents: {}, job: do, with: start}]")
+	for name, later := range map[string]string{
+		"rollout":      "agents: {}, job: do, with: start",
+		"compensation": "job: do, with: start, compensate: {job: do}",
+		"parent":       "workflow: child",
+		"loop":         "foreach: [1], steps: [{agents: {}, job: do, with: start}]",
+	} {
+		id := f.start(name, `steps: [{agents: {tolerate: 1}, job: do, with: stop}, {id: start, `+later+`}]`)
 		if _, err := f.WaitRun(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
@@ -468,17 +474,28 @@ func TestCompletedRolloutIsNotRetriedOutOfOrder(t *testing.T) {
 	}
 }
 
-func TestOfflineCanaryIsReplaced(t *testing.T) {
-	f := startFleet(t, "a1", "a2", "a3")
-	f.setFailing("x@a2")
+// startAndLoseCanary starts a rollout with the given options, and disconnects its first target, a1, before
+// that target does any work.
+func (f *fleet) startAndLoseCanary(options string) job.ID {
 	id := f.start("w", `
 steps:
-  - agents: {batch: [1, 100%], offline: skip, unreachable_after: 1ms}
+  - agents: {offline: skip, unreachable_after: 1ms, `+options+`}
     steps: [{wait: {signal: go}, if: "${{ agent.id == 'a1' }}"}, {job: do, with: x}]`)
 	f.await("the canary has been chosen", func() bool {
-		r, err := f.GetRun(t.Context(), id)
+		r, err := f.GetRun(f.t.Context(), id)
 		return err == nil && len(r.Waiting) > 0
 	})
 	f.disconnect("a1")
-	f.want(f.must(f.SignalRun(t.Context(), id, "go", nil)), job.RunFailed, "a1:1:skipped a2:1:failed a3:0:skipped", "x@a2")
+	return f.must(f.SignalRun(f.t.Context(), id, "go", nil))
+}
+
+func TestOfflineCanaryIsReplaced(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3")
+	id := f.startAndLoseCanary(`batch: [1, 100%], between: [{job: do, requires: "id=${{ batch.agents[0] }}", with: gate}]`)
+	f.want(id, job.RunCompleted, "a1:0:skipped a2:1:succeeded a3:2:succeeded", "x@a2", "gate@a2", "x@a3")
+}
+
+func TestSampleFailsIfItRunsNowhere(t *testing.T) {
+	f := startFleet(t, "a1", "a2")
+	f.want(f.startAndLoseCanary("target: 1"), job.RunFailed, "a1:0:unreachable")
 }
