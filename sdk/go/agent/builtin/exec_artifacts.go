@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -19,6 +20,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -35,6 +37,9 @@ const (
 	lockSuffix = ".lock"
 	// lockPollInterval is how often a job checks a download that another job has locked.
 	lockPollInterval = 200 * time.Millisecond
+	// lockedDownloadTimeout is how long such a download may make no progress before the job starts its
+	// own. The lock's holder may be a suspended process.
+	lockedDownloadTimeout = 20 * time.Second
 )
 
 // errTooLarge is wrapped by the error for an input that exceeds its max_size or the disk space.
@@ -59,7 +64,7 @@ type artifactStore struct {
 func newArtifactStore(a *agent.Agent, dialer *net.Dialer) *artifactStore {
 	return &artifactStore{
 		agent: a, urlClient: newURLClient(dialer), freeBytes: freeDiskBytes,
-		cacheDir: func() (string, error) { return createCacheDir(shortHash(a.Namespace())) },
+		cacheDir: func() (string, error) { return createCacheDir(shortHash(cmp.Or(a.Namespace(), job.DefaultNamespace))) },
 	}
 }
 
@@ -105,7 +110,7 @@ func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]execIn
 	for name, in := range inputs {
 		src, err := s.open(ctx, in)
 		if err == nil {
-			err = errors.Join(w.copyFile(name, src), src.Close())
+			err = errors.Join(s.copyOrEvict(src, func() error { return w.copyFile(name, src) }), src.Close())
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -116,6 +121,18 @@ func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]execIn
 		}
 	}
 	return nil
+}
+
+// copyOrEvict calls copyFile, which reads src. If the disk is full, it empties the cache and tries again.
+func (s *artifactStore) copyOrEvict(src io.Seeker, copyFile func() error) error {
+	err := copyFile()
+	if dir, dirErr := s.cacheDir(); dirErr == nil && errors.Is(err, syscall.ENOSPC) {
+		evictOldest(dir, 0)
+		if _, err = src.Seek(0, io.SeekStart); err == nil {
+			err = copyFile()
+		}
+	}
+	return err
 }
 
 // open opens the cached copy of an input, and downloads the input first if necessary.
@@ -130,7 +147,12 @@ func (s *artifactStore) open(ctx context.Context, in execInput) (*os.File, error
 		source = redactURL(in.url) // a new signature must not prevent resuming
 	}
 	downloadPath := path + "-" + shortHash(source)
-	for {
+	for size, grownAt := int64(0), time.Now(); ; {
+		if info, err := os.Stat(downloadPath + download.PartialSuffix); err == nil && info.Size() != size {
+			size, grownAt = info.Size(), time.Now()
+		} else if time.Since(grownAt) > lockedDownloadTimeout {
+			downloadPath, grownAt = path+"-"+shortHash(downloadPath), time.Now() // all waiting jobs choose the same name
+		}
 		if f := openIntact(path); f != nil {
 			_ = os.Chtimes(path, time.Time{}, time.Now())
 			return f, nil
@@ -272,6 +294,7 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 
 // copyFile is like writeFile, but reads the content from src.
 func (w *workdir) copyFile(name string, src io.Reader) error {
+	_ = w.root.Remove(name) // an earlier try may have left part of the file
 	if err := w.writeFile(name, nil); err != nil {
 		return err
 	}

@@ -13,10 +13,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -225,4 +227,39 @@ func TestStalledInputDoesNotBlockOtherJobs(t *testing.T) {
 			t.Errorf("got %v, want an idle timeout", err)
 		}
 	})
+}
+
+func TestSuspendedAgentDoesNotBlockADownload(t *testing.T) {
+	dir := t.TempDir()
+	unlock, err := atomicfs.TryLock(filepath.Join(dir, fmt.Sprintf("%x-%s%s", sha256.Sum256([]byte("data")), shortHash("http://h/good"), lockSuffix)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unlock()
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*lockedDownloadTimeout)
+		defer cancel()
+		if err := fetchInput(ctx, newTestStore(dir), "/good", ""); err != nil || time.Since(start) < lockedDownloadTimeout {
+			t.Errorf("got %v after %s, want the file after waiting for the lock's holder", err, time.Since(start))
+		}
+	})
+}
+
+func TestCacheIsEmptiedIfACopyDoesNotFit(t *testing.T) {
+	cached := filepath.Join(t.TempDir(), "unused")
+	if err := os.WriteFile(cached, []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	src, copied := strings.NewReader("data"), []byte(nil)
+	err := newTestStore(filepath.Dir(cached)).copyOrEvict(src, func() error {
+		copied, _ = io.ReadAll(src)
+		if _, err := os.Stat(cached); err == nil {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	if err != nil || string(copied) != "data" {
+		t.Errorf("got the copy %q and the error %v, want the whole input", copied, err)
+	}
 }
