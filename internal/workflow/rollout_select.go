@@ -43,13 +43,13 @@ func chooseTargets(sc *evalScope, s *step, directory AgentDirectory) ([]*model.A
 // selectAgents returns the agents that match the selectors of s, sorted by ID. It fails if the match
 // of any agent is not known.
 func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Agent, *evalError) {
-	match, evalErr := matchAgents(sc, s, directory, s.loop.agentSelector, "agents")
+	match, evalErr := matchAgents(sc, directory, s.loop.agentSelector, "agents")
 	if evalErr != nil {
 		return nil, evalErr
 	}
 	description, requires := fmt.Sprintf("the selector %q", match.text), match
 	if s.loop.requires != nil {
-		if requires, evalErr = matchAgents(sc, s, directory, s.loop.requires, "requires"); evalErr != nil {
+		if requires, evalErr = matchAgents(sc, directory, s.loop.requires, "requires"); evalErr != nil {
 			return nil, evalErr
 		}
 		description = fmt.Sprintf("both %s and the requires option %q", description, requires.text)
@@ -106,7 +106,7 @@ func (m *agentMatch) addUnregistered(directory AgentDirectory, ids []string) {
 }
 
 // matchAgents evaluates the selector in the named field of a step.
-func matchAgents(sc *evalScope, s *step, directory AgentDirectory, t *template, field string) (agentMatch, *evalError) {
+func matchAgents(sc *evalScope, directory AgentDirectory, t *template, field string) (agentMatch, *evalError) {
 	text, evalErr := renderSelector(t, sc, field)
 	if evalErr != nil {
 		return agentMatch{}, evalErr
