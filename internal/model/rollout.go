@@ -19,6 +19,9 @@ type Rollout struct {
 	Offline          string       `msg:"o,omitempty"`
 	UnreachableAfter job.Duration `msg:"ua,omitempty"`
 	Lock             string       `msg:"l,omitempty"`
+	// IsSample is set if the targets are only some of the matching agents. Such a step is usually a canary,
+	// so it fails unless a target succeeds.
+	IsSample bool `msg:"s,omitempty"`
 
 	// Round is 1 at the start, and increases with each retry of the run.
 	Round int `msg:"r,omitempty"`
@@ -27,6 +30,10 @@ type Rollout struct {
 	Batch          int64 `msg:"b,omitempty"`
 	BatchRoom      int64 `msg:"br,omitempty"`
 	BatchesInRound int   `msg:"bn,omitempty"`
+	// SizeIndex is the position of the current batch's size in BatchSizes. BatchSucceeded is set once a
+	// target in the current batch has succeeded.
+	SizeIndex      int  `msg:"si,omitempty"`
+	BatchSucceeded bool `msg:"ok,omitempty"`
 	// NeedsGate is set until the steps between batches have completed for the current batch. InGate is
 	// set once they have started. SkipsGate is set while a retry restarts targets that have run before.
 	NeedsGate bool `msg:"ng,omitempty"`
@@ -42,9 +49,13 @@ type Rollout struct {
 	NamedAgents []string `msg:"na,omitempty"`
 }
 
-// BeginBatch moves the rollout to its next batch.
+// BeginBatch moves the rollout to its next batch. If no target in the current batch has succeeded, the next
+// batch has the same size, because nothing has shown that a larger one is safe.
 func (r *Rollout) BeginBatch() {
-	r.Batch, r.BatchRoom, r.NeedsGate = r.Batch+1, r.BatchSizes[min(r.BatchesInRound, len(r.BatchSizes)-1)], true
+	if r.BatchSucceeded {
+		r.SizeIndex = min(r.SizeIndex+1, len(r.BatchSizes)-1)
+	}
+	r.Batch, r.BatchRoom, r.NeedsGate, r.BatchSucceeded = r.Batch+1, r.BatchSizes[r.SizeIndex], true, false
 	r.BatchesInRound++
 }
 

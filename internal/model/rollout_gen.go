@@ -11,8 +11,8 @@ import (
 func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(18)
-	var zb0001Mask uint32 /* 18 bits */
+	zb0001Len := uint32(21)
+	var zb0001Mask uint32 /* 21 bits */
 	_ = zb0001Mask
 	if len(z.BatchSizes) == 0 {
 		zb0001Len--
@@ -42,49 +42,61 @@ func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Round == 0 {
+	if z.IsSample == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Batch == 0 {
+	if z.Round == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.BatchRoom == 0 {
+	if z.Batch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.BatchesInRound == 0 {
+	if z.BatchRoom == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.NeedsGate == false {
+	if z.BatchesInRound == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.InGate == false {
+	if z.SizeIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.SkipsGate == false {
+	if z.BatchSucceeded == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.AwaitsResume == false {
+	if z.NeedsGate == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.ExcusedFailed == 0 {
+	if z.InGate == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.ExcusedUnreachable == 0 {
+	if z.SkipsGate == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if len(z.NamedAgents) == 0 {
+	if z.AwaitsResume == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000
+	}
+	if z.ExcusedFailed == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000
+	}
+	if z.ExcusedUnreachable == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000
+	}
+	if len(z.NamedAgents) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -130,56 +142,71 @@ func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Lock)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendBool(o, z.IsSample)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendInt(o, z.Round)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "b"
 			o = append(o, 0xa1, 0x62)
 			o = msgp.AppendInt64(o, z.Batch)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "br"
 			o = append(o, 0xa2, 0x62, 0x72)
 			o = msgp.AppendInt64(o, z.BatchRoom)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "bn"
 			o = append(o, 0xa2, 0x62, 0x6e)
 			o = msgp.AppendInt(o, z.BatchesInRound)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "si"
+			o = append(o, 0xa2, 0x73, 0x69)
+			o = msgp.AppendInt(o, z.SizeIndex)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "ok"
+			o = append(o, 0xa2, 0x6f, 0x6b)
+			o = msgp.AppendBool(o, z.BatchSucceeded)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "ng"
 			o = append(o, 0xa2, 0x6e, 0x67)
 			o = msgp.AppendBool(o, z.NeedsGate)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendBool(o, z.InGate)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "sg"
 			o = append(o, 0xa2, 0x73, 0x67)
 			o = msgp.AppendBool(o, z.SkipsGate)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "ar"
 			o = append(o, 0xa2, 0x61, 0x72)
 			o = msgp.AppendBool(o, z.AwaitsResume)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "ef"
 			o = append(o, 0xa2, 0x65, 0x66)
 			o = msgp.AppendInt64(o, z.ExcusedFailed)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "eu"
 			o = append(o, 0xa2, 0x65, 0x75)
 			o = msgp.AppendInt64(o, z.ExcusedUnreachable)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "na"
 			o = append(o, 0xa2, 0x6e, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.NamedAgents)))
@@ -268,6 +295,12 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Lock")
 				return
 			}
+		case "s":
+			z.IsSample, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IsSample")
+				return
+			}
 		case "r":
 			z.Round, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -290,6 +323,18 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.BatchesInRound, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "BatchesInRound")
+				return
+			}
+		case "si":
+			z.SizeIndex, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "SizeIndex")
+				return
+			}
+		case "ok":
+			z.BatchSucceeded, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "BatchSucceeded")
 				return
 			}
 		case "ng":
@@ -361,7 +406,7 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Rollout) Msgsize() (s int) {
-	s = 3 + 3 + msgp.ArrayHeaderSize + (len(z.BatchSizes) * (msgp.Int64Size)) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Offline) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Lock) + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.ArrayHeaderSize + (len(z.BatchSizes) * (msgp.Int64Size)) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Offline) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Lock) + 2 + msgp.BoolSize + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.NamedAgents {
 		s += msgp.StringPrefixSize + len(z.NamedAgents[za0002])
 	}

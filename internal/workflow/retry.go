@@ -226,7 +226,7 @@ func (ev *evaluator) reopenStep(s *step) {
 			st.Branch = 0
 		}
 		ev.reopenLists(s.selectedBranches(st))
-	case st.Loop != nil && s.runsPerAgent() && st.Loop.Rollout.Batch == 0: // nothing has started, so select the agents again
+	case st.Loop != nil && s.runsPerAgent() && isUntouched(st.Loop): // select the agents again
 		ev.clearStep(s)
 	case st.Loop != nil:
 		ev.reopenLoop(s)

@@ -113,7 +113,11 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 		ev.failStep(s, job.StepFailed, budgetError(s, st))
 	case !exited && remaining+l.Cancelled > 0, l.Rollout.AwaitsResume && stop.level > 0:
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
-	case !l.Rollout.AwaitsResume || !ev.isPaused():
+	case l.Rollout.AwaitsResume && ev.isPaused():
+	case l.Rollout.IsSample && l.Completed == 0:
+		ev.failStep(s, job.StepFailed, &job.RunError{Step: s.id, Kind: "no_agents", Message: fmt.Sprintf(
+			"the step did not succeed on any of the agents that its target option selected (%d failed, %d unreachable, %d skipped)", l.Failed, l.Unreachable, l.Skipped)})
+	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
 }
@@ -243,6 +247,11 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 	return r.InGate
 }
 
+// isUntouched reports whether a rollout that has ended did no work on any target.
+func isUntouched(l *model.LoopProgress) bool {
+	return l.Rollout.Batch == 0 || l.Rollout.Round == 1 && l.Unreachable+l.Skipped == l.Total
+}
+
 // isDue reports whether a target that has a row must start again.
 func isDue(row *model.RunItem, r *model.Rollout) bool {
 	return row.Round < r.Round && row.State != job.StepCompleted && row.State != job.StepRunning
@@ -328,6 +337,7 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		r.BatchRoom = 0
 	}
 	if result.Round = r.Round; result.Error == nil {
+		r.BatchSucceeded = true
 		ev.countItem(s, n, result)
 		return
 	}
@@ -469,6 +479,7 @@ func (ev *evaluator) reopenRollout(s *step, l *model.LoopProgress) {
 	r := l.Rollout
 	l.Unreachable, l.Skipped, l.Waiting = 0, 0, 0
 	r.Round, r.BatchesInRound, r.BatchRoom, r.SkipsGate = r.Round+1, 0, 0, true
+	r.SizeIndex, r.BatchSucceeded = 0, false
 	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents, r.AwaitsResume = 0, 0, nil, false
 	if s.compensatedStep != nil {
 		r.Batch, l.NextItem = ev.stepState(s.compensatedStep).Loop.Rollout.Batch, 0
@@ -489,7 +500,7 @@ func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
 		if st.State == job.StepCompleted && st.Catch == 0 && !succeededEarly(st) && st.Loop.Completed < st.Loop.Total {
 			if later := ev.laterChange(s); later != nil {
 				return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d cannot be retried, because its work would happen after that of the later step %s", s.id, ev.run.ID, later.id).
-					WithHint("start a new run for the agents that did not succeed, or retry only the last agents step with `orrery run retry %d --from STEP`", ev.run.ID)
+					WithHint("start a new run for the agents that did not succeed; if the last step is an agents step, you can also retry it alone with `orrery run retry %d --from STEP`", ev.run.ID)
 			}
 			for ; s != nil; s = s.parentGroup {
 				ev.markInterrupted(s)

@@ -212,9 +212,9 @@ func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rol
 		}
 	}
 	total := min(int64(len(agents)), o.target.ceilOf(int64(len(agents))))
-	isSample := total < int64(len(agents))
+	r.IsSample = total < int64(len(agents))
 	online = spreadAcross(o.spread, online)
-	if isSample { // prefer connected agents to those that are only expected to reconnect
+	if r.IsSample { // prefer connected agents to those that are only expected to reconnect
 		slices.SortStableFunc(online, func(a, b *model.Agent) int { return cmp.Compare(a.Status, b.Status) })
 	}
 	online = online[:min(total, int64(len(online)))]
@@ -229,12 +229,6 @@ func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rol
 		r.BatchSizes = append(r.BatchSizes, max(size.ceilOf(base), 1))
 	}
 	r.Tolerated, r.ToleratedUnreachable = o.tolerate.floorOf(base), o.tolerateUnreachable.floorOf(total)
-	if isSample { // a sample is usually a canary, which must not pass without running anywhere
-		if r.Offline == skipOffline {
-			r.Offline, r.ToleratedUnreachable = failOffline, total
-		}
-		r.ToleratedUnreachable = min(r.ToleratedUnreachable, max(total-1, 0))
-	}
 	return append(offline, online...), r
 }
 
@@ -313,13 +307,14 @@ func plannedTargets(chosen []*model.Agent, r *model.Rollout, isRegistered func(i
 	return targets
 }
 
-// planBatches sets the batch in which each pending target will start, if no agent goes offline.
+// planBatches sets the batch in which each pending target will start, if every target succeeds.
 func planBatches(r model.Rollout, targets []api.RolloutTarget) {
 	for i := range targets {
 		if targets[i].State != api.TargetPending {
 			continue
 		}
 		if r.BatchRoom == 0 {
+			r.BatchSucceeded = r.BatchesInRound > 0
 			r.BeginBatch()
 		}
 		r.BatchRoom--

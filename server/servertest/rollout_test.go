@@ -497,5 +497,21 @@ func TestOfflineCanaryIsReplaced(t *testing.T) {
 
 func TestSampleFailsIfItRunsNowhere(t *testing.T) {
 	f := startFleet(t, "a1", "a2")
-	f.want(f.startAndLoseCanary("target: 1"), job.RunFailed, "a1:0:unreachable")
+	id := f.startAndLoseCanary("target: 1")
+	f.want(id, job.RunFailed, "a1:0:skipped")
+	// The retry selects another agent. Removing that agent after it has failed must not pass the step either.
+	f.setFailing("x@a2")
+	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunFailed, "a2:1:failed", "x@a2")
+	f.disconnect("a2")
+	if err := f.DeleteAgent(t.Context(), "a2"); err != nil {
+		t.Fatal(err)
+	}
+	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunFailed, "a2:1:failed")
+}
+
+func TestBatchGrowsOnlyAfterASuccess(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3", "a4")
+	f.setFailing("x@a1")
+	id := f.start("w", `steps: [{agents: {batch: [1, 100%], tolerate: 1}, job: do, with: x}]`)
+	f.want(id, job.RunCompleted, "a1:1:failed a2:2:succeeded a3:3:succeeded a4:3:succeeded", "x@a1", "x@a2", "x@a3 x@a4")
 }
