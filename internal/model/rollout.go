@@ -34,11 +34,13 @@ type Rollout struct {
 	// target in the current batch has succeeded.
 	SizeIndex      int  `msg:"si,omitempty"`
 	BatchSucceeded bool `msg:"ok,omitempty"`
-	// NeedsGate is set until the steps between batches have completed for the current batch. InGate is
-	// set once they have started. SkipsGate is set while a retry restarts targets that have run before.
+	// NeedsGate is set if the current batch has targets, until the steps between batches have completed. InGate
+	// is set once they have started. SkipsGate is set while a retry restarts targets that have run before.
 	NeedsGate bool `msg:"ng,omitempty"`
 	InGate    bool `msg:"g,omitempty"`
 	SkipsGate bool `msg:"sg,omitempty"`
+	// CanaryPassed is set once the gate has passed after any target had succeeded.
+	CanaryPassed bool `msg:"cp,omitempty"`
 	// AwaitsResume is set if the rollout has paused its run, and has started no target since. The targets
 	// that had failed or were unreachable by then are excused, and do not count toward the budgets.
 	AwaitsResume       bool  `msg:"ar,omitempty"`
@@ -55,7 +57,7 @@ func (r *Rollout) BeginBatch() {
 	if r.BatchSucceeded {
 		r.SizeIndex = min(r.SizeIndex+1, len(r.BatchSizes)-1)
 	}
-	r.Batch, r.BatchRoom, r.NeedsGate, r.BatchSucceeded = r.Batch+1, r.BatchSizes[r.SizeIndex], true, false
+	r.Batch, r.BatchRoom, r.BatchSucceeded = r.Batch+1, r.BatchSizes[r.SizeIndex], false
 	r.BatchesInRound++
 }
 

@@ -177,7 +177,8 @@ func (ev *evaluator) advanceGate(s *step, stop stopRequest) bool {
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 	default:
 		st := ev.mutableStep(s)
-		st.Loop.Rollout.InGate, st.Loop.Rollout.NeedsGate = false, false
+		r := st.Loop.Rollout
+		r.InGate, r.NeedsGate, r.CanaryPassed = false, false, st.Loop.Completed > 0
 		st.EventCursor = laterCursor(st.EventCursor, ev.latestEventCursor(s.gate()))
 		return true
 	}
@@ -240,7 +241,7 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 		if earlier != nil {
 			members = slices.DeleteFunc(members, func(member int64) bool { return member == n })
 		}
-		r.BatchRoom, members = r.BatchRoom-1, append(members, n)
+		r.BatchRoom, r.NeedsGate, members = r.BatchRoom-1, true, append(members, n)
 		ev.restartItem(s, targets, n, earlier)
 	}
 	ev.putBatch(s, r.Batch, members)
@@ -350,8 +351,9 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		if e.Agent = id; s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
 			result.State = offlineItemState(r)
 			// Another target takes its place. Otherwise a canary batch could pass without testing anything.
-			r.BatchRoom++
-			ev.putBatch(s, r.Batch, slices.DeleteFunc(ev.batchMembers(s, r.Batch), func(member int64) bool { return member == n }))
+			members := slices.DeleteFunc(ev.batchMembers(s, r.Batch), func(member int64) bool { return member == n })
+			r.BatchRoom, r.NeedsGate = r.BatchRoom+1, len(members) > 0
+			ev.putBatch(s, r.Batch, members)
 			ev.countOfflineTarget(s, n, result)
 			return
 		}

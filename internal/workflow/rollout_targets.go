@@ -187,11 +187,11 @@ func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 	if v == nil || v.stepState(s) == nil || v.stepState(s).Loop == nil {
 		return nil, errNoEnclosingRun
 	}
-	number, targets, ids := v.stepState(s).Loop.Rollout.Batch, v.targetList(s), []string{}
-	for _, n := range v.batchMembers(s, number) {
+	r, targets, ids := v.stepState(s).Loop.Rollout, v.targetList(s), []string{}
+	for _, n := range v.batchMembers(s, r.Batch) {
 		ids = append(ids, targetID(targets, n))
 	}
-	raw, _ := json.Marshal(map[string]any{"number": number, "agents": ids}) //nolint:errchkjson // as above
+	raw, _ := json.Marshal(map[string]any{"number": r.Batch, "agents": ids, "canary": !r.CanaryPassed}) //nolint:errchkjson // as above
 	sc.raiseLimitIfLarge(len(raw))
 	sc.expressionBudget.Spend(len(targets.raw) / scannedBytesPerCostUnit)
 	return raw, nil

@@ -479,7 +479,7 @@ func TestCompletedRolloutIsNotRetriedOutOfOrder(t *testing.T) {
 func (f *fleet) startAndLoseCanary(options string) job.ID {
 	id := f.start("w", `
 steps:
-  - agents: {offline: skip, unreachable_after: 1ms, `+options+`}
+  - agents: {unreachable_after: 1ms, `+options+`}
     steps: [{wait: {signal: go}, if: "${{ agent.id == 'a1' }}"}, {job: do, with: x}]`)
 	f.await("the canary has been chosen", func() bool {
 		r, err := f.GetRun(f.t.Context(), id)
@@ -491,13 +491,13 @@ steps:
 
 func TestOfflineCanaryIsReplaced(t *testing.T) {
 	f := startFleet(t, "a1", "a2", "a3")
-	id := f.startAndLoseCanary(`batch: [1, 100%], between: [{job: do, requires: "id=${{ batch.agents[0] }}", with: gate}]`)
+	id := f.startAndLoseCanary(`offline: skip, batch: [1, 100%], between: [{job: do, requires: "id=${{ batch.agents[0] }}", with: gate}]`)
 	f.want(id, job.RunCompleted, "a1:0:skipped a2:1:succeeded a3:2:succeeded", "x@a2", "gate@a2", "x@a3")
 }
 
 func TestSampleFailsIfItRunsNowhere(t *testing.T) {
 	f := startFleet(t, "a1", "a2")
-	id := f.startAndLoseCanary("target: 1")
+	id := f.startAndLoseCanary("offline: skip, target: 1")
 	f.want(id, job.RunFailed, "a1:0:skipped")
 	// The retry selects another agent. Removing that agent after it has failed must not pass the step either.
 	f.setFailing("x@a2")
@@ -514,4 +514,24 @@ func TestBatchGrowsOnlyAfterASuccess(t *testing.T) {
 	f.setFailing("x@a1")
 	id := f.start("w", `steps: [{agents: {batch: [1, 100%], tolerate: 1}, job: do, with: x}]`)
 	f.want(id, job.RunCompleted, "a1:1:failed a2:2:succeeded a3:3:succeeded a4:3:succeeded", "x@a1", "x@a2", "x@a3 x@a4")
+}
+
+func TestCanaryGateRunsAfterTheFirstSuccess(t *testing.T) {
+	const gate = `batch: 1, between: [{if: "${{ batch.canary }}", job: do, requires: "id=${{ batch.agents[0] }}", with: soak}]`
+	t.Run("the canary failed", func(t *testing.T) {
+		f := startFleet(t, "a1", "a2", "a3")
+		f.setFailing("x@a1")
+		id := f.start("w", `steps: [{agents: {`+gate+`}, job: do, with: x}]`)
+		f.want(id, job.RunFailed, "a1:1:failed a2:0:skipped a3:0:skipped", "x@a1")
+		f.setFailing()
+		f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted,
+			"a1:2:succeeded a2:3:succeeded a3:4:succeeded", "x@a1", "soak@a1", "x@a2", "x@a3")
+	})
+	t.Run("the canary was unreachable", func(t *testing.T) {
+		f := startFleet(t, "a1", "a2")
+		id := f.startAndLoseCanary("offline: fail, " + gate)
+		f.want(id, job.RunFailed, "a1:0:unreachable a2:0:skipped")
+		f.connect("a1")
+		f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:2:succeeded a2:3:succeeded", "x@a1", "soak@a1", "x@a2")
+	})
 }

@@ -24,7 +24,7 @@ steps:
       batch: [1, 25%]
       lock: "${{ input.unit }}"
       between:
-        - if: "${{ batch.number == 1 }}"
+        - if: "${{ batch.canary }}"
           steps:
             - delay: "${{ input.soak }}"
             - id: canary_health
