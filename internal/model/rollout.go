@@ -39,8 +39,10 @@ type Rollout struct {
 	NeedsGate bool `msg:"ng,omitempty"`
 	InGate    bool `msg:"g,omitempty"`
 	SkipsGate bool `msg:"sg,omitempty"`
-	// CanaryPassed is set once the gate has passed after any target had succeeded.
-	CanaryPassed bool `msg:"cp,omitempty"`
+	// GatedBatch is the latest batch after which the gate passed. CanaryPassed is set if any target had
+	// succeeded by then.
+	GatedBatch   int64 `msg:"gb,omitempty"`
+	CanaryPassed bool  `msg:"cp,omitempty"`
 	// AwaitsResume is set if the rollout has paused its run, and has started no target since. The targets
 	// that had failed or were unreachable by then are excused, and do not count toward the budgets.
 	AwaitsResume       bool  `msg:"ar,omitempty"`

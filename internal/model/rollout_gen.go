@@ -11,8 +11,8 @@ import (
 func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(22)
-	var zb0001Mask uint32 /* 22 bits */
+	zb0001Len := uint32(23)
+	var zb0001Mask uint32 /* 23 bits */
 	_ = zb0001Mask
 	if len(z.BatchSizes) == 0 {
 		zb0001Len--
@@ -82,25 +82,29 @@ func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.CanaryPassed == false {
+	if z.GatedBatch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.AwaitsResume == false {
+	if z.CanaryPassed == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.ExcusedFailed == 0 {
+	if z.AwaitsResume == false {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.ExcusedUnreachable == 0 {
+	if z.ExcusedFailed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if len(z.NamedAgents) == 0 {
+	if z.ExcusedUnreachable == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
+	}
+	if len(z.NamedAgents) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -196,26 +200,31 @@ func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.SkipsGate)
 		}
 		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+			// string "gb"
+			o = append(o, 0xa2, 0x67, 0x62)
+			o = msgp.AppendInt64(o, z.GatedBatch)
+		}
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "cp"
 			o = append(o, 0xa2, 0x63, 0x70)
 			o = msgp.AppendBool(o, z.CanaryPassed)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "ar"
 			o = append(o, 0xa2, 0x61, 0x72)
 			o = msgp.AppendBool(o, z.AwaitsResume)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "ef"
 			o = append(o, 0xa2, 0x65, 0x66)
 			o = msgp.AppendInt64(o, z.ExcusedFailed)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "eu"
 			o = append(o, 0xa2, 0x65, 0x75)
 			o = msgp.AppendInt64(o, z.ExcusedUnreachable)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "na"
 			o = append(o, 0xa2, 0x6e, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.NamedAgents)))
@@ -364,6 +373,12 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "SkipsGate")
 				return
 			}
+		case "gb":
+			z.GatedBatch, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "GatedBatch")
+				return
+			}
 		case "cp":
 			z.CanaryPassed, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -421,7 +436,7 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Rollout) Msgsize() (s int) {
-	s = 3 + 3 + msgp.ArrayHeaderSize + (len(z.BatchSizes) * (msgp.Int64Size)) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Offline) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Lock) + 2 + msgp.BoolSize + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.ArrayHeaderSize + (len(z.BatchSizes) * (msgp.Int64Size)) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Offline) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Lock) + 2 + msgp.BoolSize + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.NamedAgents {
 		s += msgp.StringPrefixSize + len(z.NamedAgents[za0002])
 	}

@@ -178,7 +178,7 @@ func (ev *evaluator) advanceGate(s *step, stop stopRequest) bool {
 	default:
 		st := ev.mutableStep(s)
 		r := st.Loop.Rollout
-		r.InGate, r.NeedsGate, r.CanaryPassed = false, false, st.Loop.Completed > 0
+		r.InGate, r.NeedsGate, r.GatedBatch, r.CanaryPassed = false, false, r.Batch, st.Loop.Completed > 0
 		st.EventCursor = laterCursor(st.EventCursor, ev.latestEventCursor(s.gate()))
 		return true
 	}

@@ -188,8 +188,13 @@ func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 		return nil, errNoEnclosingRun
 	}
 	r, targets, ids := v.stepState(s).Loop.Rollout, v.targetList(s), []string{}
-	for _, n := range v.batchMembers(s, r.Batch) {
-		ids = append(ids, targetID(targets, n))
+	listed := map[int64]bool{}
+	for batch := r.GatedBatch + 1; batch <= r.Batch; batch++ { // a failed batch and its retry have no gate between them
+		for _, n := range v.batchMembers(s, batch) {
+			if !listed[n] {
+				listed[n], ids = true, append(ids, targetID(targets, n))
+			}
+		}
 	}
 	raw, _ := json.Marshal(map[string]any{"number": r.Batch, "agents": ids, "canary": !r.CanaryPassed}) //nolint:errchkjson // as above
 	sc.raiseLimitIfLarge(len(raw))

@@ -535,3 +535,13 @@ func TestCanaryGateRunsAfterTheFirstSuccess(t *testing.T) {
 		f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:2:succeeded a2:3:succeeded", "x@a1", "soak@a1", "x@a2")
 	})
 }
+
+func TestGateAfterARetryChecksTheWholeFailedBatch(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3", "a4", "a5")
+	f.setFailing("x@a2")
+	id := f.start("w", `steps: [{agents: {batch: 2, between: [{job: do, requires: id=a1, with: "${{ batch.agents.join('+') }}"}]}, job: do, with: x}]`)
+	f.want(id, job.RunFailed, "a1:1:succeeded a2:1:failed a3:0:skipped a4:0:skipped a5:0:skipped", "x@a1 x@a2")
+	f.setFailing()
+	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:1:succeeded a2:2:succeeded a3:3:succeeded a4:3:succeeded a5:4:succeeded",
+		"x@a2", "a1+a2@a1", "x@a3 x@a4", "a3+a4@a1", "x@a5")
+}
