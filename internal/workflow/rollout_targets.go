@@ -189,9 +189,10 @@ func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 	}
 	r, targets, ids := v.stepState(s).Loop.Rollout, v.targetList(s), []string{}
 	listed := map[int64]bool{}
-	for batch := r.GatedBatch + 1; batch <= r.Batch; batch++ { // a failed batch and its retry have no gate between them
+	// No gate runs between a failed batch and its retry, so add the successes of such batches.
+	for batch := r.Batch; batch > r.GatedBatch; batch-- {
 		for _, n := range v.batchMembers(s, batch) {
-			if !listed[n] {
+			if !listed[n] && (batch == r.Batch || v.hasTargetSucceeded(s, n)) {
 				listed[n], ids = true, append(ids, targetID(targets, n))
 			}
 		}
@@ -200,6 +201,11 @@ func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 	sc.raiseLimitIfLarge(len(raw))
 	sc.expressionBudget.Spend(len(targets.raw) / scannedBytesPerCostUnit)
 	return raw, nil
+}
+
+func (v *runView) hasTargetSucceeded(s *step, n int64) bool {
+	row := v.scanItem(s.id, n)
+	return row != nil && row.State == job.StepCompleted
 }
 
 // describeRollout returns the sentences that explain an unfinished rollout or its compensation.

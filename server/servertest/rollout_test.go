@@ -536,12 +536,12 @@ func TestCanaryGateRunsAfterTheFirstSuccess(t *testing.T) {
 	})
 }
 
-func TestGateAfterARetryChecksTheWholeFailedBatch(t *testing.T) {
-	f := startFleet(t, "a1", "a2", "a3", "a4", "a5")
-	f.setFailing("x@a2")
-	id := f.start("w", `steps: [{agents: {batch: 2, between: [{job: do, requires: id=a1, with: "${{ batch.agents.join('+') }}"}]}, job: do, with: x}]`)
-	f.want(id, job.RunFailed, "a1:1:succeeded a2:1:failed a3:0:skipped a4:0:skipped a5:0:skipped", "x@a1 x@a2")
+func TestGateAfterARetryChecksEarlierSuccesses(t *testing.T) {
+	f := startFleet(t, "a1", "a2", "a3", "a4")
+	f.setFailing("x@a2", "x@a4")
+	id := f.start("w", `steps: [{agents: {batch: [1, 3], between: [{job: do, requires: id=a1, with: "${{ batch.agents.join('+') }}"}]}, job: do, with: x}]`)
+	f.want(id, job.RunFailed, "a1:1:succeeded a2:2:failed a3:2:succeeded a4:2:failed", "x@a1", "a1@a1", "x@a2 x@a3 x@a4")
 	f.setFailing()
-	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:1:succeeded a2:2:succeeded a3:3:succeeded a4:3:succeeded a5:4:succeeded",
-		"x@a2", "a1+a2@a1", "x@a3 x@a4", "a3+a4@a1", "x@a5")
+	f.want(f.must(f.RetryRun(t.Context(), id, api.RetryRunRequest{})), job.RunCompleted, "a1:1:succeeded a2:3:succeeded a3:2:succeeded a4:4:succeeded",
+		"x@a2", "a2+a3@a1", "x@a4")
 }
