@@ -31,6 +31,7 @@ func TestIneffectiveFlagsAreRejected(t *testing.T) {
 		"queue set q --namespace=":                                  "--namespace is empty",
 		"rollout start --on=id=* --health-command= -- true":         "--health-command is empty",
 		"rollout start --on=id=* --batch= -- true":                  "--batch is empty",
+		"job set 1 --priority=3 --queue=":                           "--queue is empty",
 		"agent --id=":                                               "--id is empty",
 		"cp -r --delete site a1:":                                   "--delete requires a path",
 		"dead purge --yes --filter=":                                "--filter is empty",
