@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 #
 # Checks the formatting and types of the Python SDK, and runs its tests against real nodes. This
-# takes about 30 seconds. Missing dependencies are installed with apt-get.
+# takes about 30 seconds. scripts/python-env.sh installs the dependencies.
 #
 #   scripts/sdk-python.sh             run all checks and tests
 #   scripts/sdk-python.sh test_agent  run only these tests
@@ -11,22 +11,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# Use Debian's Python interpreter. Other interpreters in PATH may not find the packages that
-# apt-get installs.
-python=/usr/bin/python3
-
-missing=()
-"$python" -c 'import websockets' 2>/dev/null || missing+=(python3-websockets)
-command -v mypy >/dev/null || missing+=(mypy)
-command -v black >/dev/null || missing+=(black)
-if ((${#missing[@]} > 0)); then
-	echo "install ${missing[*]}"
-	export DEBIAN_FRONTEND=noninteractive
-	sudo=""
-	if [[ $(id -u) != 0 ]]; then sudo=sudo; fi
-	$sudo apt-get update -qq
-	$sudo apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
-fi
+PATH=$(scripts/python-env.sh)/bin:$PATH
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
@@ -44,7 +29,7 @@ format() {
 	}
 }
 types() { mypy --cache-dir "$tmp/mypy" .; }
-run() { PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=.:tests "$python" -m unittest "$1"; }
+run() { PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=.:tests python -m unittest "$1"; }
 
 steps=()
 for test in "$@"; do

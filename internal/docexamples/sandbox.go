@@ -193,14 +193,23 @@ func (s *sandbox) installGoSDK(ctx context.Context, repo string) error {
 	)
 }
 
-func (s *sandbox) installPythonSDK(repo string) error {
+func (s *sandbox) installPythonSDK(ctx context.Context, repo string) error {
 	s.env = append(s.env, "PYTHONPATH="+s.path("python"), "PYTHONUNBUFFERED=1")
-	// Use the system's interpreter, because that is where scripts/sdk-python.sh installs the SDK's
-	// dependencies.
-	const python = "/usr/bin/python3"
+	cmd := exec.CommandContext(ctx, filepath.Join(repo, "scripts/python-env.sh"))
+	cmd.Stderr = os.Stderr
+	env, err := cmd.Output()
+	if err != nil {
+		return fmt.Errorf("create the Python environment: %w", err)
+	}
+	// Use scripts instead of symbolic links, because Python locates a virtual environment by the path
+	// that it was started with.
+	launcher := func(name, args string) error {
+		script := fmt.Appendf(nil, "#!/bin/sh\nexec '%s/bin/python' %s \"$@\"\n", strings.TrimSpace(string(env)), args)
+		return os.WriteFile(s.path("bin/"+name), script, 0o700) //nolint:gosec // the script must be executable
+	}
 	return errors.Join(
 		s.copyFiles(filepath.Join(repo, "sdk/python/orrery"), "python/orrery"),
-		os.Symlink(python, s.path("bin/python3")), os.Symlink(python, s.path("bin/python")),
+		launcher("python", ""), launcher("python3", ""),
 	)
 }
 

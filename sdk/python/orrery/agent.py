@@ -151,9 +151,9 @@ class Agent:
         self._functions: dict[str, Callable[..., Any]] = {}
         self._middleware: list[Middleware] = []
         self._executor: Executor | None = None
-        self._drain_steps: list[
-            Callable[[], object]
-        ] = []  # each call to drain() removes and runs the next of these callbacks
+        self._drain_steps: list[Callable[[], object]] = (
+            []
+        )  # each call to drain() removes and runs the next of these callbacks
         self._lock = threading.Lock()
 
     def handler(self, type: str) -> Callable[[F], F]:

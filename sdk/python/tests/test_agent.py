@@ -326,8 +326,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
 
     async def test_invalid_hello_raises_rejected_error(self) -> None:
         @self.agent.handler("a type with spaces")
-        async def handler(job: orrery.Job) -> None:
-            ...
+        async def handler(job: orrery.Job) -> None: ...
 
         with self.assertRaises(orrery.RejectedError) as rejected:
             await self.agent.serve(signals=False)

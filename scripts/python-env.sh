@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+#
+# Prints the directory of a Python environment that has the packages in
+# sdk/python/requirements-dev.txt. The first call creates the environment in your cache directory,
+# with micromamba if it is installed, and otherwise with venv and pip.
+#
+#   "$(scripts/python-env.sh)/bin/python" -m pytest sdk/python
+
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+requirements=sdk/python/requirements-dev.txt
+env=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/python-$(git hash-object "$requirements" | cut -c1-12)
+
+mkdir -p "$(dirname "$env")"
+exec 9>"$env.lock"
+if command -v flock >/dev/null; then flock 9; fi
+if [[ ! -e $env/complete ]]; then
+	echo "creating the Python environment $env"
+	rm -rf "$env"
+	if command -v micromamba >/dev/null; then
+		micromamba create --quiet --yes --prefix "$env" --channel conda-forge --file "$requirements" python=3.12 pip
+	else
+		python3 -m venv "$env"
+		"$env/bin/pip" install --quiet --requirement "$requirements"
+	fi
+	touch "$env/complete"
+fi >&2
+echo "$env"
