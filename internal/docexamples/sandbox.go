@@ -141,7 +141,7 @@ func (s *sandbox) prepare(ctx context.Context, cfg config, steps []step) error {
 		err = s.installGoSDK(ctx, cfg.repo)
 	}
 	if err == nil && uses(`\.py$|\bpython3?\b`) {
-		err = s.installPythonSDK(cfg.repo)
+		err = s.installPythonSDK(ctx, cfg.repo)
 	}
 	if err == nil && uses(`\.m?[jt]s$|^node `) {
 		err = s.installNodeSDK(ctx, cfg.repo)
