@@ -16,13 +16,13 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from . import _addresses
-from ._calls import CallRegistry
-from ._connection import ConnectConfig, ConnectionThread
-from ._executor import Executor
-from ._heartbeats import Heartbeats
-from ._log import log
-from ._runner import DaemonThreadPool, Handler, HandlerRunner, as_handler, run_on_new_loop
-from ._session import FatalError
+from ._agent.calls import CallRegistry
+from ._agent.connection import ConnectConfig, ConnectionThread
+from ._agent.executor import Executor
+from ._agent.heartbeats import Heartbeats
+from ._agent.log import log
+from ._agent.runner import DaemonThreadPool, Handler, HandlerRunner, as_handler, run_on_new_loop
+from ._agent.session import FatalError
 from .job import Job
 
 F = TypeVar("F", bound=Callable[..., Any])

@@ -13,7 +13,8 @@ from collections.abc import Callable
 from typing import Any
 from unittest import mock
 
-from orrery import _describe, _result, _text
+from orrery import _text
+from orrery._agent import describe, result
 
 
 @dataclasses.dataclass
@@ -61,17 +62,17 @@ class LargeValueTest(unittest.TestCase):
         for _ in range(16):
             shared = [shared, shared]
         for value in "x" * 4_000_000, bytearray(4_000_000), {"list": [0] * 2_000_000}, shared:
-            outcome = self.call_with_little_memory(_result.build_outcome, value, None, None, "")
+            outcome = self.call_with_little_memory(result.build_outcome, value, None, None, "")
             self.assertEqual(outcome.fields["error"]["kind"], "result_too_large")
 
     def test_a_result_at_the_limit_is_encoded(self) -> None:
         for value in "x" * (_text.MAX_PAYLOAD - 2), {"k": ["x" * (_text.MAX_PAYLOAD - 14), 0, 9]}:
-            self.assertEqual(len(_result.encode_result(value)), _text.MAX_PAYLOAD)
+            self.assertEqual(len(result.encode_result(value)), _text.MAX_PAYLOAD)
 
     def test_a_huge_error_message_is_shortened_before_formatting(self) -> None:
         error = ValueError("é\n" * 2_000_000)
         error.__cause__ = OSError("\n" * 4_000_000)
-        details = self.call_with_little_memory(_result.build_outcome, None, error, None, "").fields["error"]
+        details = self.call_with_little_memory(result.build_outcome, None, error, None, "").fields["error"]
         self.assertTrue(details["message"].endswith("… (6000000 bytes total)"))
         self.assertIn("… (4000000 bytes total)", details["stack"])
 
@@ -91,7 +92,7 @@ class LargeValueTest(unittest.TestCase):
             RuntimeError(subprocess.CalledProcessError(1, ["false"], bytes(4_000_000))),
             UnicodeDecodeError("utf-8", bytes(4_000_000), 0, 1, "invalid start byte"),
         ):
-            outcome = _result.build_outcome(None, error, None, "")
+            outcome = result.build_outcome(None, error, None, "")
             assert outcome is not None
             self.assertEqual(outcome.fields["error"]["message"], str(error))
 
@@ -100,16 +101,16 @@ class LargeValueTest(unittest.TestCase):
             def __str__(self) -> str:
                 return f"invalid total {sum(self.args[1])}"
 
-        self.assertEqual(_describe.message(CountError("secret", [1] * 10_000)), "<CountError too large to display>")
+        self.assertEqual(describe.message(CountError("secret", [1] * 10_000)), "<CountError too large to display>")
 
     def test_a_long_chain_keeps_its_root_cause(self) -> None:
         error = ValueError("root cause")
         for _ in range(30):
             cause, error = error, ValueError("retry")
             error.__cause__ = cause
-        self.assertTrue(_describe.stack(error).startswith("ValueError: root cause"))
+        self.assertTrue(describe.stack(error).startswith("ValueError: root cause"))
 
-    @mock.patch.object(_describe, "_PART_OVERHEAD", 4096)  # measuring is slow under tracemalloc
+    @mock.patch.object(describe, "_PART_OVERHEAD", 4096)  # measuring is slow under tracemalloc
     def test_huge_exception_arguments_and_groups_are_not_formatted(self) -> None:
         big = "x" * 4_000_000
         friends: list[list[Any]] = [[] for _ in range(10)]
@@ -144,7 +145,7 @@ class LargeValueTest(unittest.TestCase):
                 outer = RuntimeError("outer")
                 outer.__cause__ = error
                 for raised in error, outer:
-                    details = self.call_with_little_memory(_result.build_outcome, None, raised, None, "").fields[
+                    details = self.call_with_little_memory(result.build_outcome, None, raised, None, "").fields[
                         "error"
                     ]
                     self.assertEqual(details["kind"], type(raised).__name__)

@@ -6,7 +6,7 @@ import logging
 import threading
 import unittest
 
-from orrery._log import log
+from orrery._agent.log import log
 
 
 class BlockedHandlerTest(unittest.TestCase):

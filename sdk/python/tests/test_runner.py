@@ -7,7 +7,7 @@ import signal
 import sys
 import unittest
 
-from orrery._runner import DaemonThreadPool, run_on_new_loop
+from orrery._agent.runner import DaemonThreadPool, run_on_new_loop
 
 
 class SignalTest(unittest.TestCase):

@@ -12,12 +12,12 @@ from unittest import mock
 
 from orrery import _text
 from orrery._addresses import NodeList, is_trusted
-from orrery._calls import CallRegistry
-from orrery._clock import now
-from orrery._executor import Executor
-from orrery._lease import Lease, LeaseTerms
-from orrery._log_buffer import LogUsage, LogBuffer
-from orrery._runner import HandlerRunner
+from orrery._agent.calls import CallRegistry
+from orrery._agent.clock import now
+from orrery._agent.executor import Executor
+from orrery._agent.lease import Lease, LeaseTerms
+from orrery._agent.log_buffer import LogUsage, LogBuffer
+from orrery._agent.runner import HandlerRunner
 from orrery.agent import _read_token
 from orrery.client import Client
 from orrery.job import Job
@@ -175,7 +175,7 @@ class StoppedHandlerTest(unittest.IsolatedAsyncioTestCase):
     async def test_job_does_not_block(self) -> None:
         e = self.executor
         for job, operation in enumerate(["checkpoint", "send"], 1):
-            with self.subTest(operation), mock.patch("orrery._executor._CHECKPOINT_RETRY_INTERVAL", 0.01):
+            with self.subTest(operation), mock.patch("orrery._agent.executor._CHECKPOINT_RETRY_INTERVAL", 0.01):
                 self.started.clear()
                 with e.lock:
                     e.connected = operation == "send"

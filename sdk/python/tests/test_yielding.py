@@ -8,11 +8,12 @@ import itertools
 import unittest
 from collections.abc import Awaitable, Callable
 
-from orrery import Failure, Job, StopReason, _clock
-from orrery._calls import CallRegistry
-from orrery._executor import Executor
-from orrery._lease import LeaseTerms
-from orrery._runner import HandlerRunner
+from orrery import Failure, Job, StopReason
+from orrery._agent import clock
+from orrery._agent.calls import CallRegistry
+from orrery._agent.executor import Executor
+from orrery._agent.lease import LeaseTerms
+from orrery._agent.runner import HandlerRunner
 
 
 async def read_input(job: Job) -> None:
@@ -54,7 +55,7 @@ class YieldingTest(unittest.IsolatedAsyncioTestCase):
         runner = HandlerRunner(loop)
         executor = Executor({"t": handler}, 1, runner, lambda: None, lambda: None)
         calls = CallRegistry(executor, {"t": handler}, runner)
-        executor.lease.renew(LeaseTerms.from_welcome({"lease_ms": 3_600_000, "margin_ms": 1}), _clock.now())
+        executor.lease.renew(LeaseTerms.from_welcome({"lease_ms": 3_600_000, "margin_ms": 1}), clock.now())
         executor.connected = executor.send_queue.connected = True
         if kind == "job":
             executor.handle_dispatch({"job": 1, "fence": 1, "type": "t"})
@@ -107,7 +108,7 @@ class UnresponsiveNodeTest(unittest.IsolatedAsyncioTestCase):
         runner = HandlerRunner(asyncio.get_running_loop())
         self.executor = executor = Executor({"t": handler}, 1, runner, lambda: None, lambda: None)
         self.calls = CallRegistry(executor, {"t": handler}, runner)
-        executor.lease.renew(LeaseTerms.from_welcome({"lease_ms": 3_600_000, "margin_ms": 1}), _clock.now())
+        executor.lease.renew(LeaseTerms.from_welcome({"lease_ms": 3_600_000, "margin_ms": 1}), clock.now())
         executor.connected = executor.send_queue.connected = True
         if kind == "job":
             executor.handle_dispatch({"job": 1, "fence": 1, "type": "t"})

@@ -11,19 +11,20 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from . import _clock, _result, _text
-from ._attempt import AttemptState, Phase, job_from_dispatch
-from ._attempt_registry import AttemptRegistry
-from ._chunks import CREDIT_WINDOW, EncodedChunk
-from ._lease import Lease
-from ._log import log
-from ._log_buffer import MAX_PROGRESS_BYTES, LogUsage
-from ._notifier import Notifier
-from ._runner import Handler, HandlerRun, HandlerRunner
-from ._send_queue import SendQueue
-from ._timeout import with_timeout
-from .job import Job
-from .outcomes import StopReason
+from .. import _text
+from .._timeout import with_timeout
+from ..job import Job
+from ..outcomes import StopReason
+from . import clock, result
+from .attempt import AttemptState, Phase, job_from_dispatch
+from .attempt_registry import AttemptRegistry
+from .chunks import CREDIT_WINDOW, EncodedChunk
+from .lease import Lease
+from .log import log
+from .log_buffer import MAX_PROGRESS_BYTES, LogUsage
+from .notifier import Notifier
+from .runner import Handler, HandlerRun, HandlerRunner
+from .send_queue import SendQueue
 
 # How long to wait for an acknowledgment before resending a checkpoint, in seconds. A checkpoint
 # message can be lost in a disconnect or leader change.
@@ -95,7 +96,7 @@ class Executor:
             reason = f"the agent has no handler for type {d['type']!r}"
             self.send_queue.send("reject", job=job, fence=fence, reason=reason)
             return
-        attempt = AttemptState(d, self._log_usage, _clock.now())
+        attempt = AttemptState(d, self._log_usage, clock.now())
         attempt.job = job_from_dispatch(d, _AttemptSink(self, attempt))
         if (start_within_ms := d.get("start_within_ms")) and self.lease.renewed_at is not None:
             attempt.start_deadline = self.lease.renewed_at + start_within_ms / 1000
@@ -133,7 +134,7 @@ class Executor:
         disconnect.
         """
         while not (self.closed or self.attempts.outbox_full) and self.queue:
-            now = _clock.now()
+            now = clock.now()
             for attempt in self.queue:
                 late = attempt.start_deadline is not None and now > attempt.start_deadline
                 # Choose the first attempt that has a valid lease. While the agent is disconnected,
@@ -176,7 +177,7 @@ class Executor:
         """
         with self.lock:
             attempt.awaiting_loop = False
-            if _clock.now() > deadline:
+            if clock.now() > deadline:
                 self._reject(attempt, _MISSED_START_DEADLINE)
                 return None
         return await handler(job)
@@ -186,7 +187,7 @@ class Executor:
         loop.
         """
         assert attempt.run is not None
-        outcome = _result.build_outcome(value, error, attempt.run.stop_cause, attempt.run.reason)
+        outcome = result.build_outcome(value, error, attempt.run.stop_cause, attempt.run.reason)
         with self.lock:
             attempt.log_buffer.close()
             attempt.awaiting_loop = False
@@ -201,7 +202,7 @@ class Executor:
                 self.queue.move_to_end(successor, last=False)
             self.fill_slots()
 
-    def _queue_result(self, attempt: AttemptState, outcome: _result.Outcome | None) -> None:
+    def _queue_result(self, attempt: AttemptState, outcome: result.Outcome | None) -> None:
         """Queues the attempt's result for sending, and keeps it until the cluster acknowledges
         it.
 
@@ -223,7 +224,7 @@ class Executor:
             if attempt.output_bytes:
                 outcome.fields["output_size"] = attempt.output_bytes
             self.attempts.add_result(attempt, outcome.message("result", attempt.key))
-            attempt.sent_at = _clock.now()
+            attempt.sent_at = clock.now()
             self.send_queue.queue_result(attempt)
         self._changes.notify_all()
 
@@ -251,7 +252,7 @@ class Executor:
         attempt.log_buffer.acknowledge(ack["seq"], resend)
         self.send_queue.queue_logs(attempt)
         if resend and self.connected and attempt.result:
-            attempt.sent_at = _clock.now()
+            attempt.sent_at = clock.now()
             self.send_queue.queue_result(attempt)
 
     def handle_checkpoint_ack(self, ack: dict[str, Any]) -> None:
@@ -282,7 +283,7 @@ class Executor:
             self.stop_handler(attempt, StopReason.CANCELLED, c.get("reason", ""))
         elif attempt.phase is Phase.QUEUED:
             self._remove_from_queue(attempt)
-            self._queue_result(attempt, _result.cancelled(c.get("reason", "")))
+            self._queue_result(attempt, result.cancelled(c.get("reason", "")))
 
     def revoke_all(self, held: Iterable[dict[str, Any]]) -> None:
         """Revokes the attempts listed in `held`. The leader no longer considers these attempts
@@ -321,7 +322,7 @@ class Executor:
         removed immediately.
         """
         if attempt.revoked_at is None:
-            attempt.revoked_at = _clock.now()
+            attempt.revoked_at = clock.now()
             if attempt.phase is Phase.RUNNING:
                 self.stop_handler(attempt, StopReason.DROPPED)
         if attempt.phase is Phase.RUNNING:
@@ -501,11 +502,11 @@ class _AttemptSink:
         """Sends a checkpoint repeatedly until the cluster acknowledges it."""
         e, attempt = self._executor, self._attempt
         encoded = base64.b64encode(data).decode()
-        deadline = _clock.now() + _CHECKPOINT_RETRY_INTERVAL  # applies only after the handler must stop
+        deadline = clock.now() + _CHECKPOINT_RETRY_INTERVAL  # applies only after the handler must stop
         async with attempt.checkpoint_lock:
             attempt.checkpoint_ack, attempt.checkpoint_seq = None, attempt.checkpoint_seq + 1
             while attempt.checkpoint_ack is None:
-                timeout = deadline - _clock.now() if self._has_ended else _CHECKPOINT_RETRY_INTERVAL
+                timeout = deadline - clock.now() if self._has_ended else _CHECKPOINT_RETRY_INTERVAL
                 if timeout <= 0:
                     raise asyncio.CancelledError
                 message = _text.encode_json(

@@ -6,8 +6,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from . import _text
-from ._attempt import AttemptState
+from .. import _text
+from .attempt import AttemptState
 
 # The target frame size. It is large enough to amortize the cost of a frame, and small enough not
 # to delay other messages.

@@ -6,11 +6,11 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from . import _clock, _describe
-from ._attempt import AttemptState, Phase
-from ._executor import Executor
-from ._lease import LeaseTerms
-from ._log import log
+from . import clock, describe
+from .attempt import AttemptState, Phase
+from .executor import Executor
+from .lease import LeaseTerms
+from .log import log
 
 # All durations are in seconds.
 _REPORT_START_AFTER = 1.0  # how long an attempt runs before its start is reported
@@ -57,7 +57,7 @@ class Heartbeats:
         e = self._executor
         with e.lock:
             e.ticks_paused = False
-            now = _clock.now()
+            now = clock.now()
             attempts = list(e.attempts)
             for attempt in attempts:
                 if attempt.phase is Phase.RUNNING:
@@ -157,7 +157,7 @@ class Heartbeats:
             # lease is measured from this time. An early timestamp is safe, because it only
             # shortens the lease. A late timestamp could let jobs keep running after the lease has
             # expired on the leader.
-            seq = e.lease.record_heartbeat(_clock.now())
+            seq = e.lease.record_heartbeat(clock.now())
             e.send_queue.send("heartbeat", seq=seq, **e.attempt_lists(), gauges=gauges)
 
     def _read_gauges(self) -> dict[str, float]:
@@ -166,7 +166,7 @@ class Heartbeats:
         try:
             values = [(name, float(value)) for name, value in self._gauges().items()]
         except Exception as exc:
-            log.error("the gauges callback failed\n%s", _describe.stack(exc))
+            log.error("the gauges callback failed\n%s", describe.stack(exc))
             return {}
         return dict([(name, value) for name, value in values if math.isfinite(value)][:_MAX_GAUGES])
 
@@ -175,7 +175,7 @@ class Heartbeats:
         e = self._executor
         e.last_message_number = max(e.last_message_number, ack.get("dispatch_seq", 0))
         e.revoke_all(ack.get("drop") or ())  # revoke before renewing the lease, so that a revoked attempt cannot start
-        if not e.lease.valid(0, now := _clock.now()):
+        if not e.lease.valid(0, now := clock.now()):
             e.last_start_at = now  # no handler could start while the lease was invalid, so don't count that time as waiting for a slot
         e.lease.handle_ack(ack.get("seq", 0))
         e.fill_slots()
@@ -222,5 +222,5 @@ class Heartbeats:
             self._executor.send_queue.queue_logs(attempt)
         outbox = self._executor.attempts.outbox()
         for attempt in outbox:
-            attempt.sent_at = _clock.now()
+            attempt.sent_at = clock.now()
         return outbox

@@ -16,7 +16,7 @@ import types
 from collections.abc import Iterator
 from typing import Any
 
-from . import _text
+from .. import _text
 
 # Size limits for the fields of an error, in bytes.
 MAX_MESSAGE = 8 << 10

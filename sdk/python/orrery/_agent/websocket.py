@@ -19,8 +19,8 @@ from websockets.frames import Frame, Opcode
 from websockets.typing import Subprotocol
 from websockets.uri import parse_uri
 
-from ._addresses import port_of
-from ._timeout import with_timeout
+from .._addresses import port_of
+from .._timeout import with_timeout
 
 # Version 10 of websockets calls this class ClientConnection.
 _Protocol: Any = getattr(websockets.client, "ClientProtocol", None) or getattr(websockets.client, "ClientConnection")

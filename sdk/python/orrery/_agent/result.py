@@ -11,8 +11,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from . import _describe, _text
-from .outcomes import Failure, Snooze, Stopped, StopReason
+from .. import _text
+from ..outcomes import Failure, Snooze, Stopped, StopReason
+from . import describe
 
 # The maximum size of an error's kind, in bytes.
 _MAX_KIND = 100
@@ -97,7 +98,7 @@ def _space_left(value: Any, space: int, depth: int) -> int:
 
 
 def _unencodable(cause: BaseException) -> Failure:
-    message = f"the result cannot be encoded as JSON: {_describe.message(cause)}"
+    message = f"the result cannot be encoded as JSON: {describe.message(cause)}"
     return Failure(message, kind="bad_result", permanent=True)
 
 
@@ -125,7 +126,7 @@ def build_outcome(value: Any, error: BaseException | None, cause: StopReason | N
     except BaseException as exc:
         if error is None:
             return _failed(exc if type(exc) is Failure else _unencodable(exc), None, "")
-        message = f"{_describe.message(error)} (the exception has an invalid field: {_describe.message(exc)})"
+        message = f"{describe.message(error)} (the exception has an invalid field: {describe.message(exc)})"
         return _failed(Failure(message), cause, reason)
 
 
@@ -146,7 +147,7 @@ def _failed(error: BaseException, cause: StopReason | None, reason: str) -> Outc
 
 def cancelled(reason: str) -> Outcome:
     message = f"{StopReason.CANCELLED.value}: {reason}" if reason else StopReason.CANCELLED.value
-    message = _text.truncate(message, _describe.MAX_MESSAGE)
+    message = _text.truncate(message, describe.MAX_MESSAGE)
     return Outcome({"outcome": "cancelled", "error": {"kind": "cancelled", "message": message}})
 
 
@@ -157,7 +158,7 @@ def _seconds_to_ms(seconds: float) -> int:
 
 def _encode_error(error: BaseException) -> dict[str, Any]:
     """Converts an exception to the protocol's error object."""
-    message = _describe.message(error)
+    message = describe.message(error)
     if isinstance(error, Snooze):
         return {"kind": "snoozed", "message": message}
     if isinstance(error, Failure):
@@ -176,10 +177,10 @@ def _encode_error(error: BaseException) -> dict[str, Any]:
     if isinstance(error, asyncio.CancelledError):
         return {"kind": "error", "message": "the handler was cancelled by the application"}
     if isinstance(error, SystemExit):
-        message = f"the handler called sys.exit({_describe.safe_repr(error.code)})"
-        message = _text.truncate(message, _describe.MAX_MESSAGE)
+        message = f"the handler called sys.exit({describe.safe_repr(error.code)})"
+        message = _text.truncate(message, describe.MAX_MESSAGE)
     return {
         "kind": _text.truncate(type(error).__name__, _MAX_KIND),
         "message": message,
-        "stack": _describe.stack(error),
+        "stack": describe.stack(error),
     }

@@ -1,6 +1,6 @@
 """Tracks how long the agent may keep running jobs without contact with the leader.
 
-All times are in seconds, as returned by _clock.now().
+All times are in seconds, as returned by clock.now().
 
 When a heartbeat is acknowledged, the agent restarts its lease from the time that it sent the
 heartbeat. The leader restarts its own timer later, after the heartbeat arrives. The lease

@@ -5,7 +5,8 @@ from __future__ import annotations
 import base64
 from typing import Any, NamedTuple
 
-from . import _result, _text
+from .. import _text
+from . import result
 
 # The fixed flow control cost of each chunk, in bytes. A chunk uses this much credit in addition to
 # the size of its content.
@@ -28,10 +29,10 @@ class EncodedChunk(NamedTuple):
         reject the value.
         """
         if isinstance(value, (bytes, bytearray, memoryview)):
-            _result.check_size(memoryview(value).nbytes)
+            result.check_size(memoryview(value).nbytes)
             raw = bytes(value)
             return cls(b'"bytes":"%s"' % base64.b64encode(raw), len(raw) + CHUNK_OVERHEAD, len(raw))
-        data = _result.encode_result(value)
+        data = result.encode_result(value)
         return cls(b'"data":' + data, len(data) + CHUNK_OVERHEAD, len(data) + 1)
 
     def message(self, **fields: int) -> bytes:

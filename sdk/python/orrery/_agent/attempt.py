@@ -8,11 +8,11 @@ import enum
 from datetime import datetime, timezone
 from typing import Any
 
-from ._chunks import CREDIT_WINDOW
-from ._lease import ms_to_seconds
-from ._log_buffer import LogBuffer, LogUsage
-from ._runner import HandlerRun
-from .job import HandlerSink, Job
+from ..job import HandlerSink, Job
+from .chunks import CREDIT_WINDOW
+from .lease import ms_to_seconds
+from .log_buffer import LogBuffer, LogUsage
+from .runner import HandlerRun
 
 
 class Phase(enum.Enum):

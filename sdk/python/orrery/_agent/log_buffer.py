@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
-from . import _text
+from .. import _text
 
 # Buffer limits in bytes. Each attempt has two limits:
 #   - _MAX_UNACKED_BYTES, for lines that are sent but unacknowledged.

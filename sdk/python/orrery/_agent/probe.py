@@ -9,8 +9,8 @@ import asyncio
 import json
 from collections.abc import Iterable
 
-from ._addresses import TlsConfig
-from ._http import ConnectionBroken, ConnectionPool, NotConnected
+from .._addresses import TlsConfig
+from .._http import ConnectionBroken, ConnectionPool, NotConnected
 
 _PROBE_TIMEOUT = 1.0  # seconds
 

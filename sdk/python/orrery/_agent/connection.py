@@ -16,15 +16,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from ._addresses import NodeList, TlsConfig, is_trusted, normalize
-from ._calls import CallRegistry
-from ._executor import Executor
-from ._heartbeats import Heartbeats
-from ._log import log
-from ._probe import is_leaderless
-from ._session import DuplicateIdError, FatalError, Session, TryOtherNodeError
-from ._timeout import with_timeout
-from ._websocket import HandshakeRejected, WebSocket
+from .._addresses import NodeList, TlsConfig, is_trusted, normalize
+from .._timeout import with_timeout
+from .calls import CallRegistry
+from .executor import Executor
+from .heartbeats import Heartbeats
+from .log import log
+from .probe import is_leaderless
+from .session import DuplicateIdError, FatalError, Session, TryOtherNodeError
+from .websocket import HandshakeRejected, WebSocket
 
 # The minimum and maximum delay before reconnecting. All durations in this module are in seconds.
 _MIN_BACKOFF, _MAX_BACKOFF = 0.1, 10.0

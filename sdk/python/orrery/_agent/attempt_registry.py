@@ -6,8 +6,8 @@ from collections import OrderedDict
 from collections.abc import Iterator
 from typing import Any
 
-from . import _clock
-from ._attempt import AttemptState, Phase
+from . import clock
+from .attempt import AttemptState, Phase
 
 # The agent starts no new handlers while the unacknowledged results in the outbox total at least
 # this many bytes.
@@ -111,7 +111,7 @@ class AttemptRegistry:
             if attempt.phase is Phase.QUEUED or (attempt.awaiting_loop and not attempt.revoked):
                 held.append({**attempt.key, "waiting": True})
             elif attempt.phase is Phase.RUNNING and (
-                attempt.revoked_at is None or _clock.now() - attempt.revoked_at < margin
+                attempt.revoked_at is None or clock.now() - attempt.revoked_at < margin
             ):
                 held.append(attempt.key)
         return {"held": held, "outbox": [attempt.key for attempt in self.outbox()]}

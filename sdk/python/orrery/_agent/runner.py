@@ -18,9 +18,9 @@ import traceback
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
-from ._log import log
-from .job import BlockingJob, Job, _current_job
-from .outcomes import Stopped, StopReason
+from ..job import BlockingJob, Job, _current_job
+from ..outcomes import Stopped, StopReason
+from .log import log
 
 # The common type of all handlers. Synchronous functions and generators are adapted to this type,
 # so middleware can treat every handler alike.

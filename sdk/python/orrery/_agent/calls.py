@@ -9,16 +9,17 @@ from collections import deque
 from collections.abc import Mapping
 from typing import Any
 
-from . import _result, _text
-from ._attempt import decode_payload
-from ._chunks import CHUNK_OVERHEAD, CREDIT_WINDOW, EncodedChunk
-from ._executor import Executor
-from ._lease import ms_to_seconds
-from ._log_buffer import MAX_PROGRESS_BYTES
-from ._notifier import Notifier
-from ._runner import Handler, HandlerRun, HandlerRunner
-from .job import Job
-from .outcomes import StopReason
+from .. import _text
+from ..job import Job
+from ..outcomes import StopReason
+from . import result
+from .attempt import decode_payload
+from .chunks import CHUNK_OVERHEAD, CREDIT_WINDOW, EncodedChunk
+from .executor import Executor
+from .lease import ms_to_seconds
+from .log_buffer import MAX_PROGRESS_BYTES
+from .notifier import Notifier
+from .runner import Handler, HandlerRun, HandlerRunner
 
 # The maximum total size of the log lines that are waiting for flow control credit. Once this size
 # is reached, new lines are dropped.
@@ -50,7 +51,7 @@ class ActiveCall:
     def stop_cause(self) -> StopReason | None:
         return self.run.stop_cause if self.run else None
 
-    def reply(self, outcome: _result.Outcome) -> None:
+    def reply(self, outcome: result.Outcome) -> None:
         """Queues the reply after any pending log lines. The handler can send nothing after this."""
         with self._executor.lock:
             if self.replied:
@@ -219,10 +220,10 @@ class CallRegistry:
         call = ActiveCall(self._executor, self._changed, m)
         handler = self._handlers.get(m["type"])
         if handler is None:
-            call.reply(_result.rejected("no_handler", f"the agent has no handler for type {m['type']!r}"))
+            call.reply(result.rejected("no_handler", f"the agent has no handler for type {m['type']!r}"))
             return
         if self._executor.draining or self._executor.closed:
-            call.reply(_result.rejected("draining", "the agent is draining"))
+            call.reply(result.rejected("draining", "the agent is draining"))
             return
         job = Job(
             type=m["type"],
@@ -242,7 +243,7 @@ class CallRegistry:
 
     def _finish(self, call: ActiveCall, value: Any, error: BaseException | None) -> None:
         assert call.run is not None
-        outcome = _result.build_outcome(value, error, call.run.stop_cause, call.run.reason)
+        outcome = result.build_outcome(value, error, call.run.stop_cause, call.run.reason)
         if outcome:
             outcome.fields.pop("snooze_ms", None)  # a reply has no such field
         failure = outcome.fields.get("error") if outcome else None
@@ -252,7 +253,7 @@ class CallRegistry:
             # would try another agent. Here, the handler did run.
             failure["kind"] = "handler_" + failure["kind"]
         with self._executor.lock:
-            call.reply(outcome or _result.cancelled(call.run.reason))
+            call.reply(outcome or result.cancelled(call.run.reason))
             self._remove_if_done(call)
 
     def _remove_if_done(self, call: ActiveCall) -> None:

@@ -6,13 +6,14 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from . import _clock, _text
-from ._calls import CallRegistry
-from ._executor import Executor
-from ._heartbeats import Heartbeats
-from ._log import log
-from ._timeout import with_timeout
-from ._websocket import WebSocket
+from .. import _text
+from .._timeout import with_timeout
+from . import clock
+from .calls import CallRegistry
+from .executor import Executor
+from .heartbeats import Heartbeats
+from .log import log
+from .websocket import WebSocket
 
 # Seconds to wait for the welcome message. A cluster without a leader never sends it.
 _WELCOME_TIMEOUT = 10.0
@@ -73,7 +74,7 @@ class Session:
 
     async def serve(self, hello: Callable[[], dict[str, Any]], wake: asyncio.Event) -> None:
         """Runs the session until the connection ends. It always exits by raising an exception."""
-        sent = _clock.now()
+        sent = clock.now()
         await self._ws.write(_text.encode_json([{"hello": hello()}]))
         try:
             welcome, rest = await with_timeout(_WELCOME_TIMEOUT, self._await_welcome())
@@ -103,8 +104,8 @@ class Session:
         The flush has a short timeout, because a node that is shutting down waits only 250 ms
         for the agent's last messages.
         """
-        end = _clock.now() + _FLUSH_TIMEOUT
-        while not self._executor.send_queue.flushed and _clock.now() < end:
+        end = clock.now() + _FLUSH_TIMEOUT
+        while not self._executor.send_queue.flushed and clock.now() < end:
             await asyncio.sleep(_FLUSH_TIMEOUT / 20)
         await self._ws.close()
 
@@ -128,8 +129,8 @@ class Session:
         to the lease's safety margin.
         """
         self._executor.abandon_attempts()
-        end = _clock.now() + self._executor.lease.terms.margin
-        while self._executor.running and _clock.now() < end:
+        end = clock.now() + self._executor.lease.terms.margin
+        while self._executor.running and clock.now() < end:
             await asyncio.sleep(_STOP_POLL_INTERVAL)
 
     def _handle_close_message(self, m: dict[str, Any]) -> None:
