@@ -29,7 +29,7 @@ format() {
 	}
 }
 types() { mypy --cache-dir "$tmp/mypy" .; }
-run() { PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=.:tests python -m unittest "$1"; }
+run() { PYTHONPATH=$PWD:$PWD/tests python -m pytest -q "tests/$1.py"; }
 
 steps=()
 for test in "$@"; do
@@ -51,7 +51,7 @@ done
 status=0
 for i in "${!steps[@]}"; do
 	if wait "${pids[$i]}"; then
-		echo "${steps[$i]}: $(grep '^Ran ' "$tmp/${steps[$i]}" || echo ok)"
+		echo "${steps[$i]}: $(grep -E '^[0-9]+ (passed|skipped)' "$tmp/${steps[$i]}" || echo ok)"
 	else
 		cat "$tmp/${steps[$i]}"
 		status=1

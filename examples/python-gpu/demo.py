@@ -17,7 +17,7 @@ HERE = Path(__file__).resolve().parent
 UTILIZATION = {"gpu-1": 80, "gpu-2": 15, "gpu-3": 55}
 
 
-async def generate(client: orrery.Client, prompt: str) -> None:
+async def generate(client: orrery.AsyncClient, prompt: str) -> None:
     """Prints the response as it is generated. This is all that your own client needs."""
     first = True
     async for part in client.call("llm.generate", {"prompt": prompt}, placement="lowest gpu_utilization"):
@@ -29,7 +29,7 @@ async def generate(client: orrery.Client, prompt: str) -> None:
     print()
 
 
-async def wait_for_gauges(client: orrery.Client) -> None:
+async def wait_for_gauges(client: orrery.AsyncClient) -> None:
     while True:
         with contextlib.suppress(orrery.Error):  # the node is still starting
             agents = await client.request("GET", "/v1/agents")
@@ -55,7 +55,7 @@ async def main() -> None:
         env = {"ORRERY_ADDR": f"http://{address}", "PATH": f"{directory}:{os.environ['PATH']}"}
         for name, percent in UTILIZATION.items():
             start(sys.executable, str(HERE / "agent.py"), ORRERY_AGENT_ID=name, UTILIZATION=str(percent), **env)
-        async with orrery.Client(f"http://{address}") as client:
+        async with orrery.AsyncClient(f"http://{address}") as client:
             try:
                 await asyncio.wait_for(wait_for_gauges(client), 60)
             except asyncio.TimeoutError:

@@ -1,4 +1,4 @@
-"""Python SDK for Orrery. Use Client to submit jobs and Agent to run them."""
+"""Python SDK for Orrery. Use AsyncClient to submit jobs and Agent to run them."""
 
 from ._submission_gen import (
     CollectPolicy,
@@ -10,7 +10,7 @@ from ._submission_gen import (
     UniquePolicy,
 )
 from .agent import Agent, RejectedError
-from .client import CallFailed, Client
+from .client import AsyncClient, CallFailed
 from .errors import (
     Conflict,
     Error,
@@ -32,11 +32,11 @@ __version__ = "0.1.0"
 
 __all__ = [
     "Agent",
+    "AsyncClient",
     "Batch",
     "BlockingJob",
     "CallFailed",
     "CallPart",
-    "Client",
     "CollectPolicy",
     "Concurrency",
     "Conflict",

@@ -33,7 +33,7 @@ _DEFAULT_CALL_TIMEOUT = 30.0
 
 
 class CallFailed(Exception):
-    """Raised by Client.invoke when the handler did not complete or no agent replied.
+    """Raised by AsyncClient.invoke when the handler did not complete or no agent replied.
 
     Attributes:
         reply: The agent's reply, with "agent", "outcome" and "error" keys, or None if
@@ -52,7 +52,7 @@ class CallFailed(Exception):
         self.end = end
 
 
-class Client:
+class AsyncClient:
     """An asyncio client for Orrery's HTTP API.
 
     Create one client and share it. It is safe for concurrent use by the tasks of one event
@@ -64,7 +64,7 @@ class Client:
     request raises a subclass of orrery.Error.
 
     Example:
-        async with orrery.Client("http://127.0.0.1:7700") as c:
+        async with orrery.AsyncClient("http://127.0.0.1:7700") as c:
             job = await c.submit("email.send", {"to": "someone@example.com"})
             job = await c.wait(job.id)
     """
@@ -108,7 +108,7 @@ class Client:
         self._transport = Transport(configured, headers, _addresses.TlsConfig(ca_file, ssl_context), timeout)
         self._batcher = SubmissionBatcher(self._transport)
 
-    async def __aenter__(self) -> Client:
+    async def __aenter__(self) -> AsyncClient:
         return self
 
     async def __aexit__(

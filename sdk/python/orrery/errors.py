@@ -1,4 +1,4 @@
-"""The exceptions that Client raises for failed requests."""
+"""The exceptions that AsyncClient raises for failed requests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The request and response types of Client."""
+"""The request and response types of AsyncClient."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ async def measure(submit: Callable[[int], Awaitable[object]]) -> float:
 
 async def main() -> None:
     cluster = Cluster()
-    client = orrery.Client(cluster.addresses)
+    client = orrery.AsyncClient(cluster.addresses)
     threads, thread_state = ThreadPoolExecutor(CALLERS), local()
 
     def in_thread(n: int) -> None:

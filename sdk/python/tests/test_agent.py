@@ -24,7 +24,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         cls.addClassCleanup(cls.cluster.close)
 
     async def asyncSetUp(self) -> None:
-        self.client = orrery.Client(self.cluster.addresses)
+        self.client = orrery.AsyncClient(self.cluster.addresses)
         self.addCleanup(self.client.close)
         # Give each test its own queue, so that it never receives another test's jobs.
         self.queue = self.id().rsplit(".", 1)[1]

@@ -28,7 +28,7 @@ class NodeTest(unittest.IsolatedAsyncioTestCase):
         cls.address = cls.cluster.addresses[0]
 
     async def asyncSetUp(self) -> None:
-        self.client = orrery.Client(self.address)
+        self.client = orrery.AsyncClient(self.address)
         self.addCleanup(self.client.close)
 
 
@@ -141,7 +141,7 @@ class ClientTest(NodeTest):
 
     async def test_namespaces_are_isolated(self) -> None:
         await self.client.request("PUT", "/v1/namespaces/tenant", {})
-        tenant = orrery.Client(self.address, namespace="tenant")
+        tenant = orrery.AsyncClient(self.address, namespace="tenant")
         self.addCleanup(tenant.close)
         job = await tenant.submit("nobody")
         self.assertEqual((await tenant.get(job.id)).data["namespace"], "tenant")
@@ -164,7 +164,7 @@ class BatcherTest(NodeTest):
     async def asyncSetUp(self) -> None:
         await super().asyncSetUp()
         self.proxy = Proxy(self.address)
-        self.client = orrery.Client(await self.proxy.listen())
+        self.client = orrery.AsyncClient(await self.proxy.listen())
         self.addCleanup(self.client.close)
         self.addAsyncCleanup(self.proxy.close)
 
@@ -198,7 +198,7 @@ class BatcherTest(NodeTest):
 
 class ConnectivityTest(unittest.IsolatedAsyncioTestCase):
     async def test_token_is_not_sent_over_plain_http(self) -> None:
-        for kind in (orrery.Client, orrery.Agent):
+        for kind in (orrery.AsyncClient, orrery.Agent):
             with self.subTest(kind), self.assertRaisesRegex(ValueError, "sent unencrypted"):
                 kind("http://10.0.0.1:7700", token="secret")
             kind("http://10.0.0.1:7700", token="secret", insecure=True)
@@ -210,10 +210,10 @@ class ConnectivityTest(unittest.IsolatedAsyncioTestCase):
         cluster = Cluster()
         self.addCleanup(cluster.close)
         dead = [f"http://127.0.0.1:{port}" for port in free_ports(2)]
-        async with orrery.Client([*dead, *cluster.addresses]) as client:
+        async with orrery.AsyncClient([*dead, *cluster.addresses]) as client:
             job = await client.submit("nobody")
             self.assertEqual((await client.get(job.id)).id, job.id)
-        async with orrery.Client(dead) as client:
+        async with orrery.AsyncClient(dead) as client:
             with self.assertRaisesRegex(orrery.Unavailable, "cannot reach any of"):
                 await client.submit("nobody")
 
@@ -222,11 +222,11 @@ class ConnectivityTest(unittest.IsolatedAsyncioTestCase):
         self.addCleanup(cluster.close)
         proxy = Proxy(cluster.addresses[0])
         address = await proxy.listen()
-        async with orrery.Client([address, f"http://127.0.0.1:{free_ports(1)[0]}"]) as client:
+        async with orrery.AsyncClient([address, f"http://127.0.0.1:{free_ports(1)[0]}"]) as client:
             proxy.responses_to_drop = 1
             with self.assertRaises(orrery.OutcomeUnknown):
                 await client.submit("nobody")
-        async with orrery.Client(address) as client:  # repeat the test on a connection that is already open
+        async with orrery.AsyncClient(address) as client:  # repeat the test on a connection that is already open
             await client.submit("nobody")
             await proxy.close()
             proxy.responses_to_drop = 1
@@ -236,7 +236,7 @@ class ConnectivityTest(unittest.IsolatedAsyncioTestCase):
     async def test_wait_survives_node_restart(self) -> None:
         cluster = Cluster()
         self.addCleanup(cluster.close)
-        async with orrery.Client(cluster.addresses) as client:
+        async with orrery.AsyncClient(cluster.addresses) as client:
             job = await client.submit("nobody")
             waiting = asyncio.create_task(client.wait(job.id))
             await asyncio.sleep(0)

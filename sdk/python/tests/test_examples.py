@@ -25,7 +25,7 @@ class ExamplesTest(unittest.IsolatedAsyncioTestCase):
         cls.addClassCleanup(cls.cluster.close)
 
     async def asyncSetUp(self) -> None:
-        self.client = orrery.Client(self.cluster.addresses)
+        self.client = orrery.AsyncClient(self.cluster.addresses)
         self.addCleanup(self.client.close)
 
     async def start_example(self, example: str, **extra_env: str) -> AgentProcess:

@@ -33,7 +33,7 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
         cls.addClassCleanup(cls.cluster.close)
 
     async def asyncSetUp(self) -> None:
-        self.client = orrery.Client(self.cluster.addresses)
+        self.client = orrery.AsyncClient(self.cluster.addresses)
         self.addCleanup(self.client.close)
         self.event_log = self.cluster.directory / self.id()
         self.event_log.touch()
@@ -149,7 +149,7 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
         cluster.request(
             "PATCH", "/v1/settings", {"lease": "9s"}
         )  # a long lease, so that the agent does not reconnect on a slow machine
-        client = orrery.Client(cluster.addresses[:1])
+        client = orrery.AsyncClient(cluster.addresses[:1])
         self.addCleanup(client.close)
         self.agent("stays", addresses=cluster.addresses[:1])
         await client.wait((await client.submit("test.work", {"seconds": 0})).id)

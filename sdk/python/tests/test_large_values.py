@@ -145,8 +145,6 @@ class LargeValueTest(unittest.TestCase):
                 outer = RuntimeError("outer")
                 outer.__cause__ = error
                 for raised in error, outer:
-                    details = self.call_with_little_memory(result.build_outcome, None, raised, None, "").fields[
-                        "error"
-                    ]
+                    details = self.call_with_little_memory(result.build_outcome, None, raised, None, "").fields["error"]
                     self.assertEqual(details["kind"], type(raised).__name__)
                     self.assertIn(f"{type(error).__name__}: ", details["stack"])

@@ -18,7 +18,7 @@ class RetryTest(unittest.IsolatedAsyncioTestCase):
 
         server = await asyncio.start_server(drop, "127.0.0.1", 0)
         self.addCleanup(server.close)
-        client = orrery.Client([f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"])
+        client = orrery.AsyncClient([f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"])
         self.addCleanup(client.close)
         for method, path, tries in [
             ("POST", "/v1/call/t", 1),

@@ -19,7 +19,7 @@ from orrery._agent.lease import Lease, LeaseTerms
 from orrery._agent.log_buffer import LogUsage, LogBuffer
 from orrery._agent.runner import HandlerRunner
 from orrery.agent import _read_token
-from orrery.client import Client
+from orrery.client import AsyncClient
 from orrery.job import Job
 
 
@@ -35,7 +35,7 @@ class TokenFileTest(unittest.TestCase):
 class LogPagingTest(unittest.IsolatedAsyncioTestCase):
     async def test_later_pages_use_same_attempt(self) -> None:
         pages = [{"attempt": 2, "lines": [{"seq": 1}], "next_after": 1}, {"attempt": 2, "lines": [{"seq": 2}]}]
-        client = Client()
+        client = AsyncClient()
         with mock.patch.object(client._transport, "request_json", side_effect=pages) as request:
             self.assertEqual(await client.logs(7), [{"seq": 1}, {"seq": 2}])
         self.assertEqual(request.call_args.kwargs["query"].get("attempt"), 2)

@@ -123,7 +123,7 @@ class WebSocket:
             await self._receive()
             self._events = self._protocol.events_received()
 
-    def _add_fragment(self, frame: Frame) -> bytes | None:
+    def _add_fragment(self, frame: Frame) -> bytes | bytearray | None:
         if frame.opcode is Opcode.CLOSE:
             raise ConnectionError("the node closed the connection")
         if frame.opcode not in (Opcode.TEXT, Opcode.BINARY, Opcode.CONT):
@@ -152,7 +152,7 @@ class WebSocket:
         self._writer.transport.abort()
 
 
-def _handshake_error(status: int, body: bytes | None) -> HandshakeRejected:
+def _handshake_error(status: int, body: bytes | bytearray | None) -> HandshakeRejected:
     """Builds an error from the problem document in the response to a rejected handshake."""
     try:
         problem = json.loads(body or b"")
