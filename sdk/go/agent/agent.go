@@ -139,6 +139,7 @@ func (a *Agent) Use(mw ...Middleware) {
 //   - Run or Close has already been called.
 //   - Config.Versions lists a job type that has no handler.
 //   - The Config.Outbox directory is unusable.
+//   - A job's handler is still running 10 seconds after it was cancelled; see [ErrHandlerStuck].
 func (a *Agent) Run(ctx context.Context) error {
 	if err := a.finishSetup(); err != nil {
 		return err
@@ -192,6 +193,9 @@ func (a *Agent) Run(ctx context.Context) error {
 		err = a.drain(rejected)
 	}
 	a.shutdown(err == nil)
+	if running, _ := a.executor.countRunningAndUnacked(); running > 0 {
+		return errors.Join(cmp.Or(err, reason), ErrHandlerStuck)
+	}
 	return cmp.Or(err, reason)
 }
 

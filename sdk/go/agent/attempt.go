@@ -44,6 +44,7 @@ type attempt struct {
 	startSent bool
 	// leaseLost is set when the handler has been cancelled because the lease expired.
 	leaseLost     bool
+	stuck         stuckState
 	cancelHandler context.CancelCauseFunc
 	// These fields link attempts of the same job. olderAttempt is an earlier attempt that the agent
 	// still holds. blockedSuccessor is a later attempt that is waiting for this attempt to finish.

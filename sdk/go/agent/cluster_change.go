@@ -16,20 +16,20 @@ import (
 func (s *session) leaveCluster() {
 	a := s.agent
 	a.twin.discardDesired()
-	margin := a.executor.abandonAttempts()
+	abandoned, margin := a.executor.abandonAttempts()
 	select {
 	case <-a.executor.whenNoHandlersRun():
 	case <-time.After(margin):
+		a.executor.reportStillRunning(abandoned)
 	case <-s.ended:
 	}
 }
 
-// abandonAttempts revokes and removes all attempts, and returns the lease's safety margin. A
+// abandonAttempts revokes and removes all attempts, and returns them with the lease's safety margin. A
 // handler that is still running keeps its slot until it returns. The agent must be disconnected.
-func (e *executor) abandonAttempts() (margin time.Duration) {
+func (e *executor) abandonAttempts() (all []*attempt, margin time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var all []*attempt
 	e.forEachAttempt(func(at *attempt) { all = append(all, at) })
 	e.log.Warn("the node belongs to a different cluster; discarding the attempts and results of the previous cluster",
 		"previous_cluster", e.clusterID, "count", len(all))
@@ -41,7 +41,7 @@ func (e *executor) abandonAttempts() (margin time.Duration) {
 	clear(e.newestAttemptByJob)
 	e.recentlyRemoved, e.clusterID = recentAttempts{}, ""
 	e.notifyWaiters()
-	return e.lease.safetyMargin
+	return all, e.lease.safetyMargin
 }
 
 // fromPreviousCluster reports whether the agent has left the cluster that dispatched the attempt.

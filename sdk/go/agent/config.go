@@ -98,8 +98,8 @@ type Config struct {
 	// results to be acknowledged. It defaults to 30 seconds. A negative value disables the wait.
 	DrainTimeout time.Duration
 	// Gauges is an optional function that returns up to 64 metrics to report, such as "cpu". The
-	// agent calls it before each heartbeat. It must return quickly, because the heartbeat waits for
-	// it.
+	// agent calls it before each heartbeat. If it takes more than 50 ms, the heartbeat
+	// carries the previous values. It is never called concurrently.
 	Gauges func() map[string]float64
 	// Hooks are optional callbacks for connection and result events.
 	Hooks Hooks
@@ -139,6 +139,12 @@ type Hooks struct {
 	//   - The cluster has stored the result, but the acknowledgement was lost or delayed.
 	//   - The cluster has given up on the attempt.
 	Dropped func(j *RawJob)
+	// Stuck is called, in its own goroutine, if a cancelled handler is still running although the
+	// agent's lease is about to expire. The cluster can then start the job on another agent.
+	//
+	// Go cannot kill a goroutine. If your handlers might ignore their context and must never overlap
+	// with a retry, call os.Exit here. Without this hook, the agent only logs an error.
+	Stuck func(j *RawJob)
 }
 
 const defaultDrainTimeout = 30 * time.Second

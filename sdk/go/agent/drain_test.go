@@ -147,7 +147,7 @@ func TestDrain(t *testing.T) {
 			c.send(resultAckMessage(1, 10))
 			expectSliceEqual(t, "started jobs", h.takeStartedJobIDs(), 2)
 			n.requestDrain()
-			expectEqual(t, "Run", n.waitForAgentExit(), nil)
+			expectEqual(t, "Run returned ErrHandlerStuck", errors.Is(n.waitForAgentExit(), ErrHandlerStuck), true)
 			expectEqual(t, "attempts in the last heartbeat", len(c.lastHeartbeat().HeldAttempts), 1)
 			h.releaseErrCh <- nil
 		})

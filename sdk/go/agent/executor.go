@@ -379,15 +379,11 @@ func (e *executor) forEachAttempt(f func(*attempt)) {
 // An attempt stays listed while its handler is running, even if the attempt was revoked or lost its
 // lease. Otherwise, the cluster could dispatch the job to another agent before the handler has
 // stopped.
-//
-// There is one limit: a revoked attempt is omitted once the lease's safety margin has passed since
-// the revocation. This keeps a handler that ignores its context from blocking the job forever.
 func (e *executor) listHeldAndUnacked() (held, outbox []wire.HeldAttempt) {
 	var done []*attempt
-	now := e.now()
 	e.forEachAttempt(func(at *attempt) {
 		switch {
-		case at.revoked.Load() && (at.phase != phaseRunning || now.Sub(at.revokedAt) >= e.lease.safetyMargin):
+		case at.revoked.Load() && at.phase != phaseRunning:
 		case at.phase == phaseFinished:
 			done = append(done, at)
 		default:

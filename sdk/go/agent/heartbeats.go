@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math"
 	"sync"
 	"time"
 
@@ -76,6 +75,7 @@ func (e *executor) requestHeartbeat() {
 func (a *Agent) runHeartbeats(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	gauges := gaugeSampler{read: a.cfg.Gauges}
 	var closers sync.WaitGroup
 	defer closers.Wait()
 	for {
@@ -87,7 +87,7 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 		}
 		s, t := a.currentSession.Load(), a.executor.runPeriodicChecks()
 		if t.heartbeatDue {
-			a.executor.sendHeartbeat(a.collectGauges())
+			a.executor.sendHeartbeat(a.collectGauges(&gauges))
 		}
 		if s != nil && !s.heartbeatAckOverdue.Swap(t.nodeUnresponsive) && t.nodeUnresponsive {
 			closers.Go(func() { s.closeIfUnresponsive(ctx) })
@@ -96,14 +96,10 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 	}
 }
 
-// collectGauges returns the finite values of Config.Gauges, plus the number of dropped log lines if
-// there are any. JSON cannot encode a heartbeat with other values.
-func (a *Agent) collectGauges() map[string]float64 {
-	var gauges map[string]float64
-	if a.cfg.Gauges != nil {
-		gauges = maps.Clone(a.cfg.Gauges())
-		maps.DeleteFunc(gauges, func(_ string, v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) })
-	}
+// collectGauges returns the values of Config.Gauges, plus the number of dropped log lines if
+// there are any.
+func (a *Agent) collectGauges(sampler *gaugeSampler) map[string]float64 {
+	gauges := sampler.sample()
 	dropped := a.logQueue.DroppedLines()
 	if dropped == 0 || len(gauges) >= maxGauges {
 		return gauges
@@ -184,6 +180,7 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 		at.cancelHandler(&stopCause{sentinel: ErrLeaseLost})
 		e.log.Warn("lease expired; cancelling the attempt", "job_id", int64(at.id()), "fence", uint64(at.fence()))
 	}
+	e.checkStuckHandler(at, now)
 	if ran := now.Sub(at.startedAt); e.connected && !at.startSent && ran >= startReportDelay && !at.revoked.Load() {
 		at.startSent = true
 		e.sendQueue.queueControl(wire.Message{Start: &wire.AttemptStarted{Job: at.id(), Fence: at.fence(), ElapsedMillis: ran.Milliseconds()}})

@@ -110,43 +110,6 @@ func TestLease(t *testing.T) {
 			expectEqual(t, "messages", strings.Contains(strings.Join(l.takeMessageKinds(), " "), "result"), false)
 		})
 	})
-	t.Run("a revoked attempt is listed until its handler returns or the margin passes", func(t *testing.T) {
-		for _, ignoreHeartbeats := range []bool{false, true} {
-			synctest.Test(t, func(t *testing.T) {
-				returns := make(chan struct{})
-				n := startAgent(t, Config{Slots: 1}, func(a *Agent) {
-					Handle(a, "slow", func(ctx context.Context, _ *Job[any]) (any, error) {
-						<-ctx.Done()
-						<-returns
-						return nil, nil
-					})
-				})
-				l := n.acceptAndWelcome()
-				l.send(dispatchMessage(1, 10, "slow"))
-				time.Sleep(testHeartbeatInterval)
-				l.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Revoked: true}})
-				e := n.agent.executor
-				listed := func() int {
-					synctest.Wait()
-					e.mu.Lock()
-					defer e.mu.Unlock()
-					held, _ := e.listHeldAndUnacked()
-					return len(held)
-				}
-				expectEqual(t, "attempts held while the handler is stopping", listed(), 1)
-				if ignoreHeartbeats {
-					time.Sleep(testLeaseMargin)
-					expectEqual(t, "attempts held after the margin", listed(), 0)
-					close(returns)
-					return
-				}
-				close(returns)
-				expectEqual(t, "attempts held after the handler returned", listed(), 0)
-				time.Sleep(minHeartbeatInterval + busyTickInterval) // wait for the early heartbeat
-				expectEqual(t, "attempts in the last heartbeat", len(l.lastHeartbeat().HeldAttempts), 0)
-			})
-		}
-	})
 	t.Run("without acknowledgements, handlers are cancelled before the lease expires", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()

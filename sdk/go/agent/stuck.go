@@ -1,0 +1,64 @@
+package agent
+
+import (
+	"errors"
+	"time"
+)
+
+// A handler is stuck if it keeps running after its context has been cancelled. The agent cannot stop
+// such a handler. It keeps listing the attempt in its heartbeats, so that the cluster does not retry
+// the job. This file reports stuck handlers.
+
+// ErrHandlerStuck is returned by [Agent.Run] if the agent has shut down while a job's handler is still
+// running. Exit the process, because the cluster retries the job when the agent's lease expires.
+var ErrHandlerStuck = errors.New("agent: a handler ignored its cancellation and is still running; exit the process to stop it")
+
+// stuckState records which reports have been made about a stuck handler.
+type stuckState struct {
+	// leaseInvalidSince is when the agent noticed that the lease is no longer valid, or zero while the
+	// lease is valid. Measuring from this time gives a handler a chance to stop after a process pause.
+	leaseInvalidSince            time.Time
+	delayLogged, overlapReported bool
+}
+
+// checkStuckHandler reports a running handler that should have stopped. The caller holds e.mu.
+func (e *executor) checkStuckHandler(at *attempt, now time.Time) {
+	s := &at.stuck
+	if at.revoked.Load() && !s.delayLogged && now.Sub(at.revokedAt) >= e.lease.safetyMargin {
+		s.delayLogged = true
+		e.log.Warn("a handler is ignoring its cancelled context; it keeps its job and its slot until it returns or the agent is restarted",
+			"job_id", int64(at.id()), "type", at.rawJob.Type)
+	}
+	switch {
+	case e.lease.validAt(at.leaseDuration, now) && (!at.leaseLost || !at.revoked.Load()):
+		s.leaseInvalidSince = time.Time{} // the cluster still reserves the job for this agent
+	case s.leaseInvalidSince.IsZero():
+		s.leaseInvalidSince = now
+	case now.Sub(s.leaseInvalidSince) >= e.lease.safetyMargin/2:
+		e.reportPossibleOverlap(at)
+	}
+}
+
+// reportStillRunning calls reportPossibleOverlap for each attempt whose handler has not returned.
+func (e *executor) reportStillRunning(attempts []*attempt) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, at := range attempts {
+		if at.phase == phaseRunning {
+			e.reportPossibleOverlap(at)
+		}
+	}
+}
+
+// reportPossibleOverlap logs an error and calls Hooks.Stuck, once per attempt. The caller holds e.mu.
+func (e *executor) reportPossibleOverlap(at *attempt) {
+	if at.stuck.overlapReported {
+		return
+	}
+	at.stuck.overlapReported = true
+	e.log.Error("a handler is still running after its lease was lost; its job may also start on another agent",
+		"job_id", int64(at.id()), "type", at.rawJob.Type)
+	if e.hooks.Stuck != nil {
+		go e.hooks.Stuck(&at.rawJob)
+	}
+}
