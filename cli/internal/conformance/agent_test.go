@@ -41,6 +41,7 @@ func runAgent() error {
 		return err
 	}
 	cfg := agent.Config{Addrs: strings.Split(os.Getenv("ORRERY_ADDR"), ","), ID: os.Getenv("ORRERY_AGENT_ID"), Slots: slots, Format: wire.JSON}
+	cfg.Hooks.Stuck = func(*agent.RawJob) { os.Exit(1) }
 	kind := os.Getenv(agentKindEnv)
 	if kind == "msgpack" {
 		cfg.Format = wire.Msgpack
@@ -57,6 +58,7 @@ func runAgent() error {
 			return err
 		}
 		registerHandlers(a)
+		registerOptionalFeatures(a)
 		err = a.Run(ctx)
 		if m == nil || !m.retriesAfterFatal || ctx.Err() != nil {
 			return err

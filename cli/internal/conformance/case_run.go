@@ -41,6 +41,9 @@ type caseRun struct {
 	// pattern, the case fails.
 	unmatchedMessages []*agentMessage
 	forbiddenPatterns []scriptMessage
+	// lastMatchedSeq is the seq field of the message that the script matched last. It is the default
+	// seq of a step_ack or twin_ack.
+	lastMatchedSeq any
 	// welcomeLeaseFields holds the lease_ms, margin_ms and heartbeat_ms values of the latest
 	// welcome message. They are the defaults for the next welcome message in the script.
 	welcomeLeaseFields map[string]any
@@ -344,7 +347,7 @@ func (s *caseRun) forbidMessage(no scriptMessage) error {
 // skippableMessageKinds lists the kinds of message that an agent may send at any time. If a message
 // of such a kind is not the expected message, expectMessage skips it instead of reporting a
 // violation.
-var skippableMessageKinds = []string{"ack", "heartbeat", "log", "progress", "start", "checkpoint", "drain", "credit"}
+var skippableMessageKinds = []string{"ack", "heartbeat", "log", "progress", "start", "checkpoint", "step", "twin", "twin_ack", "drain", "credit"}
 
 // expectMessage waits for a message that matches the wanted pattern. It handles other messages as
 // follows:
@@ -361,6 +364,7 @@ func (s *caseRun) expectMessage(ctx context.Context, want scriptMessage, timeout
 				continue
 			case m.kind == want.kind && matchObject(want.body, m.jsonFields):
 				s.unmatchedMessages = slices.Delete(s.unmatchedMessages, i, i+1)
+				s.lastMatchedSeq = m.jsonFields["seq"]
 				return true, nil
 			case slices.Contains(skippableMessageKinds, m.kind):
 				s.unmatchedMessages = slices.Delete(s.unmatchedMessages, i, i+1)

@@ -56,6 +56,9 @@ func requireAllPass(t *testing.T, kind string, cases []Case) {
 
 func requirePass(t *testing.T, r Result) {
 	t.Helper()
+	if r.SkipReason != "" && r.Case != "messagepack" {
+		t.Errorf("%s was skipped: %s", r.Case, r.SkipReason)
+	}
 	if !r.Passed {
 		t.Errorf("%s: %s: %v\n%s\n%s", r.Case, r.Rule, r.Violation, strings.Join(r.Transcript, "\n"), r.AgentOutputTail)
 	}

@@ -33,9 +33,18 @@ var directives = []struct {
 	// leader takes over.
 	{anchoredRegexp(`dispatch_seq continues from (\d+)`), setNextMessageNumber},
 	{anchoredRegexp(`(\S+) pass(?:es)?`), processEventsForDuration},
-	// This directive lets a conformance.sleep job finish. If the script dispatches such a job
+	// This directive lets a conformance.sleep or conformance.block job finish. If the script dispatches such a job
 	// without a payload, the job keeps running until the script reaches this directive.
 	{anchoredRegexp(`job (\d+) may finish`), releaseSleepingJob},
+
+	// These directives skip the case if the agent lacks an optional feature.
+	{anchoredRegexp(`the agent handles (\S+)`), skipUnlessHandled},
+	{anchoredRegexp(`the agent subscribes to its twin`), skipUnlessSubscribedToTwin},
+
+	// These directives observe the handler of a conformance.block job.
+	{anchoredRegexp(`the handler of job (\d+) is running`), expectHandlerRunning},
+	{anchoredRegexp(`the handler of job (\d+) has stopped`), expectHandlerStopped},
+	{anchoredRegexp(`job (\d+) is held for (\S+), or until its handler has stopped`), expectHeldWhileRunning},
 
 	// While the leader is lost, the nodes do not respond to heartbeats or hellos. Once the leader
 	// is back, the nodes respond to every hello with a welcome message automatically.
@@ -61,6 +70,8 @@ var directives = []struct {
 	{anchoredRegexp(`the process is suspended`), suspendProcess},
 	{anchoredRegexp(`the process is resumed`), resumeProcess},
 	{anchoredRegexp(`the process receives SIGTERM`), terminateProcess},
+	{anchoredRegexp(`the process receives SIGKILL`), killProcess},
+	{anchoredRegexp(`the process may exit`), func(_ context.Context, s *caseRun, _ []string) error { s.exitAllowed = true; return nil }},
 	{anchoredRegexp(`the process exits with status 0`), expectCleanExit},
 	{anchoredRegexp(`the agent sends a bye`), expectBye},
 	// This directive expects the agent to send a reject message for the job. The agent may send an
@@ -99,6 +110,22 @@ func (s *caseRun) startAgentProcess(ctx context.Context, slots int, addrs string
 type skipError string
 
 func (e skipError) Error() string { return string(e) }
+
+func skipUnlessHandled(_ context.Context, r *caseRun, args []string) error {
+	for _, c := range r.currentConn.hello.Capabilities {
+		if c.Type == args[0] {
+			return nil
+		}
+	}
+	return skipError("the agent does not handle " + args[0])
+}
+
+func skipUnlessSubscribedToTwin(_ context.Context, r *caseRun, _ []string) error {
+	if r.currentConn.hello.TwinVersion == nil {
+		return skipError("the agent does not subscribe to its twin")
+	}
+	return nil
+}
 
 func startAgentWithVariant(ctx context.Context, r *caseRun, args []string) error {
 	both := r.nodes[0].baseURL + "," + r.nodes[1].baseURL

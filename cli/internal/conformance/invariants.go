@@ -59,6 +59,9 @@ type trackedAttempt struct {
 	leaseDuration, timeout time.Duration
 	acked, rejectedByAgent bool
 	cancelSent             bool
+	// ignoresCancellation is true if the agent may be unable to stop the handler. The agent may then
+	// list the attempt after a revocation or lease expiry.
+	ignoresCancellation bool
 	// possiblyLost means that the agent no longer has to list the attempt in its hello and
 	// heartbeat messages. It is set in two cases:
 	//   - The attempt's lease has expired.
@@ -154,7 +157,7 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 	}
 	if newest { // track only the dispatch with the highest fencing token, because the agent must ignore older ones
 		i.attempts[id] = &trackedAttempt{
-			dispatchMessageNumber: d.DispatchSeq, dispatchedAt: now, logTextBySeq: map[int64]string{},
+			dispatchMessageNumber: d.DispatchSeq, dispatchedAt: now, logTextBySeq: map[int64]string{}, ignoresCancellation: d.Type == blockingJobType,
 			leaseDuration: time.Duration(d.LeaseMillis) * time.Millisecond, timeout: time.Duration(d.TimeoutMillis) * time.Millisecond,
 		}
 	}
@@ -243,6 +246,8 @@ func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Vi
 		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Progress.Job, Fence: w.Progress.Fence})
 	case w.Checkpoint != nil:
 		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Checkpoint.Job, Fence: w.Checkpoint.Fence})
+	case w.Step != nil:
+		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Step.Job, Fence: w.Step.Fence})
 	case w.Log != nil:
 		return i.checkLog(m, w.Log)
 	case w.Result != nil:
@@ -293,7 +298,7 @@ func (i *invariantChecker) checkHeldList(m *agentMessage, held, outbox []wire.He
 			continue
 		}
 		running++
-		if end := maxTime(i.leaseEnd(at), i.processResumedAt.Add(i.leaseMargin)); at.possiblyLost && now.After(end) {
+		if end := maxTime(i.leaseEnd(at), i.processResumedAt.Add(i.leaseMargin)); at.possiblyLost && !at.ignoresCancellation && now.After(end) {
 			return newViolation(describeAttempt(id)+" to be stopped, because its lease has expired", "an attempt that is still running %s later: %s", now.Sub(end).Round(time.Millisecond), m)
 		}
 	}
@@ -315,7 +320,7 @@ func (i *invariantChecker) checkNoMissingOrStaleAttempts(m *agentMessage, listed
 		switch {
 		case listed[id]:
 			at.acked = at.acked || m.decoded.Hello != nil // the ack may have been lost with the old connection, so being listed in a hello also counts as an ack
-			if at.ackOrRevokeMessageNumber != 0 && at.ackOrRevokeMessageNumber <= seen && now.After(maxTime(at.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
+			if !at.ignoresCancellation && at.ackOrRevokeMessageNumber != 0 && at.ackOrRevokeMessageNumber <= seen && now.After(maxTime(at.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
 				return newViolation(describeAttempt(id)+" to be removed from held and outbox, because it was revoked or its result was acknowledged", "%s", m)
 			}
 		case now.After(i.leaseEnd(at).Add(-i.leaseMargin * 3 / 2)): // the lease is about to expire, so the agent may have dropped the attempt already

@@ -140,7 +140,7 @@ func matchValue(field string, pattern, got any) bool {
 	if isEmptyValue(pattern) {
 		return isEmptyValue(got)
 	}
-	if field == "result" || field == "data" {
+	if field == "result" || field == "data" || field == "reported" {
 		return equalJSON(pattern, got)
 	}
 	switch p := pattern.(type) {

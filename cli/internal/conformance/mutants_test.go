@@ -91,6 +91,33 @@ var mutants = map[string]*mutant{
 		}
 		return forwardUnchanged(m)
 	}},
+	"omits a revoked attempt that still runs": {
+		detectingCase: "blocking-revoked",
+		mutateToAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+			if m.Cancel != nil {
+				p.lastDispatchSeqOrFence = uint64(m.Cancel.Fence)
+			}
+			return forwardUnchanged(m)
+		},
+		mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+			if m.Heartbeat != nil && p.lastDispatchSeqOrFence != 0 {
+				m.Heartbeat.HeldAttempts = nil
+			}
+			return forwardUnchanged(m)
+		},
+	},
+	"repeats completed steps": {detectingCase: "steps-replay", mutateToAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+		if m.Dispatch != nil {
+			m.Dispatch.CompletedSteps = nil
+		}
+		return forwardUnchanged(m)
+	}},
+	"never replaces its reported state": {detectingCase: "twin-reconnect", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+		if m.Twin != nil {
+			m.Twin.ReplaceReported = false
+		}
+		return forwardUnchanged(m)
+	}},
 	"omits its outbox": {detectingCase: "lists", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.UnackedResults = nil

@@ -94,14 +94,20 @@ func (s *caseRun) fillMessageDefaults(c *agentConn, m *scriptMessage, now time.T
 		setDefault("nodes", []string{s.nodes[0].baseURL, s.nodes[1].baseURL})
 		setDefault("dispatch_seq", s.invariants.nextMessageNumber())
 	case "dispatch":
-		if m.body["type"] == "conformance.sleep" {
-			setDefault("payload", map[string]any{"until": filepath.Join(s.jobReleaseFileDir, fmt.Sprint(m.body["job"]))})
+		id := fmt.Sprint(m.body["job"])
+		switch until := filepath.Join(s.jobReleaseFileDir, id); m.body["type"] {
+		case "conformance.sleep":
+			setDefault("payload", map[string]any{"until": until})
+		case blockingJobType:
+			setDefault("payload", map[string]any{"until": until, "activity": s.activityFile(id)})
 		}
 		setDefault("queue", "default")
 		setDefault("attempt", 1)
 		setDefault("max_attempts", 5)
 		setDefault("created_at_ms", now.UnixMilli())
 		setDefault("dispatch_seq", s.invariants.nextMessageNumber())
+	case "step_ack", "twin_ack":
+		setDefault("seq", s.lastMatchedSeq)
 	case "result_ack":
 		setDefault("accepted", true)
 	case "call":

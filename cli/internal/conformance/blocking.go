@@ -1,0 +1,74 @@
+package conformance
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// blockingJobType is the type of a job whose handler ignores cancellation. The handler keeps
+// appending to an activity file, which shows whether it is running, whatever the agent reports.
+const blockingJobType = "conformance.block"
+
+func (s *caseRun) activityFile(jobID string) string {
+	return filepath.Join(s.jobReleaseFileDir, jobID+".activity")
+}
+
+// watchActivity returns a condition that becomes true when the job's handler next writes to its
+// activity file.
+func (s *caseRun) watchActivity(jobID string) func() (bool, error) {
+	size := func() int64 {
+		info, err := os.Stat(s.activityFile(jobID))
+		if err != nil {
+			return 0 // the handler has not started
+		}
+		return info.Size()
+	}
+	before := size()
+	return func() (bool, error) { return size() > before, nil }
+}
+
+func expectHandlerRunning(ctx context.Context, r *caseRun, args []string) error {
+	return r.awaitOrViolation(ctx, r.stepTimeout, "the handler of job "+args[0]+" to append to its activity file", r.watchActivity(args[0]))
+}
+
+func expectHandlerStopped(ctx context.Context, r *caseRun, args []string) error {
+	running, err := r.processEvents(ctx, time.Second, r.watchActivity(args[0]))
+	if running && err == nil {
+		return newViolation("the handler of job "+args[0]+" to have stopped", "a new write to its activity file")
+	}
+	return err
+}
+
+// expectHeldWhileRunning watches a job for a given time. If the agent sends the job's result or
+// stops listing the job, the handler must have stopped.
+func expectHeldWhileRunning(ctx context.Context, r *caseRun, args []string) error {
+	d, err := time.ParseDuration(args[1])
+	if err != nil {
+		return err
+	}
+	isJob := func(h wire.HeldAttempt) bool { return fmt.Sprint(int64(h.Job)) == args[0] }
+	endsAttempt := func(m *agentMessage) bool {
+		if h := m.decoded.Heartbeat; h != nil {
+			return !slices.ContainsFunc(h.HeldAttempts, isJob)
+		}
+		return m.decoded.Result != nil && isJob(wire.HeldAttempt{Job: m.decoded.Result.Job})
+	}
+	ended, err := r.processEvents(ctx, d, func() (bool, error) { return slices.ContainsFunc(r.unmatchedMessages, endsAttempt), nil })
+	if !ended || err != nil {
+		return err
+	}
+	return expectHandlerStopped(ctx, r, args)
+}
+
+// killProcess sends SIGKILL to the agent's main process, but not to its child processes.
+func killProcess(_ context.Context, r *caseRun, _ []string) error {
+	r.exitAllowed = true
+	return r.agentProcess.signal(syscall.SIGKILL)
+}
