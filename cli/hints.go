@@ -29,6 +29,7 @@ var requestToCommandRules = []struct {
 	{regexp.MustCompile(`PATCH /v1/settings`), "orrery settings set"},
 	{regexp.MustCompile(`GET /v1/cluster`), "orrery cluster status"},
 	{regexp.MustCompile(`POST /v1/agents/(\S+)/(uncordon|shutdown)`), "orrery agents $2 $1"},
+	{regexp.MustCompile(`POST /v1/agents/(\S+)/restart \{"now":true\}`), "orrery agents restart $1 --now"},
 	{regexp.MustCompile(`GET /v1/agents`), "orrery agents"},
 	{regexp.MustCompile(`GET /v1/runs/(\d+)/explain`), "orrery run explain $1"},
 	{regexp.MustCompile(`POST /v1/runs/(\d+)/terminate`), "orrery run terminate $1"},

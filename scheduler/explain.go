@@ -31,6 +31,9 @@ const (
 	// DiskCritical means that the cluster has too little disk space to dispatch jobs or store
 	// results.
 	DiskCritical WaitReasonKind = "disk_critical"
+	// HandlerStuck means that a handler is still running after its timeout or cancellation and the
+	// grace period.
+	HandlerStuck WaitReasonKind = "handler_stuck"
 	// LimitFull means that one of the job's concurrency limits has been reached. RateLimited means
 	// that one of its rate limits has been reached.
 	LimitFull   WaitReasonKind = "limit_full"
@@ -59,7 +62,8 @@ type WaitReason struct {
 	Text string `json:"text"`
 	// Key is the key of the limit involved, if any.
 	Key string `json:"key,omitempty"`
-	// Agent is the ID of the agent involved. It is set only in two cases:
+	// Agent is the ID of the agent involved. It is set only in these cases:
+	//   - The job's handler is stuck.
 	//   - The job is waiting for a cordoned agent.
 	//   - The job is waiting for an absent agent that owns the job's sticky key.
 	Agent string `json:"agent,omitempty"`
@@ -87,7 +91,7 @@ const maxAgentReasons = 10
 // empty if the job is about to be dispatched.
 //
 // For a job that has already been dispatched, Explain returns a reason only if the job's result is
-// waiting for disk space.
+// waiting for disk space, or if its handler is stuck.
 //
 // It returns job.ErrNotLeader if this node is not the leader, and job.ErrJobNotFound if the job
 // does not exist.
@@ -98,7 +102,7 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]WaitReason, error
 	}
 	row, err := s.machine.Job(ctx, id)
 	if err == nil && row.State.Active() {
-		return t.explainResultAwaitingDisk(id), nil
+		return t.explainActiveJob(id), nil
 	}
 	if err != nil || row.State != job.Pending {
 		return nil, err
@@ -110,6 +114,21 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]WaitReason, error
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.waitExplainer.explainPendingJob(row, matches), nil
+}
+
+// explainActiveJob returns the reason why an attempt that should have finished is still active, if any.
+func (t *leaderTerm) explainActiveJob(id job.ID) []WaitReason {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch att := t.attempts.byJobID[id]; {
+	case att == nil:
+	case att.diskFullRejections.resultRejected:
+		return []WaitReason{{Kind: DiskCritical, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
+			"add space, or delete finished jobs and runs"}}
+	case att.overdueReason != "":
+		return []WaitReason{{Kind: HandlerStuck, Agent: att.agent.id, Text: att.overdueReason + "; the attempt ends when the handler returns or the agent exits"}}
+	}
+	return nil
 }
 
 // waitExplainer describes why a job is waiting. It queries the same components that the matcher

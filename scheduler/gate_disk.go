@@ -76,15 +76,3 @@ func (t *leaderTerm) cancelAndDiscardResult(att *attempt, fx *deferredEffects) {
 		Error: &job.Failure{Kind: "cancelled", Message: "the job was cancelled while the cluster had no disk space to store its result"},
 	}, fx, nil)
 }
-
-// explainResultAwaitingDisk returns a wait reason if the job's result cannot be stored until disk
-// space is freed, and nil otherwise.
-func (t *leaderTerm) explainResultAwaitingDisk(id job.ID) []WaitReason {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if att := t.attempts.byJobID[id]; att == nil || !att.diskFullRejections.resultRejected {
-		return nil
-	}
-	return []WaitReason{{Kind: DiskCritical, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
-		"add space, or delete finished jobs and runs"}}
-}

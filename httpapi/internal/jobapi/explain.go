@@ -121,16 +121,8 @@ func (h *Handler) ExplainJobState(ctx context.Context, e *Explainer, j *model.Jo
 			e.explainRetryFilters(j)
 			e.suggestJobAction(j, "retry", "runs the job again")
 		}
-	case j.State.Active() && j.CancelRequested:
-		e.AddReason("cancellation was requested, and agent %s has not stopped the job yet", j.Agent)
 	case j.State.Active():
-		e.AddReason("agent %s has been running attempt %d for %s", j.Agent, j.LatestAttemptNumber(), now.Sub(j.StartedAt))
-		if h.DiskLow != nil && h.DiskLow() {
-			reasons, _ := h.Scheduler.Explain(ctx, j.ID) // on error, omit the extra reasons
-			for i := range reasons {
-				e.AddReason("%s", reasons[i].Text)
-			}
-		}
+		h.explainActiveJob(ctx, e, j, now)
 	case j.Paused != nil:
 		e.explainPausedJob(j)
 	case j.State == job.Scheduled && j.Steps.IsSuspended():
@@ -154,6 +146,28 @@ func (h *Handler) ExplainJobState(ctx context.Context, e *Explainer, j *model.Jo
 		// The job is ready, so only the scheduler can explain why it has not been dispatched.
 		reasons, err := h.Scheduler.Explain(ctx, j.ID)
 		e.ExplainPending(j, reasons, err)
+	}
+}
+
+// explainActiveJob explains a job that is assigned to an agent. It asks the leader only if the attempt
+// may be overdue.
+func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.Job, now job.Time) {
+	elapsed := now.Sub(j.StartedAt)
+	if j.CancelRequested {
+		e.AddReason("cancellation was requested, and agent %s has not stopped the job yet", j.Agent)
+	} else {
+		e.AddReason("agent %s has been running attempt %d for %s", j.Agent, j.LatestAttemptNumber(), elapsed)
+	}
+	mayBeOverdue := j.CancelRequested || j.Timeout > 0 && elapsed > j.Timeout || h.DiskLow != nil && h.DiskLow()
+	if !mayBeOverdue {
+		return
+	}
+	reasons, _ := h.Scheduler.Explain(ctx, j.ID) // on error, omit the extra reasons
+	for _, r := range reasons {
+		e.AddReason("%s", r.Text)
+		if r.Kind == scheduler.HandlerStuck {
+			e.addNextStep(`POST /v1/agents/%s/restart {"now":true} restarts the agent, which stops the handler`, url.PathEscape(r.Agent))
+		}
 	}
 }
 
