@@ -53,6 +53,11 @@ func (c *Client) PatchReported(ctx context.Context, agent string, patch any, whe
 	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/reported", body: patch, header: when.header(), idempotent: true})
 }
 
+// PutReported replaces an agent's reported state. state must encode to a JSON object.
+func (c *Client) PutReported(ctx context.Context, agent string, state any, when Precondition) (*api.Twin, error) {
+	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodPut, path: twinPath(agent) + "/reported", body: state, header: when.header(), idempotent: true})
+}
+
 // DeleteTwin deletes an agent's desired and reported state.
 func (c *Client) DeleteTwin(ctx context.Context, agent string) error {
 	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: twinPath(agent), idempotent: true}, nil)

@@ -55,6 +55,18 @@ func (c *Client) WorkflowVersions(ctx context.Context, name string) ([]*job.Work
 	return v.Versions, err
 }
 
+// DiffWorkflow returns a unified diff between two versions of a workflow. If newer is 0, it is the
+// latest version. If older is 0, it is the version before newer.
+func (c *Client) DiffWorkflow(ctx context.Context, name string, older, newer int) (*api.WorkflowDiff, error) {
+	r := request{method: http.MethodGet, path: workflowPath(name) + "/diff", query: url.Values{}}
+	for param, version := range map[string]int{"from": older, "to": newer} {
+		if version != 0 {
+			r.query.Set(param, strconv.Itoa(version))
+		}
+	}
+	return requestAndDecodeNew[api.WorkflowDiff](ctx, c, r)
+}
+
 // DeleteWorkflow deletes a workflow and all of its versions. It fails if the workflow has
 // unfinished runs.
 func (c *Client) DeleteWorkflow(ctx context.Context, name string, when Precondition) error {
