@@ -123,7 +123,7 @@ class WebSocket:
             await self._receive()
             self._events = self._protocol.events_received()
 
-    def _add_fragment(self, frame: Frame) -> bytes | bytearray | None:
+    def _add_fragment(self, frame: Frame) -> bytes | None:
         if frame.opcode is Opcode.CLOSE:
             raise ConnectionError("the node closed the connection")
         if frame.opcode not in (Opcode.TEXT, Opcode.BINARY, Opcode.CONT):
