@@ -35,5 +35,7 @@ test-mutants:
 	scripts/mutants.sh
 
 # Measure performance and update docs/internals/performance.md (about an hour).
+# Then compare the SDKs with Celery and BullMQ, which needs micromamba and Node.js.
 bench:
 	scripts/bench.sh
+	scripts/compare-sdks.sh
