@@ -1,7 +1,8 @@
 // Writes the generated files. With --check it writes nothing, and fails if a file is out of date.
 
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { pythonSubmission } from "./python.js";
+import { pythonSyncClient } from "./python_sync.js";
+import { pythonRecords, pythonRequests } from "./python_types.js";
 import { dashboardConstants, dashboardTypes, nodeRequests, nodeResponses } from "./typescript.js";
 
 const generators = {
@@ -9,7 +10,9 @@ const generators = {
   "httpapi/dashboard/web/lib/api_gen.js": dashboardConstants,
   "sdk/node/src/requests_gen.ts": nodeRequests,
   "sdk/node/src/responses_gen.ts": nodeResponses,
-  "sdk/python/orrery/_submission_gen.py": pythonSubmission,
+  "sdk/python/orrery/_submission_gen.py": pythonRequests,
+  "sdk/python/orrery/_client/records_gen.py": pythonRecords,
+  ...pythonSyncClient,
 };
 
 for (const [path, generate] of Object.entries(generators)) {

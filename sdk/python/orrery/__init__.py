@@ -1,17 +1,23 @@
-"""Python SDK for Orrery. Use AsyncClient to submit jobs and Agent to run them."""
+"""Python SDK for Orrery. Use Client or AsyncClient to submit jobs and Agent to run them."""
 
 from ._submission_gen import (
     CollectPolicy,
     Concurrency,
     DebouncePolicy,
     Dependencies,
+    JobFilter,
     Rate,
+    Retention,
     RetryPolicy,
+    RunRequest,
+    ScheduleDefinition,
+    ScheduleTemplate,
     UniquePolicy,
 )
 from .agent import Agent, RejectedError
-from .client import AsyncClient, CallFailed
+from .client import AsyncClient, Client
 from .errors import (
+    CallFailed,
     Conflict,
     Error,
     Forbidden,
@@ -37,6 +43,7 @@ __all__ = [
     "BlockingJob",
     "CallFailed",
     "CallPart",
+    "Client",
     "CollectPolicy",
     "Concurrency",
     "Conflict",
@@ -48,6 +55,7 @@ __all__ = [
     "Internal",
     "Invalid",
     "Job",
+    "JobFilter",
     "JobRecord",
     "LogHandler",
     "NotFound",
@@ -55,7 +63,11 @@ __all__ = [
     "Overloaded",
     "Rate",
     "RejectedError",
+    "Retention",
     "RetryPolicy",
+    "RunRequest",
+    "ScheduleDefinition",
+    "ScheduleTemplate",
     "Snooze",
     "StopReason",
     "Stopped",

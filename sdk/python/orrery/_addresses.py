@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import ipaddress
+import os
 import random
 import ssl
 from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
 
 DEFAULT_ADDRESS = "http://127.0.0.1:7700"
@@ -20,6 +22,8 @@ _SCHEMES = {"http": "http", "https": "https", "ws": "http", "wss": "https"}
 def normalize(address: str) -> str:
     """Validates a node address and returns its base URL, such as http://10.0.0.1:7700."""
     text = address.strip()
+    if " " in text or not text.isprintable():
+        raise ValueError(f"invalid node address {address!r}: remove the spaces and control characters")
     if "://" not in text:
         text = "http://" + text
     try:
@@ -82,6 +86,21 @@ def port_of(url: SplitResult) -> int:
 def check_token(token: str) -> None:
     if any(c <= " " or c >= "\x7f" for c in token):
         raise ValueError("the token must contain only printable ASCII characters and no spaces")
+
+
+def check_header(description: str, value: str) -> None:
+    """Raises ValueError unless an HTTP header can hold the value. The error omits the value, which may be secret."""
+    if not (value.isascii() and value.isprintable()) or value != value.strip():
+        raise ValueError(f"{description} must contain only printable ASCII characters, without surrounding spaces")
+
+
+def read_token_file(file: str | os.PathLike[str]) -> str:
+    """Returns the first word in a file, skipping blank lines and comment lines."""
+    for line in Path(file).read_text().splitlines():
+        if (words := line.split()) and not line.startswith("#"):
+            check_token(words[0])
+            return words[0]
+    raise ValueError(f"token file {file} contains no token")
 
 
 class TlsConfig:

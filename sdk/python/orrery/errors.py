@@ -1,9 +1,12 @@
-"""The exceptions that AsyncClient raises for failed requests."""
+"""The exceptions that the clients raise for failed requests."""
 
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from typing import Any
+
+from .records import CallEnd, CallReply
 
 
 class Error(Exception):
@@ -95,6 +98,26 @@ class Internal(Error):
     """The node had an internal error, or the response did not come from an Orrery node."""
 
 
+class CallFailed(Exception):
+    """Raised by a client's invoke() when the handler did not complete or no agent replied.
+
+    Attributes:
+        reply: The agent's reply, or None if no agent replied.
+        end: The call's summary if no agent replied, and otherwise None.
+    """
+
+    def __init__(self, reply: CallReply | None, end: CallEnd | None) -> None:
+        super().__init__(reply, end)
+        self.reply = reply
+        self.end = end
+
+    def __str__(self) -> str:
+        if self.reply is None:
+            return f"no agent replied ({self.end and self.end.end_reason})"
+        error = self.reply.error
+        return f"agent {self.reply.agent}: {self.reply.outcome}" + (f": {error.kind}: {error.message}" if error else "")
+
+
 _BY_STATUS: dict[int, type[Error]] = {
     401: Unauthorized,
     403: Forbidden,
@@ -131,7 +154,7 @@ def error_from_problem(problem: dict[str, Any], status: int = 0, retry_after: fl
     )
 
 
-def error_from_response(address: str, status: int, headers: dict[str, str], body: bytes) -> Error:
+def error_from_response(address: str, status: int, headers: Mapping[str, str], body: bytes) -> Error:
     """Converts an unsuccessful HTTP response to an Error."""
     retry_after = headers.get("retry-after", "")
     try:

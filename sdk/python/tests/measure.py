@@ -63,7 +63,7 @@ async def main() -> None:
             for method, submit in methods.items():
                 results[method].append(await measure(submit))
     finally:
-        client.close()
+        await client.close()
         cluster.close()
     for method, rates in results.items():
         print(f"{method}: {statistics.median(rates[1:]):.0f} jobs/s ({min(rates[1:]):.0f} to {max(rates[1:]):.0f})")

@@ -91,7 +91,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         await self.start_agent()
         error = (await self.run_job("fail")).error
         self.assertEqual(
-            error,
+            error and error.to_json(),
             {"kind": "smtp", "message": "550 no such user", "permanent": True, "exit_code": 7, "http_status": 404},
         )
         bug = (await self.run_job("fail", "bug", max_attempts=1)).error
@@ -204,7 +204,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual([line["seq"] for line in lines], list(range(1, count + 4)))
         self.assertEqual([line["text"] for line in lines[:3]], ["0", "1", "2"])
         self.assertEqual(
-            [(line["level"], len(line["text"]), line.get("continued")) for line in lines[-3:]],
+            [(line["level"], len(line["text"]), line.continued or None) for line in lines[-3:]],
             [("stderr", 32 << 10, True), ("stderr", 8 << 10, None), ("stderr", 7, None)],
         )
 
@@ -276,7 +276,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
 
         await self.start_agent()
         job = await self.submit("dump")
-        self.assertEqual([part["data"] async for part in self.client.watch(job.id) if "data" in part], sent)
+        self.assertEqual([part.data async for part in self.client.watch(job.id) if part.data], sent)
 
     async def test_call_backpressure_and_cancellation(self) -> None:
         sent, ended = 0, asyncio.Event()

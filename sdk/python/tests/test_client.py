@@ -133,7 +133,7 @@ class ClientTest(NodeTest):
         second = await self.client.emit_event("order.paid")
         events = [event async for event in self.client.events("oldest", follow=False, types="order.paid")]
         self.assertEqual(
-            [(event["id"], event["subject"].get("name"), event.get("data")) for event in events],
+            [(event.id, event.subject.name, event.data) for event in events],
             [(first, "order-17", {"total": 7, "note": "grüße"}), (second, None, None)],
         )
         with self.assertRaisesRegex(orrery.Invalid, "built-in event type"):
@@ -155,7 +155,7 @@ class ClientTest(NodeTest):
         self.assertEqual((await self.client.close_batch(batch.id)).state, "running")
         await self.client.cancel_batch(batch.id)
         ended = await self.client.wait_batch(batch.id)
-        self.assertEqual((ended.state, ended.total, ended.done), ("cancelled", 3, 3))
+        self.assertEqual((ended.state, ended.progress.total, ended.progress.ended), ("cancelled", 3, 3))
 
 
 class BatcherTest(NodeTest):

@@ -139,7 +139,7 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
         self.cluster.kill(1)
         self.addCleanup(self.cluster.start, 1)
         ended = await self.client.wait_batch(batch.id)
-        self.assertEqual((ended.state, ended.total, ended.done), ("succeeded", 60, 60))
+        self.assertEqual((ended.state, ended.progress.total, ended.progress.ended), ("succeeded", 60, 60))
         for id in batch.job_ids:
             self.assert_no_concurrent_attempts(id)
 

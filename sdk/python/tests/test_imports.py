@@ -4,10 +4,16 @@ from __future__ import annotations
 
 import ast
 import graphlib
-import unittest
+import subprocess
+import sys
+from importlib.util import resolve_name
 from pathlib import Path
 
-PACKAGE = Path(__file__).resolve().parents[1] / "orrery"
+SDK = Path(__file__).resolve().parents[1]
+MODULES = {
+    ".".join(path.relative_to(SDK).with_suffix("").parts).removesuffix(".__init__"): path
+    for path in SDK.glob("orrery/**/*.py")
+}
 
 
 def imported_modules(path: Path) -> set[str]:
@@ -15,19 +21,22 @@ def imported_modules(path: Path) -> set[str]:
 
     Imports inside functions and under TYPE_CHECKING are included.
     """
-    names: list[str] = []
+    names: set[str] = set()
     for node in ast.walk(ast.parse(path.read_text())):
         if isinstance(node, ast.Import):
-            names += [alias.name for alias in node.names]
+            names |= {alias.name for alias in node.names}
         elif isinstance(node, ast.ImportFrom):
-            parent = ".".join(filter(None, ["orrery" if node.level else "", node.module]))
-            names += [f"{parent}.{alias.name}" for alias in node.names]
-    modules = {f"{name}.".split(".")[1] for name in names if name.split(".")[0] == "orrery"}
-    return {module if (PACKAGE / f"{module}.py").exists() else "__init__" for module in modules}
+            parent = resolve_name("." * node.level + (node.module or ""), ".".join(path.parent.relative_to(SDK).parts))
+            names |= {name if (name := f"{parent}.{alias.name}") in MODULES else parent for alias in node.names}
+    return names & MODULES.keys()
 
 
-class ImportTest(unittest.TestCase):
-    def test_there_are_no_import_cycles(self) -> None:
-        graph = {path.stem: imported_modules(path) for path in PACKAGE.glob("*.py")}
-        self.assertIn("_executor", graph["agent"])
-        graphlib.TopologicalSorter(graph).prepare()  # raises CycleError, which lists the cycle
+def test_there_are_no_import_cycles() -> None:
+    graph = {name: imported_modules(path) for name, path in MODULES.items()}
+    assert "orrery.agent" in graph["orrery"]
+    graphlib.TopologicalSorter(graph).prepare()  # raises CycleError, which lists the cycle
+
+
+def test_httpx_is_not_loaded_before_the_first_request() -> None:
+    program = "import sys, orrery; orrery.Client(), orrery.AsyncClient(); assert 'httpx' not in sys.modules"
+    subprocess.run([sys.executable, "-c", program], cwd=SDK, check=True)

@@ -1,16 +1,20 @@
 """Probes nodes to find out whether the cluster has a leader.
 
-The agent runs these probes when its heartbeats are not being acknowledged.
+The agent runs these probes when its heartbeats are not being acknowledged. They use the standard
+library, because importing httpx at that point would use up part of the remaining lease.
 """
 
 from __future__ import annotations
 
 import asyncio
+import http.client
 import json
 from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from urllib.parse import urlsplit
 
 from .._addresses import TlsConfig
-from .._http import ConnectionBroken, ConnectionPool, NotConnected
 
 _PROBE_TIMEOUT = 1.0  # seconds
 
@@ -21,7 +25,10 @@ async def is_leaderless(addresses: Iterable[str], tls: TlsConfig) -> bool:
     That is the case if no node is ready and at least one node responds with the error code
     no_leader.
     """
-    probes = [asyncio.create_task(_probe_readiness(ConnectionPool(address, tls))) for address in addresses]
+    nodes, loop = list(addresses), asyncio.get_running_loop()
+    threads = ThreadPoolExecutor(len(nodes) or 1, "orrery-probe")  # handlers may fill the default executor
+    probes = [loop.run_in_executor(threads, _probe_readiness, address, tls) for address in nodes]
+    threads.shutdown(wait=False)
     statuses = set()
     try:
         for probe in asyncio.as_completed(probes, timeout=_PROBE_TIMEOUT):
@@ -36,14 +43,18 @@ async def is_leaderless(addresses: Iterable[str], tls: TlsConfig) -> bool:
     return "no_leader" in statuses
 
 
-async def _probe_readiness(node: ConnectionPool) -> str:
+def _probe_readiness(address: str, tls: TlsConfig) -> str:
     """Returns "ready", the node's error code, or "" if there is no usable response."""
+    url = urlsplit(address)
     try:
-        response = await node.request("GET", "/readyz", {}, b"", retryable=False)
-        try:
-            return "ready" if response.status == 200 else str(json.loads(await response.read())["code"])
-        finally:
-            response.close()
-            node.close()
-    except (NotConnected, ConnectionBroken, ValueError, KeyError, TypeError):
+        connection = (
+            http.client.HTTPSConnection(url.netloc, timeout=_PROBE_TIMEOUT, context=tls.context(address))
+            if url.scheme == "https"
+            else http.client.HTTPConnection(url.netloc, timeout=_PROBE_TIMEOUT)
+        )
+        with closing(connection):
+            connection.request("GET", f"{url.path}/readyz")
+            with connection.getresponse() as response:
+                return "ready" if response.status == 200 else str(json.loads(response.read(4096))["code"])
+    except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
         return ""

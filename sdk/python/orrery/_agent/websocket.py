@@ -19,7 +19,7 @@ from websockets.frames import Frame, Opcode
 from websockets.typing import Subprotocol
 from websockets.uri import parse_uri
 
-from .._addresses import port_of
+from .._addresses import check_header, port_of
 from .._timeout import with_timeout
 
 # Version 10 of websockets calls this class ClientConnection.
@@ -73,6 +73,7 @@ class WebSocket:
     async def _handshake(self, headers: dict[str, str]) -> None:
         request = self._protocol.connect()
         for name, value in headers.items():
+            check_header(f"the {name} header", value)
             request.headers[name] = value
         self._protocol.send_request(request)
         await self._flush()

@@ -1,0 +1,146 @@
+"""The constructor of a client, and the helpers that its methods share."""
+
+from __future__ import annotations
+
+import math
+import os
+import ssl
+import time
+from collections.abc import AsyncGenerator, Iterable, Mapping
+from typing import Any, TypeVar
+
+from ..._submission_gen import Duration
+from ...errors import Error
+from ..config import resolve_config
+from ..record import Record, Waitable
+from ..request import Request
+from ..retries import Backoff
+from ..values import format_duration, to_json_value, to_seconds
+from . import runtime
+from .transport import CurrentNode, Transport
+
+R = TypeVar("R", bound=Record)
+W = TypeVar("W", bound=Waitable)
+
+# The initial and minimum long-poll durations, in seconds. The initial duration is shorter than the
+# idle timeouts of common proxies. If a proxy interrupts a poll anyway, the client halves the
+# duration, down to the minimum.
+_LONG_POLL, _SHORT_POLL = 30.0, 0.5
+
+
+class BaseClient:
+    def __init__(
+        self,
+        addresses: str | Iterable[str] | None = None,
+        *,
+        token: str | None = None,
+        token_file: str | os.PathLike[str] | None = None,
+        namespace: str | None = None,
+        timeout: float = 30.0,
+        ca_file: str | None = None,
+        ssl_context: ssl.SSLContext | None = None,
+        insecure: bool | None = None,
+    ) -> None:
+        """Creates a client. It connects on the first request.
+
+        An omitted argument defaults to the environment variable in parentheses.
+
+        Args:
+            addresses: The URLs of nodes in one cluster, as a list or a comma-separated string
+                (ORRERY_ADDR, or else http://127.0.0.1:7700).
+            token: A bearer token for authentication (ORRERY_TOKEN).
+            token_file: A file that contains the token. It is read once (ORRERY_TOKEN_FILE).
+            namespace: The namespace for all requests (ORRERY_NAMESPACE, or else "default").
+            timeout: Seconds for which a node may send nothing, in addition to any long-poll time.
+                It also limits how long a request is retried while the cluster is overloaded.
+            ca_file: A PEM file with CA certificates to trust instead of the system's (ORRERY_CA_FILE).
+            ssl_context: A custom TLS context. It cannot be combined with ca_file.
+            insecure: Allows sending the token over plain HTTP to other machines (ORRERY_INSECURE).
+
+        Raises:
+            ValueError: An argument is invalid, or the token would be sent unencrypted.
+            OSError: The token file cannot be read.
+        """
+        config = resolve_config(
+            addresses,
+            token=token,
+            token_file=token_file,
+            namespace=namespace,
+            timeout=timeout,
+            ca_file=ca_file,
+            ssl_context=ssl_context,
+            insecure=insecure,
+        )
+        current = CurrentNode()
+        self._transports = runtime.Local(lambda: Transport(config, current))
+
+    async def close(self) -> None:
+        """Closes the connections of the calling process or event loop.
+
+        Requests in flight are not interrupted. The client reconnects if you use it again.
+        """
+        await self._transports.close()
+
+    async def request(self, method: str, path: str, body: Any = None, **query: Any) -> Any:
+        """Sends any API request. Use it for endpoints that have no dedicated client method.
+
+        If the response is lost, the request is usually resent. The exceptions are writes to
+        the endpoints for calls, agent messages, webhooks and cluster operations, which could
+        take effect twice. For those writes, this method raises OutcomeUnknown.
+
+        Args:
+            method: The HTTP method, such as "GET".
+            path: The path, such as "/v1/queues".
+            body: The request body, which is encoded as JSON. It may contain timedelta and
+                datetime values.
+            **query: Query parameters.
+
+        Returns:
+            The decoded JSON response, or None if the response is empty.
+        """
+        return await self._send(method, path, to_json_value(body), query=query)
+
+    async def _send(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
+        """Sends a Request with these arguments and returns the decoded response."""
+        transport = await self._transports.get()
+        return await transport.send(Request(method, path, body, **options))
+
+    async def _paginate(
+        self, record: type[R], path: str, query: Mapping[str, Any], limit: int | None, page_size: int = 100
+    ) -> AsyncGenerator[R, None]:
+        """Yields a list's items. In each page, they are under the last segment of the path."""
+        remaining = math.inf if limit is None else limit
+        while remaining > 0:
+            page = await self._send("GET", path, query={**query, "limit": min(page_size, remaining)})
+            for item in page[path.rpartition("/")[2]] or ():
+                remaining -= 1
+                yield record(item)
+            if page.get("next_cursor"):
+                query = {**query, "cursor": page["next_cursor"]}
+            elif page.get("next_after") is not None:
+                query = {**query, "after": page["next_after"]}
+            else:
+                return
+
+    async def _wait(self, record: type[W], path: str, timeout: Duration | None) -> W:
+        """Long-polls a job, batch or run until it has ended. Transient errors are retried."""
+        limit = math.inf if timeout is None else to_seconds(timeout)
+        deadline, backoff, poll = time.monotonic() + limit, Backoff(), _LONG_POLL
+        while True:
+            started = time.monotonic()
+            wait = max(0, min(poll, deadline - started))
+            try:
+                value = record(await self._send("GET", path, query={"wait": format_duration(wait)}, wait=wait))
+                if value.ended:
+                    return value
+                backoff.reset()
+                status = f"its state is {value['state']}"
+            except Error as exc:
+                if time.monotonic() - started >= _SHORT_POLL and (
+                    exc.code == "no_response" or exc.status in (502, 504)
+                ):
+                    poll = max(poll / 2, _SHORT_POLL)  # a proxy probably timed out
+                await runtime.sleep(max(0, min(backoff.delay_or_raise(exc), deadline - time.monotonic())))
+                status = str(exc)
+            if time.monotonic() >= deadline:
+                raise TimeoutError(f"{path} did not finish within {limit:g} s: {status}")

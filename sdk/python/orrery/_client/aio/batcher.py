@@ -1,0 +1,131 @@
+"""Combines concurrent submissions into one request.
+
+The overhead of a request is several times the cost of processing one job, on both the client
+and the node.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from contextlib import suppress
+from typing import Any, NamedTuple, Protocol
+
+from ...errors import Error, OutcomeUnknown, Overloaded, Unauthorized, error_from_problem
+from ..request import Request, api_path
+from . import runtime
+
+# The number of batches in flight at which submissions wait for one to return.
+_MAX_WORKERS = 2
+_MAX_BATCH_JOBS = 512
+_MAX_BATCH_BYTES = 512 << 10
+# A larger submission is sent in a request of its own.
+_MAX_BATCHED_JOB_BYTES = 16 << 10
+
+
+class _Sender(Protocol):
+    async def send(self, request: Request) -> Any: ...
+
+
+class _Pending(NamedTuple):
+    body: bytes
+    item: runtime.Future[dict[str, Any] | Exception]  # the submission's part of the response
+
+
+class Batcher:
+    """Sends a submission directly if no other is in flight, and otherwise queues it for a worker.
+
+    A caller never sends another caller's job, so interrupting one does not affect the others.
+    There are no locks for an interrupt to leave held. A race costs at most an extra request.
+    """
+
+    def __init__(self, sender: _Sender) -> None:
+        self._sender = sender
+        self._sending_directly = False
+        self._pending: deque[_Pending] = deque()
+        self._workers: set[object] = set()
+
+    async def submit(self, body: bytes) -> Any:
+        """Submits an encoded job and returns the stored job's JSON."""
+        if len(body) > _MAX_BATCHED_JOB_BYTES:
+            return await self._submit_alone(body)
+        if self._sending_directly or len(self._workers) >= _MAX_WORKERS:
+            return await self._submit_in_batch(body)
+        try:
+            self._sending_directly = True
+            return await self._submit_alone(body)
+        finally:
+            self._sending_directly = False
+
+    async def _submit_alone(self, body: bytes) -> Any:
+        return await self._sender.send(Request("POST", "/v1/jobs", body))
+
+    async def _submit_in_batch(self, body: bytes) -> Any:
+        pending = _Pending(body, runtime.Future())
+        try:
+            self._pending.append(pending)
+            self._start_worker()
+            item = await runtime.result_of(pending.item)
+        finally:
+            pending.item.cancel()  # withdraws the job if the caller was interrupted before it was sent
+        if isinstance(item, Exception):
+            raise item
+        if item.get("job"):
+            return item["job"]
+        if (problem := item.get("problem")) and problem.get("status") != 429:
+            raise error_from_problem(problem)
+        if item.get("id"):
+            return await self._fetch(item["id"])
+        return await self._submit_alone(body)
+
+    async def _fetch(self, id: int) -> Any:
+        try:
+            return await self._sender.send(Request("GET", api_path("jobs", id)))
+        except Error as exc:  # Unavailable would wrongly mean that no job was created
+            raise OutcomeUnknown(f"job {id} was stored, but reading it failed: {exc}", code=exc.code, job=id) from None
+
+    def _start_worker(self) -> None:
+        if len(self._workers) >= _MAX_WORKERS:
+            return
+        worker = object()
+        try:
+            self._workers.add(worker)
+            runtime.spawn(lambda: self._work(worker))
+        except BaseException:
+            self._workers.discard(worker)
+            raise
+
+    async def _work(self, worker: object) -> None:
+        try:
+            while batch := self._take_batch():
+                for pending, item in zip(batch, await self._send_batch(batch)):
+                    with suppress(runtime.InvalidStateError):  # the caller was interrupted
+                        pending.item.set_result(item)
+                await runtime.sleep(0)  # lets these callers add their next jobs to the next batch
+        finally:
+            self._workers.discard(worker)
+        if self._pending:  # queued after the last batch was taken, while this worker still counted
+            self._start_worker()
+
+    def _take_batch(self) -> list[_Pending]:
+        batch: list[_Pending] = []
+        size = 0
+        with suppress(IndexError):
+            while len(batch) < _MAX_BATCH_JOBS and size < _MAX_BATCH_BYTES:
+                if not (pending := self._pending.popleft()).item.done():
+                    batch.append(pending)
+                    size += len(pending.body)
+        return batch
+
+    async def _send_batch(self, batch: list[_Pending]) -> list[dict[str, Any] | Exception]:
+        """Returns one item for each submission. An empty item means that it must be sent alone."""
+        body = b"[" + b",".join(pending.body for pending in batch) + b"]"
+        try:
+            request = Request("POST", "/v1/jobs/batch", body, headers={"Prefer": "return=representation"})
+            response = await self._sender.send(request)
+            return [item for item, _ in zip(response["items"], batch, strict=True)]
+        except Exception as exc:
+            return [{} if _may_be_caused_by_one_job(exc) else exc] * len(batch)
+
+
+def _may_be_caused_by_one_job(error: Exception) -> bool:
+    return isinstance(error, Error) and 400 <= error.status < 500 and not isinstance(error, (Unauthorized, Overloaded))

@@ -1,0 +1,160 @@
+"""The client's methods for jobs."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from ... import _text
+from ..._submission_gen import Duration, JobFilter
+from ...errors import Error, error_from_problem
+from ...records import Explanation, JobRecord, LogLine, Submission
+from ..request import api_path
+from ..submission import as_submission
+from ..values import filter_query
+from .base import BaseClient
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+_LOG_PAGE_SIZE = 10_000  # lines
+
+
+class JobMethods(BaseClient):
+    async def submit(self, job: Submission | str, payload: Any = None) -> JobRecord:
+        """Submits a job and returns it once the cluster has stored it durably.
+
+        Args:
+            job: A job type, or a Submission if you need to set options.
+            payload: A JSON value or bytes. Pass it only when job is a job type.
+
+        Raises:
+            Invalid: The submission failed validation.
+            OutcomeUnknown: The job may or may not have been created. Resubmitting is safe
+                if the submission has an idempotency key.
+        """
+        body = _text.encode_json(as_submission(job, payload).body())
+        transport = await self._transports.get()
+        return JobRecord(await transport.batcher.submit(body))
+
+    async def submit_many(self, jobs: Sequence[Submission], *, atomic: bool = False) -> list[JobRecord | Error]:
+        """Submits up to 10,000 jobs in one request.
+
+        Args:
+            jobs: The jobs to submit.
+            atomic: If true, one rejected job fails the whole request with an Error, and no
+                jobs are created.
+
+        Returns:
+            One item for each submission, in order: the created job, or the Error with which
+            it was rejected.
+        """
+        return await self._submit_many("/v1/jobs/batch", jobs, atomic)
+
+    async def _submit_many(self, path: str, jobs: Sequence[Submission], atomic: bool) -> list[JobRecord | Error]:
+        if not jobs:
+            return []
+        body = [job.body() for job in jobs]
+        headers = {"Prefer": "return=representation"}
+        response = await self._send("POST", path, body, query={"atomic": atomic}, headers=headers)
+        return [await self._batch_item_result(item) for item in response["items"]]
+
+    async def _batch_item_result(self, item: Mapping[str, Any]) -> JobRecord | Error:
+        if item.get("problem"):
+            return error_from_problem(item["problem"])
+        return JobRecord(item["job"]) if item.get("job") else await self.get(item["id"])
+
+    async def get(self, id: int) -> JobRecord:
+        """Returns the current state of a job. Raises NotFound if the job does not exist."""
+        return JobRecord(await self._send("GET", api_path("jobs", id)))
+
+    async def wait(self, id: int, *, timeout: Duration | None = None) -> JobRecord:
+        """Waits until a job reaches a terminal state, and returns the job.
+
+        A failed job does not raise an exception, so check the job's state. Transient errors,
+        such as a node restart, are retried for up to a minute.
+
+        Raises:
+            TimeoutError: The job did not finish within `timeout` (seconds or a timedelta; no
+                limit by default). The job is not cancelled. A node that stops responding can
+                delay this error by the client's own timeout.
+        """
+        return await self._wait(JobRecord, api_path("jobs", id), timeout)
+
+    async def run(self, job: Submission | str, payload: Any = None, *, timeout: Duration | None = None) -> JobRecord:
+        """Submits a job and waits for it to finish. See submit() and wait()."""
+        submitted = await self.submit(job, payload)
+        return submitted if submitted.ended else await self.wait(submitted.id, timeout=timeout)
+
+    async def cancel(self, id: int, reason: str = "") -> JobRecord:
+        """Cancels a job and returns its current state.
+
+        A job that has not started is cancelled immediately. A running job is asked to stop,
+        so it may still be running when this method returns.
+        """
+        return await self._job_action(id, "cancel", {"reason": reason})
+
+    async def retry(self, id: int) -> JobRecord:
+        """Runs a finished job again.
+
+        You can also retry a job that is waiting between attempts, which skips the rest of its
+        backoff delay.
+        """
+        return await self._job_action(id, "retry")
+
+    async def promote(self, id: int) -> JobRecord:
+        """Makes a delayed job ready to run immediately."""
+        return await self._job_action(id, "promote")
+
+    async def _job_action(self, id: int, verb: str, body: Any = None) -> JobRecord:
+        return JobRecord(await self._send("POST", api_path("jobs", id, verb), body))
+
+    async def signal(self, id: int, name: str, payload: Any = None) -> JobRecord:
+        """Sends a signal with a JSON payload to a job, which stores it until its handler waits for it.
+
+        The returned job's `steps` attribute lists its signals, waits and completed steps.
+        Raises Conflict if the job has finished.
+        """
+        return JobRecord(await self._send("POST", api_path("jobs", id, "signals", name), _text.encode_json(payload)))
+
+    async def explain(self, id: int) -> Explanation:
+        """Returns the reasons why a job is not running, with suggested fixes."""
+        return Explanation(await self._send("GET", api_path("jobs", id, "explain")))
+
+    async def logs(self, id: int) -> list[LogLine]:
+        """Returns the log of a job's latest attempt."""
+        lines: list[LogLine] = []
+        query = {"limit": _LOG_PAGE_SIZE, "after": 0}
+        while True:
+            page = await self._send("GET", api_path("jobs", id, "logs"), query=query)
+            lines += map(LogLine, page["lines"])
+            if not page.get("next_after"):
+                return lines
+            # Request the same attempt for every page, because a new attempt may start between
+            # pages.
+            query = {**query, "attempt": page["attempt"], "after": page["next_after"]}
+
+    def jobs(
+        self,
+        *,
+        limit: int | None = None,
+        page_size: int = 100,
+        consistency: str | None = None,
+        **filter: Unpack[JobFilter],
+    ) -> AsyncGenerator[JobRecord, None]:
+        """Yields the jobs that match a filter, newest first, fetching pages as needed.
+
+        Args:
+            limit: The maximum number of jobs to yield. None means no limit.
+            page_size: The number of jobs to fetch per request.
+            consistency: "linearizable" includes every write that has been acknowledged.
+            **filter: Query parameters of GET /v1/jobs. A job must match every parameter. If a
+                parameter is a list, the job must match one of the values. The `metadata`
+                parameter is a mapping, and the job must match all of its entries.
+
+        Example:
+            async for job in c.jobs(state="failed", queue=["mail", "sms"], created_after=timedelta(hours=1)):
+                print(job.id)
+        """
+        query = {**filter_query(filter), "consistency": consistency}
+        return self._paginate(JobRecord, "/v1/jobs", query, limit, page_size)

@@ -1,0 +1,125 @@
+"""The client's methods for workflow runs."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Sequence
+from typing import Any
+
+from ... import _text
+from ..._submission_gen import Duration, RunRequest
+from ...records import RolloutTargets, Run, RunExplanation, RunItem, StartRunResult, WorkflowPlan
+from ..request import api_path
+from ..values import json_object, to_json_value
+from .base import BaseClient
+
+
+class RunMethods(BaseClient):
+    async def start_run(
+        self,
+        workflow: str,
+        input: Any = None,
+        *,
+        version: int | None = None,
+        idempotency_key: str | None = None,
+        tags: Sequence[str] | None = None,
+    ) -> Run:
+        """Starts a run of a workflow's latest version, or of `version`, with a JSON input.
+
+        If a run already has the idempotency key, that run is returned. Raises Invalid if the
+        input does not match the workflow's input schema.
+        """
+        body = json_object({"input": input, "version": version, "idempotency_key": idempotency_key, "tags": tags})
+        return Run(await self._send("POST", api_path("workflows", workflow, "runs"), body))
+
+    async def start_runs(self, workflow: str, runs: Sequence[RunRequest]) -> list[StartRunResult]:
+        """Starts several runs in one request. Each result has an `id`, or a `problem` if it was rejected."""
+        if not runs:
+            return []
+        response = await self._send("POST", api_path("workflows", workflow, "runs", "batch"), to_json_value(runs))
+        return [StartRunResult(item) for item in response["runs"]]
+
+    async def plan_run(self, workflow: str, input: Any = None, *, version: int | None = None) -> WorkflowPlan:
+        """Returns the steps that a run with this input would take, without starting it."""
+        body = json_object({"input": input, "version": version})
+        return WorkflowPlan(await self._send("POST", api_path("workflows", workflow, "plan"), body))
+
+    async def get_run(self, id: int) -> Run:
+        """Returns the current state of a run. Raises NotFound if it does not exist."""
+        return Run(await self._send("GET", api_path("runs", id)))
+
+    async def wait_run(self, id: int, *, timeout: Duration | None = None) -> Run:
+        """Waits until a run has finished, successfully or not. See wait() for the timeout."""
+        return await self._wait(Run, api_path("runs", id), timeout)
+
+    def runs(
+        self,
+        *,
+        workflow: str | None = None,
+        state: str | Sequence[str] | None = None,
+        tag: str | Sequence[str] | None = None,
+        parent: int | None = None,
+        limit: int | None = None,
+    ) -> AsyncGenerator[Run, None]:
+        """Yields the runs that match every filter, newest first. `parent` is the ID of a parent run."""
+        query = {"workflow": workflow, "state": state, "tag": tag, "parent": parent}
+        return self._paginate(Run, "/v1/runs", query, limit)
+
+    async def pause_run(self, id: int, reason: str = "") -> Run:
+        """Stops a run from starting steps. Steps that have started continue."""
+        return Run(await self._send("POST", api_path("runs", id, "pause"), {"reason": reason}))
+
+    async def resume_run(self, id: int, reason: str = "") -> Run:
+        """Resumes a paused run."""
+        return Run(await self._send("POST", api_path("runs", id, "resume"), {"reason": reason}))
+
+    async def cancel_run(self, id: int, reason: str = "") -> Run:
+        """Cancels a run. Its cleanup steps still run, so it may not have ended when this returns."""
+        return Run(await self._send("POST", api_path("runs", id, "cancel"), {"reason": reason}))
+
+    async def terminate_run(self, id: int, reason: str = "") -> Run:
+        """Ends a run without running its cleanup steps."""
+        return Run(await self._send("POST", api_path("runs", id, "terminate"), {"reason": reason}))
+
+    async def roll_back_run(self, id: int, reason: str = "") -> Run:
+        """Runs the compensations of a run's completed steps."""
+        return Run(await self._send("POST", api_path("runs", id, "rollback"), {"reason": reason}))
+
+    async def retry_run(self, id: int, *, from_step: str | None = None, input: Any = None) -> Run:
+        """Runs a finished run again. Completed steps keep their results.
+
+        `from_step` also repeats that step and the steps after it. `input` replaces the run's input.
+        """
+        body = json_object({"from": from_step, "input": input})
+        return Run(await self._send("POST", api_path("runs", id, "retry"), body))
+
+    async def signal_run(self, id: int, name: str, payload: Any = None) -> Run:
+        """Sends a signal with a JSON payload to a run, which stores it until a step waits for it."""
+        return Run(await self._send("POST", api_path("runs", id, "signals", name), _text.encode_json(payload)))
+
+    async def approve(self, id: int, step: str, reason: str = "", *, form: Any = None) -> Run:
+        """Votes to approve an approval step of a run. `form` holds the values of the step's form."""
+        body = json_object({"reason": reason, "form": form})
+        return Run(await self._send("POST", api_path("runs", id, "steps", step, "approve"), body))
+
+    async def reject(self, id: int, step: str, reason: str = "", *, form: Any = None) -> Run:
+        """Votes to reject an approval step of a run. `form` holds the values of the step's form."""
+        body = json_object({"reason": reason, "form": form})
+        return Run(await self._send("POST", api_path("runs", id, "steps", step, "reject"), body))
+
+    async def explain_run(self, id: int) -> RunExplanation:
+        """Returns the reasons why a run has not finished."""
+        return RunExplanation(await self._send("GET", api_path("runs", id, "explain")))
+
+    def run_items(
+        self, id: int, step: str, *, state: str | Sequence[str] | None = None, limit: int | None = None
+    ) -> AsyncGenerator[RunItem, None]:
+        """Yields the items of a loop step in order."""
+        return self._paginate(RunItem, api_path("runs", id, "steps", step, "items"), {"state": state}, limit)
+
+    async def run_targets(self, id: int, step: str | None = None) -> RolloutTargets:
+        """Returns the state of each agent in a rollout step. Name the step if the run has several."""
+        return RolloutTargets(await self._send("GET", api_path("runs", id, "targets"), query={"step": step}))
+
+    async def delete_run(self, id: int) -> None:
+        """Deletes a finished run. Raises Conflict if it has not finished."""
+        await self._send("DELETE", api_path("runs", id))

@@ -1,0 +1,72 @@
+"""Sends API requests, with retries and failover between nodes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from ...errors import Error, error_from_response
+from ..config import Config
+from ..imports import import_lock
+from ..request import Request
+from ..retries import Retries, is_node_failure
+from . import runtime
+from .batcher import Batcher
+
+if TYPE_CHECKING:
+    from .pool import Pool, Response
+
+
+@dataclass
+class CurrentNode:
+    """The node to which all of a client's transports send their next request."""
+
+    index: int = 0
+
+
+class Transport:
+    """A client's connections and queued submissions in one process or event loop."""
+
+    def __init__(self, config: Config, current: CurrentNode) -> None:
+        with import_lock:
+            from .pool import Pool
+
+            runtime.import_backend()
+        self._config = config
+        self._current = current
+        self._pools = [Pool(config, address) for address in config.addresses]
+        self.batcher = Batcher(self)
+
+    async def close(self) -> None:
+        for pool in self._pools:
+            await pool.close()
+
+    async def send(self, request: Request) -> Any:
+        """Sends a request and returns the decoded JSON response."""
+        return request.decode(await self._send_with_retries(request, stream=False))
+
+    async def stream(self, request: Request) -> Response:
+        """Sends a request and returns the unread response, which the caller must close."""
+        response: Response = await self._send_with_retries(request, stream=True)
+        return response
+
+    async def _send_with_retries(self, request: Request, stream: bool) -> Any:
+        retries, index = Retries(request, self._config), self._current.index
+        while True:
+            try:
+                response = await _send_once(self._pools[index], request)
+                return response if stream else await response.read_all()
+            except Error as exc:
+                if is_node_failure(exc):
+                    failed, index = index, (index + 1) % len(self._pools)
+                    if self._current.index == failed:
+                        self._current.index = index
+                delay = retries.delay_or_raise(exc)
+            await runtime.sleep(delay)
+
+
+async def _send_once(pool: Pool, request: Request) -> Response:
+    response = await pool.send(request)
+    if 200 <= response.status < 300:
+        return response
+    raise error_from_response(pool.address, response.status, response.headers, await response.read_all())

@@ -1,0 +1,62 @@
+"""Translates between the SDK's requests and errors and those of httpx."""
+
+from __future__ import annotations
+
+import encodings.idna  # noqa: F401 (the first connection would import it, without holding import_lock)
+import functools
+import ssl
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+import httpx
+
+from ..errors import OutcomeUnknown, Unavailable
+from .config import Config
+from .request import Request
+
+_CONNECT_TIMEOUT = 5.0  # seconds
+# Idle connections expire before the idle timeouts of nodes and common proxies.
+_LIMITS = httpx.Limits(max_connections=1, keepalive_expiry=50)
+# Without a context, httpx would load the CA certificates for every plain HTTP connection.
+_UNUSED_CONTEXT = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+
+_parse_url = functools.lru_cache(maxsize=64)(httpx.URL)
+
+
+def connection_options(config: Config, address: str) -> dict[str, Any]:
+    """Returns the arguments for an httpx transport that holds one connection."""
+    return {"verify": config.tls.context(address) or _UNUSED_CONTEXT, "limits": _LIMITS, "trust_env": False}
+
+
+def to_httpx(config: Config, address: str, request: Request) -> httpx.Request:
+    silence = config.timeout + request.wait
+    timeout = {"connect": min(_CONNECT_TIMEOUT, config.timeout), "read": silence, "write": silence}
+    try:
+        url = _parse_url(address + request.target)
+    except httpx.InvalidURL as exc:
+        raise ValueError(f"invalid request URL: {exc}") from None
+    headers = {**config.headers, **request.headers}
+    return httpx.Request(request.method, url, headers=headers, content=request.content, extensions={"timeout": timeout})
+
+
+@contextmanager
+def translate_errors(address: str) -> Iterator[None]:
+    """Raises Unavailable if the request was not sent, and OutcomeUnknown if it may have been."""
+    try:
+        yield
+    except (httpx.ConnectError, httpx.ConnectTimeout, ssl.SSLCertVerificationError) as exc:
+        hint = 'start a node with "orrery dev", or use the address of a running node'
+        if "CERTIFICATE_VERIFY_FAILED" in str(exc):
+            hint = "set ca_file to the certificate of the cluster's CA"
+        raise Unavailable(
+            f"cannot reach {address}: {str(exc) or type(exc).__name__}", code="unreachable", hint=hint
+        ) from None
+    except httpx.TimeoutException:
+        hint = "the node may be overloaded or partitioned; the request may still take effect"
+        raise OutcomeUnknown(f"the request to {address} timed out", code="slow", hint=hint) from None
+    except (httpx.RequestError, ssl.SSLError) as exc:
+        hint = "the node may have stopped; the request may have taken effect"
+        raise OutcomeUnknown(
+            f"{address}: {str(exc) or 'the connection was closed'}", code="no_response", hint=hint
+        ) from None

@@ -1,0 +1,1539 @@
+# Code generated from api/openapi.json by scripts/generate-types.sh. DO NOT EDIT.
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import Any, Literal
+
+from .record import JobBase, Record, Waitable
+
+
+class AgentActionResult(Record):
+    agents: list[str]
+    """The IDs of the matching agents."""
+    changed: int
+    """The number of agents that the action changed."""
+    dry_run: bool
+    """True if this was a dry run and nothing was changed."""
+    offline: list[str]
+    """The IDs of the matching agents that are offline. The change is stored for them, but they have not
+    received it."""
+
+
+class Approval(Record):
+    by: list[str]
+    """The names of the tokens that may vote."""
+    count: int
+    """The number of approvals required."""
+    form: Any
+    """The JSON Schema of the form that voters fill in."""
+    roles: list[str]
+    """The roles that may vote. If both `by` and `roles` are empty, anyone with the submit permission may
+    vote."""
+
+
+class Artifact(Record):
+    created_at: datetime
+    """When the first upload finished."""
+    created_by: str | None
+    """The name of the token that uploaded the artifact."""
+    digest: str
+    """The artifact's identifier: sha256: followed by the SHA-256 hash of the content in lowercase
+    hexadecimal."""
+    expires_at: datetime
+    """The earliest time at which retention deletes the artifact. The time is postponed while the artifact
+    is referenced."""
+    name: str | None
+    """The label from the first upload, usually a file name. It does not have to be unique."""
+    size: int
+    """The size of the content in bytes."""
+
+
+class Attempt(Record):
+    agent: str
+    """The agent that ran the attempt."""
+    dispatched_at: datetime
+    """When the attempt was dispatched to the agent."""
+    error: FailureRecord | None
+    fence: int
+    """The attempt's fencing token, which is the Raft log index at which the attempt was dispatched."""
+    finished_at: datetime | None
+    """When the attempt finished. Omitted while it is in progress."""
+    has_log: bool
+    node: str | None
+    """The node that the agent was connected to."""
+    number: int
+    """The attempt number, starting at 1."""
+    outcome: Literal["completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed"] | None
+    """How the attempt finished. Omitted while it is in progress."""
+    output_size: int | None
+    """The size of the output that the handler streamed, in bytes."""
+
+
+class BackfillResult(Record):
+    count: int
+    """The number of planned times in the range."""
+    dry_run: bool
+    """True if this was a dry run and no jobs were submitted."""
+    first: datetime | None
+    """The first planned time in the range."""
+    jobs: list[int]
+    """The IDs of the submitted jobs, ordered by planned time. If workflow is set, these are the IDs of
+    runs."""
+    last: datetime | None
+    """The last planned time in the range."""
+    workflow: str | None
+    """The workflow that the schedule starts. Absent if the schedule submits jobs."""
+
+
+class Batch(Waitable):
+    batches: NestedCounts | None
+    """The number of nested batches, by outcome."""
+    callbacks: Callbacks | None
+    """The callback jobs that were created when the batch finished."""
+    cancel_reason: str | None
+    """The reason given for the cancellation."""
+    closed_at: datetime | None
+    """When the batch was closed. A closed batch accepts new jobs only from running jobs that belong to it."""
+    created_at: datetime
+    """When the batch was created."""
+    created_by: str | None
+    """The name of the token used to create the batch."""
+    description: str | None
+    """A human-readable description."""
+    finished_at: datetime | None
+    """When the batch first finished."""
+    id: int
+    """The batch's ID, which is lower than the IDs of its jobs."""
+    jobs: dict[str, int]
+    """The number of jobs in each state. States with no jobs are omitted. Finished jobs are still counted
+    after they are deleted."""
+    metadata: dict[str, str]
+    """Key-value pairs for your own use."""
+    namespace: str | None
+    """The namespace of the batch and its jobs. Omitted for the default namespace."""
+    on_complete: Template | None
+    """The job to create when the batch finishes, regardless of the outcome."""
+    on_failure: Template | None
+    """The job to create if the batch finishes and not every job has completed."""
+    on_success: Template | None
+    """The job to create when every job in the batch has completed."""
+    parent: int | None
+    """The parent batch, which does not finish until this batch has finished."""
+    progress: BatchProgress
+    """The progress of the batch."""
+    state: Literal["open", "running", "cancelling", "succeeded", "failed", "cancelled"]
+    """The batch's state. An open batch accepts jobs and cannot finish. A running batch finishes when its
+    last job does. A cancelling batch is stopping its jobs. The terminal states are succeeded, failed and
+    cancelled. A failed batch changes to succeeded if its unsuccessful jobs are retried and complete."""
+    tags: list[str]
+    """Tags that you can filter batches by."""
+
+
+class BatchProgress(Record):
+    ended: int
+    """The number of finished jobs, whether successful or not."""
+    percent: float
+    """The percentage of jobs that have finished, or 0 if the batch has no jobs."""
+    total: int
+    """The number of jobs in the batch."""
+
+
+class CallReply(Record):
+    agent: str
+    """The ID of the agent that replied."""
+    duration_ms: int
+    """The elapsed time in milliseconds."""
+    error: FailureRecord | None
+    """The error, if the handler did not complete."""
+    outcome: str
+    """The outcome: completed, failed, timed_out or cancelled."""
+    result: Any
+    """The handler's result as JSON."""
+
+
+class CallTarget(Record):
+    agent: str
+    """The ID of the agent."""
+    reason: str | None
+    """Why the agent is unreachable, skipped or unknown. For a failed agent, see the error in its reply."""
+    status: Literal["succeeded", "failed", "unreachable", "skipped", "unknown"]
+    """What happened on the agent. The handler did not run on an unreachable or skipped agent. If the status
+    is unknown, it may have run."""
+
+
+class Callbacks(Record):
+    complete: int | None
+    """The ID of the job created from on_complete."""
+    failure: int | None
+    """The ID of the job created from on_failure."""
+    success: int | None
+    """The ID of the job created from on_success."""
+
+
+class CatchUp(Record):
+    max: int | None
+    """The maximum number of overdue ticks to fire when the policy is `all`. The most recent ticks are
+    chosen."""
+    policy: Literal["last", "none", "all"]
+    """Which overdue ticks to fire: `last` fires only the most recent tick, `all` fires every tick in order,
+    and `none` fires a tick only if it is at most one minute late."""
+    window: timedelta | None
+    """The maximum delay after which a tick can still fire."""
+
+
+class Checkpoint(Record):
+    at: datetime
+    """When the checkpoint was saved."""
+    bytes: int
+    """The size of the checkpoint data, in bytes."""
+    fence: int
+    """The fencing token of the attempt that saved the checkpoint."""
+
+
+class CollectPolicy(Record):
+    key: str | None
+    """Submissions with the same type, queue and key are merged into one job."""
+    max: int | None
+    """The job runs as soon as it has collected this many payloads. Defaults to 100."""
+    wait: timedelta
+    """The longest time to collect payloads, counted from the first submission."""
+
+
+class Collected(Record):
+    payloads: list[Any]
+    """The collected payloads, in submission order."""
+
+
+class Concurrency(Record):
+    key: str | None
+    """Jobs with the same key share the concurrency limit."""
+    key_from: str | None
+    """A CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is evaluated
+    when the request is received. It can use the variables type, queue, priority, payload, tags and
+    metadata. The job stores the computed key, not the expression."""
+    limit: int | None
+    """The maximum number of units in use at the same time. If a concurrency limit is declared for the key,
+    the declared limit takes precedence and you can omit this field."""
+    units: int | None
+    """The number of units that the job uses. Defaults to 1."""
+    when_full: Literal["queue", "drop", "cancel_oldest", "keep_newest"] | None
+    """The action to take if the job is next in line but the concurrency limit is reached. The default,
+    queue, makes the job wait."""
+
+
+class CreatedBatch(Batch):
+    job_ids: list[int]
+    """The IDs of the initial jobs, in request order."""
+
+
+class DeadLetterGroup(Record):
+    count: int
+    error_group: str | None
+    """The group's identifier. Pass it as the error_group filter to select the group's jobs."""
+    error_kind: str
+    message: str | None
+    """The error message of the newest job in the group."""
+    newest: datetime
+    """The latest finish time of any job in the group. Jobs that have since been redriven or deleted still
+    count."""
+    oldest: datetime
+    """The earliest finish time of any job in the group. Jobs that have since been redriven or deleted still
+    count."""
+    type: str
+
+
+class DeadLetterResult(Record):
+    changed: int
+    """The number of jobs that were redriven or purged. It is 0 in a dry run."""
+    dry_run: bool
+    ids: list[int]
+    """The IDs of the first 100 matching jobs."""
+    matched: int
+    """The number of dead letters that matched."""
+    operation: Operation | None
+    """The bulk operation that processes the jobs in the background. Present only if many jobs match. When
+    it is present, the changed field is 0 and the ids field is empty."""
+
+
+class DeadLetters(Record):
+    groups: list[DeadLetterGroup]
+    """The matching jobs grouped by type and error, largest group first. At most 200 groups are listed."""
+    jobs: list[JobRecord]
+    """One page of the matching jobs, newest first."""
+    next_cursor: str | None
+    """Pass this value as the cursor parameter to get the next page. Absent on the last page."""
+    omitted_groups: int | None
+    """The number of smaller groups that are not listed."""
+    scanned: int | None
+    """The number of dead letters that were scanned because no index covers the whole filter."""
+    total: int
+    """The number of dead letters that match the filter."""
+    total_is_lower_bound: bool
+    """True if counting stopped after half a second, so the actual total is higher."""
+
+
+class DebouncePolicy(Record):
+    key: str | None
+    """Submissions with the same type and key are merged into one job."""
+    max_wait: timedelta | None
+    """The longest delay, counted from the first submission. By default, there is no limit."""
+    wait: timedelta
+    """The job runs once no further submission has arrived for this long."""
+
+
+class Dependencies(Record):
+    items: list[int]
+    """The zero-based indexes of earlier jobs in the same atomic request."""
+    jobs: list[int]
+    """The IDs of existing jobs to wait for. As a shorthand, depends_on can be just this array."""
+    on_failure: Literal["fail", "continue", "wait"] | None
+    """The action to take if a dependency finishes unsuccessfully: fail this job, continue as if the
+    dependency had completed, or wait until the dependency is retried and completes. Defaults to "fail"."""
+
+
+class Event(Record):
+    agent: str | None
+    """The agent that the attempt was dispatched to."""
+    attempt: int | None
+    """The number of the attempt that the event is about."""
+    data: Any
+    """The data of a custom event."""
+    detail: str | None
+    """Human-readable details, such as an error message or a reason."""
+    fence: int | None
+    from_queue: str | None
+    id: str
+    """The event's position in the feed, which is the same on every node."""
+    job: int | None
+    """The ID of the job that the event is about. If the event is about a resource that created a job, such
+    as a schedule, this is the created job."""
+    job_type: str | None
+    """The job's type."""
+    queue: str | None
+    """The job's queue."""
+    run: int | None
+    """The ID of the run whose emit step emitted the custom event."""
+    state: Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"] | None
+    """The job's state after the event."""
+    subject: Subject
+    """The resource that the event is about."""
+    time: datetime
+    """When the event occurred, according to the leader's clock."""
+    type: str
+    """The event type: a built-in type, such as job.completed, or a custom type."""
+
+
+class Explanation(Record):
+    job: int
+    reasons: list[str]
+    """Sentences that explain why the job is not running, or how it finished."""
+    state: Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"]
+    stuck: bool
+    """True if the job cannot make progress until an operator intervenes or a suitable agent connects."""
+    suggestions: list[str]
+    """Suggested actions, one sentence each. Empty if no action is needed."""
+    warnings: list[str]
+    """The reasons that an operator caused, even if they end automatically: a paused queue, type or limit,
+    or cordons on all eligible agents."""
+
+
+class FailureRecord(Record):
+    exit_code: int | None
+    """The exit code, if the job ran a process."""
+    http_status: int | None
+    """The status code of the HTTP response that caused the failure, if the handler reported one."""
+    kind: str
+    """The category of the failure: error, panic, timeout, exit, lost, no_handler, dependency, or a kind
+    that the handler defines."""
+    message: str
+    """The error message."""
+    permanent: bool
+    """Whether the handler marked the failure as not retryable."""
+    stack: str | None
+    """The stack trace of a panic."""
+
+
+class FieldError(Record):
+    detail: str
+    """A description of the error."""
+    pointer: str
+    """The location of the error: a JSON pointer into the body, ?name for a query parameter, or the name of
+    a header."""
+    position: int | None
+    """The 1-based character position of the error in the field's value. Omitted if the error applies to the
+    whole field."""
+
+
+class JobRecord(JobBase):
+    agent: str | None
+    """The ID of the agent that received the current or last attempt."""
+    attempts: list[Attempt]
+    """The most recent attempts, oldest first. The last attempt is unfinished while the job is dispatched or
+    running."""
+    attempts_dropped: int | None
+    """The number of older attempts that are no longer stored."""
+    batch: int | None
+    """The ID of the batch that the job belongs to. The batch must be open when the job is submitted."""
+    callback_of: int | None
+    """The batch that created this job as a callback."""
+    cancel_reason: str | None
+    """The reason given for the cancellation."""
+    cancel_requested: bool
+    """Whether cancellation was requested and the job has not stopped yet."""
+    checkpoint: Checkpoint | None
+    """The checkpoint that an attempt saved for the next attempt. GET /v1/jobs/{id}/checkpoint returns its
+    data."""
+    collect: CollectPolicy | None
+    """Merges submissions into one job whose payload is the list of their payloads. The other fields come
+    from the first submission."""
+    collected: Collected | None
+    """The payloads that the job's collect policy has gathered so far. When collection ends, they become the
+    job's payload."""
+    concurrency: list[Concurrency]
+    """Concurrency limits, which cap how many jobs with the same key run at the same time."""
+    correlation_id: str | None
+    """An identifier of your choice that links related jobs."""
+    created_at: datetime
+    """When the job was created."""
+    debounce: DebouncePolicy | None
+    """Delays the job until submissions with the same debounce key stop arriving. Each submission restarts
+    the delay, which is set by debounce.wait. Only the last submission runs."""
+    depends_on: Dependencies | None
+    """Makes the job wait for other jobs to finish. You can pass just a list of job IDs."""
+    error: FailureRecord | None
+    """Why the job or its last attempt did not succeed."""
+    error_group: str | None
+    """An identifier shared by jobs in the dead-letter queue that failed in the same way. Omitted for other
+    jobs."""
+    expires_at: datetime | None
+    """The job expires if it has not started by this time."""
+    failures: int
+    """The number of attempts that failed or timed out. max_attempts limits this number."""
+    fairness_key: str | None
+    """The tenant that the job belongs to. A queue serves its tenants in proportion to their weights,
+    regardless of how many jobs each has."""
+    fence: int | None
+    """The fencing token of the latest attempt. The token never decreases, and requests with an older token
+    are rejected."""
+    finished_at: datetime | None
+    """When the job reached a terminal state."""
+    id: int
+    """The job's ID. IDs increase in the order in which jobs are created."""
+    idempotency_key: str | None
+    """Repeating a submission with the same key and body returns the original job, for as long as that job
+    is retained. Reusing the key with a different body returns 422. You can also send the key in the
+    Idempotency-Key header."""
+    lease: timedelta | None
+    """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
+    lease setting is longer, that setting applies instead. The minimum is 2s."""
+    lost: int
+    """The number of attempts whose agent was lost."""
+    max_attempts: int
+    """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
+    most once."""
+    metadata: dict[str, str]
+    """Up to 64 key-value pairs for finding the job. The handler also receives them."""
+    namespace: str | None
+    """The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace."""
+    paused: Paused | None
+    """Details of the pause. Omitted if the job is not paused."""
+    payload: Any
+    """The handler's input, exactly as submitted."""
+    placement: str | None
+    """How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest
+    GAUGE, spread LABEL or sticky KEY."""
+    priority: int
+    """Jobs with a higher priority run first. Jobs with the same priority run in order of arrival."""
+    progress: Progress | None
+    """The latest progress that the handler reported."""
+    queue: str
+    """The queue. A queue is created automatically when its first job is submitted."""
+    rate: list[Rate]
+    """Rate limits, which cap how often jobs with the same key start."""
+    ready_at: datetime | None
+    """The earliest time at which a waiting job can run. Omitted while the job waits for dependencies."""
+    requires: str | None
+    """A selector for the agents that may run the job. It uses the same syntax as the selector parameter of
+    GET /v1/agents."""
+    result: Any
+    """The value that the handler returned."""
+    retention: timedelta | None
+    """How long the job is kept after it finishes."""
+    retry: RetryPolicy | None
+    """The errors to retry and the delay between attempts."""
+    revision: int
+    """A number that increases with every stored change. It is the first part of the ETag."""
+    run_at: datetime | None
+    """The earliest time at which the job may run."""
+    run_step: StepRef | None
+    schedule: str | None
+    """The schedule that created the job, or that started the job's workflow run."""
+    snoozed: int | None
+    """The number of attempts that were snoozed by the handler or by an error rule of the job type."""
+    started_at: datetime | None
+    """When the latest attempt was dispatched."""
+    state: Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"]
+    """The job's current state."""
+    steps: Steps | None
+    """The state of the handler's steps. Omitted if the handler does not use steps."""
+    tags: list[str]
+    """Tags for finding the job."""
+    tick: datetime | None
+    """The scheduled time of the tick that created the job or its run. Omitted for a job that was started
+    manually."""
+    timeout: timedelta | None
+    """The time limit for each attempt. By default, there is no limit."""
+    traceparent: str | None
+    """The W3C trace context. If this field is omitted, the traceparent header is used."""
+    type: str
+    """The job type, which selects the handler."""
+    unique: UniquePolicy | None
+    """Prevents duplicate jobs. Pass true to deduplicate against unfinished jobs with the same type and
+    payload."""
+    waiting_for: list[int]
+    """The dependencies that the job is still waiting for, or was waiting for when it finished."""
+
+
+class JobChange(Record):
+    delay: timedelta | None
+    """The new start delay, measured from the time at which each job is changed."""
+    payload: Any
+    """The new JSON payload."""
+    priority: int | None
+    """The new priority. Jobs with a higher priority run first."""
+    queue: str | None
+    """The new queue."""
+    run_at: datetime | None
+    """The new earliest start time."""
+
+
+class JobError(Record):
+    job: int
+    """The job's ID."""
+    message: str
+    """The reason that the job could not be changed."""
+
+
+class LogLine(Record):
+    attempt: int
+    """The number of the attempt that logged the line."""
+    continued: bool
+    dropped_bytes: int | None
+    dropped_lines: int | None
+    fence: int
+    level: str
+    seq: int
+    text: str
+    time: datetime
+
+
+class LoopProgress(Record):
+    cancelled: int | None
+    """The number of items that were stopped because the step or the run stopped."""
+    completed: int
+    """The number of completed items."""
+    failed: int
+    """The number of items that failed or timed out."""
+    running: int
+    """The number of items in progress."""
+    skipped: int | None
+    total: int
+    """The total number of items."""
+    unreachable: int | None
+    waiting: int | None
+
+
+class NestedCounts(Record):
+    failed: int | None
+    """The number of nested batches that failed or were cancelled."""
+    succeeded: int | None
+    """The number of nested batches that succeeded."""
+    unfinished: int | None
+    """The number of nested batches that have not finished."""
+
+
+class NextTicks(Record):
+    next: list[PlannedTime]
+    """The upcoming ticks, in order. If there are fewer than requested, the schedule has no further ticks."""
+    paused: bool
+    """True if the schedule is paused. If the pause has no end time, none of these ticks fire until the
+    schedule is resumed."""
+    paused_until: datetime | None
+    """When the pause ends automatically. Ticks up to this time are omitted."""
+
+
+class Operation(Record):
+    action: Literal["cancel", "retry", "redrive", "delete", "set"]
+    """The action to apply to each job."""
+    created_at: datetime
+    """The time at which the operation was started."""
+    created_by: str | None
+    """The name of the token that started the operation."""
+    done: int
+    """The number of jobs that were changed."""
+    error: str | None
+    """The error that stopped the operation."""
+    errors: list[JobError]
+    """The errors for the first jobs that could not be changed."""
+    failed: int
+    """The number of jobs that could not be changed."""
+    filter: str
+    """The filter that selects the jobs, in the query syntax of GET /v1/jobs."""
+    finished_at: datetime | None
+    """The time at which the operation finished."""
+    id: int
+    """The operation's ID, from the same sequence as job IDs."""
+    max_job_id: int
+    """The highest job ID at the time the operation started. The operation ignores jobs with a higher ID."""
+    namespace: str | None
+    """The namespace of the operation's jobs. Omitted for the default namespace."""
+    per_second: int | None
+    """The maximum number of jobs to change per second."""
+    position: int
+    """The ID of the last job that the operation has examined."""
+    progress: float
+    """The progress as a percentage, from 0 to 100."""
+    reason: str | None
+    """The reason given when the operation was started."""
+    revision: int
+    """Increases each time the operation makes progress."""
+    set: JobChange | None
+    """The changes to apply to each job. A payload larger than 1 KiB is removed from this field when the
+    operation finishes."""
+    skipped: int
+    """The number of jobs that were skipped because the action no longer applied to their state."""
+    state: Literal["running", "completed", "cancelled", "failed"]
+    """The operation's current state."""
+    total: int
+    """The number of jobs that matched the filter when the operation started."""
+    total_is_lower_bound: bool
+    """True if counting stopped early, so more jobs may have matched than the total field reports."""
+
+
+class Paused(Record):
+    at: datetime
+    """When the pause started."""
+    by: str | None
+    """The name of the token used to request the pause. Omitted if no token was used."""
+    reason: str | None
+    """The reason given for the pause."""
+    until: datetime | None
+    """When the pause expires. Omitted if it is indefinite."""
+
+
+class PlannedStep(Record):
+    action: str
+    """The predicted action: run, skip, fail, or maybe if it depends on the output of other steps."""
+    id: str
+    """The step's ID."""
+    items: int | None
+    """The number of items in a loop step. Omitted if it is not known in advance."""
+    reason: str | None
+    """The reason for the predicted action, if the action is skip, fail or maybe."""
+    targets: list[RolloutTarget]
+    """For an agents step, the targets and batches that it would have if it started now. Absent if they
+    depend on other steps."""
+
+
+class PlannedTime(Record):
+    fires_at: datetime
+    """The time at which the tick fires, including jitter."""
+    local: str
+    """The planned time in the schedule's time zone."""
+    planned_at: datetime
+    """The time that the expressions specify. It also identifies the tick in the schedule's history."""
+    zone: str
+    """The time zone abbreviation at the planned time."""
+
+
+class Problem(Record):
+    code: str
+    """A stable, machine-readable error code."""
+    detail: str
+    """A one-sentence description of the problem. If there are validation errors, it describes the first
+    one."""
+    errors: list[FieldError]
+    """The validation errors of the request."""
+    hint: str | None
+    """A suggestion for how to fix the problem."""
+    job: int | None
+    """The ID of the job that the request conflicts with."""
+    reference: str | None
+    """An identifier to search for in the node's log, which has more details."""
+    status: int
+    """The HTTP status code."""
+    title: str
+    """The HTTP status text."""
+    type: str
+    """A URN that contains the error code."""
+
+
+class Progress(Record):
+    at: datetime | None
+    """When the progress was reported."""
+    message: str | None
+    """A human-readable progress message."""
+    percent: float | None
+    """The percentage complete, from 0 to 100."""
+    step: int | None
+    """The number of the current step."""
+    steps: int | None
+    """The total number of steps."""
+
+
+class Queue(Record):
+    completed_last_minute: int
+    """The number of jobs that completed in the last minute. The one-minute window can lag by up to ten
+    seconds."""
+    counts: dict[str, int]
+    """The number of jobs in each state. States with no jobs are omitted."""
+    failed_last_minute: int
+    """The number of attempts that failed or timed out in the last minute. The one-minute window can lag by
+    up to ten seconds."""
+    name: str
+    namespace: str | None
+    oldest_waiting_at: datetime | None
+    """When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long
+    lists, because a request looks up this timestamp for at most 200 entries."""
+    omitted_tenants: int | None
+    """The number of tenants that are not listed."""
+    omitted_types: int | None
+    """The number of job types that are not listed."""
+    paused: bool
+    paused_at: datetime | None
+    paused_by: str | None
+    paused_until: datetime | None
+    reason: str | None
+    retention: Retention | None
+    tenants: list[TenantStatus]
+    """Up to 100 tenants of the queue, in the order in which the fair queue will serve them. Omitted in
+    queue lists."""
+    types: list[TypeStats]
+    """Statistics for up to 100 job types, starting with the type that has the most waiting and running
+    jobs. Omitted in queue lists."""
+
+
+class Rate(Record):
+    burst: int | None
+    """The number of units that jobs can consume in a single burst after an idle period. By default, jobs
+    start at evenly spaced intervals."""
+    key: str | None
+    """Jobs with the same key share the rate limit."""
+    key_from: str | None
+    """A CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is evaluated
+    when the request is received. It can use the variables type, queue, priority, payload, tags and
+    metadata. The job stores the computed key, not the expression."""
+    n: int | None
+    """The number of units available in each period. A job consumes its units when it starts. If a rate
+    limit is declared for the key, the declared limit takes precedence and you can omit this field."""
+    per: timedelta | None
+    """The length of the period."""
+    units: int | None
+    """The number of units that the job uses. Defaults to 1."""
+    when_full: Literal["queue", "drop", "cancel_oldest", "keep_newest"] | None
+    """The action if the rate limit is reached: queue (the default) or drop."""
+
+
+class Retention(Record):
+    cancelled: timedelta | None
+    """How long to keep jobs in the cancelled state. If omitted, the period is inherited from a broader
+    retention policy."""
+    completed: timedelta | None
+    """How long to keep jobs in the completed state. If omitted, the period is inherited from a broader
+    retention policy."""
+    expired: timedelta | None
+    """How long to keep jobs in the expired state. If omitted, the period is inherited from a broader
+    retention policy."""
+    failed: timedelta | None
+    """How long to keep jobs in the failed state. If omitted, the period is inherited from a broader
+    retention policy."""
+    timed_out: timedelta | None
+    """How long to keep jobs in the timed_out state. If omitted, the period is inherited from a broader
+    retention policy."""
+
+
+class RetryPolicy(Record):
+    backoff: Literal["exponential", "linear", "fixed", "list"] | None
+    """How the delay grows. The default is exponential."""
+    delays: list[timedelta]
+    """The delay before each retry, for list backoff. The last delay is repeated for any further retries."""
+    except_: list[str]
+    """Never retry the errors that match one of these patterns, even if they match the on field."""
+    initial: timedelta | None
+    """The first delay. The default is 1s."""
+    max: timedelta | None
+    """The longest delay. The default is 10m."""
+    multiplier: float | None
+    """The growth factor for exponential backoff. The default is 2."""
+    no_jitter: bool
+    """Disables the random jitter of ±25%."""
+    on: list[str]
+    """Retry only the errors that match one of these patterns: an error kind such as timeout, a string of
+    the form "kind: message", an exit code such as exit:75, or an HTTP status such as http:429 or
+    http:5xx. In a kind or message, * matches any text. The default is all errors. A lost attempt is
+    retried regardless of this field."""
+
+
+class RolloutTarget(Record):
+    agent: str
+    """The agent's ID."""
+    batch: int | None
+    """The batch in which the target last started or, if it is pending, is expected to start. Batches are
+    numbered from 1."""
+    error: RunError | None
+    """Why the target has not succeeded."""
+    job: int | None
+    """The target's job, if the step runs one job per agent."""
+    rollback: str | None
+    """running, restored or failed. Absent unless a rollback has reached the target and had something to
+    undo."""
+    rollback_error: RunError | None
+    """Why the target could not be restored."""
+    run: int | None
+    """The target's child run, if the step runs several steps or a workflow per agent."""
+    state: str
+    """pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable,
+    skipped or unknown."""
+
+
+class RolloutTargets(Record):
+    step: str
+    """The ID of the step."""
+    targets: list[RolloutTarget]
+    """The targets, in their planned order. The list is empty until the step starts."""
+
+
+class Run(Waitable):
+    agent: RunAgent | None
+    cause: RunCause | None
+    """The trigger that started the run. Omitted if a client started it directly."""
+    compensation_requested: bool
+    concurrency_key: str | None
+    """Runs with the same key share the workflow's concurrency limit."""
+    created_at: datetime
+    """The time at which the run was created."""
+    created_by: str | None
+    """The name of the token that created the run."""
+    deadline: datetime | None
+    """The time at which the run times out. Omitted if it has no timeout."""
+    error: RunError | None
+    """The error that prevented the run from completing."""
+    finished_at: datetime | None
+    """The time at which the run most recently finished."""
+    graph: list[WorkflowStep]
+    """All steps of the workflow definition. Present only if the graph parameter was set."""
+    id: int
+    """The run's ID, which is lower than the IDs of its jobs."""
+    idempotency_key: str | None
+    """The idempotency key with which the run was created."""
+    input: Any
+    """The run's input, with defaults applied."""
+    loop_step: str | None
+    """If this run is one iteration of a loop, the ID of the loop step. Omitted if the run executes a whole
+    workflow."""
+    namespace: str | None
+    """The namespace of the run and its jobs. Omitted for the default namespace."""
+    outcome: Literal["pending", "running", "paused", "stopping", "compensating", "finishing", "completed", "failed", "cancelled", "timed_out"] | None
+    """The terminal state that the run will reach. Omitted until the outcome is decided."""
+    output: Any
+    """The run's output."""
+    output_omitted: bool
+    """True if the output was discarded because it is too large."""
+    parent: StepRef | None
+    """The step of the parent run that started this run. Omitted if the run has no parent."""
+    paused_at: datetime | None
+    """The time at which the run was paused. Omitted unless it is paused. A pending run that is paused keeps
+    the state pending until it gets its concurrency slot."""
+    paused_by: str | None
+    """The name of the token that paused the run."""
+    reason: str | None
+    """The reason that the run was paused or cancelled."""
+    retention: timedelta | None
+    """How long the run is retained after it finishes. Defaults to the cluster's retention for completed
+    jobs."""
+    retries: int | None
+    schedule: str | None
+    """The schedule that started the run. The run's child runs and jobs inherit the `schedule` and `tick`
+    fields."""
+    signals: list[Signal]
+    """Signals that the run has received but no step has consumed yet."""
+    started_at: datetime | None
+    """The time at which the run started. Omitted while it is pending."""
+    state: Literal["pending", "running", "paused", "stopping", "compensating", "finishing", "completed", "failed", "cancelled", "timed_out"]
+    """The run's state. A pending run is waiting for other runs with the same concurrency key. A paused run
+    starts no new steps. A stopping run is waiting for its active steps to finish. A compensating run is
+    rolling back its completed steps."""
+    steps: list[RunStep]
+    """The steps that have started or were skipped, in chronological order. A compensation has the ID of the
+    step that it rolls back, prefixed with ~."""
+    tags: list[str]
+    """Tags by which you can filter runs."""
+    tick: datetime | None
+    """The planned time of the schedule's tick. Omitted if the schedule was run manually."""
+    version: int
+    """The workflow version, which stays the same for the life of the run."""
+    waiting: list[WaitingStep]
+    """The steps that are waiting for an approval or a signal, including steps inside loops. Lists up to 20
+    approvals and 20 signals from the first 1,000 running iterations. Present only if the graph parameter
+    was set."""
+    workflow: str
+    """The name of the workflow."""
+
+
+class RunAgent(Record):
+    id: str
+    labels: dict[str, str]
+
+
+class RunCause(Record):
+    id: str | None
+    """Identifies the tick, event or webhook delivery."""
+    kind: str | None
+    """The kind of trigger: schedule, event, webhook or run."""
+    name: str | None
+    """The name of the schedule or trigger, or the ID of the step."""
+
+
+class RunError(Record):
+    agent: str | None
+    exit_code: int | None
+    """The exit code of the process that failed, if any."""
+    http_status: int | None
+    """The status code of the HTTP response that caused the error, if any."""
+    item: int | None
+    """The number of the item that failed in the innermost loop, starting at 1."""
+    kind: str
+    """A machine-readable error kind."""
+    message: str
+    """A human-readable error message."""
+    step: str | None
+    """The ID of the step that failed."""
+
+
+class RunExplanation(Record):
+    reasons: list[str]
+    """Sentences that explain why the run is unfinished and what you can do, or how it finished."""
+    state: Literal["pending", "running", "paused", "stopping", "compensating", "finishing", "completed", "failed", "cancelled", "timed_out"]
+    """The run's current state."""
+
+
+class RunItem(Record):
+    child: int | None
+    """The ID of the child run that processes the item."""
+    error: RunError | None
+    """The error that prevented the item from completing."""
+    finished_at: datetime | None
+    """The time at which the item finished."""
+    item: int | None
+    """The item's number, starting at 1."""
+    job: int | None
+    """The ID of the job that processes the item."""
+    output: Any
+    """The item's output."""
+    output_omitted: bool
+    """True if the output was discarded because it is too large."""
+    run: int
+    """The run's ID."""
+    state: Literal["running", "waiting", "completed", "skipped", "failed", "cancelled", "timed_out"]
+    """The item's state."""
+    step: str
+    """The loop step's ID."""
+
+
+class RunStep(Record):
+    branch: int | None
+    """The number of the selected branch, starting at 1. In a race, this is the winning branch."""
+    catch: int | None
+    """The number of the catch handler that was selected for the step's failure, starting at 1."""
+    caught_error: RunError | None
+    """The error that the catch handler handles."""
+    consecutive_failures: int | None
+    error: RunError | None
+    """The error that prevented the step from completing."""
+    finished_at: datetime | None
+    """The time at which the step finished."""
+    id: str
+    """The step's ID in the workflow definition."""
+    items: LoopProgress | None
+    """The progress of a loop step."""
+    job: int | None
+    """The ID of the job that executes the step."""
+    outcome: Literal["running", "waiting", "completed", "skipped", "failed", "cancelled", "timed_out"] | None
+    """The step's result before its `finally` steps ran. The step stays in the running state until its
+    `finally` steps have finished."""
+    output: Any
+    """The step's output."""
+    output_omitted: bool
+    """True if the output is too large to include in the run. The step's job or child run has the full
+    value."""
+    reason: str | None
+    """The reason that the step was skipped or is waiting."""
+    repetitions: int | None
+    """The number of completed repetitions of a step with a repeat field."""
+    run: int | None
+    """The ID of the child run that executes the step."""
+    signal: str | None
+    """The name of the signal that a wait step waits for."""
+    start_count: int | None
+    """The number of times that the step has been started."""
+    started_at: datetime | None
+    """The time at which the step started."""
+    state: Literal["running", "waiting", "completed", "skipped", "failed", "cancelled", "timed_out"]
+    """The step's state. A waiting step is waiting for a timer, a signal, an event or an approval."""
+    steps: Steps | None
+    """The durable steps that the job's handler recorded while executing this workflow step. Lists up to
+    about 70 of the most recent steps, without their results. Includes any wait in progress."""
+    stopping: Literal["running", "waiting", "completed", "skipped", "failed", "cancelled", "timed_out"] | None
+    until: datetime | None
+    """The time at which the step stops waiting or times out."""
+    votes: list[Vote]
+    """The votes cast on an approval step."""
+
+
+class Schedule(Record):
+    agent: str | None
+    """The ID of the agent that runs the schedule. Setting this field makes the schedule a local schedule.
+    The agent stores the schedule on its disk, runs the ticks even while offline, and reports them
+    afterward. This field cannot be changed."""
+    agent_revision: int | None
+    """The latest revision that the agent is known to have. Omitted until the agent has received the
+    schedule."""
+    anchor: datetime
+    """The time from which intervals are measured."""
+    catch_up: CatchUp
+    """The policy for ticks that could not fire on time."""
+    created_at: datetime
+    """The time at which the schedule was created."""
+    description: str | None
+    """A human-readable description."""
+    end: datetime | None
+    """The schedule has no ticks at or after this time."""
+    exclude: list[str]
+    """Dates and weekly time windows in which the schedule does not fire."""
+    expressions: list[str]
+    """The expressions that define when the schedule fires. A time that matches several expressions fires
+    only once."""
+    id: int
+    """The schedule's ID. IDs increase in creation order."""
+    input: Any
+    """The input for each run of the workflow."""
+    jitter: timedelta | None
+    """Delays each tick by a pseudorandom amount less than this duration. The delay is deterministic for a
+    given tick."""
+    last_job: int | None
+    """The ID of the most recent job or run that the schedule created."""
+    last_tick: datetime | None
+    """The planned time of the most recent tick that created a job or run."""
+    name: str
+    """The schedule's name."""
+    namespace: str | None
+    """The namespace of the schedule and its jobs. Omitted for the default namespace."""
+    next_at: datetime | None
+    """The planned time of the next tick. Omitted if there are no more ticks or the schedule is paused
+    indefinitely."""
+    open: int
+    """The number of the schedule's jobs or runs that have not finished."""
+    open_jobs: list[int]
+    """The IDs of the 100 most recent unfinished jobs or runs, oldest first."""
+    overlap: Literal["allow", "skip", "queue_one", "cancel_running"]
+    """The policy for a tick that is due while earlier jobs of the schedule are unfinished."""
+    pause_reason: str | None
+    """The reason that the schedule was paused."""
+    paused: bool
+    """Whether the schedule is paused."""
+    paused_at: datetime | None
+    """The time at which the schedule was paused."""
+    paused_by: str | None
+    """The name of the token that paused the schedule. Omitted if no token was used."""
+    paused_until: datetime | None
+    """The time at which the schedule resumes automatically. Omitted if the pause is indefinite."""
+    queued: datetime | None
+    """The planned time of the tick that is waiting for earlier jobs or runs to finish."""
+    revision: int
+    """Changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with
+    this value."""
+    start: datetime | None
+    """The schedule has no ticks before this time."""
+    state: Literal["active", "paused", "ended"]
+    """The schedule's state: active, paused or ended. A schedule has ended if it is not paused and has no
+    future or queued ticks."""
+    summary: str
+    """A plain-English description of when the schedule fires."""
+    template: Template | None
+    """The job that each tick creates."""
+    ticks: TickCounts
+    """The number of ticks by outcome."""
+    timezone: str
+    """The IANA time zone in which the expressions are evaluated."""
+    updated_at: datetime
+    """The time at which the definition was last changed."""
+    warnings: list[str]
+    """Warnings about potentially surprising behavior of the schedule. Omitted in schedule lists."""
+    workflow: str | None
+    """The workflow that each tick starts, instead of creating a job."""
+
+
+class SchedulePreview(Record):
+    next: list[PlannedTime]
+    """The upcoming ticks, in order. If there are fewer than requested, the schedule has no further ticks."""
+    normalized: list[str]
+    """The expressions, with month names, weekday names and hashed (H) values replaced by numbers."""
+    summary: str
+    """A plain-English description of when the schedule would fire."""
+    warnings: list[str]
+    """Warnings about potentially surprising behavior of the schedule."""
+
+
+class Signal(Record):
+    at: datetime
+    """When the signal was received."""
+    by: str | None
+    """The name of the token used to send the signal."""
+    name: str
+    """The name of the signal."""
+    payload: Any
+    """The JSON value sent with the signal."""
+
+
+class StartRunResult(Record):
+    existing: bool
+    """True if a run with this idempotency key already existed."""
+    id: int | None
+    """The ID of the run."""
+    problem: Problem | None
+    """The error, if the run was not started."""
+
+
+class Step(Record):
+    at: datetime
+    """When the step finished."""
+    error: FailureRecord | None
+    """The failure that the handler recorded for the step. For a wait that received no signal, the kind is
+    `timeout`."""
+    name: str
+    """The name of the step."""
+    result: Any
+    """The value that the step returned, or the payload of its signal. Omitted for a sleep, for a failure
+    and once the job has completed."""
+
+
+class StepRef(Record):
+    item: int | None
+    """The loop item's number, starting at 1. Omitted if the step is not a loop."""
+    run: int
+    """The run's ID."""
+    step: str
+    """The step's ID."""
+
+
+class StepWait(Record):
+    signal: str | None
+    """The name of the awaited signal. Omitted if the step is only sleeping."""
+    step: str
+    """The name of the waiting step."""
+    until: datetime | None
+    """When the sleep ends or the wait for the signal times out. Omitted if there is no deadline."""
+
+
+class Steps(Record):
+    abandoned_waits: list[StepWait]
+    """Unfinished sleeps and waits that the handler was not waiting for when the job was last suspended.
+    They keep their deadlines, but do not wake the job."""
+    done: list[Step]
+    """The finished steps, in order."""
+    signals: list[Signal]
+    """Signals that have been received but not yet consumed by a step."""
+    suspended: bool
+    """True from the time an attempt ends because of `waits` until the next attempt begins."""
+    waits: list[StepWait]
+    """The sleeps and waits that have started and not yet ended."""
+
+
+class Subject(Record):
+    id: int | None
+    """The resource's ID. Omitted for resources that are identified by name."""
+    kind: str
+    """The kind of resource, or custom for a custom event."""
+    name: str | None
+    """The resource's name, if it has one. For a run, this is the name of its workflow. For a custom event,
+    it is the subject that the sender chose."""
+    namespace: str | None
+    """The resource's namespace. Omitted for cluster-wide resources."""
+
+
+class Template(Record):
+    batch: int | None
+    """The ID of the batch that the job belongs to. The batch must be open when the job is submitted."""
+    collect: CollectPolicy | None
+    """Merges submissions into one job whose payload is the list of their payloads. The other fields come
+    from the first submission."""
+    concurrency: list[Concurrency]
+    """Concurrency limits, which cap how many jobs with the same key run at the same time."""
+    correlation_id: str | None
+    """An identifier of your choice that links related jobs."""
+    debounce: DebouncePolicy | None
+    """Delays the job until submissions with the same debounce key stop arriving. Each submission restarts
+    the delay, which is set by debounce.wait. Only the last submission runs."""
+    delay: timedelta | None
+    """How long after its tick the job may run."""
+    depends_on: Dependencies | None
+    """Makes the job wait for other jobs to finish. You can pass just a list of job IDs."""
+    expires_at: datetime | None
+    """The job expires if it has not started by this time. Use it instead of expires_in."""
+    expires_in: timedelta | None
+    """The job expires if it has not started within this time after its tick."""
+    fairness_key: str | None
+    """The tenant that the job belongs to. A queue serves its tenants in proportion to their weights,
+    regardless of how many jobs each has."""
+    fairness_key_from: str | None
+    """An expression that computes the job's fairness key. It works like the key_from field in concurrency
+    and rate limits."""
+    idempotency_key: str | None
+    """Repeating a submission with the same key and body returns the original job, for as long as that job
+    is retained. Reusing the key with a different body returns 422. You can also send the key in the
+    Idempotency-Key header."""
+    lease: timedelta | None
+    """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
+    lease setting is longer, that setting applies instead. The minimum is 2s."""
+    max_attempts: int
+    """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
+    most once."""
+    metadata: dict[str, str]
+    """Up to 64 key-value pairs for finding the job. The handler also receives them."""
+    payload: Any
+    """Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the
+    planned time."""
+    placement: str | None
+    """How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest
+    GAUGE, spread LABEL or sticky KEY."""
+    priority: int
+    """Jobs with a higher priority run first. Jobs with the same priority run in order of arrival."""
+    queue: str
+    """The queue. A queue is created automatically when its first job is submitted."""
+    rate: list[Rate]
+    """Rate limits, which cap how often jobs with the same key start."""
+    requires: str | None
+    """A selector for the agents that may run the job. It uses the same syntax as the selector parameter of
+    GET /v1/agents."""
+    retention: timedelta | None
+    """How long the job is kept after it finishes."""
+    retry: RetryPolicy | None
+    """The errors to retry and the delay between attempts."""
+    run_at: datetime | None
+    """The earliest time at which the job may run."""
+    tags: list[str]
+    """Tags for finding the job."""
+    timeout: timedelta | None
+    """The time limit for each attempt. By default, there is no limit."""
+    traceparent: str | None
+    """The W3C trace context."""
+    type: str
+    """The job type, which selects the handler."""
+    unique: UniquePolicy | None
+    """Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not
+    submit it."""
+
+
+class TenantStatus(Record):
+    running: int
+    """The number of the tenant's jobs that are dispatched or running."""
+    tenant: str
+    """The tenant's fairness key. An empty string represents all jobs without one."""
+    waiting: int
+    """The number of the tenant's jobs that are ready to run."""
+    waiting_is_lower_bound: bool
+    """True if counting stopped early, so more jobs may be waiting than the `waiting` field reports."""
+    weight: int
+    """The tenant's share of dispatches, relative to the default weight of 1."""
+
+
+class Tick(Record):
+    action: Literal["fired", "caught_up", "missed", "skipped", "queued", "paused", "changed", "manual", "backfilled", "unknown"]
+    """The outcome: fired (on time), caught_up (fired late), missed (too late for the catch-up policy),
+    skipped or queued (by the overlap policy), paused, changed (the schedule's times were edited before
+    the due tick fired), manual or backfilled. A queued tick gets a second entry when it fires."""
+    at: datetime
+    """The time at which the entry was recorded."""
+    count: int
+    """The number of ticks that the entry covers."""
+    count_is_lower_bound: bool
+    """True if counting stopped early, so the entry may cover more ticks than the count field reports."""
+    job: int | None
+    """The ID of the job that was created. For a backfill, this is the first job."""
+    late: timedelta | None
+    """The time between the tick's planned time and when it fired. This delay includes jitter."""
+    planned_at: datetime
+    """The planned time of the tick, or of the first tick if the entry covers several."""
+    reason: str | None
+    """A human-readable explanation of the outcome."""
+    run: int | None
+    """The ID of the run that was started, if the schedule starts a workflow."""
+    seq: int
+    """The entry's sequence number within the schedule."""
+    through: datetime | None
+    """The planned time of the last tick, if the entry covers several consecutive ticks."""
+
+
+class TickCounts(Record):
+    fired: int
+    """Ticks that created a job, either on time or by catching up."""
+    missed: int
+    """Ticks that were too late to fire under the catch-up policy."""
+    paused: int
+    """Ticks that were due while the schedule was paused."""
+    skipped: int
+    """Ticks that were skipped because of unfinished jobs or a newer tick."""
+    unknown: int | None
+    """Ticks of a local schedule that the agent may or may not have run."""
+
+
+class Twin(Record):
+    agent: str
+    """The agent's ID."""
+    desired: TwinState
+    """The state that the agent should reach."""
+    difference: Any
+    """The desired fields that the agent is not known to have, as a JSON merge patch. Absent if and only if
+    the twin has converged."""
+    error: str | None
+    """Why the agent could not apply its desired state (the version in the observed_version field). Omitted
+    if there was no error."""
+    namespace: str | None
+    """The agent's namespace. Omitted for the default namespace."""
+    observed_version: int | None
+    """The latest version of the desired state that the agent has applied or failed to apply since it last
+    connected."""
+    reported: TwinState
+    """The state that the agent last reported."""
+    unconfirmed: bool
+    """True after the agent connects, and after a restore or recovery, until the agent has confirmed its
+    reported state. Until then, the difference contains every desired field."""
+
+
+class TwinState(Record):
+    state: Any
+    """The state, as a JSON object."""
+    updated_at: datetime | None
+    """The time of the last change."""
+    updated_by: str | None
+    """The name of the token that made the last change. Omitted if the agent made the change itself."""
+    version: int | None
+    """Increases with every change and is never reused. Send it in If-Match to make an update conditional.
+    Omitted if the state has not been set."""
+
+
+class TwinSummary(Record):
+    agent: str
+    """The agent's ID."""
+    desired_version: int | None
+    """The version of the desired state. Absent if no desired state is set."""
+    differs: bool
+    """True if the twin has not converged: the agent has not applied and confirmed the current desired
+    state, or its reported state differs."""
+    error: str | None
+    """The reason why the agent could not apply the desired state."""
+    observed_version: int | None
+    """The latest version of the desired state that the agent has applied or failed to apply since it last
+    connected."""
+    reported_version: int | None
+    """The version of the reported state. Absent if the agent has not reported a state."""
+    updated_at: datetime
+    """When the desired or reported state last changed."""
+
+
+class TypeStats(Record):
+    completed_last_minute: int
+    """The number of jobs that completed in the last minute. The one-minute window can lag by up to ten
+    seconds."""
+    counts: dict[str, int]
+    """The number of jobs in each state. States with no jobs are omitted."""
+    failed_last_minute: int
+    """The number of attempts that failed or timed out in the last minute. The one-minute window can lag by
+    up to ten seconds."""
+    oldest_waiting_at: datetime | None
+    """When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long
+    lists, because a request looks up this timestamp for at most 200 entries."""
+    type: str
+
+
+class UniquePolicy(Record):
+    by: list[str]
+    """The fields to compare. Two jobs are duplicates if they have the same type and all of these fields
+    match. You can list payload (the default), queue, tags, or JSON pointers into the payload such as
+    /customer/id. To compare jobs by type alone, specify 'type'."""
+    on_conflict: Literal["return", "reject", "replace"] | None
+    """How to handle a duplicate submission. With 'return' (the default), the existing job is returned. With
+    'reject', the response is 409 with the code not_unique and the existing job's ID. With 'replace', the
+    existing job is updated if it is still waiting. If that job has already been dispatched, 'replace'
+    creates a new job that runs afterward."""
+    period: timedelta | None
+    """How long the job blocks duplicates, counted from its submission and regardless of its state. The job
+    is retained for at least this long. Use this field instead of the states field."""
+    states: list[Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"]]
+    """The states in which the job blocks duplicates. The default is all unfinished states. A finished job
+    blocks duplicates only if its state is listed."""
+
+
+class Vote(Record):
+    approve: bool
+    """True for an approval and false for a rejection."""
+    at: datetime
+    """The time of the vote."""
+    by: str | None
+    """The name of the token that cast the vote."""
+    form: Any
+    """The form values submitted with the vote."""
+    reason: str | None
+    """The reason given for the vote."""
+
+
+class WaitingStep(Record):
+    iteration: int | None
+    """The number of the loop's iteration, starting at 1."""
+    loop: str | None
+    """The ID of the innermost loop step that contains the step. Omitted if the step is not in a loop."""
+    message: str | None
+    """The message for the approvers."""
+    run: int
+    """The ID of the run to send the vote or signal to. For an approval inside a loop, this is the ID of the
+    run that executes the iteration."""
+    signal: str | None
+    """The name of the signal. Omitted if the step is waiting for approval."""
+    step: str
+    """The step's ID."""
+    until: datetime | None
+    """The time at which the step stops waiting."""
+    votes: int | None
+    """The number of approvals received so far."""
+
+
+class Workflow(Record):
+    created_at: datetime
+    """The time at which the first version was saved."""
+    description: str | None
+    """A human-readable description."""
+    has_triggers: bool
+    """Whether the workflow has triggers that start runs automatically."""
+    input: dict[str, Any]
+    """The JSON Schema for the input. Absent if the workflow declares no input."""
+    name: str
+    """The workflow's name."""
+    namespace: str | None
+    """The namespace of the workflow and its runs. Omitted for the default namespace."""
+    revision: int
+    """Changes with every new version. The ETag starts with this value."""
+    runs: dict[str, int]
+    """The number of runs in each state. States with no runs are omitted."""
+    source: str | None
+    """The definition's original source. Omitted in workflow lists."""
+    steps: list[WorkflowStep]
+    """The step graph. Omitted in workflow lists."""
+    trigger_error: str | None
+    trigger_error_at: datetime | None
+    updated_at: datetime
+    """The time at which the latest version was saved."""
+    updated_by: str | None
+    """The name of the token that saved the latest version. Omitted if no token was used."""
+    version: int
+    """The version of the definition. New runs use the latest version by default."""
+
+
+class WorkflowDiff(Record):
+    diff: str
+    """The changes in unified diff format. Empty if the versions are identical."""
+    from_: int
+    """The older version."""
+    to: int
+    """The newer version."""
+
+
+class WorkflowPlan(Record):
+    input: dict[str, Any]
+    """The input with defaults applied. Absent if there is no input."""
+    steps: list[PlannedStep]
+    """All steps, in definition order."""
+    version: int
+    """The version of the workflow definition."""
+
+
+class WorkflowProblem(Record):
+    column: int
+    """The column number in characters, starting at 1."""
+    line: int
+    """The line number of the problem, starting at 1."""
+    message: str
+    """A description of the problem."""
+    path: str | None
+    """The path of the affected field in the definition."""
+
+
+class WorkflowStep(Record):
+    approval: Approval | None
+    """The approval that the step requires."""
+    branch: str | None
+    """The branch of the parent step that contains this step."""
+    finally_: bool
+    """Whether the step is in a `finally` list, either directly or nested inside another step. The list can
+    belong to the workflow or to a step. You cannot retry a run from a step in a `finally` list."""
+    has_compensation: bool
+    """Whether the step has a compensation that rolls it back."""
+    id: str
+    """The step's ID."""
+    kind: str
+    """The kind of step."""
+    loop: bool
+    """Whether the step runs once for each item in a list."""
+    name: str | None
+    """The step's target, such as a job type, a workflow name or a signal name."""
+    needs: list[str]
+    """The IDs of the steps that must finish before this step starts."""
+    parent: str | None
+    """The ID of the step that contains this step."""
+    rollout: bool
+    """Whether the step runs a job, a workflow or nested steps once per agent. `GET /v1/runs/{id}/targets`
+    lists the agents of such a step."""
+    signal: str | None
+    """The name of the signal that the step waits for."""
+
+
+class WorkflowValidation(Record):
+    input: dict[str, Any]
+    """The JSON Schema for the input. Absent if the workflow declares no input."""
+    plan: list[PlannedStep]
+    """The steps that a run would execute. Present if the definition is valid and the input parameter was
+    given."""
+    problems: list[WorkflowProblem]
+    """The validation errors and their locations."""
+    steps: list[WorkflowStep]
+    """The step graph. Present if the definition is valid."""
+    valid: bool
+    """True if the definition is valid and can be saved."""
+
+
+class WorkflowVersion(Record):
+    created_at: datetime
+    """The time at which the version was saved."""
+    created_by: str | None
+    """The name of the token that saved the version. Omitted if no token was used."""
+    name: str
+    """The workflow's name."""
+    namespace: str | None
+    """The workflow's namespace. Omitted for the default namespace."""
+    version: int
+    """The version number. Versions start at 1. After a restore or recovery, some version numbers are
+    skipped."""
+
+
+class CallEnd(Record):
+    agents_called: int
+    """The number of agents that were called."""
+    end_reason: str
+    """Why the call ended: all_replied (every agent replied), max_replies (the requested number of replies
+    arrived), sentinel (an agent sent the sentinel value), timeout, or idle_timeout (no agent sent
+    anything within the idle timeout)."""
+    targets: list[CallTarget]
+    """The status of every target agent, sorted by ID. A call to all agents lists every registered agent
+    that matches the selector."""
+    unresponsive: list[str]
+    """The IDs of the agents that did not reply."""

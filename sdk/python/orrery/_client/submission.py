@@ -1,0 +1,48 @@
+"""The request that creates a job."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from .._submission_gen import DURATION_FIELDS, SubmissionOptions
+from .values import format_duration, payload_fields, to_json_value
+
+
+@dataclass
+class Submission(SubmissionOptions):
+    """A request to create a job.
+
+    Only `type` is required. Every other field of the API is a keyword argument (see
+    SubmissionOptions). If an option is None, the node uses its default. The options are
+    listed in docs/guides/jobs.md.
+    """
+
+    type: str
+    # Any JSON value, or bytes.
+    payload: Any = None
+
+    def body(self) -> dict[str, Any]:
+        """Returns the submission as a JSON-compatible request body."""
+        body: dict[str, Any] = {}
+        for name, value in vars(self).items():
+            if value is None or (name == "unique" and value is False):  # the API rejects "unique": false
+                continue
+            if name == "payload":
+                body.update(payload_fields(value))
+            else:
+                body[name] = format_duration(value) if name in DURATION_FIELDS else to_json_value(value)
+        return body
+
+
+def as_submission(job: Submission | str, payload: Any) -> Submission:
+    if isinstance(job, str):
+        return Submission(job, payload)
+    if not isinstance(job, Submission):
+        raise TypeError(
+            f"job must be a job type (str) or an orrery.Submission, not {type(job).__name__}; "
+            'use submit("echo", payload) or submit(Submission("echo", payload))'
+        )
+    if payload is not None:
+        raise TypeError("do not pass payload together with a Submission; set Submission.payload instead")
+    return job

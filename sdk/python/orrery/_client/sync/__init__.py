@@ -1,0 +1,1 @@
+"""Client. Every module except runtime.py is generated from ../aio."""

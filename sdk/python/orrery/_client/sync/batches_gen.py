@@ -1,0 +1,87 @@
+# Code generated from ../aio/batches.py by scripts/generate-types.sh. DO NOT EDIT.
+
+"""The client's methods for batches."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from ..._submission_gen import Duration
+from ...errors import Error
+from ...records import Batch, CreatedBatch, JobRecord, Submission
+from ..request import api_path
+from .jobs_gen import JobMethods
+
+
+class BatchMethods(JobMethods):
+    def create_batch(
+        self,
+        jobs: Sequence[Submission] = (),
+        *,
+        open: bool = False,
+        description: str = "",
+        parent: int | None = None,
+        tags: Sequence[str] = (),
+        metadata: Mapping[str, str] | None = None,
+        on_success: Submission | None = None,
+        on_failure: Submission | None = None,
+        on_complete: Submission | None = None,
+    ) -> CreatedBatch:
+        """Atomically creates a batch and its initial jobs.
+
+        Each callback job is created at most once.
+
+        Args:
+            jobs: The initial jobs.
+            open: If true, you can add jobs with add_to_batch() until you call close_batch().
+            description: A description for display and search.
+            parent: The ID of an open batch, which then does not finish before this batch.
+            tags: Tags for filtering batches.
+            metadata: Key-value pairs to store with the batch.
+            on_success: A job to create if the batch succeeds.
+            on_failure: A job to create if the batch finishes and not every job completed.
+            on_complete: A job to create when the batch finishes, regardless of the outcome.
+        """
+        body = {
+            "jobs": [job.body() for job in jobs],
+            "open": open,
+            "description": description,
+            "parent": parent,
+            "tags": tags,
+            "metadata": metadata,
+            "on_success": on_success and on_success.body(),
+            "on_failure": on_failure and on_failure.body(),
+            "on_complete": on_complete and on_complete.body(),
+        }
+        return CreatedBatch(
+            self._send("POST", "/v1/batches", {name: value for name, value in body.items() if value})
+        )
+
+    def add_to_batch(
+        self, id: int, jobs: Sequence[Submission], *, atomic: bool = False
+    ) -> list[JobRecord | Error]:
+        """Adds jobs to an open batch.
+
+        The `atomic` argument and the return value have the same meaning as in submit_many().
+        """
+        return self._submit_many(api_path("batches", id, "jobs"), jobs, atomic)
+
+    def close_batch(self, id: int) -> Batch:
+        """Closes an open batch. The batch then finishes as soon as all of its jobs have
+        finished.
+        """
+        return Batch(self._send("POST", api_path("batches", id, "close")))
+
+    def cancel_batch(self, id: int, reason: str = "") -> Batch:
+        """Cancels the unfinished jobs of a batch. Cancellation may still be in progress when
+        this returns.
+        """
+        return Batch(self._send("POST", api_path("batches", id, "cancel"), {"reason": reason}))
+
+    def batch(self, id: int) -> Batch:
+        """Returns the current state of a batch. Raises NotFound if the batch does not exist."""
+        return Batch(self._send("GET", api_path("batches", id)))
+
+    def wait_batch(self, id: int, *, timeout: Duration | None = None) -> Batch:
+        """Waits until a batch has finished, successfully or not. See wait() for the timeout."""
+        return self._wait(Batch, api_path("batches", id), timeout)

@@ -1,0 +1,125 @@
+# Code generated from ../aio/schedules.py by scripts/generate-types.sh. DO NOT EDIT.
+
+"""The client's methods for schedules."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Any
+
+from ..._submission_gen import ScheduleDefinition
+from ...records import BackfillResult, JobRecord, NextTicks, Run, Schedule, SchedulePreview, Submission, Tick
+from ..request import api_path, precondition
+from ..values import json_object, payload_fields, to_json_value
+from .base_gen import BaseClient
+
+
+class ScheduleMethods(BaseClient):
+    def put_schedule(
+        self, name: str, definition: ScheduleDefinition, *, if_revision: int | None = None, if_absent: bool = False
+    ) -> Schedule:
+        """Creates a schedule or replaces its definition. A paused schedule remains paused.
+
+        The template is a dictionary or a Submission.
+        Raises Conflict if `if_revision` is not the current revision, or if `if_absent` is true
+        and the schedule exists.
+
+        Example:
+            client.put_schedule("nightly", {"expressions": "0 3 * * *", "template": {"type": "report"}})
+        """
+        headers = precondition(if_revision, if_absent)
+        return Schedule(self._send("PUT", api_path("schedules", name), _encode(definition), headers=headers))
+
+    def patch_schedule(
+        self, name: str, patch: Mapping[str, Any], *, if_revision: int | None = None, replace: Sequence[str] = ()
+    ) -> Schedule:
+        """Applies a JSON merge patch to a schedule's definition. None removes a field.
+
+        `replace` lists the fields to replace as a whole instead of merging them.
+        Raises Conflict if `if_revision` is not the current revision.
+        """
+        query, headers = {"replace": replace or None}, precondition(if_revision)
+        return Schedule(
+            self._send("PATCH", api_path("schedules", name), _encode(patch), query=query, headers=headers)
+        )
+
+    def schedule(self, name: str) -> Schedule:
+        """Returns a schedule. Raises NotFound if it does not exist."""
+        return Schedule(self._send("GET", api_path("schedules", name)))
+
+    def schedules(
+        self,
+        *,
+        state: str | Sequence[str] | None = None,
+        prefix: str | None = None,
+        text: str | None = None,
+        type: str | Sequence[str] | None = None,
+        queue: str | Sequence[str] | None = None,
+        tag: str | Sequence[str] | None = None,
+        limit: int | None = None,
+    ) -> Generator[Schedule, None, None]:
+        """Yields the schedules that match every filter, ordered by name.
+
+        `prefix` applies to the name, and `type`, `queue` and `tag` apply to the job template.
+        """
+        query = {"state": state, "prefix": prefix, "text": text, "type": type, "queue": queue, "tag": tag}
+        return self._paginate(Schedule, "/v1/schedules", query, limit)
+
+    def delete_schedule(self, name: str, *, if_revision: int | None = None) -> None:
+        """Deletes a schedule. The jobs that it has created are not affected."""
+        self._send("DELETE", api_path("schedules", name), headers=precondition(if_revision))
+
+    def pause_schedule(
+        self, name: str, reason: str = "", *, until: datetime | timedelta | None = None
+    ) -> Schedule:
+        """Stops a schedule from firing until it is resumed, or `until` a time or a duration from now."""
+        body = json_object({"reason": reason, "for" if isinstance(until, timedelta) else "until": until})
+        return Schedule(self._send("POST", api_path("schedules", name, "pause"), body))
+
+    def resume_schedule(self, name: str) -> Schedule:
+        """Resumes a paused schedule. Ticks that were due during the pause do not fire."""
+        return Schedule(self._send("POST", api_path("schedules", name, "resume")))
+
+    def run_schedule(self, name: str, reason: str = "") -> JobRecord | Run:
+        """Immediately submits a schedule's job or starts its workflow. Regular ticks are not affected."""
+        started = self._send("POST", api_path("schedules", name, "run"), {"reason": reason})
+        return Run(started) if "workflow" in started else JobRecord(started)
+
+    def backfill_schedule(
+        self, name: str, start: datetime, end: datetime | None = None, *, reason: str = "", dry_run: bool = False
+    ) -> BackfillResult:
+        """Atomically creates a job or run for each tick in a past time range.
+
+        The range includes `start` and excludes `end`, which defaults to now. A dry run only counts the ticks.
+        """
+        body = json_object({"from": start, "to": end, "reason": reason, "dry_run": dry_run})
+        return BackfillResult(self._send("POST", api_path("schedules", name, "backfill"), body))
+
+    def next_ticks(self, name: str, count: int = 10, *, start: datetime | None = None) -> NextTicks:
+        """Returns a schedule's next ticks from `start`, which defaults to now."""
+        query = {"n": count, "from": start}
+        return NextTicks(self._send("GET", api_path("schedules", name, "next"), query=query))
+
+    def preview_schedule(
+        self, definition: ScheduleDefinition, count: int = 10, *, start: datetime | None = None, name: str | None = None
+    ) -> SchedulePreview:
+        """Validates a definition and returns its next ticks, without storing it.
+
+        Pass the schedule's `name` if the definition has jitter, which is derived from the name.
+        """
+        body = _encode(definition) | json_object({"n": count, "from": start, "name": name})
+        return SchedulePreview(self._send("POST", "/v1/schedules/preview", body))
+
+    def ticks(self, name: str, *, limit: int | None = None) -> Generator[Tick, None, None]:
+        """Yields a schedule's past ticks, newest first."""
+        return self._paginate(Tick, api_path("schedules", name, "ticks"), {}, limit)
+
+
+def _encode(definition: Mapping[str, Any]) -> dict[str, Any]:
+    body: dict[str, Any] = to_json_value(definition)
+    if isinstance(template := body.get("template"), Submission):
+        body["template"] = template.body()
+    elif isinstance(template, dict) and "payload" in template:
+        template.update(payload_fields(template.pop("payload")))
+    return body
