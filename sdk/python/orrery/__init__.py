@@ -31,7 +31,7 @@ from .errors import (
     Unavailable,
 )
 from .job import BlockingJob, Job, LogHandler, current_job
-from .outcomes import Failure, Snooze, Stopped, StopReason
+from .outcomes import Failure, NoSignal, Snooze, StepError, Stopped, StopReason
 from .records import Batch, CallPart, JobRecord, Submission
 
 __version__ = "0.1.0"
@@ -58,6 +58,7 @@ __all__ = [
     "JobFilter",
     "JobRecord",
     "LogHandler",
+    "NoSignal",
     "NotFound",
     "OutcomeUnknown",
     "Overloaded",
@@ -69,6 +70,7 @@ __all__ = [
     "ScheduleDefinition",
     "ScheduleTemplate",
     "Snooze",
+    "StepError",
     "StopReason",
     "Stopped",
     "Submission",

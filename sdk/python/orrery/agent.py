@@ -3,39 +3,41 @@
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
+import contextlib
 import os
 import re
 import secrets
-import signal
 import socket
 import ssl
 import threading
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
 from . import _addresses
-from ._agent.calls import CallRegistry
-from ._agent.connection import ConnectConfig, ConnectionThread
-from ._agent.executor import Executor
-from ._agent.heartbeats import Heartbeats
+from ._agent.connection import ConnectConfig
 from ._agent.log import log
-from ._agent.runner import DaemonThreadPool, Handler, HandlerRunner, as_handler, run_on_new_loop
+from ._agent.pool import Pool, PoolConfig
+from ._agent.run import TWIN_TYPE
+from ._agent.runtime import RuntimeConfig, RuntimeThread
 from ._agent.session import FatalError
-from .job import Job
+from ._agent.signals import handle_shutdown
+from ._agent.supervisor import Supervisor
+from ._agent.twin import encode_state
+from ._agent.worker.backend import Backend, current_task
+from ._agent.worker.base import WorkerConfig
+from ._agent.worker.handlers import build_handler, build_twin_handler
+from ._agent.worker.in_process import InProcessWorker
+from ._agent.worker.loops import run_on_new_loop
+from ._agent.worker.process import ProcessWorker
+from .job import current_job
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-# A function that wraps every handler. It receives the job and the next handler in the chain, and
-# its return value becomes the result.
-Middleware = Callable[[Job, Handler], Awaitable[Any]]
-
-# Shutdown timeouts in seconds. _HANDLER_STOP_TIMEOUT is how long the agent waits for cancelled
-# handlers to return. _BYE_TIMEOUT applies separately to each of the next two steps: delivering
-# results and sending the bye message.
-_HANDLER_STOP_TIMEOUT = 10.0
-_BYE_TIMEOUT = 2.0
+# Seconds between wakeups of the main thread, which must also handle signals that other threads receive.
+_SIGNAL_POLL_INTERVAL = 0.5
 
 _SDK = "orrery-python/0.1.0"
 
@@ -88,6 +90,13 @@ class Agent:
         insecure: bool = False,
         drain_timeout: float = 30.0,
         gauges: Callable[[], Mapping[str, float]] | None = None,
+        isolate: bool = True,
+        stop_grace: float = 5.0,
+        max_jobs_per_worker: int | None = None,
+        max_worker_memory: int | None = None,
+        max_blocking_calls: int | None = None,
+        capture_logging: bool = True,
+        exit_on_stuck_handler: bool = True,
     ) -> None:
         """Creates an agent. It does not connect until you call run() or serve().
 
@@ -111,11 +120,23 @@ class Agent:
             insecure: Allows the token to be sent over plain HTTP to other machines.
             drain_timeout: Seconds to wait for running handlers at shutdown before
                 cancelling them.
-            gauges: A function that returns up to 64 named numbers to report. It runs on the
-                connection thread before each heartbeat and must return quickly.
+            gauges: A function that returns up to 64 named numbers to report. It runs once per
+                second in a thread of the main process.
+            isolate: Whether run() uses worker processes. If false, handlers run as in serve().
+            stop_grace: Seconds that a handler gets for cleanup before its worker is killed. The
+                cluster's cancel_grace setting or a lost lease can shorten it.
+            max_jobs_per_worker: Replaces a worker process after this many jobs and calls.
+            max_worker_memory: Replaces a worker process whose resident memory exceeds this many
+                bytes after a job or call.
+            max_blocking_calls: The maximum number of concurrent calls to synchronous handlers.
+                Further calls wait. Defaults to `slots`, but at least 4.
+            capture_logging: Whether records of the logging module are copied to the job's log.
+            exit_on_stuck_handler: Whether to end the process, with status 70, if a handler
+                without isolation keeps running after its lease is lost. If false, its job may
+                run twice concurrently.
 
         Raises:
-            ValueError: An address or the token is invalid, the token would be sent
+            ValueError: An address, a limit or the token is invalid, the token would be sent
                 unencrypted, or both ca_file and ssl_context are set.
         """
         configured = _addresses.normalize_all(addresses)
@@ -126,19 +147,27 @@ class Agent:
                 _addresses.check_secure(address)
         host = re.sub(r"[^A-Za-z0-9._:/@-]", "-", socket.gethostname())[:100] or "agent"
         self.id = id or f"{host}-{secrets.token_hex(4)}"
-        self._slots = slots if slots is not None else os.cpu_count() or 1
-        self._hello: dict[str, Any] = {
+        slots = slots if slots is not None else os.cpu_count() or 1
+        _check_limits(
+            slots=slots,
+            max_jobs_per_worker=max_jobs_per_worker,
+            max_worker_memory=max_worker_memory,
+            max_blocking_calls=max_blocking_calls,
+        )
+        if not stop_grace >= 0:
+            raise ValueError(f"stop_grace must be zero or more seconds, not {stop_grace!r}")
+        hello: dict[str, Any] = {
             "protocol": 1,
             "id": self.id,
             "name": name or host,
             "group": group,
             "labels": dict(labels or {}),
             "queues": list(queues),
-            "slots": self._slots,
+            "slots": slots,
             "version": version,
             "sdk": _SDK,
         }
-        self._connect_config = ConnectConfig(
+        connect = ConnectConfig(
             addresses=configured,
             token=partial(_read_token, token, token_file),
             has_token=has_token,
@@ -146,22 +175,23 @@ class Agent:
             namespace=namespace,
             tls=_addresses.TlsConfig(ca_file, ssl_context),
         )
-        self._drain_timeout = drain_timeout
-        self._gauges = gauges
+        self._runtime = RuntimeThread(RuntimeConfig(connect, hello, drain_timeout, gauges))
+        self._pool_config = PoolConfig(
+            stop_grace, max_blocking_calls or max(slots, 4), max_jobs_per_worker, exit_on_stuck_handler
+        )
+        self._isolate, self._capture_logging, self._max_worker_memory = isolate, capture_logging, max_worker_memory
         self._functions: dict[str, Callable[..., Any]] = {}
-        self._middleware: list[Middleware] = []
-        self._executor: Executor | None = None
-        self._drain_steps: list[Callable[[], object]] = (
-            []
-        )  # each call to drain() removes and runs the next of these callbacks
-        self._lock = threading.Lock()
+        self._middleware: list[Callable[..., Any]] = []
+        self._start_hooks: list[Callable[..., Any]] = []
+        self._twin_handler: Callable[..., Any] | None = None
+        self._pid: int | None = None  # the main process, once the agent has started
 
     def handler(self, type: str) -> Callable[[F], F]:
         """Returns a decorator that registers a handler for the jobs and calls of a type.
 
-        An async function receives a Job and runs on the event loop. A regular function
-        receives a BlockingJob and runs in a thread. If the function is a generator, each
-        value that it yields is sent as output, as with Job.send.
+        An async function receives a Job and shares an event loop with other async handlers. A
+        regular function receives a BlockingJob and has a worker process to itself. If the function
+        is a generator, each value that it yields is sent as output, as with Job.send.
 
         The return value becomes the result, which may be up to 1 MiB. None means no result,
         bytes are stored as binary data, and other values are encoded as JSON. An exception
@@ -173,8 +203,7 @@ class Agent:
         """
 
         def register(function: F) -> F:
-            if self._executor is not None:
-                raise RuntimeError("handlers must be registered before the agent starts")
+            self._check_not_started()
             if type in self._functions:
                 raise ValueError(f"job type {type} already has a handler")
             self._functions[type] = function
@@ -182,11 +211,13 @@ class Agent:
 
         return register
 
-    def middleware(self, function: Middleware) -> Middleware:
-        """Registers an async function that wraps every handler.
+    def middleware(self, function: F) -> F:
+        """Registers a function that wraps every handler, and runs in the same process.
 
         Register middleware before the agent starts. The first middleware registered is the
-        outermost.
+        outermost. Async middleware receives a Job, and regular middleware receives a BlockingJob.
+        Both wrap both kinds of handlers, but regular middleware needs a thread for each running
+        async handler.
 
         Example:
             @agent.middleware
@@ -194,42 +225,94 @@ class Agent:
                 with timer(job.type):
                     return await handler(job)
         """
+        self._check_not_started()
         self._middleware.append(function)
         return function
 
-    @property
-    def connected(self) -> bool:
-        """Whether the agent currently has a session with a node."""
-        return self._executor is not None and self._executor.connected
+    def on_worker_start(self, function: F) -> F:
+        """Registers a function that runs in each worker process before its first job.
 
-    def run(self) -> None:
-        """Runs serve() on a new event loop and blocks until the agent stops.
+        The function takes no arguments and may be async. Use it to create what cannot cross a
+        fork, such as connections, threads and CUDA state. If it raises, the worker's attempts fail
+        with the error kind "worker_start_failed". Without isolation, it runs once before the agent
+        connects, and its exception propagates.
+        """
+        self._check_not_started()
+        self._start_hooks.append(function)
+        return function
 
-        Call it once, from the main thread. If it is called from another thread, the agent
-        does not handle signals.
+    def on_desired_state(self, function: F) -> F:
+        """Registers the function that applies the desired state of the agent's twin.
 
-        If a task that a handler awaits raises SystemExit or KeyboardInterrupt, only that
-        attempt fails.
+        The function may be async. It receives the complete desired state as a dict, after every
+        connection and change, and is never called concurrently. It returns the actual state as a
+        dict of up to 32 KiB, which replaces its previous result in the reported state. If it
+        raises, the agent reports the error and retries with a backoff of up to one minute.
+
+        With isolation, the function has its own worker process, so handlers do not see the
+        variables that it sets. They can call job.desired_state().
 
         Raises:
-            RejectedError: A node rejected the agent permanently.
+            RuntimeError: The agent has already started.
+            ValueError: A function is already registered.
         """
-        run_on_new_loop(self.serve())
+        self._check_not_started()
+        if self._twin_handler is not None:
+            raise ValueError("the agent already has an on_desired_state function")
+        self._twin_handler = function
+        return function
+
+    def report(self, fields: dict[str, Any]) -> None:
+        """Updates the twin's reported state, and blocks until the cluster has stored the update.
+
+        `fields` is a merge patch, in which None removes a field. Call this method from a handler,
+        or from any thread of the main process. It keeps waiting while the agent is disconnected
+        or has not started. The first report of a process replaces the stored state.
+
+        Raises:
+            ValueError: The state is not a JSON object of up to 32 KiB, or the cluster rejected it.
+            RuntimeError: The agent has stopped, or the caller is a coroutine.
+        """
+        if current_task() is not None:
+            raise RuntimeError("report() would block the event loop; use await agent.report_async()")
+        patch = encode_state(fields)
+        if backend := self._handler_backend():
+            backend.call("report", patch)
+        else:
+            self._runtime.submit(lambda runtime: runtime.twin.report(patch)).result()
+
+    async def report_async(self, fields: dict[str, Any]) -> None:
+        """The async version of report(). If it is cancelled, the update may still be stored."""
+        patch = encode_state(fields)
+        if backend := self._handler_backend():
+            await backend.call_async("report", patch)
+        else:
+            await asyncio.wrap_future(self._runtime.submit(lambda runtime: runtime.twin.report(patch)))
+
+    @property
+    def connected(self) -> bool:
+        """Whether the agent has a session with a node. It is always false in a worker process."""
+        return self._runtime.connected
 
     def drain(self) -> None:
         """Starts a graceful shutdown and returns immediately.
 
         The agent stops accepting jobs and lets running handlers finish. Calling drain() a
-        second time cancels the handlers without waiting for drain_timeout.
+        second time stops the handlers without waiting for drain_timeout.
 
-        You can call drain() from any thread. It has no effect before the agent has started.
+        You can call drain() from a handler, or from any thread of the main process. If the agent
+        has not started yet, it shuts down as soon as it starts.
         """
-        with self._lock:
-            if self._drain_steps:
-                self._drain_steps.pop(0)()
+        if self._pid != os.getpid() and (backend := self._handler_backend()):
+            backend.notify("drain")
+        else:
+            self._runtime.drain()
 
-    async def serve(self, *, signals: bool = True) -> None:
-        """Connects to the cluster and runs jobs until the agent is stopped.
+    def run(self) -> None:
+        """Connects to the cluster, runs handlers in worker processes, and blocks until the agent stops.
+
+        Call it once, from the main thread, before you start other threads. Each worker is a fork
+        of the process as it is at this call. Windows has no fork, so handlers run as in serve().
 
         If the agent loses its connection, it keeps trying to reconnect. The agent stops in
         these cases:
@@ -239,8 +322,43 @@ class Agent:
 
         To stop, the agent first hands its queued jobs back to the cluster. It then waits
         until the running handlers have returned and their results are acknowledged. Finally,
-        it disconnects. Handlers that are still running after drain_timeout are cancelled and
-        get 10 more seconds to return.
+        it disconnects. Handlers that are still running after drain_timeout are asked to stop, and
+        are killed after stop_grace.
+
+        Raises:
+            RejectedError: A node rejected the agent permanently.
+            RuntimeError: The agent has already been started, or its supervisor process has died.
+        """
+        if current_task() is not None:
+            raise RuntimeError("run() would block the event loop; use await agent.serve()")
+        if self._isolate and hasattr(os, "fork"):
+            return self._run_isolated(self._finish_setup())
+        if self._isolate:
+            log.warning("this platform cannot fork, so handlers run without isolation; pass isolate=False to confirm")
+        run_on_new_loop(self.serve())
+
+    def _run_isolated(self, config: WorkerConfig) -> None:
+        supervisor = Supervisor(lambda sock, status: ProcessWorker(sock, status, config).run())
+        with handle_shutdown(self._runtime.drain), contextlib.closing(supervisor):
+            if threads := [thread.name for thread in threading.enumerate() if thread is not threading.current_thread()]:
+                log.warning(
+                    "workers do not inherit the threads %s; start any that they need in on_worker_start", threads
+                )
+            self._start_runtime(supervisor, config)
+            try:
+                while not self._runtime.done.done():
+                    concurrent.futures.wait([self._runtime.done], _SIGNAL_POLL_INTERVAL)
+            finally:
+                self._runtime.drain(immediately=True)
+                concurrent.futures.wait([self._runtime.done])
+        self._raise_runtime_error()
+
+    async def serve(self, *, signals: bool = True) -> None:
+        """Like run(), but runs handlers in this process, without isolation.
+
+        Async handlers run on the current event loop, and synchronous handlers run in threads. A
+        handler that ignores a request to stop keeps its slot and its job, and serve() does not
+        return before it does. Cancelling serve() asks the handlers to stop and waits for them.
 
         If a task that a handler starts raises SystemExit or KeyboardInterrupt, asyncio stops
         your event loop. Catch these exceptions inside the task, or use run().
@@ -252,132 +370,56 @@ class Agent:
             RejectedError: A node rejected the agent permanently.
             RuntimeError: The agent has already been started.
         """
-        if self._executor is not None:
-            raise RuntimeError("the agent has already been started; create a new Agent to run again")
-        loop = asyncio.get_running_loop()
-        connection, runner, threads = ConnectionThread(self._connect_config), HandlerRunner(loop), DaemonThreadPool()
-        handlers = {
-            type: self._apply_middleware(as_handler(function, threads)) for type, function in self._functions.items()
-        }
-        self._executor = e = Executor(handlers, self._slots, runner, connection.wake_writer, connection.wake_ticks)
-        calls = CallRegistry(e, handlers, runner)
-        heartbeats = Heartbeats(e, self._gauges)
-        drain_requested, stop_requested = asyncio.Event(), asyncio.Event()
-        self._drain_steps = [
-            lambda: loop.call_soon_threadsafe(drain_requested.set),
-            lambda: loop.call_soon_threadsafe(stop_requested.set),
-        ]
+        config = self._finish_setup()
+        worker = InProcessWorker(config)
+        async with worker.serving():
+            with handle_shutdown(self._runtime.drain) if signals else contextlib.nullcontext():
+                self._start_runtime(worker.peer, config)
+                done = asyncio.gather(asyncio.wrap_future(self._runtime.done), return_exceptions=True)
+                try:
+                    while not done.done():
+                        await asyncio.wait([done], timeout=_SIGNAL_POLL_INTERVAL)
+                except asyncio.CancelledError:
+                    self._runtime.drain(immediately=True)
+                    await done
+                    raise
+        self._raise_runtime_error()
 
-        def on_drain(reason: str) -> None:
-            log.info("draining at the node's request: %s", reason)
-            loop.call_soon_threadsafe(drain_requested.set)
+    def _check_not_started(self) -> None:
+        if self._pid is not None:
+            raise RuntimeError("the agent has already been started; create a new Agent")
 
-        connection.start(e, calls, heartbeats, lambda: self._build_hello(handlers), on_drain)
-        connection_done = asyncio.ensure_future(asyncio.wrap_future(connection.done))
-        handled = self._handle_signals(loop) if signals else []
+    def _finish_setup(self) -> WorkerConfig:
+        self._check_not_started()
+        self._pid = os.getpid()
+        handlers = {type: build_handler(function, self._middleware) for type, function in self._functions.items()}
+        if self._twin_handler is not None:
+            handlers[TWIN_TYPE] = build_twin_handler(self._twin_handler)
+        return WorkerConfig(handlers, self._start_hooks, self._capture_logging, self._max_worker_memory)
+
+    def _start_runtime(self, workers: Supervisor | socket.socket, config: WorkerConfig) -> None:
+        is_async = {type: handler.is_async for type, handler in config.handlers.items()}
+        self._runtime.start(lambda: Pool(workers, is_async, self._pool_config))
+
+    def _raise_runtime_error(self) -> None:
         try:
-            await _wait_first(connection_done, drain_requested.wait())
-            if not connection_done.done():
-                log.info("draining")
-                e.drain("the agent is stopping")
-                await _wait_first(
-                    connection_done, stop_requested.wait(), self._wait_idle(e, calls), timeout=self._drain_timeout
-                )
-        finally:
-            for signum in handled:
-                loop.remove_signal_handler(signum)
-            await self._shutdown(connection, e, calls, heartbeats, graceful=not connection_done.done())
-            threads.abandoned = True
-            await asyncio.wait([connection_done])
-            log.flush()
-        try:
-            connection_done.result()
+            self._runtime.done.result()
         except FatalError as exc:
             raise RejectedError(exc.code, str(exc)) from None
 
-    @staticmethod
-    async def _wait_idle(e: Executor, calls: CallRegistry) -> None:
-        """Waits until the agent, which is shutting down, has finished all its jobs and calls."""
-        await e.wait_until(lambda: not e.attempts)
-        await calls.wait_idle()
-
-    async def _shutdown(
-        self, connection: ConnectionThread, e: Executor, calls: CallRegistry, heartbeats: Heartbeats, graceful: bool
-    ) -> None:
-        """Cancels all handlers, waits briefly for them to return, and disconnects.
-
-        If `graceful` is true, the agent sends a bye message before disconnecting.
-        """
-        e.drain("the agent is stopping")
-        e.cancel_all()
-        with e.lock:
-            calls.cancel_all()
-        await _wait_first(e.wait_until(lambda: not e.running), timeout=_HANDLER_STOP_TIMEOUT)
-        if e.running:
-            log.warning("abandoning %d handlers that did not stop in time", e.running)
-        if graceful:
-            # Deliver the results of handlers that just finished, and then send a final heartbeat.
-            # That heartbeat omits the stopped attempts, which lets the leader reassign their jobs.
-            await _wait_first(e.wait_until(lambda: e.results_delivered), timeout=_BYE_TIMEOUT)
-            heartbeats.send()
-            connection.bye_sent = True
-            with e.lock:
-                e.send_queue.send("bye", reason="the agent is stopping")
-            await _wait_first(e.wait_until(lambda: e.send_queue.flushed), timeout=_BYE_TIMEOUT)
-        connection.stop()
-
-    def _apply_middleware(self, handler: Handler) -> Handler:
-        for middleware in reversed(self._middleware):
-            handler = partial(_call_middleware, middleware, handler)
-        return handler
-
-    def _build_hello(self, handlers: Mapping[str, Handler]) -> dict[str, Any]:
-        """Builds the hello message, including the attempts that the agent currently holds."""
-        e = self._executor
-        assert e is not None
-        with e.lock:
-            return {
-                **self._hello,
-                "cluster": e.cluster_id,
-                **e.attempt_lists(),
-                "capabilities": [{"type": type} for type in sorted(handlers)],
-                "draining": e.draining,
-            }
-
-    def _handle_signals(self, loop: asyncio.AbstractEventLoop) -> list[signal.Signals]:
-        """Installs handlers for SIGTERM and SIGINT.
-
-        The first signal drains the agent. The second signal cancels the running jobs.
-        """
-        if threading.current_thread() is not threading.main_thread():
-            return []
-        handled = []
-        for signum in (signal.SIGTERM, signal.SIGINT):
-            try:
-                loop.add_signal_handler(signum, self.drain)
-                handled.append(signum)
-            except NotImplementedError:  # Windows: Ctrl-C cancels serve() instead, without draining
-                pass
-        return handled
+    def _handler_backend(self) -> Backend | None:
+        """Returns the current handler's route to the runtime, or None if the runtime is in this process."""
+        if (job := current_job()) is not None:
+            return job._backend
+        if self._pid not in (None, os.getpid()):
+            raise RuntimeError("in a worker process, this method can be called only from a handler")
+        return None
 
 
-async def _call_middleware(middleware: Middleware, handler: Handler, job: Job) -> Any:
-    return await middleware(job, handler)
-
-
-async def _wait_first(*awaitables: Awaitable[Any], timeout: float | None = None) -> None:
-    """Waits until one of the awaitables finishes or the timeout expires.
-
-    Before returning, it cancels the arguments that are coroutines. Arguments that are tasks
-    or futures keep running.
-    """
-    tasks = [asyncio.ensure_future(awaitable) for awaitable in awaitables]
-    try:
-        await asyncio.wait(tasks, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for task, original in zip(tasks, awaitables):
-            if task is not original:
-                task.cancel()
+def _check_limits(**limits: int | None) -> None:
+    for name, value in limits.items():
+        if value is not None and (not isinstance(value, int) or value < 1):
+            raise ValueError(f"{name} must be a positive integer, not {value!r}")
 
 
 def _read_token(token: str, file: str | os.PathLike[str] | None) -> str:

@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-import concurrent.futures
 import contextvars
+import inspect
 import logging
-import threading
-from collections.abc import AsyncIterator, Awaitable, Coroutine, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
-from typing import Any, Protocol, TypeVar
+from datetime import datetime, timedelta, timezone
+from typing import Any, ParamSpec, TypeVar, cast, overload
 
 from . import _text
-from .outcomes import Stopped, StopReason
+from ._agent.chunks import EncodedChunk
+from ._agent.log_buffer import MAX_PROGRESS_BYTES
+from ._agent.worker.backend import Backend
+from ._agent.worker.offline import OfflineBackend
+from ._agent.worker.steps import Steps, describe_failure
+from .outcomes import Failure, StepError, StopReason, to_seconds
 
+P = ParamSpec("P")
 T = TypeVar("T")
 
 # The maximum size of a checkpoint, in bytes.
@@ -22,37 +27,17 @@ MAX_CHECKPOINT = 256 << 10
 
 _LOG_LEVELS = {level: level for level in ("debug", "info", "warn", "error", "stdout", "stderr")}
 
-
-class HandlerSink(Protocol):
-    """Receives a handler's logs, progress, checkpoints and output. There is one implementation
-    for job attempts and one for calls.
-    """
-
-    @property
-    def stop_cause(self) -> StopReason | None: ...
-
-    def write_log(self, level: str, text: str) -> None: ...
-
-    def report_progress(self, progress: dict[str, Any]) -> None: ...
-
-    @property
-    def log_full(self) -> bool: ...
-
-    async def wait_for_log_space(self) -> None: ...
-
-    async def save_checkpoint(self, data: bytes) -> None: ...
-
-    async def send(self, part: Any) -> None: ...
-
-    async def read_input(self) -> list[Any]: ...
+_LINES_PER_MESSAGE = 256
+# A handler checks for log buffer space after about this many bytes, including each line's overhead.
+_DRAIN_BYTES, _LINE_OVERHEAD = 32 << 10, 64
 
 
 @dataclass(eq=False)
 class Attempt:
     """The base class of Job and BlockingJob. It describes one attempt of a job, or a call.
 
-    To unit test a handler, create a Job or BlockingJob directly. An object created this way
-    discards logs, progress, checkpoints and output.
+    To unit test a handler, create a Job or BlockingJob directly. Its methods work without a
+    node, and its sleeps end immediately. To inspect logs or supply signals, use orrery.testing.
     """
 
     type: str
@@ -90,12 +75,13 @@ class Attempt:
     # True if the handler is serving a call instead of a job. Calls are not stored.
     is_call: bool = False
 
-    _sink: HandlerSink | None = field(default=None, repr=False)
+    _backend: Backend = field(default_factory=OfflineBackend, repr=False)
+    _undrained_bytes = 0
 
     @property
     def stopping(self) -> StopReason | None:
         """The reason why the handler was asked to stop, or None."""
-        return self._sink.stop_cause if self._sink else None
+        return self._backend.stop_cause
 
     def log(self, text: str, level: str = "info") -> None:
         """Writes text to the job's log.
@@ -109,8 +95,10 @@ class Attempt:
             level: "debug", "info", "warn" or "error", or "stdout" or "stderr" for the
                 output of a subprocess. Any other level becomes "info".
         """
-        if self._sink:
-            self._sink.write_log(_LOG_LEVELS.get(level, "info"), text)
+        lines = [str.__str__(line) for line in _text.split_lines(text)]
+        self._undrained_bytes += len(text) + _LINE_OVERHEAD * len(lines)
+        for start in range(0, len(lines), _LINES_PER_MESSAGE):
+            self._backend.notify("write_log", _LOG_LEVELS.get(level, "info"), lines[start : start + _LINES_PER_MESSAGE])
 
     def progress(self, percent: float, message: str = "") -> None:
         """Reports progress as a percentage from 0 to 100.
@@ -118,29 +106,64 @@ class Attempt:
         The optional message may be up to 1 KiB. You can call this method often. For a job,
         the agent sends only the latest value, at most about ten times per second.
         """
-        if self._sink:
-            percent = float(min(max(percent, 0), 100)) if percent == percent else 0
-            self._sink.report_progress({"percent": percent, "message": message})
+        self._report_progress(message, percent=float(min(max(percent, 0), 100)) if percent == percent else 0)
 
     def progress_step(self, number: int, of: int, message: str = "") -> None:
         """Reports progress as a step count. For example, progress_step(3, of=10) means step 3 of
         10.
         """
-        if self._sink:
-            number, of = (int(min(max(0, n), _text.MAX_INTEGER)) for n in (number, of))
-            percent = min(number / of * 100, 100) if of else 0
-            self._sink.report_progress({"percent": percent, "step": number, "steps": of, "message": message})
+        number, of = (int(min(max(0, n), _text.MAX_INTEGER)) for n in (number, of))
+        self._report_progress(message, percent=min(number / of * 100, 100) if of else 0, step=number, steps=of)
+
+    def _report_progress(self, message: str, **numbers: float) -> None:
+        self._backend.notify("report_progress", {**numbers, "message": _text.truncate(message, MAX_PROGRESS_BYTES)})
+
+    # Job and BlockingJob share the remaining methods. In a BlockingJob, they never suspend.
+
+    async def _call(self, method: str, *args: Any) -> Any:
+        return self._backend.call(method, *args)
+
+    async def _drain(self) -> None:
+        if self._undrained_bytes >= _DRAIN_BYTES:
+            self._undrained_bytes = 0
+            await self._call("wait_for_log_space")
 
     async def _save_checkpoint(self, data: bytes) -> None:
         size = memoryview(data).nbytes  # len() counts the items of an array, not its bytes
         if size > MAX_CHECKPOINT:
             raise ValueError(f"the checkpoint is {size} bytes; the limit is {MAX_CHECKPOINT}")
-        if self._sink:
-            await self._sink.save_checkpoint(bytes(memoryview(data)))
+        await self._call("save_checkpoint", bytes(memoryview(data)))
 
     async def _send(self, part: Any) -> None:
-        if self._sink:
-            await self._sink.send(part)
+        await self._call("send", EncodedChunk.encode(part))
+
+    @property
+    def _steps(self) -> Steps:
+        state = vars(self._backend)  # setdefault is atomic, unlike functools.cached_property
+        return cast(Steps, state.get("_steps") or state.setdefault("_steps", Steps(self._backend)))
+
+    async def _step(self, name: str, function: Callable[[], Any], records_failure: bool) -> Any:
+        async def call() -> Any:
+            value = function()
+            return await value if isinstance(self, Job) and inspect.isawaitable(value) else value
+
+        if not self.is_call:
+            return await self._steps.run(self._call, name, call, records_failure)
+        try:
+            return await call()
+        except Exception as exc:
+            if records_failure:
+                raise StepError(name, describe_failure(exc)) from exc
+            raise
+
+    async def _durable_sleep(self, name: str, duration: float | timedelta) -> None:
+        seconds = float(to_seconds(duration) or 0)
+        await (self._call("sleep", seconds) if self.is_call else self._steps.sleep(self._call, name, seconds))
+
+    async def _wait_for(self, name: str, signal: str, timeout: float | timedelta | None) -> Any:
+        if self.is_call:
+            raise Failure("a call cannot wait for a signal; submit a job instead", permanent=True)
+        return await self._steps.wait_for(self._call, name, signal, to_seconds(timeout))
 
 
 class Job(Attempt):
@@ -155,7 +178,7 @@ class Job(Attempt):
         """Waits until the log buffer has space. Call it in loops that log heavily, to avoid
         dropping lines.
         """
-        await self._perform(self._sink.wait_for_log_space() if self._sink else asyncio.sleep(0))
+        await self._perform(self._drain())
 
     async def checkpoint(self, data: bytes) -> None:
         """Saves data for the job's next attempt, and waits until the cluster has stored it.
@@ -195,17 +218,91 @@ class Job(Attempt):
 
         Iterate over the input only once. A job has no input, so nothing is yielded for a job.
         """
-        while self._sink and (parts := await self._perform(self._sink.read_input())):
+        while parts := await self._perform(self._call("read_input")):
             for part in parts:
                 yield part
                 await self._yield_to_loop()
+
+    @overload
+    async def step(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+
+    @overload
+    async def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+
+    async def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Calls function(*args, **kwargs) as a durable step, and returns once its result is recorded.
+
+        Later attempts get the recorded result without calling the function. If the function
+        raises, or the agent crashes first, nothing is recorded, so make the function idempotent.
+        In a call, the function runs and nothing is recorded.
+
+        Args:
+            name: 1 to 200 bytes, unique among the job's steps, sleeps and waits.
+            function: A function that runs on the event loop and may be async. It must return a
+                JSON value. Every attempt gets the decoded copy, so a tuple becomes a list. The
+                results of a job's steps may total 256 KiB.
+
+        Raises:
+            Failure: The name or result is invalid, or the step is nested in another step. The job
+                fails permanently, even if you catch the exception.
+        """
+        return await self._step(name, lambda: function(*args, **kwargs), records_failure=False)
+
+    @overload
+    async def try_step(
+        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
+
+    @overload
+    async def try_step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+
+    async def try_step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Like step(), but also records a failure. Use it if the handler continues with a fallback.
+
+        Put any timeout inside the function. If you cancel the step from outside, the attempt
+        fails, unless another step's StepError caused the cancellation.
+
+        Raises:
+            StepError: The function raised an exception other than Snooze, in this attempt or an
+                earlier one.
+        """
+        return await self._step(name, lambda: function(*args, **kwargs), records_failure=True)
+
+    async def durable_sleep(self, name: str, duration: float | timedelta) -> None:
+        """Waits for a duration, in seconds or as a timedelta, which can be years.
+
+        The cluster records the wake-up time under `name`, which follows the rules of step(). If
+        more than a second remains, the job is suspended: the handler is cancelled, and a later
+        attempt runs it again from the beginning. In a call, this is an ordinary sleep.
+        """
+        await self._durable_sleep(name, duration)
+
+    async def wait_for(self, name: str, signal: str, timeout: float | timedelta | None = None) -> Any:
+        """Consumes the oldest signal named `signal` and returns its JSON payload.
+
+        The cluster records the payload under `name`, which follows the rules of step(). Until a
+        signal arrives, the job is suspended as in durable_sleep().
+
+        Raises:
+            NoSignal: The job was promoted, or `timeout` (seconds or a timedelta) has passed since
+                an attempt first reached this wait.
+            Failure: The handler is serving a call, or a name is invalid.
+        """
+        return await self._wait_for(name, signal, timeout)
+
+    async def desired_state(self) -> dict[str, Any] | None:
+        """Returns the twin's last known desired state, or None. It requires Agent.on_desired_state."""
+        return cast("dict[str, Any] | None", await self._perform(self._call("desired_state")))
+
+    async def _call(self, method: str, *args: Any) -> Any:
+        return await self._backend.call_async(method, *args)
 
     async def _perform(self, operation: Awaitable[T]) -> T:
         """Awaits an operation, yields to the event loop, and raises CancelledError if the handler
         must stop.
 
-        Everything that a handler can await must use this method. An operation may finish without
-        suspending, for example while the agent is disconnected. A loop of such operations would
+        An operation may finish without suspending, for example if its argument is invalid.
+        A loop of such operations would
         block all other handlers, and could not be cancelled.
         """
         try:
@@ -223,106 +320,94 @@ class Job(Attempt):
 
 
 class BlockingJob(Attempt):
-    """The argument of a synchronous handler, which runs in a worker thread.
+    """The argument of a synchronous handler. Its methods are thread-safe.
 
-    Python cannot interrupt a thread, so a long-running handler should call check() or sleep()
-    regularly. When the handler must stop, these methods raise Stopped. Other methods that
-    block, such as checkpoint() and send(), also raise Stopped.
+    When the handler must stop, check() and the methods that block raise Stopped. In a worker
+    process, any other code is also interrupted with Stopped, once. Without isolation, the handler
+    runs in a thread, which Python cannot interrupt, so call check() or sleep() regularly.
     """
-
-    _loop: asyncio.AbstractEventLoop | None = None
-    _stopped: threading.Event
-    _pending_calls: set[concurrent.futures.Future[Any]]  # one for each thread that is blocked
-
-    def __post_init__(self) -> None:
-        self._stopped = threading.Event()
-        self._pending_calls = set()
-
-    @classmethod
-    def from_job(cls, job: Job) -> BlockingJob:
-        blocking = cls.__new__(cls)
-        blocking.__dict__.update(job.__dict__)
-        blocking.__post_init__()
-        blocking._loop = asyncio.get_running_loop()
-        return blocking
-
-    def stop(self) -> None:
-        """Asks the handler to stop.
-
-        If the handler is waiting in a blocking method, that method raises Stopped. Otherwise,
-        Stopped is raised when the handler next calls check() or a blocking method.
-        """
-        self._stopped.set()
-        for future in self._pending_calls.copy():
-            future.cancel()
 
     def check(self) -> None:
         """Raises Stopped if the handler has been asked to stop."""
-        if self._stopped.is_set():
-            raise Stopped(self.stopping or StopReason.SHUTDOWN)
+        self._backend.check()
 
     def sleep(self, seconds: float) -> None:
-        """Sleeps for the given time. Raises Stopped as soon as the handler is asked to stop."""
-        self._stopped.wait(seconds)
-        self.check()
+        """Sleeps in this attempt. Raises Stopped as soon as the handler is asked to stop."""
+        self._backend.call("sleep", max(0.0, float(seconds)))
 
     def log(self, text: str, level: str = "info") -> None:
         """Writes text to the job's log like Attempt.log, but blocks while the log buffer is full."""
         super().log(text, level)
-        if self._sink and self._sink.log_full:
-            self._run_on_loop(self._sink.wait_for_log_space())
+        if self.stopping is None:
+            _complete(self._drain())
 
     def checkpoint(self, data: bytes) -> None:
         """Saves data for the job's next attempt. This is the blocking version of Job.checkpoint."""
-        self._run_on_loop(self._save_checkpoint(data))
+        _complete(self._save_checkpoint(data))
 
     def send(self, part: Any) -> None:
         """Streams one chunk of output. This is the blocking version of Job.send."""
-        self._run_on_loop(self._send(part))
+        _complete(self._send(part))
 
     def input(self) -> Iterator[Any]:
         """Yields the caller's input. This is the blocking version of Job.input."""
-        while self._sink and (parts := self._run_on_loop(self._sink.read_input())):
+        while parts := self._backend.call("read_input"):
             yield from parts
 
-    def _run_on_loop(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        """Runs a coroutine on the application's event loop and blocks until it finishes."""
-        if self._loop is None:  # the job was created directly, as in a unit test
-            return asyncio.run(coroutine)
-        future = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
-        self._pending_calls.add(future)
-        try:
-            if self._stopped.is_set():
-                future.cancel()
-            return future.result()
-        except concurrent.futures.CancelledError:
-            raise Stopped(self.stopping or StopReason.SHUTDOWN) from None
-        finally:
-            self._pending_calls.discard(future)
+    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Runs a durable step. This is the blocking version of Job.step."""
+        return cast(T, _complete(self._step(name, lambda: function(*args, **kwargs), records_failure=False)))
+
+    def try_step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Runs a durable step and also records a failure. This is the blocking version of Job.try_step."""
+        return cast(T, _complete(self._step(name, lambda: function(*args, **kwargs), records_failure=True)))
+
+    def durable_sleep(self, name: str, duration: float | timedelta) -> None:
+        """Sleeps like Job.durable_sleep. It raises Stopped when the job is suspended."""
+        _complete(self._durable_sleep(name, duration))
+
+    def wait_for(self, name: str, signal: str, timeout: float | timedelta | None = None) -> Any:
+        """Waits for a signal like Job.wait_for. It raises Stopped when the job is suspended."""
+        return _complete(self._wait_for(name, signal, timeout))
+
+    def desired_state(self) -> dict[str, Any] | None:
+        """Returns the twin's desired state. This is the blocking version of Job.desired_state."""
+        return cast("dict[str, Any] | None", self._backend.call("desired_state"))
+
+
+def _complete(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine that never suspends."""
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        return cast(T, stop.value)
+    raise AssertionError("an operation of a BlockingJob was suspended")
 
 
 _current_job: contextvars.ContextVar[Attempt | None] = contextvars.ContextVar("orrery_job", default=None)
 
 
 def current_job() -> Attempt | None:
-    """Returns the job of the current handler, or None if called outside a handler."""
+    """Returns the Job or BlockingJob of the current handler, or None if called outside a handler."""
     return _current_job.get()
 
 
 class LogHandler(logging.Handler):
     """A logging handler that writes records to the log of the current job.
 
-    It ignores the SDK's own records. It also ignores records that are logged outside a job
-    handler.
+    An agent adds one to the root logger by default. Add your own to set a format, or to capture a
+    logger that does not propagate. Each record is written only once. The SDK's own records, and
+    those that are logged outside a handler, are ignored.
 
     Example:
-        logging.getLogger().addHandler(orrery.LogHandler())
+        logging.getLogger("audit").addHandler(orrery.LogHandler())
     """
 
     def emit(self, record: logging.LogRecord) -> None:
         job = _current_job.get()
-        if job is None or record.name.startswith("orrery."):
+        if job is None or record.name.startswith("orrery.") or hasattr(record, "_orrery_logged"):
             return
+        record._orrery_logged = True
         level = (
             "debug"
             if record.levelno < 20

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import enum
+from collections.abc import Mapping
 from datetime import timedelta
+from typing import Any
 
 
 class StopReason(enum.Enum):
@@ -15,7 +17,9 @@ class StopReason(enum.Enum):
     # the job may already be running.
     LEASE_LOST = "the agent lost contact with the cluster for longer than its lease"
     DROPPED = "the job no longer belongs to this agent"
-    SHUTDOWN = "the agent is stopping"
+    SHUTDOWN = "the agent is stopping"  # or is replacing the handler's worker process
+    SUSPENDED = "the job is suspended until a sleep or wait ends"
+    STEP_FAILED = "a durable step was invalid or could not be recorded"
 
 
 class Stopped(BaseException):
@@ -66,6 +70,34 @@ class Failure(Exception):
         self.retry_after = to_seconds(retry_after)
         self.exit_code = exit_code
         self.http_status = http_status
+
+
+class StepError(Failure):
+    """The recorded failure of try_step. It is the same in every attempt.
+
+    If it propagates out of the handler, the job fails permanently, because a retry would get the
+    same failure.
+
+    Attributes:
+        step: The name of the step.
+        message: The message of the original exception.
+        kind: The class name of the original exception, or its kind if it was a Failure.
+    """
+
+    def __init__(self, step: str, error: Mapping[str, Any]) -> None:
+        self.step = step
+        self.message: str = error.get("message", "")
+        super().__init__(
+            f"step {step!r} failed: {self.message}",
+            kind=error.get("kind", "error"),
+            permanent=True,
+            exit_code=error.get("exit_code"),
+            http_status=error.get("http_status"),
+        )
+
+
+class NoSignal(Exception):
+    """Raised by wait_for if its timeout expires, or if someone promotes the suspended job."""
 
 
 class Snooze(Exception):

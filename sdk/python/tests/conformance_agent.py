@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import os
+import time
 from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
@@ -15,6 +17,7 @@ agent = orrery.Agent(
     os.environ["ORRERY_ADDR"],
     id=os.environ["ORRERY_AGENT_ID"],
     slots=int(os.environ.get("ORRERY_AGENT_SLOTS", "1")),
+    isolate=os.environ.get("ORRERY_TEST_ISOLATE") != "0",
 )
 
 
@@ -71,6 +74,62 @@ async def send(job: orrery.Job) -> None:
 @agent.handler("conformance.sum")
 async def add(job: orrery.Job) -> Any:
     return sum([n async for n in job.input()])
+
+
+@agent.handler("conformance.block")
+def block(job: orrery.BlockingJob) -> None:
+    while not os.path.exists(job.payload["until"]):
+        with contextlib.suppress(orrery.Stopped):
+            with open(job.payload["activity"], "ab") as activity:
+                activity.write(b".")
+            time.sleep(0.02)
+
+
+@agent.handler("conformance.steps")
+async def steps(job: orrery.Job) -> list[Any]:
+    return [await run_step(job, step) for step in job.payload["steps"]]
+
+
+async def run_step(job: orrery.Job, step: dict[str, Any]) -> Any:
+    def fail() -> None:
+        raise orrery.Failure(step["fail"])
+
+    name, seconds = step["name"], step.get("ms", 0) / 1000
+    try:
+        if "signal" in step:
+            return await job.wait_for(name, step["signal"], seconds or None)
+        if "ms" in step:
+            return await job.durable_sleep(name, seconds)
+        if "fail" in step:
+            return await job.try_step(name, fail)
+        return await job.step(name, lambda: step.get("value"))
+    except orrery.NoSignal:
+        return "no signal"
+    except orrery.StepError:
+        return "failed"
+
+
+@agent.handler("conformance.middleware")
+def wrapped(job: orrery.BlockingJob) -> str:
+    return "handler"
+
+
+def add_middleware(name: str) -> None:
+    @agent.middleware
+    async def wrap(job: orrery.Job, handler: Callable[[orrery.Job], Any]) -> Any:
+        result = await handler(job)
+        return f"{name}({result})" if job.type == "conformance.middleware" else result
+
+
+add_middleware("outer")
+add_middleware("inner")
+
+
+@agent.on_desired_state
+def apply(desired: dict[str, Any]) -> dict[str, Any]:
+    if "fail" in desired:
+        raise ValueError(desired["fail"])
+    return desired
 
 
 class Trap(dict[str, int]):

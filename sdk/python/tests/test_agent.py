@@ -7,7 +7,6 @@ import logging
 import threading
 import time
 import unittest
-import unittest.mock
 from typing import Any
 
 import orrery
@@ -190,6 +189,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
 
     async def test_logs_are_complete_before_result(self) -> None:
         count = 20_000
+        asyncio.get_running_loop().set_debug(False)  # debug mode records a stack trace for each line
 
         @self.agent.handler("talk")
         async def talk(job: orrery.Job) -> None:
@@ -305,24 +305,6 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         self.assertLess(sent, 5000, "the handler kept sending although the caller stopped reading")
         await parts.aclose()
         await asyncio.wait_for(ended.wait(), TIMEOUT)
-
-    async def test_shutdown_abandons_stuck_handler(self) -> None:
-        started = threading.Event()
-        agent = orrery.Agent(self.cluster.addresses, id="left", queues=[self.queue], drain_timeout=0.1)
-
-        @agent.handler("stuck")
-        def stuck(_: orrery.BlockingJob) -> None:
-            started.set()
-            threading.Event().wait()
-
-        with unittest.mock.patch("orrery.agent._HANDLER_STOP_TIMEOUT", 0.1):
-            program = threading.Thread(target=agent.run, daemon=True)
-            program.start()
-            await self.submit("stuck")
-            await asyncio.to_thread(started.wait, TIMEOUT)
-            agent.drain()
-            await asyncio.to_thread(program.join, TIMEOUT)
-        self.assertFalse(program.is_alive(), "agent.run did not return")
 
     async def test_invalid_hello_raises_rejected_error(self) -> None:
         @self.agent.handler("a type with spaces")

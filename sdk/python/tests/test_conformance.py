@@ -19,10 +19,10 @@ _UNSUPPORTED_CASES = {
 
 
 class ConformanceTest(unittest.TestCase):
-    def check(self, program: str, *cases: str) -> None:
+    def check(self, program: str, *cases: str, **env: str) -> None:
         command = [binary(), "agent", "conformance", "--json", "--verbose", *(f"--case={case}" for case in cases)]
         command += ["--", sys.executable, str(SDK / "tests" / program)]
-        environment = {**os.environ, "PYTHONPATH": f"{SDK}:{SDK / 'tests'}"}
+        environment = {**os.environ, **env, "PYTHONPATH": f"{SDK}:{SDK / 'tests'}"}
         process = subprocess.run(command, env=environment, capture_output=True, text=True)
         results = [json.loads(line) for line in process.stdout.splitlines()]
         for result in results:
@@ -33,6 +33,9 @@ class ConformanceTest(unittest.TestCase):
 
     def test_sdk_conforms_to_protocol(self) -> None:
         self.check("conformance_agent.py")
+
+    def test_sdk_conforms_to_protocol_without_isolation(self) -> None:
+        self.check("conformance_agent.py", ORRERY_TEST_ISOLATE="0")
 
     def test_example_agent_conforms_to_protocol(self) -> None:
         listed = subprocess.run([binary(), "agent", "conformance", "--list", "--json"], capture_output=True, text=True)

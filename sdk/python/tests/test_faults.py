@@ -92,15 +92,11 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
         await self.until(lambda entries: any(e.event == "work" for e in entries))
         first.signal(signal.SIGSTOP)
         self.agent("successor")
-        # Wait until the job has moved to the second agent. Then resume the first agent, which was
-        # suspended in the middle of its handler.
         await self.until(lambda entries: any(e.agent == "successor" and e.event == "work" for e in entries))
         first.signal(signal.SIGCONT)
-        entries = await self.until(lambda entries: any(e.agent == "stopped" and e.event == "end" for e in entries))
-        worked = sum(e.agent == "stopped" and e.event == "work" for e in entries)
-        self.assertLess(worked, 4 * 20, "the handler kept running after its lease expired")
         ended = await self.client.wait(job.id)
         self.assertEqual((ended.state, ended.result), ("completed", "successor"))
+        self.assert_no_concurrent_attempts(job.id)
 
     async def test_job_survives_node_failure(self) -> None:
         # Give the agent only the first node's address. The agent learns the other nodes' addresses

@@ -12,15 +12,10 @@ from unittest import mock
 
 from orrery import _text
 from orrery._addresses import NodeList, is_trusted
-from orrery._agent.calls import CallRegistry
-from orrery._agent.clock import now
-from orrery._agent.executor import Executor
 from orrery._agent.lease import Lease, LeaseTerms
 from orrery._agent.log_buffer import LogUsage, LogBuffer
-from orrery._agent.runner import HandlerRunner
 from orrery.agent import _read_token
 from orrery.client import AsyncClient
-from orrery.job import Job
 
 
 class TokenFileTest(unittest.TestCase):
@@ -125,78 +120,3 @@ class AddressTest(unittest.TestCase):
             nodes.update(["b", "c"])
             self.assertEqual({nodes.next(), nodes.next()}, {"b", "c"})
             self.assertEqual(nodes.next(), current)
-
-
-class OutboxTest(unittest.IsolatedAsyncioTestCase):
-    async def test_full_outbox_blocks_new_attempts(self) -> None:
-        async def large(job: Job) -> Any:
-            return b"x" * 1_000_000  # 1.3 MB once encoded as base64
-
-        runner = HandlerRunner(asyncio.get_running_loop())
-        executor = Executor({"large": large}, 4, runner, lambda: None, lambda: None)
-        executor.lease.renew(LeaseTerms(1000, 1, 100), now())
-        with executor.lock:
-            for job in range(1, 101):
-                executor.handle_dispatch({"job": job, "fence": 1, "type": "large"})
-        await executor.wait_until(lambda: executor.attempts.outbox_full and not executor.running)
-        lists = executor.attempt_lists()
-        self.assertGreater(len(lists["outbox"]), 40)
-        self.assertGreater(len(lists["held"]), 40)
-        for ref in lists["outbox"]:  # acknowledge every result
-            with executor.lock:
-                executor.handle_result_ack({**ref, "accepted": True})
-        await executor.wait_until(lambda: not executor.queue and not executor.running)
-        self.assertEqual(len(executor.attempt_lists()["outbox"]), len(lists["held"]))
-
-
-class StoppedHandlerTest(unittest.IsolatedAsyncioTestCase):
-    """A handler that catches its cancellation must not block on a node that no longer responds."""
-
-    async def asyncSetUp(self) -> None:
-        self.started = asyncio.Event()
-        self.runner = HandlerRunner(asyncio.get_running_loop())
-        self.handlers = {"cleanup": self.cleanup}
-        self.executor = Executor(self.handlers, 1, self.runner, lambda: None, lambda: None)
-        self.executor.lease.renew(LeaseTerms(1000, 1, 100), now())
-
-    async def cleanup(self, job: Job) -> None:
-        self.started.set()
-        with contextlib.suppress(asyncio.CancelledError):
-            await asyncio.Event().wait()
-        job.log("stopping")
-        if job.payload == "checkpoint":
-            await job.checkpoint(b"state")
-        elif job.payload == "input":
-            await job.input().__anext__()
-        else:
-            while True:
-                await job.send(b"x" * 100_000)
-
-    async def test_job_does_not_block(self) -> None:
-        e = self.executor
-        for job, operation in enumerate(["checkpoint", "send"], 1):
-            with self.subTest(operation), mock.patch("orrery._agent.executor._CHECKPOINT_RETRY_INTERVAL", 0.01):
-                self.started.clear()
-                with e.lock:
-                    e.connected = operation == "send"
-                    e.handle_dispatch({"job": job, "fence": 1, "type": "cleanup", "payload": operation})
-                await asyncio.wait_for(self.started.wait(), 10)
-                with e.lock:
-                    e.handle_cancel({"job": job, "fence": 1})
-                await asyncio.wait_for(e.wait_until(lambda: not e.running), 10)
-
-    async def test_call_does_not_block(self) -> None:
-        for operation in "input", "send":
-            with self.subTest(operation):
-                self.started.clear()
-                calls = CallRegistry(self.executor, self.handlers, self.runner)
-                with self.executor.lock:
-                    calls.start({"call": 1, "type": "cleanup", "payload": operation, "input": True})
-                await self.started.wait()
-                with self.executor.lock:
-                    calls.handle_cancel_call({"call": 1})
-                await asyncio.wait_for(calls.wait_idle(), 10)
-
-
-if __name__ == "__main__":
-    unittest.main()

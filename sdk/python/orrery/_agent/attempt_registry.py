@@ -6,7 +6,6 @@ from collections import OrderedDict
 from collections.abc import Iterator
 from typing import Any
 
-from . import clock
 from .attempt import AttemptState, Phase
 
 # The agent starts no new handlers while the unacknowledged results in the outbox total at least
@@ -19,10 +18,7 @@ _MAX_RECENT = 4096
 
 
 class AttemptRegistry:
-    """Holds each attempt from its dispatch until its result is acknowledged.
-
-    The caller must hold the executor's lock.
-    """
+    """Holds each attempt from its dispatch until its result is acknowledged."""
 
     def __init__(self) -> None:
         self._newest: dict[int, AttemptState] = {}  # job ID to newest attempt; `previous` links to older ones
@@ -93,7 +89,7 @@ class AttemptRegistry:
         finished = [attempt for attempt in self if attempt.phase is Phase.FINISHED and not attempt.revoked]
         return sorted(finished, key=lambda attempt: attempt.outbox_seq)
 
-    def attempt_lists(self, margin: float) -> dict[str, Any]:
+    def attempt_lists(self) -> dict[str, Any]:
         """Returns the two attempt lists for a heartbeat or hello message.
 
         "held" lists the queued and running attempts. "outbox" lists the attempts whose
@@ -101,17 +97,12 @@ class AttemptRegistry:
 
         Once an unfinished attempt is missing from "held", the cluster may dispatch its job to
         another agent. So that a job does not run twice concurrently, an attempt stays in
-        "held" until its handler returns, even after its lease has expired.
-
-        A revoked attempt also stays in "held", but for at most `margin` seconds. The limit
-        keeps a handler that ignores cancellation from blocking the job forever.
+        "held" while any of its code may run, even if it is revoked or its lease has expired.
         """
         held: list[dict[str, Any]] = []
         for attempt in self:
-            if attempt.phase is Phase.QUEUED or (attempt.awaiting_loop and not attempt.revoked):
+            if attempt.phase is Phase.QUEUED or (attempt.awaiting_worker and not attempt.revoked):
                 held.append({**attempt.key, "waiting": True})
-            elif attempt.phase is Phase.RUNNING and (
-                attempt.revoked_at is None or clock.now() - attempt.revoked_at < margin
-            ):
+            elif attempt.phase is Phase.RUNNING:
                 held.append(attempt.key)
         return {"held": held, "outbox": [attempt.key for attempt in self.outbox()]}

@@ -2,39 +2,35 @@
 
 from __future__ import annotations
 
-import asyncio
 import base64
+import functools
 import time
 from collections import deque
-from collections.abc import Mapping
 from typing import Any
 
 from .. import _text
-from ..job import Job
 from ..outcomes import StopReason
 from . import result
-from .attempt import decode_payload
 from .chunks import CHUNK_OVERHEAD, CREDIT_WINDOW, EncodedChunk
 from .executor import Executor
-from .lease import ms_to_seconds
-from .log_buffer import MAX_PROGRESS_BYTES
-from .notifier import Notifier
-from .runner import Handler, HandlerRun, HandlerRunner
+from .run import Run, Sink
+
+# The maximum number of calls that are running or waiting for a worker. Further calls are rejected.
+_MAX_CALLS = 4096
 
 # The maximum total size of the log lines that are waiting for flow control credit. Once this size
 # is reached, new lines are dropped.
 _MAX_PENDING_BYTES = 256 << 10
 
 
-class ActiveCall:
-    """A call in progress. It forwards the handler's logs, progress and output to the caller.
+class ActiveCall(Sink):
+    """A call in progress. It forwards the handler's logs, progress and output to the caller."""
 
-    The executor's lock guards all fields.
-    """
+    run: Run  # set by the registry
 
-    def __init__(self, executor: Executor, changed: Notifier, message: dict[str, Any]) -> None:
+    def __init__(self, executor: Executor, message: dict[str, Any]) -> None:
         self._executor = executor
-        self._changed = changed
+        self._changed = executor.changes
         self.id: int = message["call"]
         self.no_reply = bool(message.get("fire_and_forget"))
         self._credit: int = message.get("credit", 0)
@@ -42,24 +38,18 @@ class ActiveCall:
         self._pending_bytes = 0  # total credit cost of _pending
         self._dropped_lines = self._dropped_bytes = 0
         self.replied = self._logs_discarded = False
-        self.run: HandlerRun | None = None
         self._input: list[Any] = []  # input from the caller that the handler has not read yet
         self._input_ended = not message.get("input")
         self._input_requested = False  # true if the caller was granted credit since the last read
 
-    @property
-    def stop_cause(self) -> StopReason | None:
-        return self.run.stop_cause if self.run else None
-
     def reply(self, outcome: result.Outcome) -> None:
         """Queues the reply after any pending log lines. The handler can send nothing after this."""
-        with self._executor.lock:
-            if self.replied:
-                return
-            self.replied = True
-            if not self.no_reply:
-                self._pending.append((0, outcome.message("reply", {"call": self.id})))
-                self._flush()
+        if self.replied:
+            return
+        self.replied = True
+        if not self.no_reply:
+            self._pending.append((0, outcome.message("reply", {"call": self.id})))
+            self._flush()
 
     @property
     def reply_sent(self) -> bool:
@@ -104,24 +94,17 @@ class ActiveCall:
         self._credit -= cost
         self._executor.send_queue.send_encoded(chunk)
 
-    def _next_change(self) -> asyncio.Future[None]:
-        """Returns a future for the next credit or input. A stopped call may never receive either."""
-        if self.stop_cause is not None:
-            raise asyncio.CancelledError
-        return self._changed.next_change()
+    # The remaining methods implement Sink.
 
-    # The remaining methods implement job.HandlerSink.
-
-    def write_log(self, level: str, text: str) -> None:
+    def write_log(self, level: str, lines: list[str]) -> None:
         now = time.time_ns() // 1_000_000
-        for line in _text.split_lines(text):
-            with self._executor.lock:  # locked per line, so that a long text does not delay heartbeats
-                if self.no_reply or self.replied or self._logs_discarded:
-                    return
-                for piece, continued in _text.split_long_line(line):
-                    self._queue_log_line(
-                        {"time_ms": now, "level": level, "text": piece, "continued": continued}, len(piece.encode())
-                    )
+        for line in lines:
+            if self.no_reply or self.replied or self._logs_discarded:
+                return
+            for piece, continued in _text.split_long_line(line):
+                self._queue_log_line(
+                    {"time_ms": now, "level": level, "text": piece, "continued": continued}, len(piece.encode())
+                )
 
     def _queue_log_line(self, line: dict[str, Any], size: int) -> None:
         if self._pending_bytes > _MAX_PENDING_BYTES:
@@ -141,38 +124,20 @@ class ActiveCall:
         Otherwise, for example if there is no credit, the update is dropped. Dropping is
         harmless because the next update supersedes it.
         """
-        progress["message"] = _text.truncate(progress["message"], MAX_PROGRESS_BYTES)
-        with self._executor.lock:
-            if self._credit > 0 and not (self.no_reply or self.replied or self._pending):
-                self._send(CHUNK_OVERHEAD, _text.encode_json({"chunk": {"call": self.id, "progress": progress}}))
-
-    @property
-    def log_full(self) -> bool:
-        return bool(self._pending) and not self.replied and self.stop_cause is None
+        if self._credit > 0 and not (self.no_reply or self.replied or self._pending):
+            self._send(CHUNK_OVERHEAD, _text.encode_json({"chunk": {"call": self.id, "progress": progress}}))
 
     async def wait_for_log_space(self) -> None:
-        while True:
-            with self._executor.lock:
-                if not self.log_full:
-                    return
-                changed = self._next_change()
-            await changed
+        await self._changed.wait_until(lambda: self.replied or not self._pending)
 
-    async def save_checkpoint(self, data: bytes) -> None:
-        """Does nothing, because a call is never retried."""
-
-    async def send(self, part: Any) -> None:
+    async def send(self, chunk: EncodedChunk) -> None:
         """Sends one chunk of output to the caller, waiting for credit if necessary."""
-        encoded = EncodedChunk.encode(part)
-        while encoded.length and not self.no_reply:
-            with self._executor.lock:
-                if self.replied:
-                    raise ConnectionError("cannot send output: the call has ended")
-                if self._credit > 0 and not self._pending:
-                    self._send(encoded.cost, encoded.message(call=self.id))
-                    return
-                changed = self._next_change()
-            await changed
+        if self.no_reply or not chunk.length:
+            return
+        await self._changed.wait_until(lambda: self.replied or (self._credit > 0 and not self._pending))
+        if self.replied:
+            raise ConnectionError("cannot send output: the call has ended")
+        self._send(chunk.cost, chunk.message(call=self.id))
 
     async def read_input(self) -> list[Any]:
         """Returns the chunks of input that have arrived from the caller, waiting if there are
@@ -182,18 +147,16 @@ class ActiveCall:
         credit to send more only after the handler has read all buffered chunks.
         """
         while True:
-            with self._executor.lock:
-                if self._input or self._input_ended:
-                    parts, self._input = self._input, []
-                    self._input_requested = False
-                    return parts
-                if self.replied:
-                    raise ConnectionError("cannot read input: the call has ended")
-                if not self._input_requested:
-                    self._input_requested = True
-                    self._executor.send_queue.send("credit", call=self.id, bytes=CREDIT_WINDOW)
-                changed = self._next_change()
-            await changed
+            if self._input or self._input_ended:
+                parts, self._input = self._input, []
+                self._input_requested = False
+                return parts
+            if self.replied:
+                raise ConnectionError("cannot read input: the call has ended")
+            if not self._input_requested:
+                self._input_requested = True
+                self._executor.send_queue.send("credit", call=self.id, bytes=CREDIT_WINDOW)
+            await self._changed.wait_until(lambda: self._input or self._input_ended or self.replied)
 
 
 class CallRegistry:
@@ -201,15 +164,13 @@ class CallRegistry:
 
     Calls use the same handlers as jobs, but occupy no slots. A call is tracked only while the
     connection that delivered it stays open.
-
-    Hold the executor's lock when you use the registry's methods, except for wait_idle().
     """
 
-    def __init__(self, executor: Executor, handlers: Mapping[str, Handler], runner: HandlerRunner) -> None:
+    def __init__(self, executor: Executor) -> None:
         self._executor = executor
-        self._handlers = handlers
-        self._runner = runner
-        self._changed = Notifier(runner.loop)
+        self._pool = executor.pool
+        self._changed = executor.changes
+        self._running: set[ActiveCall] = set()  # includes the calls of earlier connections
         self._by_id: dict[int, ActiveCall] = {}
 
     def start(self, m: dict[str, Any]) -> None:
@@ -217,33 +178,24 @@ class CallRegistry:
 
         If there is no handler or the agent is draining, the call is rejected instead.
         """
-        call = ActiveCall(self._executor, self._changed, m)
-        handler = self._handlers.get(m["type"])
-        if handler is None:
+        call = ActiveCall(self._executor, m)
+        if m["type"] not in self._pool.is_async:
             call.reply(result.rejected("no_handler", f"the agent has no handler for type {m['type']!r}"))
             return
         if self._executor.draining or self._executor.closed:
             call.reply(result.rejected("draining", "the agent is draining"))
             return
-        job = Job(
-            type=m["type"],
-            payload=decode_payload(m),
-            timeout=ms_to_seconds(m.get("timeout_ms")),
-            traceparent=m.get("traceparent", ""),
-            is_call=True,
-            _sink=call,
-        )
-        call.run = HandlerRun(handler, job, lambda value, error: self._finish(call, value, error), self._wake_waiters)
+        if len(self._running) >= _MAX_CALLS:
+            call.reply(result.rejected("too_many_calls", f"the agent already has {_MAX_CALLS} calls; retry later"))
+            return
+        call.run = Run(m, call, functools.partial(self._finish, call))
         self._by_id[call.id] = call
-        self._runner.start([call.run])
+        self._running.add(call)
+        self._pool.start(call.run)
 
-    def _wake_waiters(self) -> None:
-        with self._executor.lock:
-            self._changed.notify_all()
-
-    def _finish(self, call: ActiveCall, value: Any, error: BaseException | None) -> None:
-        assert call.run is not None
-        outcome = result.build_outcome(value, error, call.run.stop_cause, call.run.reason)
+    def _finish(self, call: ActiveCall, outcome: result.Outcome | None) -> None:
+        self._running.remove(call)
+        self._changed.notify_all()
         if outcome:
             outcome.fields.pop("snooze_ms", None)  # a reply has no such field
         failure = outcome.fields.get("error") if outcome else None
@@ -252,25 +204,17 @@ class CallRegistry:
             # "no_handler" and "draining" normally mean that the handler never ran, so the node
             # would try another agent. Here, the handler did run.
             failure["kind"] = "handler_" + failure["kind"]
-        with self._executor.lock:
-            call.reply(outcome or result.cancelled(call.run.reason))
-            self._remove_if_done(call)
+        call.reply(outcome or result.cancelled(call.run.stop_detail or "its worker was stopped"))
+        self._remove_if_done(call)
 
     def _remove_if_done(self, call: ActiveCall) -> None:
         if call.reply_sent and self._by_id.get(call.id) is call:
             del self._by_id[call.id]
             self._changed.notify_all()
 
-    async def wait_idle(self) -> None:
-        """Waits until no calls are in progress. Unlike the other methods, it acquires the lock
-        itself.
-        """
-        while True:
-            with self._executor.lock:
-                if not self._by_id:
-                    return
-                change = self._changed.next_change()
-            await change
+    @property
+    def idle(self) -> bool:
+        return not (self._running or self._by_id)
 
     def handle_credit(self, m: dict[str, Any]) -> None:
         if (call := self._by_id.get(m["call"])) is not None:
@@ -285,13 +229,9 @@ class CallRegistry:
     def handle_cancel_call(self, m: dict[str, Any]) -> None:
         """Stops the handler of a call that the caller has abandoned."""
         if (call := self._by_id.get(m["call"])) is not None:
-            self._cancel(call, m.get("reason", ""))
+            self._pool.stop(call.run, StopReason.CANCELLED, m.get("reason", ""))
             call.discard_unsent_logs()
             self._remove_if_done(call)
-
-    def _cancel(self, call: ActiveCall, reason: str) -> None:
-        if call.run is not None:
-            self._runner.stop(call.run, StopReason.CANCELLED, reason)
 
     def handle_disconnect(self) -> None:
         """Cancels the calls in progress after the connection is lost.
@@ -303,11 +243,10 @@ class CallRegistry:
         for call in self._by_id.values():
             if not call.no_reply:
                 call.abandon()
-                self._cancel(call, "the connection to the caller was lost")
+                self._pool.stop(call.run, StopReason.CANCELLED, "the connection to the caller was lost")
         self._by_id.clear()
         self._changed.notify_all()
 
     def cancel_all(self) -> None:
-        for call in self._by_id.values():
-            if call.run is not None:
-                self._runner.stop(call.run, StopReason.SHUTDOWN)
+        for call in self._running:
+            self._pool.stop(call.run, StopReason.SHUTDOWN)

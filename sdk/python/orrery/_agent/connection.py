@@ -1,16 +1,10 @@
-"""Maintains the agent's connection from a dedicated thread.
-
-An agent that misses heartbeats loses its jobs. The thread has its own event loop, so
-heartbeats continue while a handler blocks the application's loop.
-"""
+"""Maintains the agent's connection to the cluster."""
 
 from __future__ import annotations
 
 import asyncio
-import concurrent.futures
 import math
 import random
-import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -24,6 +18,7 @@ from .heartbeats import Heartbeats
 from .log import log
 from .probe import is_leaderless
 from .session import DuplicateIdError, FatalError, Session, TryOtherNodeError
+from .twin import Twin
 from .websocket import HandshakeRejected, WebSocket
 
 # The minimum and maximum delay before reconnecting. All durations in this module are in seconds.
@@ -42,27 +37,6 @@ _DIAL_TIMEOUT, _FAILOVER_DIAL_TIMEOUT = 10.0, 3.0
 _NAMESPACE_HEADER = "Orrery-Namespace"
 
 
-class Waker:
-    """Sets an asyncio event from any thread. Repeated calls are coalesced into one callback."""
-
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self.event = asyncio.Event()
-        self._loop = loop
-        self._scheduled = False
-
-    def __call__(self) -> None:
-        if not self._scheduled:
-            self._scheduled = True
-            try:
-                self._loop.call_soon_threadsafe(self._set)
-            except RuntimeError:  # the loop is closed, so there are no waiters
-                pass
-
-    def _set(self) -> None:
-        self._scheduled = False
-        self.event.set()
-
-
 @dataclass
 class ConnectConfig:
     """The settings for connecting to nodes."""
@@ -75,72 +49,37 @@ class ConnectConfig:
     tls: TlsConfig
 
 
-class ConnectionThread:
-    """Keeps the agent connected until stop() is called or a node rejects the agent permanently."""
+class Connection:
+    """Keeps the agent connected until it shuts down or a node rejects the agent permanently."""
 
     def __init__(self, config: ConnectConfig) -> None:
-        self.loop = asyncio.new_event_loop()
-        self.wake_writer = Waker(self.loop)
-        self.wake_ticks = Waker(self.loop)
-        # Completes when the thread exits. It holds an exception if the agent hit a fatal error.
-        self.done: concurrent.futures.Future[None] = concurrent.futures.Future()
+        self.wake_writer = asyncio.Event()
+        self.wake_ticks = asyncio.Event()
         self._config = config
         self._nodes = NodeList(config.addresses)
         self._ws: WebSocket | None = None
         self._close_task: asyncio.Task[None] | None = None
-        self._main: asyncio.Task[None] | None = None
         # Set when the agent sends its bye message, after which the node closes the connection.
         self.bye_sent = False
 
-    def start(
+    def attach(
         self,
         executor: Executor,
         calls: CallRegistry,
         heartbeats: Heartbeats,
+        twin: Twin,
         hello: Callable[[], dict[str, Any]],
-        on_drain: Callable[[str], None],
     ) -> None:
         self._executor, self._calls, self._heartbeats = executor, calls, heartbeats
-        self._hello, self._on_drain = hello, on_drain
-        threading.Thread(target=self._run, name="orrery-link", daemon=True).start()
+        self._twin, self._hello = twin, hello
 
-    def _run(self) -> None:
-        try:
-            self._main = self.loop.create_task(self._serve())
-            self.loop.run_until_complete(self._main)
-            self.done.set_result(None)
-        except asyncio.CancelledError:
-            self.done.set_result(None)
-        except BaseException as exc:
-            self.done.set_exception(exc)
-        finally:
-            self.loop.close()
+    async def close(self) -> None:
+        if self._ws is not None:
+            await self._ws.close()
 
-    def stop(self) -> None:
-        """Stops the thread. The connection is closed gracefully if the bye message was sent."""
-        try:
-            self.loop.call_soon_threadsafe(lambda: self._main and self._main.cancel())
-        except RuntimeError:
-            pass
-
-    async def _serve(self) -> None:
-        tasks = [asyncio.create_task(self._tick_loop()), asyncio.create_task(self._reconnect_loop())]
-        try:
-            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-            for task in done:
-                task.result()
-        finally:
-            if self.bye_sent and self._ws is not None:
-                await self._ws.close()
-            pending = set(tasks)
-            while pending:  # cancel repeatedly, because Python before 3.12 can lose a cancellation
-                for task in pending:
-                    task.cancel()
-                _, pending = await asyncio.wait(pending, timeout=1)
-
-    async def _tick_loop(self) -> None:
+    async def run_ticks(self) -> None:
         """Sends heartbeats and runs the periodic checks for all attempts."""
-        wakeup = self.wake_ticks.event
+        wakeup, loop = self.wake_ticks, asyncio.get_running_loop()
         while True:
             wakeup.clear()
             due = self._heartbeats.tick()
@@ -150,7 +89,7 @@ class ConnectionThread:
                 self._cancel_close()
             elif self._ws is not None and self._close_task is None:
                 self._close_task = asyncio.create_task(self._close_unresponsive(self._ws))
-            timer = self.loop.call_later(due.next_tick_in, wakeup.set) if due.next_tick_in < math.inf else None
+            timer = loop.call_later(due.next_tick_in, wakeup.set) if due.next_tick_in < math.inf else None
             await wakeup.wait()
             if timer is not None:
                 timer.cancel()
@@ -174,7 +113,7 @@ class ConnectionThread:
             self._close_task.cancel()
             self._close_task = None
 
-    async def _reconnect_loop(self) -> None:
+    async def maintain(self) -> None:
         """Connects to each node in turn, with backoff between failures.
 
         If a stable session is lost or a node redirects the agent, the next node is tried
@@ -236,12 +175,11 @@ class ConnectionThread:
             ws = await self._dial(address)
         except Exception as exc:
             return False, exc
-        session = Session(ws, self._executor, self._calls, self._heartbeats)
+        session = Session(ws, self._executor, self._calls, self._heartbeats, self._twin)
         session.on_nodes = lambda advertised: self._update_nodes(advertised, address)
-        session.on_drain = self._on_drain
         self._ws = ws
         try:
-            await session.serve(self._hello, self.wake_writer.event)
+            await session.serve(self._hello, self.wake_writer)
         except Exception as exc:
             return session.welcomed, exc
         finally:

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from . import clock, describe
+from . import clock
 from .attempt import AttemptState, Phase
 from .executor import Executor
+from .gauges import Gauges
 from .lease import LeaseTerms
-from .log import log
 
 # All durations are in seconds.
 _REPORT_START_AFTER = 1.0  # how long an attempt runs before its start is reported
@@ -31,11 +30,9 @@ _ACK_GRACE = 0.3  # how long a heartbeat acknowledgment may be overdue before th
 # only when a heartbeat is due.
 _IDLE_TICKS = 20
 
-_MAX_GAUGES = 64
-
 
 class TickResult(NamedTuple):
-    """The actions that the connection thread must take after a tick."""
+    """The actions that the connection must take after a tick."""
 
     send_heartbeat: bool
     node_unresponsive: bool  # a heartbeat acknowledgment is overdue
@@ -43,9 +40,9 @@ class TickResult(NamedTuple):
 
 
 class Heartbeats:
-    """Schedules heartbeats and checks leases. Only the connection thread calls tick()."""
+    """Schedules heartbeats and checks leases."""
 
-    def __init__(self, executor: Executor, gauges: Callable[[], Mapping[str, float]] | None) -> None:
+    def __init__(self, executor: Executor, gauges: Gauges) -> None:
         self._executor = executor
         self._gauges = gauges
         self._send_now = False  # send a heartbeat on the next tick
@@ -55,20 +52,19 @@ class Heartbeats:
     def tick(self) -> TickResult:
         """Runs the periodic checks for each attempt and plans the next tick."""
         e = self._executor
-        with e.lock:
-            e.ticks_paused = False
-            now = clock.now()
-            attempts = list(e.attempts)
-            for attempt in attempts:
-                if attempt.phase is Phase.RUNNING:
-                    self._check_running_attempt(attempt, now)
-                elif attempt.phase is Phase.FINISHED:
-                    self._resend_result(attempt, now)
-            if e.connected and e.queue:
-                e.fill_slots()
-                self._reject_stuck_attempts(now)
-            self._idle_ticks = 0 if attempts else self._idle_ticks + 1
-            return self._plan_next_tick(now)
+        e.ticks_paused = False
+        now = clock.now()
+        attempts = list(e.attempts)
+        for attempt in attempts:
+            if attempt.phase is Phase.RUNNING:
+                self._check_running_attempt(attempt, now)
+            elif attempt.phase is Phase.FINISHED:
+                self._resend_result(attempt, now)
+        if e.connected and e.queue:
+            e.fill_slots()
+            self._reject_stuck_attempts(now)
+        self._idle_ticks = 0 if attempts else self._idle_ticks + 1
+        return self._plan_next_tick(now)
 
     def _resend_result(self, attempt: AttemptState, now: float) -> None:
         """Resends a result whose acknowledgment is overdue, for example after a leader change.
@@ -90,7 +86,7 @@ class Heartbeats:
         e = self._executor
         if not attempt.lease_lost and not e.lease.valid(attempt.lease, now):
             e.expire_lease(attempt)
-        elapsed = 0 if attempt.awaiting_loop else now - attempt.started_at
+        elapsed = 0 if attempt.awaiting_worker or attempt.run.started_at is None else now - attempt.run.started_at
         if e.connected and not attempt.start_sent and elapsed >= _REPORT_START_AFTER and not attempt.revoked:
             attempt.start_sent = True
             e.send_queue.send("start", **attempt.key, running_ms=int(elapsed * 1000))
@@ -147,28 +143,16 @@ class Heartbeats:
 
     def send(self) -> None:
         """Sends a heartbeat if the agent is connected."""
-        gauges = self._read_gauges()
         e = self._executor
-        with e.lock:
-            if not e.connected:
-                return
-            self._send_now = e.heartbeat_requested = False
-            # Record the time before sending the heartbeat. When the acknowledgment arrives, the
-            # lease is measured from this time. An early timestamp is safe, because it only
-            # shortens the lease. A late timestamp could let jobs keep running after the lease has
-            # expired on the leader.
-            seq = e.lease.record_heartbeat(clock.now())
-            e.send_queue.send("heartbeat", seq=seq, **e.attempt_lists(), gauges=gauges)
-
-    def _read_gauges(self) -> dict[str, float]:
-        if self._gauges is None:
-            return {}
-        try:
-            values = [(name, float(value)) for name, value in self._gauges().items()]
-        except Exception as exc:
-            log.error("the gauges callback failed\n%s", describe.stack(exc))
-            return {}
-        return dict([(name, value) for name, value in values if math.isfinite(value)][:_MAX_GAUGES])
+        if not e.connected:
+            return
+        self._send_now = e.heartbeat_requested = False
+        # Record the time before sending the heartbeat. When the acknowledgment arrives, the
+        # lease is measured from this time. An early timestamp is safe, because it only
+        # shortens the lease. A late timestamp could let jobs keep running after the lease has
+        # expired on the leader.
+        seq = e.lease.record_heartbeat(clock.now())
+        e.send_queue.send("heartbeat", seq=seq, **e.attempt_lists(), gauges=self._gauges.latest)
 
     def handle_ack(self, ack: dict[str, Any]) -> None:
         """Handles a heartbeat acknowledgment, which renews the lease and may revoke attempts."""
@@ -178,23 +162,24 @@ class Heartbeats:
         if not e.lease.valid(0, now := clock.now()):
             e.last_start_at = now  # no handler could start while the lease was invalid, so don't count that time as waiting for a slot
         e.lease.handle_ack(ack.get("seq", 0))
+        e.pool.publish_deadlines()
         e.fill_slots()
 
     def handle_welcome(self, w: dict[str, Any], sent: float) -> None:
         """Starts a session. The `sent` argument is the time at which the hello message was sent."""
         e = self._executor
-        with e.lock:
-            e.last_message_number = max(e.last_message_number, w.get("dispatch_seq", 0))
-            e.cluster_id = w.get("cluster") or ""
-            e.revoke_all(w.get("drop") or ())
-            e.lease.renew(LeaseTerms.from_welcome(w), sent)
-            e.connected, e.heartbeat_requested = True, False
-            self._send_now = True  # the leader is waiting for the first heartbeat, which lists the attempts
-            e.send_queue.start_session(self._resend_all())
-            if e.draining:
-                e.send_queue.send("drain")
-            e.fill_slots()
-            e.trigger_tick()
+        e.last_message_number = max(e.last_message_number, w.get("dispatch_seq", 0))
+        e.cluster_id = w.get("cluster") or ""
+        e.revoke_all(w.get("drop") or ())
+        e.lease.renew(LeaseTerms.from_welcome(w), sent)
+        e.pool.publish_deadlines()
+        e.connected, e.heartbeat_requested = True, False
+        self._send_now = True  # the leader is waiting for the first heartbeat, which lists the attempts
+        e.send_queue.start_session(self._resend_all())
+        if e.draining:
+            e.send_queue.send("drain")
+        e.fill_slots()
+        e.trigger_tick()
 
     def handle_new_leader(self, w: dict[str, Any]) -> None:
         """Handles a new leader's welcome on an existing connection.
@@ -206,6 +191,7 @@ class Heartbeats:
         e.last_message_number = max(e.last_message_number, w.get("dispatch_seq", 0))
         e.revoke_all(w.get("drop") or ())
         e.lease.update_terms(LeaseTerms.from_welcome(w))
+        e.pool.publish_deadlines()
         e.send_queue.requeue_results(self._resend_all())
         e.fill_slots()
         e.request_heartbeat()

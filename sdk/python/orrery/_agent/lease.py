@@ -23,6 +23,11 @@ class LeaseTerms(NamedTuple):
     margin: float
     heartbeat_interval: float
 
+    @property
+    def stop_grace(self) -> float:
+        """How long a handler may clean up after its lease expires. The rest of the margin is for killing it."""
+        return min(self.margin, self.duration / 2) / 2
+
     @classmethod
     def from_welcome(cls, welcome: dict[str, Any]) -> LeaseTerms:
         length = ms_to_seconds(welcome.get("lease_ms"))

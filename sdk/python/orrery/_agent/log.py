@@ -11,7 +11,6 @@ import logging
 import threading
 
 _MAX_RECORDS = 1000
-_FLUSH_TIMEOUT = 1.0  # seconds
 
 
 class QueuedLogger(logging.Logger):
@@ -44,10 +43,10 @@ class QueuedLogger(logging.Logger):
                     return  # cannot start a thread now; try again for the next log record
                 self._draining = True
 
-    def flush(self) -> None:
-        """Waits up to a second for the queued records to be handled."""
+    def flush(self, timeout: float = 1.0) -> None:
+        """Waits up to `timeout` seconds for the queued records to be handled."""
         with self._changed:
-            self._changed.wait_for(lambda: not self._draining, _FLUSH_TIMEOUT)
+            self._changed.wait_for(lambda: not self._draining, timeout)
 
     def _drain(self) -> None:
         while True:

@@ -62,7 +62,7 @@ class LogBuffer:
 
     Log lines are kept until they are acknowledged. Progress is kept until it is sent. When
     the buffer is full, it drops lines from the middle, because the first and last lines are
-    the most useful. The executor's lock guards the buffer.
+    the most useful.
     """
 
     def __init__(self, usage: LogUsage) -> None:

@@ -1,37 +1,33 @@
-"""Lets the application's coroutines wait for state changes made by the connection thread."""
+"""Lets coroutines wait for changes to the runtime's state."""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 
 
 class Notifier:
-    """Wakes coroutines that are waiting for a state change.
+    """A condition variable for one event loop."""
 
-    Call next_change() and notify_all() only while holding the lock that guards the state.
-    """
+    def __init__(self) -> None:
+        self._waiters: dict[asyncio.Future[bool], Callable[[], object]] = {}
 
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._loop = loop
-        self._waiters: dict[asyncio.Future[None], None] = {}  # an ordered set
-
-    def next_change(self) -> asyncio.Future[None]:
-        """Returns a future that completes after the next call to notify_all().
-
-        The future belongs to the application's event loop.
-        """
-        future: asyncio.Future[None] = self._loop.create_future()
-        self._waiters[future] = None
-        future.add_done_callback(self._waiters.pop)  # cancelled waits must not accumulate
-        return future
+    async def wait_until(self, condition: Callable[[], object], timeout: float | None = None) -> bool:
+        """Waits until condition() is true. Returns False if that takes more than `timeout` seconds."""
+        loop = asyncio.get_running_loop()
+        end = None if timeout is None else loop.time() + timeout
+        while not condition():
+            future: asyncio.Future[bool] = loop.create_future()
+            self._waiters[future] = condition
+            try:
+                await asyncio.wait([future], timeout=None if end is None else end - loop.time())
+            finally:
+                del self._waiters[future]
+            if not future.done():
+                return bool(condition())
+        return True
 
     def notify_all(self) -> None:
-        if self._waiters:
-            waiting, self._waiters = self._waiters, {}
-            self._loop.call_soon_threadsafe(_resolve_all, waiting)
-
-
-def _resolve_all(waiting: dict[asyncio.Future[None], None]) -> None:
-    for future in waiting:
-        if not future.done():
-            future.set_result(None)
+        for future, condition in self._waiters.items():
+            if not future.done() and condition():
+                future.set_result(True)

@@ -42,6 +42,15 @@ def rejected(kind: str, message: str) -> Outcome:
     return Outcome({"outcome": "failed", "error": {"kind": kind, "message": message}})
 
 
+def crashed(cause: str) -> Outcome:
+    return rejected("worker_crashed", f"the worker process {cause}")
+
+
+def stopped(cause: StopReason, reason: str) -> Outcome | None:
+    """Returns the outcome of a handler that was killed, or was stopped before it started."""
+    return _failed(asyncio.CancelledError(), cause, reason)
+
+
 def completed(value: Any) -> Outcome:
     """Returns the outcome for a handler's return value. Raises Failure if it cannot be encoded.
 
@@ -133,6 +142,8 @@ def build_outcome(value: Any, error: BaseException | None, cause: StopReason | N
 def _failed(error: BaseException, cause: StopReason | None, reason: str) -> Outcome | None:
     if cause in (StopReason.LEASE_LOST, StopReason.DROPPED, StopReason.SHUTDOWN):
         return None
+    if cause is StopReason.SUSPENDED and not isinstance(error, Exception):
+        return None
     details = _encode_error(error)
     if cause is StopReason.TIMEOUT:
         stopped = isinstance(error, (asyncio.CancelledError, Stopped, TimeoutError, asyncio.TimeoutError))
@@ -141,7 +152,7 @@ def _failed(error: BaseException, cause: StopReason | None, reason: str) -> Outc
     if cause is StopReason.CANCELLED:
         return cancelled(reason)
     if isinstance(error, Snooze):
-        return Outcome({"outcome": "snoozed", "snooze_ms": _seconds_to_ms(error.delay), "error": details})
+        return Outcome({"outcome": "snoozed", "snooze_ms": seconds_to_ms(error.delay), "error": details})
     return Outcome({"outcome": "failed", "error": details})
 
 
@@ -151,7 +162,7 @@ def cancelled(reason: str) -> Outcome:
     return Outcome({"outcome": "cancelled", "error": {"kind": "cancelled", "message": message}})
 
 
-def _seconds_to_ms(seconds: float) -> int:
+def seconds_to_ms(seconds: float) -> int:
     """Converts seconds to milliseconds, rounding up. NaN and negative values become zero."""
     return math.ceil(min(max(seconds, 0), _MAX_DELAY_SECONDS) * 1000) if seconds == seconds else 0
 
@@ -172,7 +183,7 @@ def _encode_error(error: BaseException) -> dict[str, Any]:
         if error.retry_after is not None:
             # Send at least 1 ms. If the delay were zero, the cluster would use the job's retry
             # policy instead.
-            details["retry_after_ms"] = max(1, _seconds_to_ms(error.retry_after))
+            details["retry_after_ms"] = max(1, seconds_to_ms(error.retry_after))
         return details
     if isinstance(error, asyncio.CancelledError):
         return {"kind": "error", "message": "the handler was cancelled by the application"}

@@ -35,7 +35,7 @@ class SendQueue:
     """Queues the agent's outgoing messages.
 
     The queue holds control messages, results, and a list of the attempts that have unsent log
-    lines or progress. The executor's lock guards the queue.
+    lines or progress.
 
     Each connection has one writer that takes frames from the queue. Messages that arrive
     while a frame is being written go into the next frame.

@@ -13,6 +13,7 @@ from .calls import CallRegistry
 from .executor import Executor
 from .heartbeats import Heartbeats
 from .log import log
+from .twin import Twin
 from .websocket import WebSocket
 
 # Seconds to wait for the welcome message. A cluster without a leader never sends it.
@@ -20,9 +21,6 @@ _WELCOME_TIMEOUT = 10.0
 
 # Seconds allowed for flushing queued messages to a node that is shutting down.
 _FLUSH_TIMEOUT = 0.2
-
-# Seconds between checks of whether abandoned handlers have stopped.
-_STOP_POLL_INTERVAL = 0.02
 
 
 class FatalError(Exception):
@@ -42,23 +40,27 @@ class TryOtherNodeError(Exception):
 
 
 class Session:
-    """A protocol session with one node. It runs on the connection thread."""
+    """A protocol session with one node."""
 
-    def __init__(self, ws: WebSocket, executor: Executor, calls: CallRegistry, heartbeats: Heartbeats) -> None:
+    def __init__(
+        self, ws: WebSocket, executor: Executor, calls: CallRegistry, heartbeats: Heartbeats, twin: Twin
+    ) -> None:
         self._ws = ws
         self._executor = executor
         self._calls = calls
         self._heartbeats = heartbeats
+        self._twin = twin
         self.welcomed = False
         # `on_nodes` is called when the node advertises the addresses of the cluster's nodes.
-        # `on_drain` is called when the node asks the agent to drain.
         self.on_nodes: Callable[[list[str]], None] = lambda _: None
-        self.on_drain: Callable[[str], None] = lambda _: None
         self._message_handlers: dict[str, Callable[[dict[str, Any]], None]] = {
             "dispatch": executor.handle_dispatch,
             "result_ack": executor.handle_result_ack,
             "log_ack": executor.handle_log_ack,
             "checkpoint_ack": executor.handle_checkpoint_ack,
+            "step_ack": executor.handle_step_ack,
+            "twin": twin.handle_desired,
+            "twin_ack": twin.handle_ack,
             "cancel": executor.handle_cancel,
             "heartbeat_ack": heartbeats.handle_ack,
             "welcome": self._handle_new_leader,
@@ -67,7 +69,7 @@ class Session:
             "credit": lambda m: executor.handle_credit(m) if m.get("job") else calls.handle_credit(m),
             "chunk": calls.handle_chunk,
             "cancel_call": calls.handle_cancel_call,
-            "drain": lambda m: self.on_drain(m.get("reason", "")),
+            "drain": self._handle_drain,
             "error": lambda m: self._handle_close_message({"error": m}),
             "bye": lambda m: self._handle_close_message({"bye": m}),
         }
@@ -82,6 +84,7 @@ class Session:
             raise ConnectionError("timed out waiting for the welcome message; the cluster may have no leader") from None
         self.on_nodes(welcome.get("nodes") or [])
         self._heartbeats.handle_welcome(welcome, sent)
+        self._twin.handle_welcome(welcome)
         self.welcomed = True
         log.info("connected to node %s, session %s", welcome.get("node"), welcome.get("session"))
         writing = asyncio.create_task(self._write_loop(wake))
@@ -95,8 +98,7 @@ class Session:
         finally:
             writing.cancel()
             self._executor.handle_disconnect()
-            with self._executor.lock:
-                self._calls.handle_disconnect()
+            self._calls.handle_disconnect()
 
     async def _flush_and_close(self) -> None:
         """Flushes queued messages and closes the connection.
@@ -125,13 +127,11 @@ class Session:
         """Abandons the attempts of the previous cluster and waits for their handlers to stop.
 
         The wait matters if the agent reconnects to that cluster. Its hello message will list
-        no attempts, so the cluster may reassign their jobs immediately. The wait is limited
-        to the lease's safety margin.
+        no attempts, so the cluster may reassign their jobs immediately.
         """
         self._executor.abandon_attempts()
-        end = clock.now() + self._executor.lease.terms.margin
-        while self._executor.running and clock.now() < end:
-            await asyncio.sleep(_STOP_POLL_INTERVAL)
+        self._twin.leave_cluster()
+        await self._executor.changes.wait_until(lambda: not self._executor.running)
 
     def _handle_close_message(self, m: dict[str, Any]) -> None:
         """Raises the exception that corresponds to a "bye" or "error" message.
@@ -159,31 +159,31 @@ class Session:
         Messages of an unknown kind are ignored, because a newer node may send kinds that this
         SDK does not know.
         """
-        with self._executor.lock:
-            for m in messages:
-                for kind, body in m.items():
-                    if (handler := self._message_handlers.get(kind)) is not None:
-                        handler(body)
+        for m in messages:
+            for kind, body in m.items():
+                if (handler := self._message_handlers.get(kind)) is not None:
+                    handler(body)
 
     def _handle_new_leader(self, welcome: dict[str, Any]) -> None:
         self.on_nodes(welcome.get("nodes") or [])
         self._heartbeats.handle_new_leader(welcome)
+        self._twin.handle_welcome(welcome)
+
+    def _handle_drain(self, drain: dict[str, Any]) -> None:
+        log.info("the node requested a drain: %s", drain.get("reason", ""))
+        self._executor.drain("the agent is stopping")
 
     async def _write_loop(self, wake: asyncio.Event) -> None:
         """Writes frames as soon as there is something to send, without waiting to fill them."""
         while True:
             wake.clear()
-            while (frame := self._next_frame()) is not None:
+            while (frame := self._executor.send_queue.next_frame()) is not None:
                 try:
                     await self._ws.write(frame)
                 except Exception as exc:  # abort the connection, so that the read loop fails and ends the session
                     log.debug("write failed: %s", exc)
                     self._ws.abort()
                     return
-                self._executor.wake_waiters()
-            self._executor.wake_waiters()
+                self._executor.changes.notify_all()
+            self._executor.changes.notify_all()
             await wake.wait()
-
-    def _next_frame(self) -> bytes | None:
-        with self._executor.lock:
-            return self._executor.send_queue.next_frame()

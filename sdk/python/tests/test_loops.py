@@ -1,4 +1,4 @@
-"""Tests the event loop of Agent.run and the threads of synchronous handlers."""
+"""Tests the event loop of an agent without isolation."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import signal
 import sys
 import unittest
 
-from orrery._agent.runner import DaemonThreadPool, run_on_new_loop
+from orrery._agent.worker.loops import run_on_new_loop
 
 
 class SignalTest(unittest.TestCase):
@@ -21,11 +21,3 @@ class SignalTest(unittest.TestCase):
         self.assertRaises(KeyboardInterrupt, run_on_new_loop, main())
         signal.signal(signal.SIGINT, lambda *_: sys.exit(1))
         self.assertRaises(SystemExit, run_on_new_loop, main())
-
-
-class ThreadPoolTest(unittest.TestCase):
-    def test_stop_iteration_with_an_unprintable_value_fails_the_handler(self) -> None:
-        def handler() -> None:
-            raise StopIteration(10**5000)
-
-        self.assertIsInstance(DaemonThreadPool().submit(handler).exception(10), RuntimeError)

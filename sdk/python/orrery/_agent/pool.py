@@ -1,0 +1,351 @@
+"""Assigns runs to workers, and stops them."""
+
+from __future__ import annotations
+
+import asyncio
+import enum
+import functools
+import itertools
+import math
+import operator
+import os
+import socket
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from ..outcomes import StopReason
+from . import channel, clock, processes, result
+from .lease import Lease
+from .log import log
+from .run import TWIN_TYPE, Run
+from .supervisor import ACTIVE_RUN, JOB_LEASE, KILL_AT, STOP_AT, Command, Supervisor
+
+# A shared worker gets no new runs once a handler has taken this many seconds to stop.
+_RETIRE_AFTER = 1.0
+# Seconds that the other handlers of a shared worker get for cleanup before the worker is killed.
+_NEIGHBOR_GRACE = 0.25
+_EXIT_STUCK = 70  # EX_SOFTWARE in sysexits.h
+
+
+@dataclass(frozen=True)
+class PoolConfig:
+    """The pool's limits. Agent documents the fields."""
+
+    stop_grace: float
+    max_blocking_calls: int
+    max_jobs_per_worker: int | None
+    exit_on_stuck_handler: bool
+
+
+class _Role(enum.IntEnum):
+    EXCLUSIVE = enum.auto()  # runs one synchronous handler at a time
+    SHARED = enum.auto()  # runs all async handlers, or all handlers if there is no isolation
+    TWIN = enum.auto()  # runs only the twin handler, which can therefore keep state
+
+
+class _Worker:
+    channel: channel.Channel
+
+    def __init__(self, index: int, role: _Role) -> None:
+        self.index, self.role = index, role
+        self.pid = 0  # 0 until the worker is ready
+        self.status: memoryview[float] | None = None  # None for the in-process worker
+        # The worker's end of the socket. It stays open until the worker is ready, because macOS
+        # can discard a socket that is closed while in transit.
+        self.peer: socket.socket | None = None
+        self.runs: dict[int, Run] = {}
+        self.leases: Counter[float] = Counter()  # the number of jobs with each Run.lease
+        self.assigned = 0
+        self.retired = False
+
+
+class Pool:
+    """Runs handlers in workers, which it starts on demand.
+
+    `workers` is the supervisor, or the socket of the in-process worker. `is_async` has an entry for
+    each job type.
+    """
+
+    def __init__(self, workers: Supervisor | socket.socket, is_async: Mapping[str, bool], config: PoolConfig) -> None:
+        self.lease = Lease()
+        self.is_async, self.config = is_async, config
+        # Functions that any handler can invoke in addition to the methods of its Sink.
+        self.services: dict[str, Callable[..., Any]] = {"sleep": asyncio.sleep}
+        self._loop = asyncio.get_running_loop()
+        self._workers: dict[int, _Worker] = {}
+        self._available: dict[_Role, list[_Worker]] = {role: [] for role in _Role}
+        self._worker_of: dict[Run, _Worker] = {}
+        self._blocking_calls: set[Run] = set()
+        self._waiting_calls: dict[Run, None] = {}  # an ordered set, which CallRegistry bounds
+        self._supervisor = workers if isinstance(workers, Supervisor) else None
+        if isinstance(workers, socket.socket):
+            self._add_worker(_Worker(0, _Role.SHARED), workers)
+
+    async def supervise(self) -> None:
+        """Handles worker exits until it is cancelled. Raises RuntimeError if the supervisor dies."""
+        await (self._supervisor.watch(self._handle_exit) if self._supervisor else self._loop.create_future())
+        for worker in self._workers.values():
+            if worker.pid:
+                processes.kill_group(worker.pid)
+        raise RuntimeError("the process that supervises the workers has died; restart the agent")
+
+    def close(self) -> None:
+        for worker in self._workers.values():
+            worker.channel.close()
+
+    # Starting runs.
+
+    def start(self, run: Run) -> None:
+        """Starts a run. Like stop(), it never finishes the run before it returns."""
+        if run.is_call and not self.is_async[run.message["type"]]:
+            if len(self._blocking_calls) >= self.config.max_blocking_calls:
+                self._waiting_calls[run] = None
+                return
+            self._blocking_calls.add(run)
+        try:
+            worker = self._acquire(self._role_for(run.message["type"]))
+        except OSError as exc:
+            self._loop.call_soon(self._finish, run, result.crashed(f"could not be started: {exc}"))
+            return
+        worker.runs[run.id], self._worker_of[run] = run, worker
+        self._count_lease(worker, run, 1)
+        worker.assigned += 1
+        if worker.assigned == self.config.max_jobs_per_worker and worker.role is not _Role.TWIN:
+            self._retire(worker)
+        if worker.pid:
+            self._send_start(worker, run)
+
+    def _role_for(self, type: str) -> _Role:
+        if self._supervisor is None:
+            return _Role.SHARED
+        if type == TWIN_TYPE:
+            return _Role.TWIN
+        return _Role.SHARED if self.is_async[type] else _Role.EXCLUSIVE
+
+    def _acquire(self, role: _Role) -> _Worker:
+        available = self._available[role]
+        if not available:
+            self._spawn(role)
+        return available[-1] if role is _Role.SHARED else available.pop()
+
+    def _spawn(self, role: _Role) -> None:
+        assert self._supervisor is not None
+        worker = _Worker(next(index for index in itertools.count() if index not in self._workers), role)
+        sock, worker.peer = socket.socketpair()
+        worker.status = self._supervisor.status[worker.index]
+        worker.status[ACTIVE_RUN] = 0
+        self._publish_deadline(worker)
+        self._supervisor.send(Command.SPAWN, worker.index, worker.peer)
+        self._add_worker(worker, sock)
+
+    def _add_worker(self, worker: _Worker, sock: socket.socket) -> None:
+        on_message = functools.partial(self._handle_message, worker)
+        worker.channel = channel.Channel(sock, on_message, lambda: self._kill(worker))
+        self._workers[worker.index] = worker
+        self._available[worker.role].append(worker)
+
+    def _send_start(self, worker: _Worker, run: Run) -> None:
+        run.started_at = clock.now()
+        worker.channel.send("start", run.id, run.message, run.start_deadline)
+        if (timeout_ms := run.message.get("timeout_ms") or 0) > 0:
+            run.timers.append(self._loop.call_later(timeout_ms / 1000, self.stop, run, StopReason.TIMEOUT))
+
+    # Leases.
+
+    def publish_deadlines(self) -> None:
+        """Passes a renewed or changed lease to the supervisor."""
+        for worker in self._workers.values():
+            self._publish_deadline(worker)
+
+    def _count_lease(self, worker: _Worker, run: Run, change: int) -> None:
+        if run.lease is not None:
+            worker.leases[run.lease] = worker.leases.get(run.lease, 0) + change
+            if not worker.leases[run.lease]:
+                worker.leases.pop(run.lease)
+            self._publish_deadline(worker)
+
+    def _publish_deadline(self, worker: _Worker) -> None:
+        if (status := worker.status) is None:
+            return
+        if not worker.leases:
+            status[KILL_AT] = status[STOP_AT] = math.inf
+            return
+        shortest = min(worker.leases)
+        status[STOP_AT] = self.lease.expires_at(shortest)
+        status[KILL_AT] = status[STOP_AT] + self.lease.terms.stop_grace
+        status[JOB_LEASE] = max(shortest, self.lease.terms.duration)
+
+    # Messages from workers.
+
+    def _handle_message(self, worker: _Worker, message: channel.Message) -> None:
+        kind, id, *body = message
+        if kind == "ready":
+            self._handle_ready(worker, id)
+        elif (run := worker.runs.get(id)) is None:
+            pass
+        elif kind == "done":
+            self._handle_done(worker, run, *body)
+        elif kind == "notify":
+            self._invoke(run, *body)
+        elif kind == "request":
+            task = run.requests[body[0]] = self._loop.create_task(self._serve_request(worker, run, *body))
+            task.add_done_callback(lambda _: run.requests.pop(body[0]))
+        elif kind == "cancel" and body[0] in run.requests:
+            run.requests[body[0]].cancel()
+
+    def _handle_ready(self, worker: _Worker, pid: int) -> None:
+        worker.pid = pid
+        if worker.peer is not None:
+            worker.peer.close()
+        for run in worker.runs.values():
+            self._send_start(worker, run)
+
+    def _invoke(self, run: Run, method: str, args: tuple[Any, ...]) -> Any:
+        return (self.services.get(method) or operator.attrgetter(method)(run.sink))(*args)
+
+    async def _serve_request(self, worker: _Worker, run: Run, request: int, method: str, args: tuple[Any, ...]) -> None:
+        try:
+            worker.channel.send("reply", run.id, request, await self._invoke(run, method, args), None)
+        except (Exception, asyncio.CancelledError) as exc:
+            worker.channel.send("reply", run.id, request, None, exc)
+
+    def _handle_done(self, worker: _Worker, run: Run, fields: dict[str, Any] | None, value: bytes, state: int) -> None:
+        run.returned, run.outcome = True, result.Outcome(fields, value) if fields else None
+        if state != channel.REUSABLE:
+            self._retire(worker)
+        if state == channel.TAINTED:
+            self._limit_grace(worker, run, self.config.stop_grace)
+            self._end_if_idle(worker)
+        else:
+            self._release(worker, run)
+            self._finish(run, run.outcome)
+
+    def _release(self, worker: _Worker, run: Run) -> None:
+        del worker.runs[run.id], self._worker_of[run]
+        self._count_lease(worker, run, -1)
+        if worker.retired:
+            self._end_if_idle(worker)
+        elif worker.role is not _Role.SHARED:
+            self._available[worker.role].append(worker)
+
+    def _finish(self, run: Run, outcome: result.Outcome | None) -> None:
+        run.finish(outcome)
+        if run in self._blocking_calls:
+            self._blocking_calls.remove(run)
+            if (waiting := next(iter(self._waiting_calls), None)) is not None:
+                del self._waiting_calls[waiting]
+                self.start(waiting)
+
+    # Stopping runs.
+
+    def stop(self, run: Run, cause: StopReason, detail: str = "", grace: float = math.inf) -> None:
+        """Asks a handler to stop, and kills its worker after `grace` or stop_grace, if that is shorter."""
+        worker = self._worker_of.get(run)
+        if worker is None and run not in self._waiting_calls:
+            return
+        if worker is None or run.started_at is None:
+            self._waiting_calls.pop(run, None)
+            if worker is not None:
+                self._release(worker, run)
+            self._loop.call_soon(self._finish, run, result.stopped(cause, detail))
+            return
+        if run.stop_cause is None:
+            run.stop_cause, run.stop_detail = cause, detail
+            worker.channel.send("stop", run.id, cause, detail)
+            if worker.role is _Role.SHARED:
+                run.timers.append(self._loop.call_later(_RETIRE_AFTER, self._handle_slow_stop, worker, run))
+            else:
+                self._command(Command.INTERRUPT, worker)
+        self._limit_grace(worker, run, min(grace, self.config.stop_grace))
+        if cause is StopReason.LEASE_LOST and self._supervisor is None and self.config.exit_on_stuck_handler:
+            run.timers.append(self._loop.call_later(grace, _exit_process, run))
+
+    def _handle_slow_stop(self, worker: _Worker, run: Run) -> None:
+        self._retire(worker)
+        if worker.status is not None and worker.status[ACTIVE_RUN] == run.id:  # it is blocking the event loop
+            self._command(Command.INTERRUPT, worker)
+
+    def _limit_grace(self, worker: _Worker, run: Run, grace: float) -> None:
+        if (kill_at := clock.now() + grace) < run.kill_at:
+            run.kill_at = kill_at
+            run.timers.append(self._loop.call_later(grace, self._force_stop, worker, run))
+
+    def _force_stop(self, worker: _Worker, run: Run) -> None:
+        if self._supervisor is None:
+            log.warning("%s has not stopped, and cannot be killed because it is not isolated", _describe(run))
+            return
+        log.warning("%s has not stopped; killing worker process %d", _describe(run), worker.pid)
+        self._retire(worker)
+        neighbors = [other for other in worker.runs.values() if other.stop_cause is None and not other.returned]
+        for other in neighbors:
+            self.stop(other, StopReason.SHUTDOWN)
+        self._loop.call_later(_NEIGHBOR_GRACE if neighbors else 0, self._kill, worker)
+
+    # Ending workers.
+
+    def _retire(self, worker: _Worker) -> None:
+        if self._supervisor is not None:
+            worker.retired = True
+            if worker in self._available[worker.role]:
+                self._available[worker.role].remove(worker)
+
+    def _end_if_idle(self, worker: _Worker) -> None:
+        if not worker.runs:
+            worker.channel.close()  # the worker exits by itself
+            self._loop.call_later(self.config.stop_grace, self._kill, worker)
+        elif all(run.returned for run in worker.runs.values()):
+            self._kill(worker)
+
+    def _kill(self, worker: _Worker) -> None:
+        self._retire(worker)
+        self._command(Command.KILL, worker)
+
+    def _command(self, command: Command, worker: _Worker) -> None:
+        if self._supervisor is not None and self._workers.get(worker.index) is worker:
+            self._supervisor.send(command, worker.index)
+
+    def _handle_exit(self, index: int, cause: str | None) -> None:
+        worker = self._workers.pop(index)
+        assert worker.status is not None and worker.peer is not None
+        active, worker.status = int(worker.status[ACTIVE_RUN]), None  # a new worker may reuse the index
+        self._retire(worker)
+        while worker.channel.read():
+            pass
+        worker.channel.close()
+        worker.peer.close()
+        culprit = worker.runs.get(active)
+        for run in list(worker.runs.values()):
+            self._release(worker, run)
+            self._finish(run, _outcome_after_exit(run, cause, innocent=culprit not in (None, run)))
+
+
+def _outcome_after_exit(run: Run, cause: str | None, innocent: bool) -> result.Outcome | None:
+    """Returns the outcome of a run whose worker has died.
+
+    A run is innocent if another run had crashed the worker or was blocking its event loop.
+    """
+    if run.returned:
+        return run.outcome
+    if cause is None or (innocent and run.stop_cause is not StopReason.CANCELLED):
+        return None
+    if run.stop_cause is not None:
+        return result.stopped(run.stop_cause, run.stop_detail)
+    log.error("the worker process of %s %s", _describe(run), cause)
+    return result.crashed(cause)
+
+
+def _describe(run: Run) -> str:
+    job = run.message.get("job")
+    return f"the {run.message['type']} handler" + (f" for job {job}" if job else "")
+
+
+def _exit_process(run: Run) -> None:
+    log.critical(
+        "%s is still running after its lease expired; exiting so that the job cannot run twice concurrently "
+        "(exit_on_stuck_handler=False disables this)",
+        _describe(run),
+    )
+    log.flush(timeout=0.05)
+    os._exit(_EXIT_STUCK)

@@ -1,0 +1,155 @@
+"""Records an attempt's durable steps in the cluster, and decides when to suspend the job."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from .. import _text
+from ..outcomes import Failure, StopReason
+from . import clock, result
+from .notifier import Notifier
+from .pool import Pool
+from .run import RESEND_INTERVAL, Run
+
+# A job is suspended once it has had pending waits, and no running step, for a grace period. The
+# durations are in seconds and match the Go SDK.
+_SEQUENTIAL_GRACE = 0.05  # only the handler's own task or thread has used steps
+_CONCURRENT_GRACE = 2.0  # leaves time for the code between the steps of other tasks or threads
+_REPLAY_GRACE = 30.0  # the handler has not reached a wait that may have woken the job
+_MAX_UNSUSPENDED_WAIT = 1.0
+_POLL_INTERVAL = 0.5
+
+
+@dataclass
+class _Step:
+    """A step, sleep or wait in progress."""
+
+    sent_seq: int = 0
+    acked_seq: int = 0
+    position: int = -1  # of the last message in the send queue
+    outcome: dict[str, Any] | None = None  # the first acknowledgment that was not pending
+    wake_at: float | None = None  # set while the handler is blocked in a pending wait
+    remaining: float = math.inf  # seconds, according to the last acknowledgment
+
+
+class StepTracker:
+    """Serves the requests of worker.steps.Steps for one attempt."""
+
+    def __init__(self, run: Run, pool: Pool, send: Callable[[int, dict[str, Any]], int]) -> None:
+        self._run, self._pool, self._send = run, pool, send
+        timeout_ms = run.message.get("timeout_ms") or math.inf
+        self._deadline: float = (run.started_at or 0) + timeout_ms / 1000
+        self._unreached = set(run.message.get("waits") or ())
+        self._active: dict[str, _Step] = {}
+        self._concurrent = False
+        self._acks = Notifier()
+        self._timer: asyncio.TimerHandle | None = None
+        self._ending: result.Outcome | None = None
+
+    def close(self, outcome: result.Outcome | None) -> result.Outcome | None:
+        """Returns the attempt's outcome, given the handler's outcome."""
+        if self._timer is not None:
+            self._timer.cancel()
+        failed = outcome is not None and outcome.fields["outcome"] == "failed"
+        if self._run.stop_cause is StopReason.SUSPENDED and self._concurrent and failed:
+            return outcome  # one branch failed while another was waiting
+        return self._ending or outcome
+
+    def handle_ack(self, ack: dict[str, Any]) -> None:
+        if (step := self._active.get(ack["name"])) is None:
+            return
+        step.acked_seq = max(step.acked_seq, ack.get("seq") or step.sent_seq)
+        step.remaining = (ack.get("remaining_ms") or math.inf) / 1000
+        if step.outcome is None and not ack.get("pending"):
+            step.outcome = ack
+        self._acks.notify_all()
+
+    # Requests from the handler.
+
+    def reach(self, name: str, concurrent: bool, recorded: bool) -> None:
+        """Registers a step. Unless an earlier attempt has recorded it, finish() must follow."""
+        self._concurrent |= concurrent
+        self._unreached.discard(name)
+        if not recorded:
+            self._active[name] = _Step()
+        self._restart_grace_period()
+
+    async def confirm(self) -> None:
+        """Does nothing. The reply shows that no suspension was in transit when a step was reached."""
+
+    def finish(self, name: str) -> None:
+        del self._active[name]
+        self._restart_grace_period()
+
+    async def record(self, name: str, encoded: bytes) -> dict[str, Any]:
+        """Records the "result" or "error" in a JSON object, and returns the acknowledgment."""
+        step = self._resume(name)
+        while step.outcome is None:
+            await self._exchange(name, step, _text.decode_json(encoded))
+        return step.outcome
+
+    async def wait(self, name: str, wait: dict[str, Any]) -> dict[str, Any]:
+        """Polls a sleep or wait until it ends, and returns the acknowledgment."""
+        step = self._active[name]
+        while self._run.stop_cause is None:
+            await self._exchange(name, step, {"wait": wait})
+            if step.outcome is not None:
+                return step.outcome
+            if step.wake_at is None:
+                step.wake_at = clock.now() + step.remaining
+                self._restart_grace_period()
+            await asyncio.sleep(min(step.remaining, _POLL_INTERVAL))
+        raise asyncio.CancelledError
+
+    async def settle(self, name: str) -> dict[str, Any] | None:
+        """Returns the outcome of a cancelled wait, if any. A poll in flight can still consume a signal."""
+        step = self._resume(name)
+        if not await self._acks.wait_until(lambda: step.outcome or step.acked_seq >= step.sent_seq, RESEND_INTERVAL):
+            self.fail(f"wait {name!r} may have received a signal before it was cancelled", permanent=False)
+        return step.outcome
+
+    def fail(self, message: str, permanent: bool) -> None:
+        self._end(StopReason.STEP_FAILED, result.build_outcome(None, Failure(message, permanent=permanent), None, ""))
+
+    def _resume(self, name: str) -> _Step:
+        self._active[name].wake_at = None
+        self._restart_grace_period()
+        return self._active[name]
+
+    async def _exchange(self, name: str, step: _Step, fields: dict[str, Any]) -> None:
+        """Sends a step message repeatedly until it is acknowledged or the handler must stop."""
+        first = step.sent_seq + 1
+        while True:
+            step.sent_seq += 1
+            step.position = self._send(step.position, {"name": name, "seq": step.sent_seq, **fields})
+            if await self._acks.wait_until(lambda: step.outcome or step.acked_seq >= first, RESEND_INTERVAL):
+                return
+            if self._run.stop_cause is not None:
+                raise asyncio.CancelledError
+
+    # Suspension.
+
+    def _restart_grace_period(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._active and all(step.wake_at is not None for step in self._active.values()):
+            grace = _REPLAY_GRACE if self._unreached else _CONCURRENT_GRACE if self._concurrent else _SEQUENTIAL_GRACE
+            self._timer = asyncio.get_running_loop().call_later(self._limit_by_timeout(grace), self._suspend)
+
+    def _limit_by_timeout(self, delay: float) -> float:
+        return min(delay, (self._deadline - clock.now()) / 2)
+
+    def _suspend(self) -> None:
+        """Suspends the job, unless a wait is about to end. Its end restarts the grace period."""
+        soon = clock.now() + self._limit_by_timeout(_MAX_UNSUSPENDED_WAIT)
+        if all(step.outcome is None and (step.wake_at or 0) > soon for step in self._active.values()):
+            self._end(StopReason.SUSPENDED, result.Outcome({"outcome": "snoozed", "waits": sorted(self._active)}))
+
+    def _end(self, cause: StopReason, outcome: result.Outcome | None) -> None:
+        if self._run.stop_cause is None:
+            self._ending = outcome
+            self._pool.stop(self._run, cause)

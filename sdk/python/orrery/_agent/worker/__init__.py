@@ -1,0 +1,1 @@
+"""Runs handlers and middleware, and encodes their results."""

@@ -1,0 +1,105 @@
+"""The behavior that worker processes and the in-process worker share."""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import contextlib
+import contextvars
+import os
+import socket
+import threading
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from .. import channel, processes
+from ..result import Outcome
+from .handlers import Function, Handler
+from .invocation import Invocation
+
+
+@dataclass(frozen=True)
+class WorkerConfig:
+    handlers: Mapping[str, Handler]
+    start_hooks: Sequence[Function]
+    capture_logging: bool
+    max_memory: int | None
+
+
+class Worker:
+    """Exchanges messages with the pool. Subclasses decide which threads read and run them."""
+
+    # Defers the exception that interrupts a handler, so that it cannot corrupt a message.
+    uninterrupted: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
+
+    def __init__(self, sock: socket.socket, config: WorkerConfig) -> None:
+        self.closed = False
+        self._socket, self._config, self._handlers = sock, config, config.handlers
+        self._pid = os.getpid()
+        self._decoder = channel.Decoder()
+        self._write_lock = threading.RLock()  # a finalizer may log while its thread holds the lock
+        self._context = contextvars.copy_context()
+        self._invocations: dict[int, Invocation] = {}
+
+    @property
+    def in_forked_child(self) -> bool:
+        return os.getpid() != self._pid
+
+    def exit_if_forked(self, error: BaseException | None) -> None:
+        """Ends a child of os.fork that has returned from the handler."""
+
+        def reraise() -> None:
+            if error is not None:
+                raise error
+
+        if self.in_forked_child:
+            processes.run_and_exit(reraise)
+
+    def send(self, *message: Any) -> None:
+        if self.in_forked_child:
+            return
+        with self.uninterrupted, self._write_lock:
+            try:
+                self._socket.sendall(channel.encode(message))
+            except OSError:
+                pass  # the agent is gone, which _receive detects
+
+    def wait(self, future: concurrent.futures.Future[Any]) -> None:
+        """Blocks until a request is done."""
+        with contextlib.suppress(concurrent.futures.CancelledError):
+            future.exception()
+
+    def finish(self, invocation: Invocation, outcome: Outcome | None) -> None:
+        del self._invocations[invocation.id]
+        fields, value = (outcome.fields, outcome.result) if outcome else (None, b"")
+        completed = fields is not None and fields["outcome"] == "completed" and invocation.stop_cause is None
+        self.send("done", invocation.id, fields, value, self._state_after(invocation, completed))
+
+    def _state_after(self, invocation: Invocation, completed: bool) -> int:
+        return channel.REUSABLE
+
+    def _start(self, invocation: Invocation) -> None:
+        raise NotImplementedError
+
+    def _start_task(self, loop: asyncio.AbstractEventLoop, invocation: Invocation) -> None:
+        loop.call_soon_threadsafe(
+            loop.create_task, invocation.run_async(), context=invocation.new_context(self._context)
+        )
+
+    def _receive(self, flags: int = 0) -> bool:
+        """Handles the messages of one read, and reports whether there was any data."""
+        try:
+            data = self._socket.recv(channel.READ_BYTES, flags)
+        except BlockingIOError:
+            return False
+        except OSError:
+            data = b""
+        self.closed = not data
+        for kind, id, *body in self._decoder.feed(data):
+            if kind == "start":
+                self._invocations[id] = Invocation(self, id, self._handlers[body[0]["type"]], *body)
+                self._start(self._invocations[id])
+            elif invocation := self._invocations.get(id):
+                (invocation.stop if kind == "stop" else invocation.handle_reply)(*body)
+        return bool(data)

@@ -1,0 +1,185 @@
+"""The handler's side of durable steps. StepTracker is the agent's side.
+
+Job and BlockingJob share these coroutines. BlockingJob passes a `call` function that blocks, so the
+coroutines finish without an event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import json
+import re
+from collections.abc import Awaitable, Callable, Iterator
+from typing import Any
+
+from ... import _text
+from ...outcomes import Failure, NoSignal, Snooze, StepError
+from .. import result
+from .backend import Backend, current_branch, current_task
+
+_MAX_NAME_BYTES = 200
+_MAX_RESULT_BYTES = 256 << 10
+_SIGNAL_NAME = re.compile(r"[A-Za-z0-9._:/@-]{1,200}")
+# The error kind of a step that was cancelled by the recorded failure of another step.
+_CANCELLED_KIND = "step_cancelled"
+
+Call = Callable[..., Awaitable[Any]]
+StepOutcome = dict[str, Any]  # has a "result", an "error" or neither
+
+_enclosing_step: contextvars.ContextVar[tuple[Steps, str] | None] = contextvars.ContextVar("step", default=None)
+
+
+class Steps:
+    """The steps, sleeps and waits of one attempt."""
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+        self._recorded = {step["name"]: step for step in backend.recorded_steps}
+        self._used: set[str] = set()
+        self._failure: Failure | None = None
+        self._failed_tasks: list[StepError] = []  # recorded failures that have ended a task
+
+    async def run(self, call: Call, name: str, function: Callable[[], Awaitable[Any]], records_failure: bool) -> Any:
+        with self._claim(name) as name:
+            if name in self._recorded:
+                return self._unwrap(name, self._recorded[name])
+            failures, encoded = len(self._failed_tasks), None
+            try:
+                await call("steps.confirm")
+                encoded = await self._execute(name, function, records_failure)
+                self._accepted(name, await call("steps.record", name, encoded))
+            except asyncio.CancelledError:
+                if self._backend.stop_cause is not None:
+                    raise
+                if encoded := encoded or self._cancellation(failures):
+                    self._accepted(name, await call("steps.record", name, encoded))
+                elif records_failure:  # no fallback may run, because the next attempt repeats this step
+                    self._fail(f"step {name!r} was cancelled before its outcome was recorded", permanent=False)
+                raise
+            return self._unwrap(name, _text.decode_json(encoded))
+
+    async def _execute(self, name: str, function: Callable[[], Awaitable[Any]], records_failure: bool) -> bytes:
+        """Calls a step's function and returns its encoded outcome."""
+        token = _enclosing_step.set((self, name))
+        try:
+            value = await function()
+        except Exception as exc:
+            if not records_failure or isinstance(exc, Snooze) or self._backend.stop_cause or self._failure:
+                raise
+            return _text.encode_json({"error": describe_failure(exc)})
+        finally:
+            _enclosing_step.reset(token)
+        try:
+            encoded = result.encode_result(value)
+        except Failure as exc:
+            raise self._fail(f"step {name!r}: {exc}") from exc
+        if len(encoded) > _MAX_RESULT_BYTES:
+            raise self._fail(
+                f"the result of step {name!r} is {len(encoded)} bytes, but the limit is {_MAX_RESULT_BYTES}; "
+                "store it elsewhere and return a reference"
+            )
+        return b'{"result":%s}' % encoded
+
+    async def sleep(self, call: Call, name: str, seconds: float) -> None:
+        await self._wait(call, name, {"timeout_ms": int(result.seconds_to_ms(seconds))})
+
+    async def wait_for(self, call: Call, name: str, signal: str, timeout: float | None) -> Any:
+        if not isinstance(signal, str) or not _SIGNAL_NAME.fullmatch(signal):
+            raise self._fail(f"the signal name {signal!r:.100} must have 1 to 200 letters, digits or any of ._-:/@")
+        wait: dict[str, Any] = {"signal": str.__str__(signal)}
+        if timeout is not None:
+            wait["timeout_ms"] = max(1, int(result.seconds_to_ms(timeout)))
+        outcome = await self._wait(call, name, wait)
+        if outcome.get("error"):
+            raise NoSignal(f"wait {name!r} ended without the signal {signal!r}")
+        return outcome.get("result")
+
+    async def _wait(self, call: Call, name: str, wait: dict[str, Any]) -> StepOutcome:
+        with self._claim(name) as name:
+            if name in self._recorded:
+                return self._recorded[name]
+            failures = len(self._failed_tasks)
+            try:
+                return self._accepted(name, await call("steps.wait", name, wait))
+            except asyncio.CancelledError:
+                if self._backend.stop_cause is not None:
+                    raise
+                if cancellation := self._cancellation(failures):
+                    await call("steps.record", name, cancellation)
+                elif "signal" in wait and (outcome := await call("steps.settle", name)):
+                    return self._accepted(name, outcome)  # the signal is consumed, so it must not be lost
+                raise
+
+    @contextlib.contextmanager
+    def _claim(self, name: str) -> Iterator[str]:
+        """Registers a step for the duration of the block, and yields its name as a plain str."""
+        name = self._validate(name)
+        self._used.add(name)
+        recorded = self._recorded.get(name)
+        self._backend.notify("steps.reach", name, current_branch() != self._backend.main_branch, bool(recorded))
+        if recorded and (error := recorded.get("error")) and error.get("kind") == _CANCELLED_KIND:
+            cause = next((other for other in self._recorded if _cancelled_by(other) == error.get("message")), name)
+            self._unwrap(cause, self._recorded[cause])
+        try:
+            yield name
+        finally:
+            if not recorded:
+                self._backend.notify("steps.finish", name)
+
+    def _validate(self, name: str) -> str:
+        if self._failure is not None:
+            raise self._failure
+        if not isinstance(name, str) or not name or _text.truncate(name, _MAX_NAME_BYTES) != name:
+            raise self._fail(f"the step name {name!r:.100} must be a string of 1 to {_MAX_NAME_BYTES} bytes")
+        if (outer := _enclosing_step.get()) and outer[0] is self:
+            raise self._fail(f"{name!r} is nested in step {outer[1]!r}; move it out of that step's function")
+        if name in self._used:
+            raise self._fail(
+                f"the name {name!r} is used twice; give each step, sleep and wait its own name, "
+                "and in a loop add an index"
+            )
+        return str.__str__(name)
+
+    def _accepted(self, name: str, ack: StepOutcome) -> StepOutcome:
+        if reason := ack.get("reason"):
+            raise self._fail(f"step {name!r} was not recorded: {reason}")
+        return ack
+
+    def _fail(self, message: str, permanent: bool = True) -> Failure:
+        """Fails the attempt, even if the handler catches the returned exception."""
+        self._failure = Failure(message, permanent=permanent)
+        self._backend.notify("steps.fail", message, permanent)
+        return self._failure
+
+    def _unwrap(self, name: str, outcome: StepOutcome) -> Any:
+        if not outcome.get("error"):
+            return outcome.get("result")
+        if task := current_task():
+            task.add_done_callback(self._note_failed_task)
+        raise StepError(name, outcome["error"])
+
+    def _note_failed_task(self, task: asyncio.Task[Any]) -> None:
+        if not task.cancelled() and isinstance(error := task.exception(), StepError):
+            self._failed_tasks.append(error)
+
+    def _cancellation(self, earlier_failures: int) -> bytes | None:
+        """Returns the outcome for a cancelled step if a StepError ended another task while it ran.
+
+        That happens in an asyncio.TaskGroup. Unlike other cancellations, it recurs in every attempt.
+        """
+        if len(self._failed_tasks) == earlier_failures:
+            return None
+        message = _cancelled_by(self._failed_tasks[earlier_failures].step)
+        return _text.encode_json({"error": {"kind": _CANCELLED_KIND, "message": message}})
+
+
+def _cancelled_by(step: str) -> str:
+    return f"cancelled because step {json.dumps(step, ensure_ascii=False)} failed"
+
+
+def describe_failure(error: Exception) -> dict[str, Any]:
+    outcome = result.build_outcome(None, error, None, "")
+    assert outcome is not None
+    return {name: value for name, value in outcome.fields["error"].items() if name != "stack"}
