@@ -8,6 +8,8 @@ export type { ClientOptions, ConnectOptions } from "./transport.js";
 export type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions } from "./queries.js";
 export { CallError, JobEndedError, OrreryError, type ErrorKind } from "./errors.js";
 export type { AnyID, Duration, ID, Time } from "./scalars.js";
+export { defineTask, type JobOptions, type Task, type TaskDefaults } from "./task.js";
+export { PayloadError, type PayloadIssue, type Schema, type Serialized } from "./payload.js";
 export { hasEnded } from "./types.js";
 export type * from "./types.js";
 export { Agent, type Handler, type HandlerOptions, type Middleware, type RunOptions } from "./agent/agent.js";

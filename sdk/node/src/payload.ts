@@ -1,0 +1,87 @@
+import { types } from "node:util";
+
+/** The part of the Standard Schema interface that tasks use. Zod and Valibot schemas implement it. */
+export interface Schema<Input = unknown, Output = Input> {
+	readonly "~standard": {
+		readonly validate: (value: unknown) => Validation<Output> | Promise<Validation<Output>>;
+		readonly types?: { readonly input: Input; readonly output: Output } | undefined;
+	};
+}
+
+type Validation<Output> = { value: Output; issues?: undefined } | { issues: readonly SchemaIssue[] };
+
+interface SchemaIssue {
+	message: string;
+	path?: readonly (PropertyKey | { key: PropertyKey })[] | undefined;
+}
+
+type JSONValue = string | number | boolean | null | void | readonly JSONValue[] | { readonly [key: string]: JSONValue };
+
+/** The type of a value after JSON encoding and decoding. For example, a Date becomes a string. */
+export type Serialized<T> = unknown extends T
+	? T
+	: T extends JSONValue
+		? T
+		: T extends { toJSON(): infer Encoded }
+			? Encoded
+			: T extends bigint | symbol | Function | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+				? never
+				: { [Key in keyof T]: Serialized<T[Key]> };
+
+/** One validation error. `path` is a dotted path such as "items.0.price", or "" for the whole payload. */
+export interface PayloadIssue {
+	path: string;
+	message: string;
+}
+
+/** Thrown when a task's payload cannot be encoded as JSON or does not match the task's schema. */
+export class PayloadError extends TypeError {
+	override readonly name = "PayloadError";
+	constructor(
+		type: string,
+		readonly issues: readonly PayloadIssue[],
+	) {
+		super(`invalid JSON payload for ${type}: ${issues.map(({ path, message }) => (path ? `${path}: ${message}` : message)).join("; ")}`);
+	}
+}
+
+/** Resolves with the schema's output, or rejects with a PayloadError. */
+export async function validate(type: string, schema: Schema, payload: unknown): Promise<unknown> {
+	const result = await schema["~standard"].validate(payload);
+	if (!result.issues) {
+		return result.value;
+	}
+	const issues = result.issues.map(({ path = [], message }) => ({
+		path: Array.from(path, (part) => String(typeof part === "object" ? part.key : part)).join("."),
+		message,
+	}));
+	throw new PayloadError(type, issues);
+}
+
+/** Works like JSON.stringify, but throws a PayloadError for a value whose content would be lost. */
+export function encodePayload(type: string, payload: unknown): string | undefined {
+	try {
+		return JSON.stringify(payload, rejectLossy);
+	} catch (error) {
+		throw new PayloadError(type, [{ path: "", message: (error as Error).message }]);
+	}
+}
+
+function rejectLossy(this: Record<string, unknown>, key: string, value: unknown): unknown {
+	const problem = value === null && types.isDate(this[key]) ? "an invalid Date" : describeLossy(value);
+	if (problem) {
+		throw new TypeError(`${key ? `the field "${key}"` : "the payload"} is ${problem}; use a string, finite number, array or plain object`);
+	}
+	return value;
+}
+
+function describeLossy(value: unknown): string | undefined {
+	if (typeof value === "number") {
+		return Number.isFinite(value) ? undefined : String(value);
+	}
+	if (typeof value === "string" || typeof value === "boolean" || value === undefined || value === null) {
+		return undefined;
+	}
+	const tag = Object.prototype.toString.call(value).slice("[object ".length, -1);
+	return tag === "Object" || tag === "Array" ? undefined : `of type ${tag}`;
+}

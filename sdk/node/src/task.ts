@@ -1,0 +1,78 @@
+import { encodePayload, validate, type Schema, type Serialized } from "./payload.js";
+import type { Submission } from "./types.js";
+
+/** The options of one job, such as `queue`, `delay` and `max_attempts`. The names match the HTTP API. */
+export type JobOptions = Omit<Submission, "type" | "payload" | "payload_bytes" | "collect">;
+
+/** The job options that can apply to every job of a task. */
+export type TaskDefaults = Omit<JobOptions, "idempotency_key" | "run_at" | "expires_at" | "depends_on" | "batch" | "traceparent">;
+
+/**
+ * A job type, with its default options and the types of its payload and result. A task contains no
+ * handler code, so producers and agents can both import it. Create one with {@link defineTask}.
+ *
+ * @typeParam Payload - The payload that the handler receives.
+ * @typeParam Result - The value that the handler returns.
+ * @typeParam Input - The payload that the producer passes, before JSON encoding and schema transforms.
+ */
+export interface Task<Payload = unknown, Result = unknown, Input = Payload> {
+	readonly type: string;
+	readonly defaults: Readonly<TaskDefaults>;
+	/** Validates and transforms a stored payload. It is undefined if the task has no schema. */
+	readonly parse: ((payload: unknown) => Promise<Payload>) | undefined;
+	/**
+	 * Validates a payload and resolves with a submission for the outbox, a batch or a schedule. Each
+	 * option replaces the task's default; objects and arrays are not merged.
+	 *
+	 * @throws {@link PayloadError} if the payload cannot be encoded as JSON or does not match the schema.
+	 */
+	readonly submission: (payload: Input, options?: JobOptions) => Promise<Submission>;
+	/** Declares the result type of a task whose payload type is inferred. Results are not validated. */
+	returns<R>(): Task<Payload, R, Input>;
+	/** Never set. It stops the compiler from widening the types to fit a mismatched handler. */
+	readonly "~types"?: (types: [Payload, Result]) => [Payload, Result];
+}
+
+/**
+ * Defines a task whose payload is validated by a Standard Schema, such as a Zod or Valibot schema.
+ * The job stores the producer's input as JSON, and the handler receives the schema's output. Both
+ * sides validate the JSON form, so use `z.coerce.date()` instead of `z.date()`.
+ */
+export function defineTask<Input, Payload>(type: string, options: TaskDefaults & { schema: Schema<Input, Payload> }): Task<Payload, unknown, Input>;
+/** Defines a task whose payload is checked only at compile time. Use `void` for a task without a payload. */
+export function defineTask<Payload = unknown, Result = unknown>(type: string, options?: TaskDefaults): Task<Serialized<Payload>, Result, Payload>;
+export function defineTask(type: string, { schema, ...defaults }: TaskDefaults & { schema?: Schema } = {}): Task {
+	if (typeof type !== "string" || type === "") {
+		throw new TypeError('the type of a task must be a non-empty string, such as "email.send"');
+	}
+	if (schema !== undefined && typeof schema?.["~standard"]?.validate !== "function") {
+		throw new TypeError(`the schema of ${type} must implement Standard Schema, as Zod 3.24 and Valibot 1.0 do`);
+	}
+	const parse = schema && ((payload: unknown) => validate(type, schema, payload));
+	const task: Task = {
+		type,
+		defaults,
+		parse,
+		async submission(input, options = {}) {
+			const json = encodePayload(type, input);
+			const decode = () => (json === undefined ? undefined : JSON.parse(json));
+			await parse?.(decode()); // validate a separate copy, because a transform may modify its input
+			return { ...withDefaults(options, defaults), type, payload: decode() };
+		},
+		returns: <R>() => task as Task<unknown, R>,
+	};
+	return task;
+}
+
+/** Pairs of options that the API does not accept together. */
+const alternatives = [
+	["delay", "run_at"],
+	["expires_in", "expires_at"],
+	["fairness_key", "fairness_key_from"],
+];
+
+function withDefaults(options: JobOptions, defaults: TaskDefaults): JobOptions {
+	const explicit = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
+	const replaced = alternatives.filter((pair) => pair.some((name) => name in explicit)).flat();
+	return { ...Object.fromEntries(Object.entries(defaults).filter(([name]) => !replaced.includes(name))), ...explicit };
+}
