@@ -112,3 +112,17 @@ export class CallError extends Error {
 		super(reply ? `agent ${reply.agent}: ${detail}` : `no agent replied (${end?.end_reason})`);
 	}
 }
+
+/** The error for when a node has rejected the agent and reconnecting will not help. */
+export class RejectedError extends Error {
+	override readonly name = "RejectedError";
+	constructor(
+		readonly addr: string,
+		/** A machine-readable error code, such as "invalid_hello" or "invalid_token". */
+		readonly code: string,
+		/** The node's explanation. */
+		readonly detail: string,
+	) {
+		super(`${addr} rejected the agent: ${detail} (${code})`);
+	}
+}

@@ -12,9 +12,11 @@ export { defineTask, type JobOptions, type Task, type TaskDefaults } from "./tas
 export { PayloadError, type PayloadIssue, type Schema, type Serialized } from "./payload.js";
 export { hasEnded } from "./types.js";
 export type * from "./types.js";
-export { Agent, type Handler, type HandlerOptions, type Middleware, type RunOptions } from "./agent/agent.js";
+export { Agent, type HandlerOptions, type ModuleLocation, type RunOptions } from "./agent/agent.js";
 export { JobError, Snooze, StopError, type StopReason } from "./agent/outcomes.js";
-export { RunningJob, type JobDetails, type Level } from "./agent/job.js";
+export { RunningJob, type JobDetails, type Level } from "./agent/host/job.js";
+export type { Handler, Middleware } from "./agent/host/handlers.js";
+export { NoSignalError, StepError, type SleepOptions, type WaitOptions } from "./agent/host/steps.js";
 export type { AgentHooks, AgentOptions } from "./agent/options.js";
 export type { Logger } from "./agent/logger.js";
-export { RejectedError } from "./agent/session.js";
+export { RejectedError } from "./errors.js";

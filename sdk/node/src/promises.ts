@@ -11,3 +11,16 @@ export function catchRejection(value: unknown, onRejected: (error: unknown) => v
 	void Promise.prototype.then.call(value, undefined, onRejected);
 	return true;
 }
+
+/**
+ * Runs an operation whose promise user code may ignore without causing an unhandled rejection. The
+ * rejection handler is added only after a failure, because a second reaction on a pending promise
+ * cuts off async stack traces.
+ */
+export function mayIgnore<T>(operation: () => Promise<T>): Promise<T> {
+	const result: Promise<T> = operation().catch((error: unknown) => {
+		catchRejection(result);
+		throw error;
+	});
+	return result;
+}

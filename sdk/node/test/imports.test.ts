@@ -20,6 +20,6 @@ it("has no import cycles", () => {
 			checked.add(file);
 		}
 	};
-	visit("index.ts", []);
-	assert(checked.has("agent/executor.ts"));
+	["index.ts", "agent/core/main.ts", "agent/worker/main.ts"].forEach((entry) => visit(entry, []));
+	assert(checked.has("agent/core/executor.ts"));
 });

@@ -2,17 +2,17 @@ import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { it } from "node:test";
 
-import type { HandlerSink, JobDetails } from "../dist/agent/job.js";
+import type { HandlerSink, JobDetails } from "../dist/agent/host/job.js";
 
 // Import these modules by path, because the package does not export them.
 const importInternal = (name: string) => import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
-const { RunningJob } = (await importInternal("job")) as typeof import("../dist/agent/job.js");
+const { RunningJob } = (await importInternal("host/job")) as typeof import("../dist/agent/host/job.js");
 const { encodeResult, JobError, maxResultBytes, outcomeFromError } = (await importInternal("outcomes")) as typeof import("../dist/agent/outcomes.js");
 
 function recordingJob() {
 	const lines: string[] = [];
 	const sink: Partial<HandlerSink> = { writeLogLine: (_level, text) => void lines.push(text), waitForLogSpace: async () => {} };
-	return { lines, job: new RunningJob({} as JobDetails<unknown>, new AbortController().signal, sink as HandlerSink) };
+	return { lines, job: new RunningJob({} as JobDetails<unknown>, sink as HandlerSink) };
 }
 
 it("logs only the start and end of a huge text", () => {

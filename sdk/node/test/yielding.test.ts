@@ -2,36 +2,52 @@ import assert from "node:assert/strict";
 import { pipeline } from "node:stream/promises";
 import { it } from "node:test";
 
-import type { AttemptHost } from "../dist/agent/attempt.js";
-import type { RunningJob as Job } from "../dist/agent/job.js";
+import type { AttemptOwner } from "../dist/agent/core/attempt.js";
+import type { Runner } from "../dist/agent/core/invocation.js";
+import type { RunningJob as Job } from "../dist/agent/host/job.js";
 import type { Call, Dispatch } from "../dist/agent/protocol.js";
 
 // Import these modules by path, because the package does not export them.
 const importInternal = (name: string) => import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
-const { Attempt } = (await importInternal("attempt")) as typeof import("../dist/agent/attempt.js");
-const { CallRegistry } = (await importInternal("calls")) as typeof import("../dist/agent/calls.js");
-const { RunningJob } = (await importInternal("job")) as typeof import("../dist/agent/job.js");
+const { Attempt } = (await importInternal("core/attempt")) as typeof import("../dist/agent/core/attempt.js");
+const { CallRegistry } = (await importInternal("core/calls")) as typeof import("../dist/agent/core/calls.js");
+const { Execution } = (await importInternal("host/execution")) as typeof import("../dist/agent/host/execution.js");
+
+/** Runs one handler on this thread, so that its requests can settle without any I/O. */
+function directRunner(handler: (job: Job) => unknown): Runner {
+	let execution: InstanceType<typeof Execution>;
+	return {
+		canKill: false,
+		start(invocation) {
+			execution = new Execution(invocation.assignment!, invocation.reporter, { now: () => 0, poll() {} });
+			void execution.run(handler).then((outcome) => invocation.finish(outcome));
+		},
+		renew() {},
+		stop: (_, reason) => execution.stop(reason),
+	};
+}
 
 /** Starts a job whose messages are acknowledged immediately, so that no operation waits for I/O. */
-function startJob(state: string): Job {
-	const host: AttemptHost = {
+async function startJob(state: string): Promise<Job> {
+	const owner: AttemptOwner = {
 		logUsage: { bytes: 0 },
 		connected: state !== "disconnected",
 		send(message) {
 			const { checkpoint } = JSON.parse(message);
-			queueMicrotask(() => (checkpoint ? attempt.handleCheckpointAck(checkpoint) : attempt.output.addCredit(100)));
+			queueMicrotask(() => (checkpoint ? attempt.handleAck(checkpoint) : attempt.output.addCredit(100)));
 		},
-		queueLogs: () => void (host.connected && attempt.logBuffer.takeLines(Infinity)),
-		leaseLeft: () => Infinity,
+		queueLogs: () => void (owner.connected && attempt.logBuffer.takeLines(Infinity)),
 	};
-	const attempt = new Attempt({ job: "1", fence: "1" } as Dispatch, "t", 0, 0, host);
-	attempt.phase = state === "returned" ? "ended" : "running";
+	const attempt = new Attempt({ job: "1", fence: "1" } as Dispatch, "t", 0, 0, owner);
+	const job = await new Promise<Job>((started) => {
+		const handler = (job: Job) => (started(job), state === "returned" || new Promise(() => {}));
+		attempt.invocation.start(directRunner(handler), { dispatch: attempt.dispatch }, () => {});
+	});
 	if (state === "cancelled") {
-		attempt.stop("cancelled");
-	} else if (state === "returned") {
-		attempt.markReturned();
+		attempt.invocation.stop("cancelled");
 	}
-	return new RunningJob(attempt.jobDetails(), attempt.signal, attempt);
+	await new Promise(setImmediate);
+	return job;
 }
 
 async function startCall(state: string, fire_and_forget: boolean): Promise<Job> {
@@ -45,14 +61,14 @@ async function startCall(state: string, fire_and_forget: boolean): Promise<Job> 
 			started(job);
 			return state === "returned" || new Promise(() => {});
 		};
-		const calls = new CallRegistry(new Map([["t", handler]]), () => false, () => {}, () => {});
+		const calls = new CallRegistry(new Map([["t", directRunner(handler)]]), () => false, () => {}, () => {});
 		calls.start({ call: 1, type: "t", credit: 2 ** 40, fire_and_forget } as Call);
 	});
 	await new Promise(setImmediate);
 	return job;
 }
 
-const kinds: Record<string, (state: string) => Job | Promise<Job>> = {
+const kinds: Record<string, (state: string) => Promise<Job>> = {
 	job: startJob,
 	call: (state) => startCall(state, false),
 	"fire-and-forget call": (state) => startCall(state, true),
@@ -83,7 +99,7 @@ for (const [name, operation] of Object.entries(operations)) {
 					rejected = await operation(job).then(() => false, () => true);
 				}
 				if (state === "connected" || state === "cancelled") {
-					const invalid = name === "send an invalid value" || (name === "checkpoint too large" && kind === "job");
+					const invalid = name === "send an invalid value" || name === "checkpoint too large";
 					assert.equal(rejected, invalid || (state === "cancelled" && !name.startsWith("output")), state);
 				}
 			}
@@ -99,7 +115,7 @@ it("logs the text that is queued in an output stream when the handler returns", 
 			["a\n", "b\n", "c\n", "d"].forEach((text) => output.write(text));
 		};
 		const send = (message: string) => void sent.push(JSON.parse(message).chunk?.line.text ?? "reply");
-		new CallRegistry(new Map([["t", handler]]), () => false, send, finished).start({ call: 1, type: "t", credit: 1000 } as Call);
+		new CallRegistry(new Map([["t", directRunner(handler)]]), () => false, send, finished).start({ call: 1, type: "t", credit: 1000 } as Call);
 	});
 	assert.deepEqual(sent, ["a", "b", "c", "d", "reply"]);
 });
@@ -108,7 +124,7 @@ it("limits the log lines and chunks that wait for a caller", async () => {
 	let sent = 0;
 	const { job, calls } = await new Promise<{ job: Job; calls: InstanceType<typeof CallRegistry> }>((started) => {
 		const handler = (job: Job) => new Promise(() => started({ job, calls }));
-		const calls = new CallRegistry(new Map([["t", handler]]), () => false, (message) => void (sent += message.length), () => {});
+		const calls = new CallRegistry(new Map([["t", directRunner(handler)]]), () => false, (message) => void (sent += message.length), () => {});
 		calls.start({ call: 1, type: "t", credit: 0 } as Call);
 	});
 	for (let i = 0; i < 200; i++) {
@@ -120,7 +136,7 @@ it("limits the log lines and chunks that wait for a caller", async () => {
 });
 
 it("limits the chunks and checkpoints that a job does not await", async () => {
-	const job = startJob("connected");
+	const job = await startJob("connected");
 	await assert.rejects(Array.from({ length: 60 }, () => job.send(tooLarge)).at(-1)!, /waiting to be sent/);
 	await assert.rejects(Array.from({ length: 260 }, () => job.checkpoint(tooLarge.subarray(0, 256 << 10))).at(-1)!, /waiting to be sent/);
 });

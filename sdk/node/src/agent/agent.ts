@@ -1,43 +1,31 @@
-import type { ClientOptions } from "ws";
+import { once } from "node:events";
+import { resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import { MessageChannel, type MessagePort } from "node:worker_threads";
 
-import { catchRejection } from "../promises.js";
-import { withTimeout } from "../timers.js";
-import { CallRegistry } from "./calls.js";
+import { RejectedError } from "../errors.js";
+import type { Task } from "../task.js";
+import { Callbacks, encodeTwinState } from "./callbacks.js";
 import { LeaseClock } from "./clock.js";
-import { Executor, type JobHandler } from "./executor.js";
-import { describe, JobError } from "./outcomes.js";
-import { encodeAttemptList, type AttemptRef, type Message } from "./protocol.js";
-import { Heartbeats } from "./heartbeats.js";
-import type { RunningJob } from "./job.js";
-import { Lease } from "./lease.js";
-import { NodeList } from "./node-list.js";
-import { checkName, resolveOptions, trustsAddress, type AgentOptions, type ResolvedOptions } from "./options.js";
-import { SendQueue } from "./send-queue.js";
-import { ReconnectBackoff } from "./reconnection.js";
-import { dial, OtherClusterError, Session } from "./session.js";
-import { waitWhileLeaderless } from "./probe.js";
+import { entryFile, startThread } from "./entry-files.js";
+import { compose, loadMiddleware, type Handler, type Middleware, type Parser } from "./host/handlers.js";
+import { Host } from "./host/host.js";
+import type { CoreConfig, Modules, ToApplication, ToCore } from "./messages.js";
+import { checkName, resolveOptions, type AgentOptions, type Settings } from "./options.js";
+import { describe } from "./outcomes.js";
+import { Peer, unbatched } from "./peer.js";
 
-/**
- * Runs one attempt of a job, or serves a call. The return value becomes the result, which may be up
- * to 1 MiB. A Uint8Array is stored as binary data, and other values are encoded as JSON. Throwing
- * fails the attempt.
- */
-export type Handler<Payload = unknown, Result = unknown> = (job: RunningJob<Payload>) => Result | Promise<Result>;
-
-/**
- * Wraps every handler. Middleware can inspect the job and change the handler's result or error. To
- * skip the handler, return without calling `next`.
- */
-export type Middleware = (job: RunningJob, next: () => Promise<unknown>) => unknown;
+/** A file URL, or a path that is absolute or relative to the working directory. */
+export type ModuleLocation = URL | string;
 
 /** Options for {@link Agent.handle}. */
 export interface HandlerOptions<Payload> {
 	/**
 	 * Validates the payload and returns the value to pass to the handler, like Zod's
 	 * `schema.parse`. If it throws or rejects, the job fails permanently with the error kind
-	 * "bad_payload".
+	 * "bad_payload". A module handler exports `parse` instead.
 	 */
-	parse?: (payload: unknown) => Payload | Promise<Payload>;
+	parse?: Parser<Payload>;
 	/** The handler's version, which is shown with the agent's capabilities. */
 	version?: string;
 }
@@ -48,7 +36,7 @@ export interface RunOptions {
 	signal?: AbortSignal;
 	/**
 	 * Whether SIGTERM and SIGINT start a graceful shutdown. A second signal stops the handlers
-	 * without waiting for `drainTimeout`. Defaults to true.
+	 * without waiting for `drainTimeout`, and a third ends the process. Defaults to true.
 	 */
 	handleSignals?: boolean;
 	/**
@@ -59,73 +47,35 @@ export interface RunOptions {
 	handleRejections?: boolean;
 }
 
-/** How long handlers have to return after they are aborted at shutdown, in milliseconds. */
-const handlerStopTimeout = 10_000;
-/**
- * The time limit in milliseconds for each shutdown step after the handlers have stopped, such as
- * delivering results or sending the bye message.
- */
-const goodbyeTimeout = 2000;
-/**
- * The time allowed for flushing queued messages to a node that is shutting down, in milliseconds.
- */
-const shutdownFlushTimeout = 200;
+interface Registration {
+	type: string;
+	/** A function, or the path of a module. */
+	handler: Handler | string;
+	parse: Parser | undefined;
+	version: string | undefined;
+}
 
 /**
  * Connects to a cluster and runs jobs. Register handlers with {@link Agent.handle}, and then call
- * {@link Agent.run} once.
+ * {@link Agent.run} once. Jobs run at least once, so handlers should be idempotent.
  *
- * Jobs run at least once, so handlers should be idempotent. Handlers must not block the event loop,
- * which also sends the agent's heartbeats.
+ * The connection has its own thread, so heartbeats continue while a handler blocks.
  */
 export class Agent {
-	readonly #settings: ResolvedOptions;
-	readonly #sendQueue = new SendQueue();
-	readonly #executor: Executor;
-	readonly #heartbeats: Heartbeats;
-	readonly #calls: CallRegistry;
-	readonly #nodes: NodeList;
-	readonly #middleware: Middleware[] = [];
-	readonly #capabilities: { type: string; version?: string }[] = [];
-	#session: Session | undefined;
-	/**
-	 * The session that `#closeIfUnresponsive` is currently checking, if any. The check probes the
-	 * nodes and can take a while, so this field prevents a second, concurrent check of the same
-	 * session.
-	 */
-	#unresponsiveSession: Session | undefined;
-	/** True from sending a hello until the welcome arrives or the connection ends. */
-	#awaitingWelcome = false;
+	readonly #settings: Settings;
+	readonly #callbacks: Callbacks;
+	readonly #handlers: Registration[] = [];
+	readonly #middleware: (Middleware | string)[] = [];
+	/** Buffers messages until the core thread has started. */
+	readonly #control = new MessageChannel();
+	readonly #core: Peer<ToApplication, ToCore>;
 	#started = false;
-	#draining = false;
-	#closing = false;
-	#byeSent = false;
-	/** One entry for each `#waitUntil` call that is still waiting for its condition. */
-	#waiters: { condition: () => boolean; resolve: () => void }[] = [];
 
 	/** Creates an agent without connecting it. Throws TypeError or RangeError for an invalid option. */
 	constructor(options: AgentOptions = {}) {
-		const s = (this.#settings = resolveOptions(options));
-		const clock = new LeaseClock();
-		const publicRef = ({ job, fence }: AttemptRef) => ({ id: job, fence });
-		this.#executor = new Executor(s.slots, new Lease(), () => clock.now(), this.#sendQueue, {
-			requestHeartbeat: () => this.#heartbeats.requestHeartbeat(),
-			workAdded: () => this.#heartbeats.resumeTicks(),
-			stateChanged: () => this.#notifyWaiters(),
-			resultAcked: (attempt, accepted) => this.#callUser("the recorded hook", () => s.hooks?.recorded?.(publicRef(attempt), accepted)),
-			resultDropped: (attempt) => this.#callUser("the dropped hook", () => s.hooks?.dropped?.(publicRef(attempt))),
-			warn: (text) => s.logger.warn(text),
-		});
-		const unresponsive = () => void this.#closeIfUnresponsive(this.#session);
-		const gauges = () => Object.entries(this.#callUser("the gauges function", () => s.gauges?.()) ?? {}).filter(([, n]) => !catchRejection(n) && Number.isFinite(n));
-		this.#heartbeats = new Heartbeats(this.#executor, () => Object.fromEntries(gauges()), unresponsive);
-		this.#calls = new CallRegistry(
-			this.#executor.handlers,
-			() => this.#executor.draining,
-			(message) => this.#sendQueue.send(message),
-			() => this.#notifyWaiters(),
-		);
-		this.#nodes = new NodeList(s.addrs);
+		this.#settings = resolveOptions(options);
+		this.#callbacks = new Callbacks(options);
+		this.#core = new Peer<ToApplication, ToCore>(this.#callbacks, unbatched((batch) => this.#control.port1.postMessage(batch)));
 	}
 
 	/** The agent's ID, either from the options or generated. */
@@ -134,39 +84,79 @@ export class Agent {
 	}
 
 	/**
-	 * Registers the handler for the jobs and calls of a type.
+	 * Registers the handler for the jobs and calls of a type or task.
 	 *
-	 * @throws TypeError if `type` is not a valid name.
+	 * A function runs on the application's thread, and stops early only if it observes `job.signal`.
+	 * A module's default export runs in a worker process, which the agent kills when the handler must
+	 * stop. Use a module for code that blocks, starts subprocesses or may crash:
+	 *
+	 * ```js
+	 * agent.handle("resize", new URL("./resize.js", import.meta.url));
+	 * ```
+	 *
+	 * @throws TypeError if an argument is invalid.
 	 * @throws Error if the type already has a handler or the agent has started.
 	 */
-	handle<Payload = unknown, Result = unknown>(type: string, handler: Handler<Payload, Result>, options: HandlerOptions<Payload> = {}): this {
+	handle<Payload = unknown, Result = unknown>(
+		task: string | Task<Payload, Result>,
+		handler: Handler<Payload, Result> | ModuleLocation,
+		{ parse, version }: HandlerOptions<Payload> = {},
+	): this {
+		this.#checkNotStarted("handle");
+		const { type, parse: taskParse } = typeof task === "string" ? { type: task, parse: undefined } : task;
 		checkName("job type", type);
-		if (this.#started || this.#executor.handlers.has(type)) {
-			throw new Error(this.#started ? "handlers must be registered before run is called" : `job type ${type} already has a handler`);
+		if (this.#handlers.some((other) => other.type === type)) {
+			throw new Error(`job type ${type} already has a handler`);
 		}
-		const { parse, version } = options;
-		this.#capabilities.push({ type, version });
-		this.#executor.handlers.set(type, async (job) => {
-			if (parse) {
-				try {
-					(job as { payload: unknown }).payload = await parse(job.payload);
-				} catch (cause) {
-					const message = `invalid payload: ${describe(cause)}`;
-					throw new JobError(message, { kind: "bad_payload", permanent: true, cause });
-				}
-			}
-			return handler(job as RunningJob<Payload>);
-		});
+		if (parse && typeof handler !== "function") {
+			throw new TypeError(`the parse option of ${type} cannot be passed to a worker process; export parse from the handler's module instead`);
+		}
+		this.#handlers.push({ type, handler: functionOrPath(handler as Handler | ModuleLocation), parse: parse ?? taskParse, version });
 		return this;
 	}
 
 	/**
 	 * Adds middleware around every handler. Call it before `run`. The first middleware added is the
 	 * outermost.
+	 *
+	 * Middleware runs in the same process as the handler. If the agent has module handlers, pass
+	 * modules whose default export is the middleware. Otherwise, `run` rejects.
 	 */
-	use(...middleware: Middleware[]): this {
-		this.#middleware.push(...middleware);
+	use(...middleware: (Middleware | ModuleLocation)[]): this {
+		this.#checkNotStarted("use");
+		this.#middleware.push(...middleware.map(functionOrPath<Middleware>));
 		return this;
+	}
+
+	/**
+	 * Registers the function that applies the desired state of the agent's twin. It runs on the
+	 * application's thread after each connection and each change, and never concurrently. `signal` is
+	 * aborted when the agent has stopped.
+	 *
+	 * The result, an object of up to 32 KiB, replaces the reported state, except for the fields that
+	 * were set with {@link report}. If the function throws, the agent reports the error and retries with
+	 * a backoff of up to one minute.
+	 *
+	 * @throws Error if a function is already registered or the agent has started.
+	 */
+	handleTwin<Desired = Record<string, unknown>>(apply: (desired: Desired, signal: AbortSignal) => object | Promise<object>): this {
+		this.#checkNotStarted("handleTwin");
+		if (typeof apply !== "function" || this.#callbacks.twinHandler) {
+			throw new Error("handleTwin must be called only once, with a function");
+		}
+		this.#callbacks.twinHandler = apply;
+		return this;
+	}
+
+	/**
+	 * Applies a JSON merge patch to the twin's reported state: omitted fields are unchanged, and null
+	 * removes a field. The agent sends its fields again after each reconnect.
+	 *
+	 * Resolves when the cluster has stored the update, so do not await it before you call `run`.
+	 * Rejects if the state would exceed 32 KiB, the cluster rejects it, or the agent stops first.
+	 */
+	async report(fields: object): Promise<void> {
+		await this.#core.request("reportTwin", encodeTwinState(fields));
 	}
 
 	/**
@@ -181,55 +171,25 @@ export class Agent {
 	 *
 	 * To stop, the agent first hands its queued jobs back to the cluster. It then waits up to
 	 * `drainTimeout` for running handlers to return and for their results to be acknowledged.
-	 * Finally, it aborts the remaining handlers and disconnects.
+	 * Finally, it aborts the remaining handlers, waits until they have stopped, and disconnects.
 	 *
 	 * @throws {@link RejectedError} if a node rejects the agent permanently.
-	 * @throws Error if `run` or `close` has already been called.
+	 * @throws Error if `run` or `close` has already been called, or a module cannot be loaded.
 	 */
-	async run({ signal, handleSignals = true, handleRejections = true }: RunOptions = {}): Promise<void> {
+	async run(options: RunOptions = {}): Promise<void> {
 		if (this.#started) {
 			throw new Error("run can be called only once, and not after close");
 		}
 		this.#started = true;
-		this.#applyMiddleware();
-		const end = () => this.#startDrain("the agent is stopping");
-		const interrupt = () => (this.#draining ? void this.close() : end());
-		signal?.addEventListener("abort", end, { once: true });
-		if (handleSignals) {
-			process.on("SIGTERM", interrupt).on("SIGINT", interrupt);
-		}
-		const logRejection = (error: unknown) => this.#settings.logger.warn(`unhandled promise rejection; check for a missing await: ${describe(error)}`);
-		if (handleRejections) {
-			process.on("unhandledRejection", logRejection);
-		}
-		if (signal?.aborted) {
-			end();
-		}
-		const lifetime = new AbortController();
-		let rejection: unknown;
-		const connected = this.#reconnectLoop(lifetime.signal).catch((error: unknown) => {
-			rejection = error;
-			this.#notifyWaiters();
-		});
+		const removeListeners = this.#addListeners(options);
 		try {
-			await this.#waitUntil(() => this.#draining || this.#closing || rejection !== undefined);
-			if (rejection === undefined) {
-				this.#executor.draining = true;
-				await this.#waitUntil(() => (this.#executor.empty && this.#calls.idle) || this.#closing || rejection !== undefined, this.#settings.drainTimeout);
+			if (process.argv[1] === entryFile("worker/main")) {
+				throw new Error("an agent cannot run in a worker process; move the handler to a module that does not import the code that calls run");
 			}
-			await this.#shutdown(rejection === undefined);
+			await this.#runCore(this.#modules(), await this.#functionHandlers());
 		} finally {
-			lifetime.abort();
-			this.#session?.fail(new Error("the agent has stopped"));
-			await connected;
-			this.#heartbeats.stop();
-			signal?.removeEventListener("abort", end);
-			process.off("SIGTERM", interrupt).off("SIGINT", interrupt).off("unhandledRejection", logRejection);
-			this.#closing = true;
-			this.#notifyWaiters();
-		}
-		if (rejection !== undefined) {
-			throw rejection;
+			removeListeners();
+			this.#release();
 		}
 	}
 
@@ -238,302 +198,127 @@ export class Agent {
 	 * Await `run` to wait for the shutdown.
 	 */
 	stop(): void {
-		this.#startDrain("the agent is stopping");
+		this.#core.notify("stop");
 	}
 
-	/**
-	 * Shuts down without draining. Running handlers are aborted immediately and have 10 seconds to
-	 * return.
-	 */
+	/** Shuts down without draining. Running handlers are aborted, and `run` resolves when they have stopped. */
 	close(): void {
-		this.#started = true;
-		this.#closing = true;
-		this.#notifyWaiters();
-	}
-
-	/** Calls a function from the options without awaiting it. If it throws or rejects, the agent logs a warning. */
-	#callUser<T>(name: string, callback: () => T): T | undefined {
-		const warn = (error: unknown) => this.#settings.logger.warn(`${name} failed: ${describe(error)}`);
-		try {
-			const result = callback();
-			return catchRejection(result, warn) ? undefined : result;
-		} catch (error) {
-			warn(error);
-			return undefined;
+		this.#core.notify("close");
+		if (!this.#started) {
+			this.#started = true;
+			this.#release();
 		}
 	}
 
-	#applyMiddleware(): void {
-		const start = (next: JobHandler, job: RunningJob) => {
-			const result = (async () => next(job))();
-			catchRejection(result); // the middleware may not await it
-			return result;
+	#release(): void {
+		this.#core.close(new Error("the agent has stopped"));
+		this.#control.port1.close();
+		this.#callbacks.lifetime.abort();
+	}
+
+	#checkNotStarted(method: string): void {
+		if (this.#started) {
+			throw new Error(`${method} must be called before run`);
+		}
+	}
+
+	/** Listens for the events that the options select, and returns a function that removes the listeners. */
+	#addListeners({ signal, handleSignals = true, handleRejections = true }: RunOptions): () => void {
+		let signals = 0;
+		const stop = () => this.stop();
+		const interrupt = () => {
+			if (++signals === 1) {
+				return this.stop();
+			}
+			process.off("SIGTERM", interrupt).off("SIGINT", interrupt);
+			this.close();
 		};
-		for (const [type, handler] of this.#executor.handlers) {
-			const wrapped = this.#middleware.reduceRight<JobHandler>((next, wrap) => (job) => wrap(job, () => start(next, job)), handler);
-			this.#executor.handlers.set(type, wrapped);
+		const logRejection = (error: unknown) => this.#callbacks.log("warn", `unhandled promise rejection; check for a missing await: ${describe(error)}`);
+		signal?.addEventListener("abort", stop);
+		if (signal?.aborted) {
+			stop();
 		}
+		if (handleSignals) {
+			process.on("SIGTERM", interrupt).on("SIGINT", interrupt);
+		}
+		if (handleRejections) {
+			process.on("unhandledRejection", logRejection);
+		}
+		return () => {
+			signal?.removeEventListener("abort", stop);
+			process.off("SIGTERM", interrupt).off("SIGINT", interrupt).off("unhandledRejection", logRejection);
+		};
 	}
 
-	/** Stops accepting work and rejects the attempts that have not started. */
-	#startDrain(reason: string): void {
-		if (!this.#draining) {
-			this.#draining = true;
-			this.#settings.logger.info(`draining: ${reason}`);
-			this.#executor.draining = true;
-			this.#sendQueue.send(`{"drain":${JSON.stringify({ reason })}}`);
-			this.#executor.rejectQueued("the agent is draining");
-			this.#notifyWaiters();
+	#modules(): Modules {
+		const handlers = this.#handlers.flatMap(({ type, handler, parse }) => (typeof handler === "string" ? { type, path: handler, needsParse: parse !== undefined } : []));
+		const middleware = this.#middleware.filter((entry) => typeof entry === "string");
+		if (handlers[0] && middleware.length < this.#middleware.length) {
+			throw new TypeError(
+				`a middleware function cannot wrap the handler of ${handlers[0].type}, which runs in a worker process; make the function the default export of a module, and pass that module's URL or path to use`,
+			);
 		}
+		return { handlers, middleware };
 	}
 
-	/**
-	 * Aborts all handlers and waits briefly for them to return. If `graceful` is set, it then
-	 * delivers results and sends a bye message.
-	 */
-	async #shutdown(graceful: boolean): Promise<void> {
-		const exec = this.#executor;
-		this.#startDrain("the agent is stopping");
-		exec.closed = true;
-		this.#calls.cancelAll();
-		for (const attempt of exec.allAttempts()) {
-			if (attempt.phase === "running") {
-				attempt.stop("stopped");
-			}
-		}
-		await this.#waitUntil(() => exec.running === 0, handlerStopTimeout);
-		if (exec.running > 0) {
-			this.#settings.logger.warn(`abandoning ${exec.running} handlers that did not stop in time`);
-		}
-		if (!graceful) {
-			return;
-		}
-		// If a handshake is in progress, wait for the node's welcome message, because the agent
-		// cannot send its bye message before the welcome. Without a bye message, the node would
-		// dispatch jobs to an agent that has already left.
-		await this.#waitUntil(() => !this.#awaitingWelcome, goodbyeTimeout);
-		// Deliver the results of handlers that just finished. Then send a final heartbeat. The
-		// heartbeat no longer lists the attempts that were stopped, so the leader can reassign
-		// their jobs.
-		await this.#waitUntil(() => exec.outbox.count === 0 || !exec.connected, goodbyeTimeout);
-		if (this.#session && exec.connected) {
-			this.#heartbeats.send();
-			this.#sendQueue.send('{"bye":{"reason":"the agent is stopping"}}');
-			this.#byeSent = true;
-			await withTimeout(goodbyeTimeout, this.#sendQueue.flushed());
-			this.#session.close(new Error("the agent has stopped"));
-			await this.#waitUntil(() => this.#session === undefined, goodbyeTimeout);
-		}
-		if (exec.outbox.count > 0) {
-			this.#settings.logger.warn(`${exec.outbox.count} results were not acknowledged`);
-		}
+	async #functionHandlers(): Promise<Map<string, Handler>> {
+		const functions = this.#handlers.filter(({ handler }) => typeof handler === "function");
+		const middleware = functions.length > 0 ? await loadMiddleware(this.#middleware) : [];
+		return new Map(functions.map(({ type, handler, parse }) => [type, compose(handler as Handler, parse, middleware)]));
 	}
 
-	/**
-	 * Connects to each node in turn until `lifetime` is aborted or a node rejects the agent
-	 * permanently.
-	 */
-	async #reconnectLoop(lifetime: AbortSignal): Promise<void> {
-		const backoff = new ReconnectBackoff(this.#nodes, this.#settings.logger);
-		while (!lifetime.aborted && !this.#byeSent) {
-			const addr = this.#nodes.next();
-			const startedAt = performance.now();
-			const { welcomed, reason } = await this.#connect(addr, lifetime);
-			if (lifetime.aborted || this.#byeSent) {
-				return;
-			}
-			if (reason instanceof OtherClusterError) {
-				// The next hello lists no attempts, so the previous cluster may reassign their jobs
-				// as soon as the agent returns to it. Give the handlers time to stop first.
-				this.#executor.abandonAttempts();
-				await this.#waitUntil(() => this.#executor.running === 0, this.#executor.lease.margin);
-			}
-			await backoff.wait({ addr, welcomed, reason, duration: performance.now() - startedAt }, lifetime);
-		}
-	}
-
-	/** Runs one session with a node, and resolves when the connection has ended. */
-	async #connect(addr: string, lifetime: AbortSignal): Promise<{ welcomed: boolean; reason: Error }> {
-		const s = this.#settings;
-		let session: Session;
+	/** Runs the core thread, and hosts the function handlers until it has finished. */
+	async #runCore(modules: Modules, handlers: Map<string, Handler>): Promise<void> {
+		const clock = new LeaseClock();
+		const { port1: port, port2: hostPort } = new MessageChannel();
+		const config: CoreConfig = {
+			settings: this.#settings,
+			capabilities: this.#handlers.map(({ type, version }) => ({ type, version })),
+			modules,
+			callbacks: this.#callbacks.present,
+			clockOrigin: clock.origin,
+			workerEnv: { ...process.env },
+			controlPort: this.#control.port2,
+			hostPort,
+			unread: new Int32Array(new SharedArrayBuffer(4)),
+		};
+		const thread = startThread("core/main", config, [config.controlPort, hostPort]);
+		const host = new Host({ clock, port, write: (batch) => postWithBackpressure(port, config.unread, batch) });
+		host.handlers = handlers;
+		this.#control.port1.on("message", (batch: string) => this.#core.receive(batch));
 		try {
-			const headers: Record<string, string> = {};
-			const token = s.bearer();
-			if (token !== "") {
-				headers["authorization"] = `Bearer ${token}`;
+			const crashed = once(thread, "exit").then(() => Promise.reject(new Error("the agent's connection thread exited unexpectedly")));
+			const rejection = await Promise.race([this.#core.request("run"), crashed]);
+			if (rejection) {
+				throw new RejectedError(rejection.addr, rejection.code, rejection.detail);
 			}
-			if (s.namespace) {
-				headers["orrery-namespace"] = s.namespace;
-			}
-			// If there are other nodes to try, use a shorter timeout. The agent needs to reconnect
-			// quickly, because its leases are not renewed while it is disconnected.
-			const timeout = this.#nodes.count > 1 ? 3000 : 10_000;
-			session = new Session(addr, await dial(addr, timeout, lifetime, { ...(s.tls as ClientOptions), headers }));
-		} catch (error) {
-			return { welcomed: false, reason: error as Error };
+		} finally {
+			await thread.terminate();
+			host.close();
+			Atomics.store(config.unread, 0, -(2 ** 31)); // a handler that is still logging must not wait for the thread
 		}
-		const disconnect = () => session.fail(new Error("the agent has stopped"));
-		lifetime.addEventListener("abort", disconnect, { once: true });
-		if (lifetime.aborted) {
-			disconnect();
-		}
-		let welcomed = false;
-		this.#awaitingWelcome = true;
-		const sent = this.#executor.now();
-		const reason = await session.run(
-			this.#buildHello(),
-			(w) => {
-				welcomed = true;
-				this.#awaitingWelcome = false;
-				this.#session = session;
-				this.#executor.clusterID = w.cluster;
-				this.#updateNodes(w.nodes, addr);
-				this.#heartbeats.handleWelcome(w, sent);
-				this.#resendAll();
-				this.#sendQueue.startSession(session, this.#executor.unackedResults());
-				if (this.#executor.draining) {
-					this.#sendQueue.send('{"drain":{}}');
-				}
-				this.#executor.fillSlots();
-				this.#notifyWaiters();
-				s.logger.info(`connected to ${addr}`);
-				this.#callUser("the connected hook", () => s.hooks?.connected?.(addr));
-			},
-			(m) => this.#handleMessage(m, session),
-		);
-		lifetime.removeEventListener("abort", disconnect);
-		this.#awaitingWelcome = false;
-		this.#notifyWaiters();
-		if (welcomed) {
-			this.#session = undefined;
-			this.#sendQueue.endSession();
-			for (const attempt of this.#executor.allAttempts()) {
-				attempt.logBuffer.signalSpace();
-				attempt.output.handleDisconnect();
-			}
-			this.#calls.handleDisconnect();
-			this.#notifyWaiters();
-			this.#callUser("the disconnected hook", () => s.hooks?.disconnected?.(addr, reason));
-		}
-		return { welcomed, reason };
 	}
+}
 
-	#handleMessage(m: Message, session: Session): void {
-		const exec = this.#executor;
-		this.#heartbeats.checkAfterPause();
-		if (m.dispatch) {
-			exec.handleDispatch(m.dispatch);
-			this.#heartbeats.recordMessageNumber(m.dispatch.dispatch_seq);
-		} else if (m.result_ack) {
-			exec.handleResultAck(m.result_ack);
-		} else if (m.log_ack) {
-			exec.handleLogAck(m.log_ack);
-		} else if (m.checkpoint_ack) {
-			exec.find(m.checkpoint_ack)?.handleCheckpointAck(m.checkpoint_ack);
-		} else if (m.call) {
-			this.#calls.start(m.call);
-		} else if (m.chunk) {
-			this.#calls.handleChunk(m.chunk);
-		} else if (m.credit?.job) {
-			exec.find({ job: String(m.credit.job), fence: String(m.credit.fence) })?.output.addCredit(m.credit.bytes);
-		} else if (m.credit) {
-			this.#calls.handleCredit(m.credit);
-		} else if (m.cancel_call) {
-			this.#calls.handleCancelCall(m.cancel_call);
-		} else if (m.heartbeat_ack) {
-			this.#heartbeats.handleAck(m.heartbeat_ack);
-		} else if (m.cancel) {
-			exec.handleCancel(m.cancel);
-		} else if (m.welcome) {
-			// This is a second or later welcome message on the same connection, so the leader may
-			// have changed. Resend start messages, unacknowledged logs and unacknowledged results,
-			// because a new leader may not have received them.
-			this.#updateNodes(m.welcome.nodes, session.addr);
-			this.#heartbeats.handleWelcome(m.welcome);
-			this.#resendAll();
-			this.#sendQueue.requeueResults(exec.unackedResults());
-			exec.fillSlots();
-		} else if (m.nodes) {
-			this.#updateNodes(m.nodes.nodes, session.addr);
-		} else if (m.drain) {
-			this.#startDrain(`requested by the node: ${m.drain.reason ?? ""}`);
-		} else if (m.bye) {
-			void withTimeout(shutdownFlushTimeout, this.#sendQueue.flushed()).then(() => session.handleCloseMessage(m));
-		} else if (m.error?.ignored) {
-			this.#settings.logger.warn(`the node ignored a ${m.error.ignored} message: ${m.error.message}`);
-		} else {
-			session.handleCloseMessage(m); // does nothing if this SDK does not know the message's kind
+/** The number of characters by which a handler, such as one that logs in a loop, may get ahead of the core thread. */
+const maxUnread = 1 << 20;
+
+function postWithBackpressure(port: MessagePort, unread: Int32Array, batch: string): void {
+	for (let size; (size = Atomics.load(unread, 0)) > maxUnread; ) {
+		if (Atomics.wait(unread, 0, size, 1000) === "timed-out") {
+			break;
 		}
 	}
+	Atomics.add(unread, 0, batch.length);
+	port.postMessage(batch);
+}
 
-	/**
-	 * Arranges for each attempt's "start" message and unacknowledged log lines to be sent again.
-	 */
-	#resendAll(): void {
-		for (const attempt of this.#executor.allAttempts()) {
-			attempt.startSent = false;
-			attempt.sentAt = this.#executor.now();
-			attempt.logBuffer.resend();
-			this.#sendQueue.queueLogs(attempt);
-		}
+function functionOrPath<F extends Handler | Middleware>(value: F | ModuleLocation): F | string {
+	if (typeof value === "function") {
+		return value;
 	}
-
-	/**
-	 * Closes a session whose heartbeats are not being acknowledged, so that the agent can try
-	 * another node. While the cluster has no leader, no other node could accept the agent, so this
-	 * method first waits for a leader. If acknowledgments resume in the meantime, the session stays
-	 * open.
-	 */
-	async #closeIfUnresponsive(session: Session | undefined): Promise<void> {
-		if (session === undefined || session === this.#unresponsiveSession) {
-			return;
-		}
-		this.#unresponsiveSession = session;
-		const unresponsive = () => this.#session === session && this.#heartbeats.ackOverdue;
-		await waitWhileLeaderless(this.#nodes, this.#settings.tls ?? {}, unresponsive);
-		this.#unresponsiveSession = undefined;
-		if (unresponsive()) {
-			session.fail(new Error("the node is not acknowledging heartbeats"));
-		}
+	if (typeof value !== "string" && !(value instanceof URL)) {
+		throw new TypeError(`expected a function, or the URL or path of a module, but got ${typeof value}`);
 	}
-
-	#updateNodes(addrs: readonly string[] | undefined, source: string): void {
-		this.#nodes.update(addrs ?? [], (addr) => trustsAddress(this.#settings, addr, source));
-	}
-
-	/** Builds the hello message, including the attempts that the agent currently holds. */
-	#buildHello(): string {
-		const { id, name, group, labels, queues, slots, version } = this.#settings;
-		const { held, outbox } = this.#executor.heldAttempts();
-		const fields = { protocol: 1, id, name, group, labels, capabilities: this.#capabilities, queues, slots, version };
-		const extra = { sdk: "orrery-node", cluster: this.#executor.clusterID, draining: this.#executor.draining || undefined };
-		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)},"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
-	}
-
-	/** Resolves when `condition` is true, or after `timeout` milliseconds. */
-	#waitUntil(condition: () => boolean, timeout?: number): Promise<void> {
-		return new Promise((resolve) => {
-			const timer = timeout === undefined ? undefined : setTimeout(resolve, timeout);
-			this.#waiters.push({
-				condition,
-				resolve: () => {
-					clearTimeout(timer);
-					resolve();
-				},
-			});
-			this.#notifyWaiters();
-		});
-	}
-
-	#notifyWaiters(): void {
-		const waiters = this.#waiters;
-		this.#waiters = [];
-		for (const waiter of waiters) {
-			if (waiter.condition()) {
-				waiter.resolve();
-			} else {
-				this.#waiters.push(waiter);
-			}
-		}
-	}
+	return typeof value === "string" && !value.startsWith("file:") ? resolve(value) : fileURLToPath(value);
 }

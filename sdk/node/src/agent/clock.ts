@@ -6,6 +6,12 @@ import { uptime } from "node:os";
  */
 const maxClockDrift = 100;
 
+/** Returns the system's monotonic time in milliseconds. Unlike `performance.now`, it is the same in all processes. */
+function monotonicTime(): number {
+	const [seconds, nanoseconds] = process.hrtime();
+	return seconds * 1e3 + nanoseconds / 1e6;
+}
+
 /**
  * The clock that measures leases, in milliseconds.
  *
@@ -14,22 +20,23 @@ const maxClockDrift = 100;
  * the suspended time to the monotonic clock. Other platforms need no correction.
  */
 export class LeaseClock {
-	readonly #start = { wall: 0, monotonic: 0 };
-	readonly #suspendedAtStart: number;
-	#drift = 0;
-	#suspendedSinceStart = 0;
+	#drift = Infinity;
+	#suspendedSinceOrigin = 0;
+	/** Pass this value to the clocks of other threads and processes, so that they show the same time. */
+	readonly origin: number;
 
 	/**
-	 * The parameters let tests replace the time sources. `read` returns the wall and monotonic
-	 * times. `totalSuspended` returns a running total of the time that the machine has spent
+	 * `read` and `totalSuspended` let tests replace the time sources. `read` returns the wall and
+	 * monotonic times. `totalSuspended` returns a running total of the time that the machine has spent
 	 * suspended. Only changes in that total matter, so it can start at any value.
 	 */
 	constructor(
-		readonly read = () => ({ wall: Date.now(), monotonic: performance.now() }),
-		readonly totalSuspended = process.platform === "linux" ? () => uptime() * 1000 - performance.now() : () => 0,
+		origin?: number,
+		readonly read = () => ({ wall: Date.now(), monotonic: monotonicTime() }),
+		readonly totalSuspended = process.platform === "linux" ? () => uptime() * 1000 - monotonicTime() : () => 0,
 	) {
-		this.#start = read();
-		this.#suspendedAtStart = totalSuspended();
+		// A delay between reading the two clocks makes a sample too low.
+		this.origin = origin ?? Math.max(totalSuspended(), totalSuspended());
 	}
 
 	/**
@@ -40,11 +47,11 @@ export class LeaseClock {
 	 */
 	now(): number {
 		const { wall, monotonic } = this.read();
-		const drift = wall - this.#start.wall - (monotonic - this.#start.monotonic);
+		const drift = wall - monotonic;
 		if (Math.abs(drift - this.#drift) > maxClockDrift) {
-			this.#suspendedSinceStart = Math.max(this.#suspendedSinceStart, this.totalSuspended() - this.#suspendedAtStart);
+			this.#suspendedSinceOrigin = Math.max(this.#suspendedSinceOrigin, this.totalSuspended() - this.origin);
 			this.#drift = drift;
 		}
-		return monotonic + this.#suspendedSinceStart;
+		return monotonic + this.#suspendedSinceOrigin;
 	}
 }

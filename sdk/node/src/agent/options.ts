@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { availableParallelism, hostname } from "node:os";
 
-import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses, tokenSource } from "../address.js";
+import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
 import type { ConnectOptions } from "../transport.js";
-import { guardLogger, streamLogger, type Logger } from "./logger.js";
+import type { Logger } from "./logger.js";
 
 /** Options for {@link Agent}. All of them are optional. */
 export interface AgentOptions extends ConnectOptions {
@@ -30,17 +30,36 @@ export interface AgentOptions extends ConnectOptions {
 	 */
 	drainTimeout?: number;
 	/**
-	 * Called before each heartbeat. It returns named numbers to report, such as `{ cpu: 0.25 }`,
-	 * and must not block.
+	 * How long a module handler has to return after a timeout, a cancellation or `drainTimeout` before
+	 * its process is killed, in milliseconds. Defaults to 2,000. A lost lease shortens it.
+	 */
+	stopGrace?: number;
+	/** Replaces a worker process after this many jobs and calls. The default is no limit. */
+	maxJobsPerWorker?: number;
+	/** Replaces a worker process whose resident memory exceeds this many bytes after a job. The default is no limit. */
+	maxWorkerMemory?: number;
+	/**
+	 * Additional Node.js options for worker processes, such as `["--max-old-space-size=512"]`. Workers
+	 * also inherit this process's options, including its loaders.
+	 */
+	workerExecArgv?: readonly string[];
+	/**
+	 * Whether the agent kills its own process if a function handler keeps running after its lease is
+	 * lost. Defaults to true. If it is false, the job can run on two agents at the same time.
+	 */
+	exitOnStuckHandler?: boolean;
+	/**
+	 * Returns named numbers to report, such as `{ cpu: 0.25 }`. It is called at startup and at each
+	 * heartbeat, and its result is sent with the next heartbeat.
 	 */
 	gauges?: () => Record<string, number>;
 	/** Callbacks for connection and result events. */
 	hooks?: AgentHooks;
-	/** Receives the agent's own log. It runs on the event loop and must not block. By default, warnings go to stderr. */
+	/** Receives the agent's own log. By default, warnings go to stderr. */
 	logger?: Logger;
 }
 
-/** Callbacks for an agent's events. They run on the event loop and must not block. Their errors are logged as warnings. */
+/** Callbacks for an agent's events. They run on the application's thread. Their errors are logged as warnings. */
 export interface AgentHooks {
 	/** Called each time a node accepts the agent, including after a reconnect. */
 	connected?(addr: string): void;
@@ -57,16 +76,17 @@ export interface AgentHooks {
 	dropped?(job: { id: string; fence: string }): void;
 }
 
-/** The options after defaults have been applied. */
-export interface ResolvedOptions extends AgentOptions {
+/** The options that are passed to the core thread, after defaults have been applied. */
+export interface Settings extends Omit<AgentOptions, "token" | "gauges" | "hooks" | "logger"> {
 	addrs: readonly string[];
 	id: string;
 	name: string;
 	queues: readonly string[];
 	slots: number;
 	drainTimeout: number;
-	logger: Logger;
-	bearer: () => string;
+	stopGrace: number;
+	workerExecArgv: readonly string[];
+	hasToken: boolean;
 }
 
 const namePattern = /^[\p{L}\p{N}._\-:/@]+$/u;
@@ -76,7 +96,7 @@ const namePattern = /^[\p{L}\p{N}._\-:/@]+$/u;
  * error message, such as "job type".
  */
 export function checkName(field: string, name: string): void {
-	if (!namePattern.test(name) || Buffer.byteLength(name) > 200) {
+	if (typeof name !== "string" || !namePattern.test(name) || Buffer.byteLength(name) > 200) {
 		throw new TypeError(`invalid ${field} ${JSON.stringify(name)}: use 1 to 200 bytes of letters, digits and . _ - : / @`);
 	}
 }
@@ -84,19 +104,20 @@ export function checkName(field: string, name: string): void {
 /**
  * Applies defaults and validates the options. Throws TypeError or RangeError for an invalid option.
  */
-export function resolveOptions(o: AgentOptions): ResolvedOptions {
+export function resolveOptions(o: AgentOptions): Settings {
 	const host = hostname().replace(/[^A-Za-z0-9._-]/g, "-").slice(0, 100) || "agent";
-	const { token = "" } = o;
-	const resolved: ResolvedOptions = {
-		...o,
+	const { token = "", gauges: _gauges, hooks: _hooks, logger: _logger, ...data } = o;
+	const resolved: Settings = {
+		...data,
 		addrs: normalizeAddresses(o.addrs),
 		id: o.id ?? `${host}-${randomBytes(5).toString("hex")}`,
 		name: o.name ?? host,
 		queues: o.queues?.length ? o.queues : ["default"],
 		slots: o.slots || availableParallelism(),
 		drainTimeout: o.drainTimeout ?? 30_000,
-		logger: o.logger ? guardLogger(o.logger) : streamLogger(process.stderr),
-		bearer: tokenSource(token),
+		stopGrace: o.stopGrace ?? 2000,
+		workerExecArgv: [...inheritedExecArgv(), ...(o.workerExecArgv ?? [])],
+		hasToken: token !== "",
 	};
 	checkName("agent ID", resolved.id);
 	checkName("agent name", resolved.name);
@@ -104,9 +125,11 @@ export function resolveOptions(o: AgentOptions): ResolvedOptions {
 	if (resolved.group) {
 		checkName("group name", resolved.group);
 	}
-	if (!Number.isInteger(resolved.slots) || resolved.slots < 1 || resolved.slots > 10_000) {
-		throw new RangeError(`slots is ${resolved.slots}; it must be an integer from 1 to 10000`);
-	}
+	checkInteger("slots", resolved.slots, 1, 10_000);
+	checkInteger("stopGrace", resolved.stopGrace, 0, 3_600_000);
+	checkInteger("maxJobsPerWorker", o.maxJobsPerWorker, 1);
+	checkInteger("maxWorkerMemory", o.maxWorkerMemory, 1 << 20);
+	checkTLS(o.tls);
 	if (token !== "") {
 		checkToken(typeof token === "string" ? token : "");
 		if (!o.insecure) {
@@ -114,6 +137,31 @@ export function resolveOptions(o: AgentOptions): ResolvedOptions {
 		}
 	}
 	return resolved;
+}
+
+function checkInteger(name: string, value: number | undefined, min: number, max = Infinity): void {
+	if (value !== undefined && (!Number.isInteger(value) || value < min || value > max)) {
+		throw new RangeError(`${name} is ${value}; it must be an integer ${max < Infinity ? `from ${min} to ${max}` : `of at least ${min}`}`);
+	}
+}
+
+function checkTLS(tls: AgentOptions["tls"]): void {
+	for (const [name, value] of Object.entries(tls ?? {})) {
+		if (typeof value === "function" || (name === "secureContext" && value)) {
+			throw new TypeError(`tls.${name} cannot be passed to the agent's connection thread; use options such as ca, cert, key and servername`);
+		}
+	}
+}
+
+/** Returns this process's Node.js options, without those that select what to run or open a debugging port. */
+function inheritedExecArgv(): string[] {
+	let keep = true;
+	return process.execArgv.filter((arg) => {
+		if (arg.startsWith("-")) { // otherwise, it is the value of the previous option
+			keep = !/^(-(e|p|pe|i)$|--(eval|print|interactive|input-type|inspect|debug-port|test|watch)\b)/.test(arg);
+		}
+		return keep;
+	});
 }
 
 /**
@@ -125,9 +173,9 @@ export function resolveOptions(o: AgentOptions): ResolvedOptions {
  *
  * An agent that has a token also refuses plain HTTP to other machines, unless `insecure` is set.
  */
-export function trustsAddress(s: ResolvedOptions, advertised: string, source: string): boolean {
+export function trustsAddress(s: Settings, advertised: string, source: string): boolean {
 	if (isSecure(source) || s.addrs.some(isSecure)) {
 		return isSecure(advertised) && isSecure(source);
 	}
-	return isSecure(advertised) || !s.token || s.insecure === true || isLoopback(advertised);
+	return isSecure(advertised) || !s.hasToken || s.insecure === true || isLoopback(advertised);
 }

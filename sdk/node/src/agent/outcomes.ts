@@ -1,6 +1,6 @@
-import type { Duration } from "../scalars.js";
 import { toMilliseconds } from "../encode.js";
 import { catchRejection } from "../promises.js";
+import type { Duration } from "../scalars.js";
 import { toJSON, toNumber, TooLargeError, toText } from "./convert.js";
 
 /** Throw a JobError from a handler to fail the attempt and control how the job is retried. */
@@ -57,10 +57,11 @@ export class Snooze extends Error {
  * - "lease_lost": the agent lost contact with the cluster for longer than its lease.
  * - "dropped": the cluster reassigned or finished the job.
  * - "stopped": the agent is shutting down.
+ * - "suspended": the job continues in a later attempt, when a durable sleep or wait ends.
  *
  * After "lease_lost" or "dropped", stop immediately, because another agent may be running the job.
  */
-export type StopReason = "cancelled" | "timeout" | "lease_lost" | "dropped" | "stopped";
+export type StopReason = "cancelled" | "timeout" | "lease_lost" | "dropped" | "stopped" | "suspended";
 
 const stopMessages: Record<StopReason, string> = {
 	cancelled: "the job was cancelled",
@@ -68,6 +69,7 @@ const stopMessages: Record<StopReason, string> = {
 	lease_lost: "the agent lost contact with the cluster for longer than its lease",
 	dropped: "the job no longer belongs to this agent",
 	stopped: "the agent is stopping",
+	suspended: "the job is suspended until a sleep or wait ends",
 };
 
 /** The value of `job.signal.reason` after a handler is aborted. */
@@ -82,7 +84,7 @@ export class StopError extends Error {
 }
 
 /** An error in the protocol's format. */
-interface Failure {
+export interface Failure {
 	kind: string;
 	message: string;
 	stack?: string;
@@ -99,6 +101,8 @@ export interface Outcome {
 	result_bytes?: string;
 	error?: Failure;
 	snooze_ms?: number;
+	/** The sleeps and waits that can wake a suspended job. */
+	waits?: string[];
 }
 
 const maxErrorKindBytes = 100;
@@ -145,6 +149,25 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 	}
 	checkResultSize(Buffer.byteLength(text));
 	return { result: text };
+}
+
+/** A piece of streamed output. `field` is a member of a chunk message, and `size` is the size of its value in bytes. */
+export interface Chunk {
+	field: string;
+	size: number;
+	json: boolean;
+}
+
+/**
+ * Encodes a value as the "data" or "bytes" member of a chunk message. Returns undefined for null,
+ * undefined and empty bytes.
+ */
+export function encodeChunk(part: unknown): Chunk | undefined {
+	const { result, result_bytes: bytes } = encodeResult(part);
+	if (result !== undefined) {
+		return { field: `"data":${result}`, size: Buffer.byteLength(result), json: true };
+	}
+	return bytes ? { field: `"bytes":"${bytes}"`, size: Buffer.byteLength(bytes, "base64"), json: false } : undefined;
 }
 
 function checkResultSize(bytes: number): void {
@@ -237,7 +260,7 @@ function toWireFailure(error: unknown): Failure {
 /**
  * Returns the first instance of `kind` in an error's cause chain, starting with the error itself.
  */
-function findCause<T extends Error>(error: unknown, kind: abstract new (...args: never[]) => T): T | undefined {
+export function findCause<T extends Error>(error: unknown, kind: abstract new (...args: never[]) => T): T | undefined {
 	for (let e = error, n = 0; e instanceof Error && n < 10; e = e.cause, n++) {
 		catchRejection(e.cause);
 		if (e instanceof kind) {

@@ -1,4 +1,5 @@
 import { parseExact } from "../json.js";
+import type { Failure } from "./outcomes.js";
 
 // The messages that an agent receives, as specified in docs/reference/agent-protocol.md.
 // Job IDs and fencing tokens are JSON integers that can exceed JavaScript's safe range, so they are
@@ -14,6 +15,7 @@ export interface Welcome {
 	session?: string;
 	node?: string;
 	cluster?: string;
+	restore?: number | string;
 	lease_ms: number;
 	margin_ms: number;
 	heartbeat_ms?: number;
@@ -46,6 +48,8 @@ export interface Dispatch {
 	snoozed?: number;
 	start_within_ms?: number;
 	checkpoint?: string;
+	steps?: Step[];
+	waits?: string[];
 	dispatch_seq?: number | string;
 }
 
@@ -60,6 +64,31 @@ export interface Call {
 	fire_and_forget?: boolean;
 	input?: boolean;
 }
+
+export interface InputChunk {
+	data?: unknown;
+	bytes?: string;
+}
+
+export interface StepOutcome {
+	result?: unknown;
+	error?: Failure;
+}
+
+export interface Step extends StepOutcome {
+	name: string;
+	wait?: { signal?: string; timeout_ms?: number };
+}
+
+export interface StepAck extends StepOutcome {
+	pending?: boolean;
+	remaining_ms?: number;
+	/** Why the step was rejected. */
+	reason?: string;
+}
+
+/** The size limit of a twin's reported state. */
+export const maxTwinBytes = 32 << 10;
 
 export interface NodeError {
 	code: string;
@@ -78,12 +107,15 @@ export interface Message {
 	result_ack?: AttemptRef & { accepted?: boolean; reason?: string };
 	log_ack?: AttemptRef & { seq?: number; resend?: boolean };
 	checkpoint_ack?: AttemptRef & { seq: number; reason?: string };
+	step_ack?: AttemptRef & StepAck & { name: string; seq?: number };
+	twin?: { version?: number | string; desired?: unknown };
+	twin_ack?: { seq?: number; reason?: string };
 	cancel?: AttemptRef & { reason?: string; grace_ms?: number; drop?: boolean };
 	heartbeat_ack?: { seq: number; drop?: AttemptRef[]; dispatch_seq?: number | string };
 	call?: Call;
 	/** Flow control credit for a call or for an attempt's output. */
 	credit?: { call?: number | string; job?: number | string; fence?: number | string; bytes: number };
-	chunk?: { call: number | string; data?: unknown; bytes?: string; end?: boolean };
+	chunk?: InputChunk & { call: number | string; end?: boolean };
 	cancel_call?: { call: number | string; reason?: string };
 	nodes?: { nodes?: string[] };
 	drain?: { reason?: string };
@@ -98,7 +130,7 @@ export function decodeFrame(text: string): Message[] {
 		throw new TypeError("a frame must be an array of messages");
 	}
 	for (const message of frame as Message[]) {
-		for (const part of [message.dispatch, message.result_ack, message.log_ack, message.checkpoint_ack, message.cancel]) {
+		for (const part of [message.dispatch, message.result_ack, message.log_ack, message.checkpoint_ack, message.step_ack, message.cancel]) {
 			if (part) {
 				stringifyIDs(part);
 			}

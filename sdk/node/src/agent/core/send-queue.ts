@@ -1,5 +1,5 @@
+import { encodeAttemptMessage } from "../protocol.js";
 import type { Attempt } from "./attempt.js";
-import { encodeAttemptMessage } from "./protocol.js";
 
 /** The target size of a frame, and the maximum number of messages in it. */
 const targetFrameBytes = 128 << 10;
@@ -84,7 +84,7 @@ export class SendQueue {
 	 */
 	#results: { attempt: Attempt; after: number }[] = [];
 	readonly #pendingLogs = new Set<Attempt>();
-	#writeScheduled: "no" | "soon" | "now" = "no";
+	#writeScheduled = false;
 	/** The number of frames whose writes have not completed. */
 	#framesInFlight = 0;
 	#flushWaiters: (() => void)[] = [];
@@ -118,7 +118,7 @@ export class SendQueue {
 	send(message: string): void {
 		if (this.#writer) {
 			this.#control.push(message);
-			this.#writeNow();
+			this.#writeSoon();
 		}
 	}
 
@@ -158,22 +158,14 @@ export class SendQueue {
 	 * running share a frame.
 	 */
 	#writeSoon(): void {
-		if (this.#writeScheduled === "no") {
-			this.#writeScheduled = "soon";
+		if (!this.#writeScheduled) {
+			this.#writeScheduled = true;
 			setImmediate(() => this.#write());
 		}
 	}
 
-	/** Schedules a write in a microtask, so that it happens before any new handler starts. */
-	#writeNow(): void {
-		if (this.#writeScheduled !== "now") {
-			this.#writeScheduled = "now";
-			queueMicrotask(() => this.#write());
-		}
-	}
-
 	#write(): void {
-		this.#writeScheduled = "no";
+		this.#writeScheduled = false;
 		const writer = this.#writer;
 		while (writer && writer === this.#writer && writer.bufferedAmount < maxBuffered) {
 			const frame = this.#nextFrame();

@@ -1,13 +1,10 @@
-import { Attempt, type AttemptHost } from "./attempt.js";
-import { outcomeFromError, StopError, type Outcome } from "./outcomes.js";
-import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "./protocol.js";
-import { RunningJob } from "./job.js";
+import { outcomeFromError, type Outcome } from "../outcomes.js";
+import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "../protocol.js";
+import { Attempt, type AttemptOwner } from "./attempt.js";
+import type { Runner } from "./invocation.js";
 import type { Lease } from "./lease.js";
 import type { LogUsage } from "./log-buffer.js";
 import type { SendQueue } from "./send-queue.js";
-
-/** Runs one attempt of a job, or serves a call. */
-export type JobHandler = (job: RunningJob) => unknown;
 
 /**
  * The agent starts no new handlers while the unacknowledged results in the outbox total at least
@@ -20,8 +17,6 @@ const maxOutboxBytes = 64 << 20;
  * agent recognizes the duplicate and does not run it.
  */
 const maxRecentAttempts = 4096;
-/** The longest delay that setTimeout supports, in milliseconds (about 24 days). */
-const maxTimerDelay = 2 ** 31 - 1;
 const missedStartDeadline = "the attempt missed the start deadline set by its rate limit";
 
 /** Callbacks from the executor to the agent. */
@@ -34,6 +29,8 @@ export interface ExecutorEvents {
 	stateChanged(): void;
 	resultAcked(attempt: AttemptRef, accepted: boolean): void;
 	resultDropped(attempt: AttemptRef): void;
+	/** Called if a handler that cannot be killed is still running when its job is about to be reassigned. */
+	handlerStuck(attempt: Attempt): void;
 	warn(text: string): void;
 }
 
@@ -43,9 +40,10 @@ const attemptKey = (h: AttemptRef) => `${h.job}/${h.fence}`;
  * Holds all of the agent's attempts. It runs one attempt per slot and queues the rest in arrival
  * order.
  */
-export class Executor implements AttemptHost {
+export class Executor implements AttemptOwner {
 	readonly logUsage: LogUsage = { bytes: 0 };
-	readonly handlers = new Map<string, JobHandler>();
+	/** The runner for each job type. */
+	readonly runners = new Map<string, Runner>();
 	/** The attempts of each job, oldest first. */
 	readonly #attempts = new Map<string, Attempt[]>();
 	#queue: Attempt[] = [];
@@ -96,13 +94,6 @@ export class Executor implements AttemptHost {
 		this.sendQueue.queueLogs(attempt);
 	}
 
-	leaseLeft(attempt: Attempt): number {
-		if (attempt.revoked || attempt.stopCause?.reason === "lease_lost") {
-			return 0;
-		}
-		return Math.max(0, this.lease.expiresAt(attempt.lease) - this.now());
-	}
-
 	/** Yields all attempts. The caller may remove attempts while iterating. */
 	*allAttempts(): Generator<Attempt> {
 		for (const attempts of [...this.#attempts.values()]) {
@@ -130,7 +121,7 @@ export class Executor implements AttemptHost {
 			this.reject(d, "the agent is draining");
 			return;
 		}
-		if (!this.handlers.has(d.type)) {
+		if (!this.runners.has(d.type)) {
 			this.reject(d, `the agent has no handler for type "${d.type}"`);
 			return;
 		}
@@ -187,46 +178,28 @@ export class Executor implements AttemptHost {
 				this.revoke(attempt);
 				continue;
 			}
-			attempt.phase = "running";
-			attempt.startedAt = this.lastStartAt = now;
-			this.running++;
-			// Defer the handler so that the acknowledgment of the dispatch is sent first. The
-			// handler may block the event loop, which would delay the acknowledgment.
-			setImmediate(() => void this.#execute(attempt));
+			this.lastStartAt = now;
+			this.#start(attempt);
 		}
 	}
 
-	async #execute(attempt: Attempt): Promise<void> {
-		const details = attempt.jobDetails();
-		if (this.now() > attempt.startDeadline) {
-			// Another handler has blocked the event loop since fillSlots checked the deadline.
-			this.reject(attempt, missedStartDeadline);
-			this.revoke(attempt);
+	#start(attempt: Attempt): void {
+		attempt.phase = "running";
+		this.running++;
+		const startBy = attempt.startDeadline < Infinity ? attempt.startDeadline : undefined;
+		const assignment = { dispatch: attempt.dispatch, lease: this.lease.deadline(attempt.lease), startBy };
+		attempt.invocation.start(this.runners.get(attempt.type)!, assignment, (outcome) => this.#handleFinished(attempt, outcome));
+	}
+
+	#handleFinished(attempt: Attempt, outcome: Outcome | undefined): void {
+		if (!outcome && !attempt.revoked && attempt.invocation.startedAt === undefined) {
+			this.reject(attempt, this.now() > attempt.startDeadline ? missedStartDeadline : "the handler could not be started");
 		}
-		let timer: NodeJS.Timeout | undefined;
-		if (details.timeout !== undefined && details.timeout <= maxTimerDelay) {
-			timer = setTimeout(() => attempt.stop("timeout"), details.timeout);
-		}
-		let outcome: Outcome | undefined;
-		try {
-			attempt.signal.throwIfAborted(); // stopped before the handler started
-			const job = new RunningJob(details, attempt.signal, attempt);
-			// A handler that returns normally is reported as completed even if it was aborted. The
-			// cluster uses the fencing token to decide whether the result still counts.
-			outcome = await RunningJob.run(this.handlers.get(attempt.type)!, job);
-		} catch (error) {
-			outcome = outcomeFromError(error, attempt.stopCause);
-		}
-		clearTimeout(timer);
-		attempt.markReturned();
+		attempt.logBuffer.close();
 		this.running--;
 		const next = attempt.successor;
 		attempt.successor = undefined;
-		if (this.find(attempt) === attempt) {
-			this.#queueResult(attempt, outcome);
-		} else {
-			this.events.stateChanged(); // abandonAttempts has removed the attempt
-		}
+		this.#queueResult(attempt, outcome);
 		if (next) {
 			this.#queue.unshift(next);
 		}
@@ -308,10 +281,10 @@ export class Executor implements AttemptHost {
 			this.revoke(attempt);
 		} else if (attempt.phase !== "ended") {
 			const wasWaiting = attempt.phase === "waiting";
-			attempt.stop("cancelled", c.reason);
+			attempt.invocation.stop("cancelled", c.reason);
 			if (wasWaiting) {
 				this.#removeFromQueue(attempt);
-				this.#queueResult(attempt, outcomeFromError(attempt.stopCause, new StopError("cancelled", c.reason)));
+				this.#queueResult(attempt, outcomeFromError(attempt.invocation.stopCause, attempt.invocation.stopCause));
 			}
 		}
 	}
@@ -334,9 +307,9 @@ export class Executor implements AttemptHost {
 	 * handler is aborted. Otherwise, the attempt is removed immediately.
 	 */
 	revoke(attempt: Attempt): void {
-		attempt.revokedAt ??= this.now();
+		attempt.revoked = true;
 		if (attempt.phase === "running") {
-			attempt.stop("dropped");
+			attempt.invocation.stop("dropped");
 			return;
 		}
 		if (attempt.phase === "waiting") {
@@ -349,23 +322,13 @@ export class Executor implements AttemptHost {
 	}
 
 	/**
-	 * Revokes and removes all attempts, because the agent is moving to an unrelated cluster. That
-	 * cluster may issue the same job IDs and fencing tokens. A handler that is still running keeps
-	 * its slot until it returns. Call this only while the agent is disconnected.
+	 * Discards what remains of the previous cluster's attempts, because the next cluster may issue the
+	 * same job IDs and fencing tokens. Call this only while the executor is empty and disconnected.
 	 */
-	abandonAttempts(): void {
-		const attempts = [...this.allAttempts()];
-		this.events.warn(`the node belongs to a different cluster; discarding ${attempts.length} attempts and results of cluster ${this.clusterID}`);
-		for (const attempt of attempts) {
-			this.revoke(attempt);
-			attempt.logBuffer.detach();
-			this.sendQueue.queueLogs(attempt);
-		}
+	leaveCluster(): void {
 		this.sendQueue.discardLogs();
-		this.#attempts.clear();
 		this.#recent.clear();
 		this.clusterID = undefined;
-		this.events.stateChanged();
 	}
 
 	/**
@@ -439,15 +402,12 @@ export class Executor implements AttemptHost {
 	 * running attempts. `outbox` lists the attempts whose results are unacknowledged.
 	 *
 	 * Once an unfinished attempt is missing from `held`, the cluster may dispatch its job to
-	 * another agent. A revoked attempt therefore stays in `held` until its handler returns, but for
-	 * at most `lease.margin` milliseconds. The limit keeps a handler that ignores its abort signal
-	 * from blocking the job forever.
+	 * another agent. A revoked attempt therefore stays in `held` until its handler has stopped.
 	 */
 	heldAttempts(): { held: AttemptRef[]; outbox: AttemptRef[] } {
-		const now = this.now();
 		const held = [...this.allAttempts()]
-			.filter((a) => a.phase !== "ended" && (a.revokedAt === undefined || now - a.revokedAt < this.lease.margin))
-			.map((a) => ({ job: a.job, fence: a.fence, waiting: a.phase === "waiting" }));
+			.filter((a) => a.phase !== "ended")
+			.map((a) => ({ job: a.job, fence: a.fence, waiting: a.invocation.startedAt === undefined }));
 		return { held, outbox: this.unackedResults() };
 	}
 }

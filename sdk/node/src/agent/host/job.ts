@@ -1,13 +1,14 @@
-import { StringDecoder } from "node:string_decoder";
-import { Writable, type Readable } from "node:stream";
+import type { Writable } from "node:stream";
 
-import { catchRejection } from "../promises.js";
-import type { Progress } from "../types.js";
-import type { ID } from "../scalars.js";
-import { toNumber, toText } from "./convert.js";
-import { describe, JobError, outcomeFromValue, toWireInteger, truncate, type Outcome } from "./outcomes.js";
-import { abridge, maxLogLineBytes, splitLongLine, splitLines } from "./log-buffer.js";
-import { BacklogFullError } from "./streams.js";
+import { mayIgnore } from "../../promises.js";
+import type { Duration, ID } from "../../scalars.js";
+import type { Progress } from "../../types.js";
+import { toNumber, toText } from "../convert.js";
+import { JobError, outcomeFromValue, toWireInteger, truncate, type Outcome } from "../outcomes.js";
+import { BacklogFullError } from "./backlog.js";
+import { abridge, splitLines } from "./log-text.js";
+import { LogLineWriter, maxWaitingWrites } from "./log-writer.js";
+import type { SleepOptions, Steps, WaitOptions } from "./steps.js";
 
 /** The level of a log line. Use "stdout" and "stderr" for the output of a subprocess. */
 export type Level = "debug" | "info" | "warn" | "error" | "stdout" | "stderr";
@@ -17,11 +18,10 @@ const levels: readonly Level[] = ["debug", "info", "warn", "error", "stdout", "s
 /** Returns `level` if the protocol defines it, and "info" otherwise. */
 const knownLevel = (level: Level): Level => (levels.includes(level) ? level : "info");
 
-/**
- * Receives a handler's logs, progress, checkpoints and output. There is one implementation for job
- * attempts and one for calls.
- */
+/** Connects a job to the agent that runs it. */
 export interface HandlerSink {
+	readonly signal: AbortSignal;
+	readonly steps: Steps;
 	/**
 	 * Adds a log entry. If `continued` is true, `text` is only part of a line, and the next entry
 	 * continues the same line.
@@ -32,8 +32,8 @@ export interface HandlerSink {
 	progress(progress: Progress): void;
 	checkpoint(data: string | Uint8Array): Promise<void>;
 	leaseLeft(): number;
-	/** Aborts the handler if its lease has expired. */
-	checkLease(): void;
+	/** Aborts the handler if it must stop, without waiting for the event loop. */
+	checkStopped(): void;
 	send(part: unknown): Promise<void>;
 	input(): AsyncGenerator<unknown>;
 }
@@ -85,7 +85,6 @@ export interface RunningJob<Payload = unknown> extends Readonly<JobDetails<Paylo
 
 export class RunningJob<Payload = unknown> {
 	readonly #sink: HandlerSink;
-	readonly #signal: AbortSignal;
 	/** The output streams that hold a partial line. */
 	readonly #partialOutputs = new Set<LogLineWriter>();
 	/** The number of output streams that are waiting for space in the log buffer. */
@@ -96,9 +95,8 @@ export class RunningJob<Payload = unknown> {
 	/** When the job last yielded to the event loop, as returned by `performance.now`. */
 	#yieldedAt = performance.now();
 
-	constructor(details: JobDetails<Payload>, signal: AbortSignal, sink: HandlerSink) {
+	constructor(details: JobDetails<Payload>, sink: HandlerSink) {
 		Object.assign(this, details);
-		this.#signal = signal;
 		this.#sink = sink;
 	}
 
@@ -109,10 +107,12 @@ export class RunningJob<Payload = unknown> {
 	 *
 	 * @internal
 	 */
-	static async run(handler: (job: RunningJob) => unknown, job: RunningJob): Promise<Outcome> {
+	static async callHandler(handler: (job: RunningJob) => unknown, job: RunningJob): Promise<Outcome> {
 		try {
 			const outcome = outcomeFromValue(await handler(job));
-			await Promise.allSettled(job.#pendingSends);
+			if (job.#pendingSends.size > 0) {
+				await Promise.allSettled(job.#pendingSends);
+			}
 			if (job.#overflow) {
 				throw job.#overflow;
 			}
@@ -141,24 +141,23 @@ export class RunningJob<Payload = unknown> {
 
 	/** Like `#yieldAfter`, but rejects if the handler is aborted. */
 	#perform<T>(operation: () => Promise<T>): Promise<T> {
-		const result = this.#yieldAfter(operation).then((value) => {
-			this.#signal.throwIfAborted();
+		return mayIgnore(async () => {
+			const value = await this.#yieldAfter(operation);
+			this.#sink.signal.throwIfAborted();
 			return value;
 		});
-		result.catch(() => {}); // if the handler does not await the promise, an unhandled rejection would end the process
-		return result;
 	}
 
 	/**
 	 * A signal that is aborted when the handler must stop. Its `reason` is then a {@link
 	 * StopError}. Pass the signal to the asynchronous operations that the handler awaits.
 	 *
-	 * Reading this property checks the lease, so `job.signal.aborted` is accurate even if the
-	 * process has just been paused for longer than the lease.
+	 * Reading this property updates the signal, so `job.signal.aborted` is accurate even in a loop that
+	 * blocks the thread, or after the process was paused for longer than the lease.
 	 */
 	get signal(): AbortSignal {
-		this.#sink.checkLease();
-		return this.#signal;
+		this.#sink.checkStopped();
+		return this.#sink.signal;
 	}
 
 	/**
@@ -221,6 +220,57 @@ export class RunningJob<Payload = unknown> {
 	 */
 	checkpoint(data: string | Uint8Array): Promise<void> {
 		return this.#perform(() => this.#sink.checkpoint(data));
+	}
+
+	/**
+	 * Runs `fn` as a durable step, and resolves when the cluster has recorded its result. Later
+	 * attempts get that result without calling `fn`. If `fn` throws, or the agent crashes before the
+	 * result is recorded, the next attempt calls `fn` again, so make it idempotent.
+	 *
+	 * Every attempt, including the first, gets a JSON copy of the result: a Date becomes a string, and
+	 * undefined becomes null. A job's results may total 256 KiB. In a call, nothing is recorded.
+	 *
+	 * An invalid or repeated name, a step inside a step, or a result that cannot be recorded fails the
+	 * job permanently, even if the handler catches the error.
+	 *
+	 * @param name - 1 to 200 bytes, unique among the job's steps, sleeps and waits.
+	 * @throws {@link StopError} if the handler is aborted.
+	 */
+	step<T>(name: string, fn: () => T | PromiseLike<T>): Promise<T> {
+		return this.#perform(() => this.#sink.steps.run(name, fn, false)) as Promise<T>;
+	}
+
+	/**
+	 * Like {@link step}, but also records a failure. Use it if the handler continues after the failure.
+	 *
+	 * @throws {@link StepError} if `fn` throws, in this attempt and in all later ones.
+	 */
+	tryStep<T>(name: string, fn: () => T | PromiseLike<T>): Promise<T> {
+		return this.#perform(() => this.#sink.steps.run(name, fn, true)) as Promise<T>;
+	}
+
+	/**
+	 * Sleeps durably. If more than a second remains and no step is running, the job is suspended and
+	 * frees its slot. A later attempt runs the handler from the start, and this sleep then resolves.
+	 * The rules of {@link step} for names and nesting apply. In a call, it is an ordinary sleep.
+	 *
+	 * @param duration - Milliseconds, or a string such as "30d". Later attempts ignore it.
+	 * @throws {@link StopError} if the job is suspended or the handler is aborted. Let it propagate.
+	 */
+	sleep(name: string, duration: Duration, options: SleepOptions = {}): Promise<void> {
+		return this.#perform(() => this.#sink.steps.sleep(name, duration, options));
+	}
+
+	/**
+	 * Waits for a signal from a client and resolves with its JSON payload, which is recorded under
+	 * `name`. It consumes the oldest stored signal named `signalName`, and suspends the job like
+	 * {@link sleep}. Calls cannot wait for signals.
+	 *
+	 * @throws {@link NoSignalError} if the timeout passes or the suspended job is promoted.
+	 * @throws {@link StopError} if the job is suspended or the handler is aborted. Let it propagate.
+	 */
+	waitFor<T = unknown>(name: string, signalName: string, options: WaitOptions = {}): Promise<T> {
+		return this.#perform(() => this.#sink.steps.waitFor(name, signalName, options)) as Promise<T>;
 	}
 
 	/**
@@ -296,149 +346,3 @@ const timeSlice = 1;
 
 /** Truncates a progress message to 1 KiB. */
 const truncateProgress = (message: string | undefined) => (message === undefined ? undefined : truncate(message, 1 << 10));
-
-/**
- * Milliseconds to wait for a newline before logging a partial line. The wait is limited because the
- * partial line may be a prompt that never gets a newline.
- */
-const partialLineTimeout = 1000;
-
-/**
- * The maximum number of writes per stream, and of streams per job, that wait for space in the log
- * buffer. Further writes complete without waiting.
- */
-const maxWaitingWrites = 1024;
-
-/**
- * Logs each chunk as soon as it is written, so that only the log buffer holds text. Writable has no
- * limit on its queue. It receives a one-byte placeholder for each chunk, which provides the
- * backpressure and the callback.
- */
-class LogLineWriter extends Writable {
-	readonly #decoder = new StringDecoder();
-	/** The streams that are piped into this one. */
-	readonly #sources = new Set<Readable>();
-	#partial = "";
-	#timer: NodeJS.Timeout | undefined;
-	#encoding: BufferEncoding = "utf8";
-
-	constructor(
-		readonly level: Level,
-		readonly sink: HandlerSink,
-		readonly waitForSpace: () => Promise<void>,
-		/** Contains this stream while it holds a partial line. */
-		readonly partialOutputs: Set<LogLineWriter>,
-	) {
-		super({ decodeStrings: false, highWaterMark: 1 });
-		this.on("pipe", (source: Readable) => this.#sources.add(source));
-		this.on("unpipe", (source: Readable) => this.#sources.delete(source));
-		// Without a listener, an "error" event would end the process.
-		this.on("error", (error) => {
-			for (const line of splitLines(`the ${level} log stream failed: ${describe(error)}`)) {
-				sink.writeLogLine("warn", line.text, line.continued);
-			}
-		});
-	}
-
-	/**
-	 * Reports an invalid chunk as a stream error. Writable throws instead, and an exception inside
-	 * `pipe` would end the process.
-	 */
-	override write(chunk: unknown, ...args: unknown[]): boolean {
-		const callback = args.find((arg) => typeof arg === "function") as ((error?: unknown) => void) | undefined;
-		try {
-			if (!this.writable || (typeof chunk !== "string" && !ArrayBuffer.isView(chunk))) {
-				catchRejection(chunk);
-				// Let Writable report the error. It inspects an invalid chunk, so pass a small one.
-				return super.write(this.writable ? (typeof chunk === "object" ? {} : undefined) : "", callback);
-			}
-			const encoding = typeof args[0] === "string" && args[0] !== "" ? (args[0] as BufferEncoding) : this.#encoding;
-			this.#logChunk(typeof chunk !== "string" ? Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength) : encoding === "utf8" ? chunk : Buffer.from(chunk, encoding));
-			if (this.writableLength < (callback ? maxWaitingWrites : 1)) {
-				return super.write(".", "utf8", callback);
-			}
-			if (callback) {
-				setImmediate(callback);
-			}
-		} catch (error) {
-			this.destroy(error as Error);
-			if (callback) {
-				process.nextTick(callback, error);
-			}
-		}
-		return false;
-	}
-
-	override setDefaultEncoding(encoding: BufferEncoding): this {
-		super.setDefaultEncoding(encoding);
-		this.#encoding = encoding;
-		return this;
-	}
-
-	/** Ignores the call that `pipe` makes at the end of a source if another source is still open. */
-	override end(...args: unknown[]): this {
-		const ended = [...this.#sources].find((source) => source.readableEnded);
-		if (ended && this.#sources.delete(ended) && this.#sources.size > 0 && args.length === 0) {
-			return this;
-		}
-		if (args[0] !== undefined && args[0] !== null && typeof args[0] !== "function") {
-			this.write(args[0], typeof args[1] === "string" ? args[1] : undefined);
-		}
-		return super.end(args.find((arg) => typeof arg === "function") as (() => void) | undefined);
-	}
-
-	override _write(_placeholder: unknown, _encoding: BufferEncoding, done: () => void): void {
-		void this.waitForSpace().then(done);
-	}
-
-	#logChunk(chunk: string | Buffer): void {
-		const text = abridge(chunk);
-		const lines = (this.#partial + this.#decoder.write(typeof text === "string" ? Buffer.from(text) : text)).split("\n");
-		this.#partial = lines.pop()!;
-		for (const line of lines) {
-			this.#emitLine(line.replace(/\r$/, ""), false);
-		}
-		if (this.#partial.length > maxLogLineBytes) {
-			this.#emitPartial();
-		}
-		if (this.#partial === "") {
-			this.#clearPartial();
-		} else {
-			this.#timer ??= setTimeout(() => this.#emitPartial(), partialLineTimeout).unref();
-			this.partialOutputs.add(this);
-		}
-	}
-
-	override _final(done: () => void): void {
-		this.endLine();
-		done();
-	}
-
-	/** Logs the buffered partial line as a complete line. */
-	endLine(): void {
-		this.#partial += this.#decoder.end();
-		if (this.#partial !== "") {
-			this.#emitLine(this.#partial, false);
-		}
-		this.#clearPartial();
-	}
-
-	/** Logs the buffered partial line and marks it as continued. */
-	#emitPartial(): void {
-		this.#emitLine(this.#partial, true);
-		this.#clearPartial();
-	}
-
-	#clearPartial(): void {
-		clearTimeout(this.#timer);
-		this.#timer = undefined;
-		this.#partial = "";
-		this.partialOutputs.delete(this);
-	}
-
-	#emitLine(text: string, continued: boolean): void {
-		const all = [...splitLongLine(text)];
-		all.forEach((line, i) => this.sink.writeLogLine(this.level, line.text, line.continued || (continued && i === all.length - 1)));
-	}
-}
-

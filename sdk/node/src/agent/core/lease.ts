@@ -1,3 +1,5 @@
+import type { LeaseDeadline } from "../messages.js";
+
 /**
  * A lease that starts at time `base` and lasts for `length`. Jobs must stop `margin` before the
  * lease ends. All values are in milliseconds.
@@ -122,6 +124,12 @@ export class Lease {
 	 */
 	expiresAt(jobLease: number): number {
 		return Math.max(grantExpiry(this.#currentGrant, jobLease), this.#previous === noGrant ? -Infinity : grantExpiry(this.#previous, jobLease));
+	}
+
+	/** Returns the deadlines for a job's handler. It has half of the margin to stop by itself. */
+	deadline(jobLease: number): LeaseDeadline {
+		const abortAt = Math.floor(this.expiresAt(jobLease));
+		return { abortAt, killAt: abortAt + this.margin / 2 };
 	}
 
 	/**

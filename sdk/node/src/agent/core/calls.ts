@@ -1,12 +1,9 @@
-import { catchRejection } from "../promises.js";
-import type { Progress } from "../types.js";
-import type { JobHandler } from "./executor.js";
-import { outcomeFromError, StopError, type Outcome } from "./outcomes.js";
-import type { Call, Message } from "./protocol.js";
-import { RunningJob, type HandlerSink } from "./job.js";
-import { Backlog, CallInput, chunkOverhead, encodeChunk } from "./streams.js";
-
-const maxTimerDelay = 2 ** 31 - 1;
+import type { Progress } from "../../types.js";
+import type { Reporter } from "../messages.js";
+import type { Chunk, Outcome } from "../outcomes.js";
+import type { Call, InputChunk, Message, StepAck } from "../protocol.js";
+import { Invocation, type Runner } from "./invocation.js";
+import { CallInput, chunkOverhead } from "./streams.js";
 
 type Send = (message: string) => void;
 
@@ -19,7 +16,7 @@ export class CallRegistry {
 	readonly #running = new Set<ActiveCall>();
 
 	constructor(
-		readonly handlers: ReadonlyMap<string, JobHandler>,
+		readonly runners: ReadonlyMap<string, Runner>,
 		readonly draining: () => boolean,
 		readonly send: Send,
 		readonly onFinished: () => void,
@@ -36,13 +33,13 @@ export class CallRegistry {
 	 */
 	start(m: Call): void {
 		const id = String(m.call);
-		const handler = this.handlers.get(m.type);
+		const runner = this.runners.get(m.type);
 		const reject = (kind: string, message: string) => {
 			if (!m.fire_and_forget) {
 				this.send(encodeReply(id, { outcome: "failed", error: { kind, message } }));
 			}
 		};
-		if (!handler) {
+		if (!runner) {
 			reject("no_handler", `the agent has no handler for type "${m.type}"`);
 		} else if (this.draining()) {
 			reject("draining", "the agent is draining");
@@ -50,7 +47,7 @@ export class CallRegistry {
 			const call = new ActiveCall(id, m, this.send);
 			this.#byID.set(id, call);
 			this.#running.add(call);
-			void call.runHandler(handler, m).finally(() => {
+			void call.run(runner, m).finally(() => {
 				this.#running.delete(call);
 				this.onFinished();
 				if (this.#byID.get(id) === call) {
@@ -71,7 +68,7 @@ export class CallRegistry {
 
 	/** Aborts the handler of a call that the caller has abandoned. */
 	handleCancelCall({ call, reason }: NonNullable<Message["cancel_call"]>): void {
-		this.#byID.get(String(call))?.cancel("cancelled", reason);
+		this.#byID.get(String(call))?.invocation.stop("cancelled", reason);
 	}
 
 	/**
@@ -91,7 +88,7 @@ export class CallRegistry {
 	/** Aborts all call handlers at shutdown. */
 	cancelAll(): void {
 		for (const call of this.#running) {
-			call.cancel("stopped");
+			call.invocation.stop("stopped");
 		}
 	}
 }
@@ -113,8 +110,11 @@ const maxPendingLogBytes = 1 << 20;
 /**
  * A call in progress. It forwards the handler's logs, progress and output to the caller in order.
  */
-class ActiveCall implements HandlerSink {
-	readonly #abort = new AbortController();
+class ActiveCall implements Reporter {
+	readonly invocation: Invocation = new Invocation(this, () => {
+		this.#flush();
+		this.callInput?.waiters.wake();
+	});
 	#credit: number;
 	/**
 	 * Whether the call has stopped sending messages to the caller, because the reply was sent or
@@ -124,7 +124,6 @@ class ActiveCall implements HandlerSink {
 	#ended: boolean;
 	#pending: PendingChunk[] = [];
 	#pendingLogBytes = 0;
-	readonly #backlog = new Backlog();
 	readonly callInput: CallInput | undefined;
 
 	constructor(
@@ -137,19 +136,11 @@ class ActiveCall implements HandlerSink {
 		this.callInput = m.input ? new CallInput() : undefined;
 	}
 
-	async runHandler(handler: JobHandler, m: Call): Promise<void> {
-		const timer = m.timeout_ms && m.timeout_ms <= maxTimerDelay ? setTimeout(() => this.cancel("timeout"), m.timeout_ms) : undefined;
-		let outcome: Outcome | undefined;
-		try {
-			// Start the handler only after the agent has processed the rest of this frame. Job
-			// handlers are deferred in the same way.
-			await new Promise(setImmediate);
-			outcome = await RunningJob.run(handler, new RunningJob(callDetails(m), this.#abort.signal, this));
+	async run(runner: Runner, call: Call): Promise<void> {
+		const outcome = await new Promise<Outcome | undefined>((resolve) => this.invocation.start(runner, { call }, resolve));
+		if (outcome?.outcome === "completed") {
 			await this.waitForLogSpace();
-		} catch (error) {
-			outcome = outcomeFromError(error, this.#abort.signal.reason as StopError | undefined);
 		}
-		clearTimeout(timer);
 		if (outcome?.error?.kind === "no_handler" || outcome?.error?.kind === "draining") {
 			// Rename the error kind so that the node does not retry the call. The kinds
 			// "no_handler" and "draining" normally mean that the handler never ran, so the node
@@ -168,15 +159,10 @@ class ActiveCall implements HandlerSink {
 		this.#flush();
 	}
 
-	cancel(reason: "cancelled" | "timeout" | "stopped", detail?: string): void {
-		this.#abort.abort(new StopError(reason, detail));
-		this.#flush();
-	}
-
 	handleDisconnect(): void {
 		if (!this.#ended) {
 			this.#ended = true;
-			this.cancel("cancelled", "the connection to the caller was lost");
+			this.invocation.stop("cancelled", "the connection to the caller was lost");
 		}
 	}
 
@@ -185,7 +171,7 @@ class ActiveCall implements HandlerSink {
 	 * are discarded instead.
 	 */
 	#flush(): void {
-		const closed = () => this.#ended || this.#abort.signal.aborted;
+		const closed = () => this.#ended || this.invocation.stopCause !== undefined;
 		while (this.#pending.length > 0 && (this.#credit > 0 || closed())) {
 			const { part, cost, done } = this.#pending.shift()!;
 			if (!closed()) {
@@ -202,15 +188,12 @@ class ActiveCall implements HandlerSink {
 		this.#flush();
 	}
 
-	async send(value: unknown): Promise<void> {
-		const part = encodeChunk(value);
-		if (part) {
-			await this.#backlog.run(part.field.length, () => new Promise((done) => this.#queueChunk(part.field, part.size, done)));
-		}
+	send(chunk: Chunk): Promise<void> {
+		return new Promise((done) => this.#queueChunk(chunk.field, chunk.size, done));
 	}
 
-	async *input(): AsyncGenerator<unknown> {
-		yield* this.callInput?.read(this.#abort.signal, (bytes) => this.sendMessage(`{"credit":{"call":${this.id},"bytes":${bytes}}}`)) ?? [];
+	async readInput(): Promise<InputChunk | null> {
+		return this.callInput?.read(this.invocation, (bytes) => this.sendMessage(`{"credit":{"call":${this.id},"bytes":${bytes}}}`)) ?? null;
 	}
 
 	writeLogLine(level: string, text: string, continued: boolean): void {
@@ -242,38 +225,10 @@ class ActiveCall implements HandlerSink {
 	}
 
 	/** Does nothing, because a call is never retried. */
-	async checkpoint(data: unknown): Promise<void> {
-		catchRejection(data);
-	}
+	async checkpoint(): Promise<void> {}
 
-	leaseLeft(): number {
-		return this.#ended ? 0 : Infinity;
+	/** Records nothing, for the same reason. */
+	async step(): Promise<StepAck> {
+		return {};
 	}
-
-	/** Does nothing, because a call has no lease. */
-	checkLease(): void {}
 }
-
-const callDetails = (m: Call) => ({
-	id: "0",
-	fence: "0",
-	type: m.type,
-	queue: "",
-	attempt: 1,
-	maxAttempts: 1,
-	snoozed: 0,
-	priority: 0,
-	payload: m.payload_bytes === undefined ? m.payload : Buffer.from(m.payload_bytes, "base64"),
-	lastCheckpoint: undefined,
-	createdAt: new Date(),
-	timeout: m.timeout_ms,
-	metadata: {},
-	tags: [],
-	correlationId: undefined,
-	traceparent: m.traceparent,
-	schedule: undefined,
-	tick: undefined,
-	batch: undefined,
-	callbackOf: undefined,
-	isCall: true,
-});

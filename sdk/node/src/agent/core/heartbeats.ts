@@ -1,5 +1,6 @@
+import { encodeAttemptMessage, encodeAttemptList, type Message, type Welcome } from "../protocol.js";
+import type { Attempt } from "./attempt.js";
 import type { Executor } from "./executor.js";
-import { encodeAttemptMessage, encodeAttemptList, type Message, type Welcome } from "./protocol.js";
 
 /**
  * Once an attempt has been running for this long, the agent reports to the node that it has
@@ -140,7 +141,7 @@ export class Heartbeats {
 		}
 		this.#ticksPaused = exec.empty && !this.#sendSoon && this.#ackOverdueSince === undefined;
 		if (!this.#ticksPaused) {
-			wait = Math.min(wait, tickInterval, Math.max(lease.margin / 4, 10));
+			wait = Math.min(wait, tickInterval, Math.max(lease.margin / 8, 10));
 		}
 		this.#scheduleTick(Math.max(wait, 1));
 	}
@@ -155,10 +156,8 @@ export class Heartbeats {
 		const now = (this.#lastCheckAt = exec.now());
 		for (const attempt of exec.allAttempts()) {
 			if (attempt.phase === "running") {
-				if (!lease.valid(attempt.lease, now)) {
-					attempt.stop("lease_lost");
-				}
-				const elapsed = now - attempt.startedAt;
+				this.#checkLease(attempt, now);
+				const elapsed = performance.now() - (attempt.invocation.startedAt ?? Infinity);
 				if (exec.connected && !attempt.startSent && elapsed >= reportStartAfter && !attempt.revoked) {
 					attempt.startSent = true;
 					exec.send(encodeAttemptMessage("start", attempt, { running_ms: Math.floor(elapsed) }));
@@ -172,6 +171,24 @@ export class Heartbeats {
 				// leader change. Resending is safe because the cluster deduplicates results.
 				exec.resend(attempt);
 			}
+		}
+	}
+
+	/** Passes a renewed lease to a running attempt's host, or stops the handler if the lease has expired. */
+	#checkLease(attempt: Attempt, now: number): void {
+		const { lease, events } = this.exec;
+		const { invocation } = attempt;
+		if (!lease.valid(attempt.lease, now)) {
+			invocation.stop("lease_lost");
+			attempt.leaseLostAt ??= now;
+		} else if (!attempt.revoked) {
+			invocation.renew(lease.deadline(attempt.lease));
+			attempt.leaseLostAt = undefined; // the leader has not reassigned the job
+		}
+		const overdue = now - (attempt.leaseLostAt ?? Infinity) >= lease.margin / 2;
+		if (overdue && invocation.startedAt !== undefined && !invocation.runner!.canKill) {
+			attempt.leaseLostAt = Infinity; // report it only once
+			events.handlerStuck(attempt);
 		}
 	}
 
@@ -209,6 +226,7 @@ export class Heartbeats {
 			exec.lastStartAt = exec.now(); // no handler could start without a lease, so reset the timer that rejects queued attempts
 		}
 		exec.lease.handleAck(ack.seq);
+		this.#checkAttempts();
 		exec.fillSlots();
 	}
 

@@ -1,7 +1,8 @@
-import { sleep } from "../timers.js";
+import { RejectedError } from "../../errors.js";
+import { sleep } from "../../timers.js";
+import type { Logger } from "../logger.js";
 import type { NodeList } from "./node-list.js";
-import type { Logger } from "./logger.js";
-import { DuplicateIDError, RejectedError, TryOtherNodeError } from "./session.js";
+import { DuplicateIDError, TryOtherNodeError } from "./session.js";
 
 /**
  * The minimum and maximum delay before reconnecting. All durations in this file are in

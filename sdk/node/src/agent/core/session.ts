@@ -1,26 +1,14 @@
 import { WebSocket, type ClientOptions } from "ws";
 
-import { deadline } from "../timers.js";
-import type { NodeError, Message, Welcome } from "./protocol.js";
-import { decodeFrame } from "./protocol.js";
+import { RejectedError } from "../../errors.js";
+import { deadline } from "../../timers.js";
+import type { NodeError, Message, Welcome } from "../protocol.js";
+import { decodeFrame } from "../protocol.js";
 import type { FrameWriter } from "./send-queue.js";
 
 /** Milliseconds to wait for the welcome message. A cluster without a leader never sends it. */
 const welcomeTimeout = 10_000;
 const maxFrame = 2 << 20;
-
-/** The error for when a node has rejected the agent and reconnecting will not help. */
-export class RejectedError extends Error {
-	override readonly name = "RejectedError";
-	constructor(
-		readonly addr: string,
-		/** A machine-readable error code, such as "invalid_hello" or "invalid_token". */
-		readonly code: string,
-		message: string,
-	) {
-		super(`${addr} rejected the agent: ${message} (${code})`);
-	}
-}
 
 /** The node is shutting down, draining or full, so the agent should connect to another node. */
 export class TryOtherNodeError extends Error {}

@@ -1,4 +1,4 @@
-import { normalizeAddress } from "../address.js";
+import { normalizeAddress } from "../../address.js";
 
 /**
  * The maximum number of node addresses that an agent stores. Real clusters have far fewer nodes

@@ -1,0 +1,446 @@
+import type { ClientOptions } from "ws";
+
+import { RejectedError } from "../../errors.js";
+import { withTimeout } from "../../timers.js";
+import { LeaseClock } from "../clock.js";
+import type { Logger } from "../logger.js";
+import type { CoreConfig, ToApplication, ToCore } from "../messages.js";
+import { trustsAddress, type Settings } from "../options.js";
+import { batched, Peer } from "../peer.js";
+import { encodeAttemptList, type Message } from "../protocol.js";
+import { applicationRunner } from "./application-runner.js";
+import type { Attempt } from "./attempt.js";
+import { CallbackCache } from "./callback-cache.js";
+import { CallRegistry } from "./calls.js";
+import { endProcess } from "./end-process.js";
+import { Executor } from "./executor.js";
+import { Heartbeats } from "./heartbeats.js";
+import { Lease } from "./lease.js";
+import { NodeList } from "./node-list.js";
+import { waitWhileLeaderless } from "./probe.js";
+import { ReconnectBackoff } from "./reconnection.js";
+import { SendQueue } from "./send-queue.js";
+import { dial, OtherClusterError, Session } from "./session.js";
+import { Twin } from "./twin.js";
+import { WorkerPool } from "./worker-pool.js";
+
+/** How long aborted handlers can delay a shutdown before the agent logs a warning, in milliseconds. */
+const stopWarningDelay = 10_000;
+/** How long a reconnect waits for the token function before it uses the previous token, in milliseconds. */
+const tokenTimeout = 250;
+/**
+ * The time limit in milliseconds for each shutdown step after the handlers have stopped, such as
+ * delivering results or sending the bye message.
+ */
+const goodbyeTimeout = 2000;
+/**
+ * The time allowed for flushing queued messages to a node that is shutting down, in milliseconds.
+ */
+const shutdownFlushTimeout = 200;
+
+/** Maintains the agent's connection, leases and attempts, on a thread that runs no user code. */
+export class Core implements ToCore {
+	readonly application: Peer<ToCore, ToApplication>;
+	readonly #settings: Settings;
+	readonly #logger: Logger = {
+		info: (text) => this.application.notify("log", "info", text),
+		warn: (text) => this.application.notify("log", "warn", text),
+	};
+	readonly #token = new CallbackCache(() => this.application.request("token"));
+	readonly #gauges = new CallbackCache(() => this.application.request("gauges"));
+	readonly #sendQueue = new SendQueue();
+	readonly #executor: Executor;
+	readonly #heartbeats: Heartbeats;
+	readonly #calls: CallRegistry;
+	readonly #nodes: NodeList;
+	readonly #pool: WorkerPool;
+	readonly #twin: Twin;
+	#session: Session | undefined;
+	/**
+	 * The session that `#closeIfUnresponsive` is currently checking, if any. The check probes the
+	 * nodes and can take a while, so this field prevents a second, concurrent check of the same
+	 * session.
+	 */
+	#unresponsiveSession: Session | undefined;
+	/** True from sending a hello until the welcome arrives or the connection ends. */
+	#awaitingWelcome = false;
+	#draining = false;
+	#closing = false;
+	#byeSent = false;
+	/** One entry for each `#waitUntil` call that is still waiting for its condition. */
+	#waiters: { condition: () => boolean; resolve: () => void }[] = [];
+
+	constructor(private readonly config: CoreConfig) {
+		const s = (this.#settings = config.settings);
+		const clock = new LeaseClock(config.clockOrigin);
+		const send = (message: string) => this.#sendQueue.send(message);
+		this.application = new Peer(this as ToCore, batched((batch) => config.controlPort.postMessage(batch)));
+		this.#executor = new Executor(s.slots, new Lease(), () => clock.now(), this.#sendQueue, {
+			requestHeartbeat: () => this.#heartbeats.requestHeartbeat(),
+			workAdded: () => this.#heartbeats.resumeTicks(),
+			stateChanged: () => this.#notifyWaiters(),
+			resultAcked: ({ job, fence }, accepted) => config.callbacks.recorded && this.application.notify("recorded", { job, fence }, accepted),
+			resultDropped: ({ job, fence }) => this.application.notify("dropped", { job, fence }),
+			handlerStuck: (attempt) => this.#handleStuck(attempt),
+			warn: this.#logger.warn,
+		});
+		this.#heartbeats = new Heartbeats(this.#executor, () => this.#sampleGauges(), () => void this.#closeIfUnresponsive(this.#session));
+		this.#calls = new CallRegistry(this.#executor.runners, () => this.#executor.draining, send, () => this.#notifyWaiters());
+		this.#nodes = new NodeList(s.addrs);
+		this.#twin = new Twin(send, (desired) => this.application.request("applyTwin", desired), this.#logger);
+		this.#pool = new WorkerPool(config, clock, this.#logger);
+		const inApplication = applicationRunner(config.hostPort, config.unread);
+		config.capabilities.forEach(({ type }) => this.#executor.runners.set(type, inApplication));
+		config.modules.handlers.forEach(({ type }) => this.#executor.runners.set(type, this.#pool));
+	}
+
+	async run(): ReturnType<ToCore["run"]> {
+		try {
+			this.#sampleGauges();
+			if (this.config.modules.handlers.length > 0) {
+				await Promise.race([this.#pool.open(), this.#waitUntil(() => this.#draining || this.#closing)]);
+			}
+			await this.#serve();
+			return null;
+		} catch (error) {
+			if (error instanceof RejectedError) {
+				return { addr: error.addr, code: error.code, detail: error.detail };
+			}
+			throw error;
+		} finally {
+			await this.#pool.close();
+		}
+	}
+
+	/** Stays connected until the agent has shut down. */
+	async #serve(): Promise<void> {
+		const lifetime = new AbortController();
+		let rejection: unknown;
+		const connected = this.#reconnectLoop(lifetime.signal).catch((error: unknown) => {
+			rejection = error;
+			this.close();
+		});
+		await this.#waitUntil(() => this.#draining || this.#closing);
+		await this.#waitUntil(() => (this.#executor.empty && this.#calls.idle) || this.#closing, this.#settings.drainTimeout);
+		await this.#stopHandlers();
+		await this.#sendBye();
+		lifetime.abort();
+		await connected;
+		this.#heartbeats.stop();
+		if (rejection !== undefined) {
+			throw rejection;
+		}
+	}
+
+	stop(): void {
+		this.#startDrain("the agent is stopping");
+	}
+
+	close(): void {
+		this.#closing = true;
+		this.#notifyWaiters();
+	}
+
+	reportTwin(patch: string): Promise<void> {
+		return this.#twin.report(JSON.parse(patch));
+	}
+
+	/** Returns the latest gauges and requests new ones. */
+	#sampleGauges(): Record<string, number> {
+		if (this.config.callbacks.gauges) {
+			this.#gauges.refresh().catch(() => {});
+		}
+		return this.#gauges.latest ?? {};
+	}
+
+	#handleStuck({ job, type }: Attempt): void {
+		const problem = `the handler of job ${job} (${type}) is still running after its lease was lost`;
+		if (this.#settings.exitOnStuckHandler === false) {
+			this.#logger.warn(`${problem}; another agent may run the job at the same time`);
+		} else {
+			void endProcess(`${problem}; ending the process so that the job cannot run twice concurrently. Make the handler observe job.signal, register it as a module, or set exitOnStuckHandler to false`);
+		}
+	}
+
+	/** Stops accepting work and rejects the attempts that have not started. */
+	#startDrain(reason: string): void {
+		if (!this.#draining) {
+			this.#draining = true;
+			this.#logger.info(`draining: ${reason}`);
+			this.#executor.draining = true;
+			this.#sendQueue.send(`{"drain":${JSON.stringify({ reason })}}`);
+			this.#executor.rejectQueued("the agent is draining");
+			this.#notifyWaiters();
+		}
+	}
+
+	/** Aborts all handlers and waits for them. Heartbeats continue, so that their jobs are not reassigned too early. */
+	async #stopHandlers(): Promise<void> {
+		const exec = this.#executor;
+		this.#startDrain("the agent is stopping");
+		exec.closed = true;
+		this.#calls.cancelAll();
+		for (const attempt of exec.allAttempts()) {
+			if (attempt.phase === "running") {
+				attempt.invocation.stop("stopped");
+			}
+		}
+		await this.#waitUntil(() => exec.running === 0, stopWarningDelay);
+		if (exec.running > 0) {
+			this.#logger.warn(`waiting for ${exec.running} aborted handlers to return; to stop them now, end the process`);
+			await this.#waitUntil(() => exec.running === 0);
+		}
+		await this.#waitUntil(() => this.#calls.idle, this.#settings.stopGrace);
+	}
+
+	/** Delivers the remaining results and ends the session. */
+	async #sendBye(): Promise<void> {
+		const exec = this.#executor;
+		// If a handshake is in progress, wait for the node's welcome message, because the agent
+		// cannot send its bye message before the welcome. Without a bye message, the node would
+		// dispatch jobs to an agent that has already left.
+		await this.#waitUntil(() => !this.#awaitingWelcome, goodbyeTimeout);
+		// Deliver the results of handlers that just finished. Then send a final heartbeat. The
+		// heartbeat no longer lists the attempts that were stopped, so the leader can reassign
+		// their jobs.
+		await this.#waitUntil(() => exec.outbox.count === 0 || !exec.connected, goodbyeTimeout);
+		if (this.#session && exec.connected) {
+			this.#heartbeats.send();
+			this.#sendQueue.send('{"bye":{"reason":"the agent is stopping"}}');
+			this.#byeSent = true;
+			await withTimeout(goodbyeTimeout, this.#sendQueue.flushed());
+			this.#session.close(new Error("the agent has stopped"));
+			await this.#waitUntil(() => this.#session === undefined, goodbyeTimeout);
+		}
+		if (exec.outbox.count > 0) {
+			this.#logger.warn(`${exec.outbox.count} results were not acknowledged`);
+		}
+	}
+
+	/**
+	 * Connects to each node in turn until `lifetime` is aborted or a node rejects the agent
+	 * permanently.
+	 */
+	async #reconnectLoop(lifetime: AbortSignal): Promise<void> {
+		const backoff = new ReconnectBackoff(this.#nodes, this.#logger);
+		while (!lifetime.aborted && !this.#byeSent) {
+			const addr = this.#nodes.next();
+			const startedAt = performance.now();
+			const { welcomed, reason } = await this.#connect(addr, lifetime);
+			if (lifetime.aborted || this.#byeSent) {
+				return;
+			}
+			if (reason instanceof OtherClusterError) {
+				await this.#leaveCluster();
+			}
+			await backoff.wait({ addr, welcomed, reason, duration: performance.now() - startedAt }, lifetime);
+		}
+	}
+
+	/**
+	 * Discards the attempts of the previous cluster. It waits for their handlers, because the next hello
+	 * lists no attempts and may reach that cluster again.
+	 */
+	async #leaveCluster(): Promise<void> {
+		const exec = this.#executor;
+		const attempts = [...exec.allAttempts()];
+		this.#logger.warn(`the node belongs to a different cluster; discarding ${attempts.length} attempts and results of cluster ${exec.clusterID}`);
+		exec.revokeAll(attempts);
+		await this.#waitUntil(() => exec.empty);
+		exec.leaveCluster();
+	}
+
+	/** Runs one session with a node, and resolves when the connection has ended. */
+	async #connect(addr: string, lifetime: AbortSignal): Promise<{ welcomed: boolean; reason: Error }> {
+		const s = this.#settings;
+		let session: Session;
+		try {
+			const headers: Record<string, string> = {};
+			const token = s.hasToken ? await this.#token.get(tokenTimeout) : "";
+			lifetime.throwIfAborted();
+			if (token !== "") {
+				headers["authorization"] = `Bearer ${token}`;
+			}
+			if (s.namespace) {
+				headers["orrery-namespace"] = s.namespace;
+			}
+			// If there are other nodes to try, use a shorter timeout. The agent needs to reconnect
+			// quickly, because its leases are not renewed while it is disconnected.
+			const timeout = this.#nodes.count > 1 ? 3000 : 10_000;
+			session = new Session(addr, await dial(addr, timeout, lifetime, { ...(s.tls as ClientOptions), headers }));
+		} catch (error) {
+			return { welcomed: false, reason: error as Error };
+		}
+		const disconnect = () => session.fail(new Error("the agent has stopped"));
+		lifetime.addEventListener("abort", disconnect, { once: true });
+		if (lifetime.aborted) {
+			disconnect();
+		}
+		let welcomed = false;
+		this.#awaitingWelcome = true;
+		const sent = this.#executor.now();
+		const reason = await session.run(
+			this.#buildHello(),
+			(w) => {
+				welcomed = true;
+				this.#awaitingWelcome = false;
+				this.#session = session;
+				this.#executor.clusterID = w.cluster;
+				this.#updateNodes(w.nodes, addr);
+				this.#heartbeats.handleWelcome(w, sent);
+				this.#resendAll();
+				this.#sendQueue.startSession(session, this.#executor.unackedResults());
+				if (this.#executor.draining) {
+					this.#sendQueue.send('{"drain":{}}');
+				}
+				this.#twin.handleWelcome(w);
+				this.#executor.fillSlots();
+				this.#notifyWaiters();
+				this.#logger.info(`connected to ${addr}`);
+				this.application.notify("connected", addr);
+			},
+			(m) => this.#handleMessage(m, session),
+		);
+		lifetime.removeEventListener("abort", disconnect);
+		this.#awaitingWelcome = false;
+		this.#notifyWaiters();
+		if (welcomed) {
+			this.#session = undefined;
+			this.#sendQueue.endSession();
+			for (const attempt of this.#executor.allAttempts()) {
+				attempt.logBuffer.signalSpace();
+				attempt.output.handleDisconnect();
+			}
+			this.#calls.handleDisconnect();
+			this.#notifyWaiters();
+			this.application.notify("disconnected", addr, reason.message);
+		}
+		return { welcomed, reason };
+	}
+
+	#handleMessage(m: Message, session: Session): void {
+		const exec = this.#executor;
+		this.#heartbeats.checkAfterPause();
+		if (m.dispatch) {
+			exec.handleDispatch(m.dispatch);
+			this.#heartbeats.recordMessageNumber(m.dispatch.dispatch_seq);
+		} else if (m.result_ack) {
+			exec.handleResultAck(m.result_ack);
+		} else if (m.log_ack) {
+			exec.handleLogAck(m.log_ack);
+		} else if (m.checkpoint_ack) {
+			exec.find(m.checkpoint_ack)?.handleAck(m.checkpoint_ack);
+		} else if (m.step_ack) {
+			exec.find(m.step_ack)?.handleAck(m.step_ack);
+		} else if (m.twin && this.config.callbacks.twin) {
+			this.#twin.handleDesired(m.twin);
+		} else if (m.twin_ack) {
+			this.#twin.handleAck(m.twin_ack);
+		} else if (m.call) {
+			this.#calls.start(m.call);
+		} else if (m.chunk) {
+			this.#calls.handleChunk(m.chunk);
+		} else if (m.credit?.job) {
+			exec.find({ job: String(m.credit.job), fence: String(m.credit.fence) })?.output.addCredit(m.credit.bytes);
+		} else if (m.credit) {
+			this.#calls.handleCredit(m.credit);
+		} else if (m.cancel_call) {
+			this.#calls.handleCancelCall(m.cancel_call);
+		} else if (m.heartbeat_ack) {
+			this.#heartbeats.handleAck(m.heartbeat_ack);
+		} else if (m.cancel) {
+			exec.handleCancel(m.cancel);
+		} else if (m.welcome) {
+			// This is a second or later welcome message on the same connection, so the leader may
+			// have changed. Resend start messages, unacknowledged logs and unacknowledged results,
+			// because a new leader may not have received them.
+			this.#updateNodes(m.welcome.nodes, session.addr);
+			this.#heartbeats.handleWelcome(m.welcome);
+			this.#resendAll();
+			this.#sendQueue.requeueResults(exec.unackedResults());
+			this.#twin.handleWelcome(m.welcome);
+			exec.fillSlots();
+		} else if (m.nodes) {
+			this.#updateNodes(m.nodes.nodes, session.addr);
+		} else if (m.drain) {
+			this.#startDrain(`requested by the node: ${m.drain.reason ?? ""}`);
+		} else if (m.bye) {
+			void withTimeout(shutdownFlushTimeout, this.#sendQueue.flushed()).then(() => session.handleCloseMessage(m));
+		} else if (m.error?.ignored) {
+			this.#logger.warn(`the node ignored a ${m.error.ignored} message: ${m.error.message}`);
+		} else {
+			session.handleCloseMessage(m); // does nothing if this SDK does not know the message's kind
+		}
+	}
+
+	/**
+	 * Arranges for each attempt's "start" message and unacknowledged log lines to be sent again.
+	 */
+	#resendAll(): void {
+		for (const attempt of this.#executor.allAttempts()) {
+			attempt.startSent = false;
+			attempt.sentAt = this.#executor.now();
+			attempt.logBuffer.resend();
+			this.#sendQueue.queueLogs(attempt);
+		}
+	}
+
+	/**
+	 * Closes a session whose heartbeats are not being acknowledged, so that the agent can try
+	 * another node. While the cluster has no leader, no other node could accept the agent, so this
+	 * method first waits for a leader. If acknowledgments resume in the meantime, the session stays
+	 * open.
+	 */
+	async #closeIfUnresponsive(session: Session | undefined): Promise<void> {
+		if (session === undefined || session === this.#unresponsiveSession) {
+			return;
+		}
+		this.#unresponsiveSession = session;
+		const unresponsive = () => this.#session === session && this.#heartbeats.ackOverdue;
+		await waitWhileLeaderless(this.#nodes, this.#settings.tls ?? {}, unresponsive);
+		this.#unresponsiveSession = undefined;
+		if (unresponsive()) {
+			session.fail(new Error("the node is not acknowledging heartbeats"));
+		}
+	}
+
+	#updateNodes(addrs: readonly string[] | undefined, source: string): void {
+		this.#nodes.update(addrs ?? [], (addr) => trustsAddress(this.#settings, addr, source));
+	}
+
+	/** Builds the hello message, including the attempts that the agent currently holds. */
+	#buildHello(): string {
+		const { id, name, group, labels, queues, slots, version } = this.#settings;
+		const { held, outbox } = this.#executor.heldAttempts();
+		const fields = { protocol: 1, id, name, group, labels, capabilities: this.config.capabilities, queues, slots, version };
+		const extra = { sdk: "orrery-node", twin: this.config.callbacks.twin ? {} : undefined, cluster: this.#executor.clusterID, draining: this.#executor.draining || undefined };
+		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)},"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
+	}
+
+	/** Resolves when `condition` is true, or after `timeout` milliseconds. */
+	#waitUntil(condition: () => boolean, timeout?: number): Promise<void> {
+		return new Promise((resolve) => {
+			const timer = timeout === undefined ? undefined : setTimeout(resolve, timeout);
+			this.#waiters.push({
+				condition,
+				resolve: () => {
+					clearTimeout(timer);
+					resolve();
+				},
+			});
+			this.#notifyWaiters();
+		});
+	}
+
+	#notifyWaiters(): void {
+		const waiters = this.#waiters;
+		this.#waiters = [];
+		for (const waiter of waiters) {
+			if (waiter.condition()) {
+				waiter.resolve();
+			} else {
+				this.#waiters.push(waiter);
+			}
+		}
+	}
+}

@@ -1,0 +1,192 @@
+import type { Logger } from "../logger.js";
+import { describe, truncate } from "../outcomes.js";
+import { maxTwinBytes, type Message, type Welcome } from "../protocol.js";
+
+/** The delays before a failed twin handler is retried and before a report is resent, in milliseconds. */
+const minBackoff = 1000;
+const maxBackoff = 60_000;
+const resendInterval = 1000;
+const maxErrorBytes = 512;
+
+type State = Record<string, unknown>;
+
+interface Report {
+	reported?: State;
+	replace?: boolean;
+	version?: number | string;
+	error?: string;
+}
+
+/** Applies the desired state of the agent's twin, and delivers its reported state. */
+export class Twin {
+	/** Identifies a period in which the cluster keeps the twin confirmed. A new session or a restore starts a new epoch. */
+	#epoch = "";
+	/** The latest epoch in which the agent has replaced the stored state. */
+	#replacedEpoch: string | undefined;
+	/** The desired state, if it still has to be applied. */
+	#unapplied: Message["twin"];
+	#applying = false;
+	#backoff = minBackoff;
+	#retryTimer: NodeJS.Timeout | undefined;
+	/** The handler's latest result in this epoch, combined with the fields that were passed to `report`. */
+	#reported: State | undefined;
+	#handlerResult: State | undefined;
+	/** Limits the agent to one report in flight. */
+	#lastReport: Promise<unknown> = Promise.resolve();
+	#seq = 0;
+	#inFlight: { resend(): void; settle(reason?: string): void } | undefined;
+
+	constructor(
+		private readonly send: (message: string) => void,
+		/** Calls the twin handler, and resolves with its result as JSON. */
+		private readonly apply: (desired: unknown) => Promise<string>,
+		private readonly logger: Logger,
+	) {}
+
+	/** Merges a patch into the reported state, and resolves when the cluster has stored it. */
+	async report(patch: State): Promise<void> {
+		this.#reported = checkSize(mergePatch(this.#reported, patch));
+		await this.#enqueue({ reported: patch });
+	}
+
+	handleWelcome({ session, restore }: Welcome): void {
+		const epoch = `${session}/${restore}`;
+		if (epoch !== this.#epoch) {
+			// The node sends the desired state again. An earlier result must not confirm the twin.
+			this.#epoch = epoch;
+			this.#setDesired(undefined);
+			this.#reported = withoutFields(this.#reported, this.#handlerResult);
+			this.#handlerResult = undefined;
+			if (this.#reported) {
+				void this.#reportOrWarn({ replace: true });
+			}
+		}
+		this.#inFlight?.resend();
+	}
+
+	handleDesired(twin: NonNullable<Message["twin"]>): void {
+		this.send(`{"twin_ack":{"version":${twin.version ?? 0}}}`);
+		this.#setDesired(twin);
+	}
+
+	handleAck({ seq, reason }: NonNullable<Message["twin_ack"]>): void {
+		if (seq === this.#seq) {
+			this.#inFlight?.settle(reason);
+		}
+	}
+
+	#setDesired(twin: Message["twin"], backoff = minBackoff): void {
+		clearTimeout(this.#retryTimer);
+		this.#backoff = backoff;
+		this.#unapplied = twin;
+		if (!this.#applying) {
+			void this.#applyPending();
+		}
+	}
+
+	async #applyPending(): Promise<void> {
+		this.#applying = true;
+		// A message without a version means that the desired state was deleted.
+		for (let twin; (twin = this.#unapplied)?.version; ) {
+			this.#unapplied = undefined;
+			const epoch = this.#epoch;
+			const error = await this.#applyOnce(twin.desired ?? {}, epoch);
+			if (epoch === this.#epoch) {
+				if (error !== undefined && !this.#unapplied) {
+					this.#scheduleRetry(twin, error);
+				}
+				await this.#reportOrWarn({ version: twin.version, replace: error === undefined, error });
+			}
+		}
+		this.#applying = false;
+	}
+
+	/** Calls the handler and stores its result. Returns the error message if it fails. */
+	async #applyOnce(desired: unknown, epoch: string): Promise<string | undefined> {
+		try {
+			const result = JSON.parse(await this.apply(desired)) as State;
+			if (epoch === this.#epoch) {
+				this.#reported = checkSize(mergePatch(withoutFields(this.#reported, this.#handlerResult), result));
+				this.#handlerResult = result;
+			}
+			return undefined;
+		} catch (error) {
+			return truncate(describe(error), maxErrorBytes);
+		}
+	}
+
+	#scheduleRetry(twin: Message["twin"], error: string): void {
+		this.logger.warn(`cannot apply the twin's desired state: ${error}; retrying in ${this.#backoff} ms`);
+		this.#retryTimer = setTimeout(() => this.#setDesired(twin, Math.min(2 * this.#backoff, maxBackoff)), this.#backoff);
+	}
+
+	#reportOrWarn(report: Report): Promise<void> {
+		return this.#enqueue(report).catch((error: unknown) => this.logger.warn(describe(error)));
+	}
+
+	#enqueue(report: Report): Promise<void> {
+		const epoch = this.#epoch;
+		const delivered = this.#lastReport.then(() => this.#deliver(report, epoch));
+		this.#lastReport = delivered.catch(() => {});
+		return delivered;
+	}
+
+	/** Sends a report until it is acknowledged or obsolete. The first patch of an epoch becomes a replacement. */
+	async #deliver({ version, ...report }: Report, createdIn: string): Promise<void> {
+		const seq = ++this.#seq;
+		let replacedEpoch = this.#replacedEpoch;
+		const timer = setInterval(() => this.#inFlight?.resend(), resendInterval);
+		const reason = await new Promise<string | void>((settle) => {
+			const resend = () => {
+				if ((version && createdIn !== this.#epoch) || (report.replace && !this.#reported)) {
+					return settle();
+				}
+				const replace = report.replace || (report.reported && this.#replacedEpoch !== this.#epoch);
+				replacedEpoch = replace ? this.#epoch : replacedEpoch;
+				const fields = JSON.stringify(replace ? { seq, replace, reported: this.#reported ?? {} } : { seq, ...report });
+				this.send(`{"twin":{"version":${version ?? 0},${fields.slice(1)}}`);
+			};
+			this.#inFlight = { resend, settle };
+			resend();
+		});
+		clearInterval(timer);
+		this.#inFlight = undefined;
+		if (reason) {
+			throw new Error(`the twin's reported state was rejected: ${reason}`);
+		}
+		this.#replacedEpoch = replacedEpoch;
+	}
+}
+
+const isState = (value: unknown): value is State => typeof value === "object" && value !== null && !Array.isArray(value);
+
+function checkSize(state: State): State {
+	const size = Buffer.byteLength(JSON.stringify(state));
+	if (size > maxTwinBytes) {
+		throw new RangeError(`the twin's reported state has ${size} bytes; the limit is ${maxTwinBytes}`);
+	}
+	return state;
+}
+
+/** Applies a JSON merge patch (RFC 7396). */
+function mergePatch(target: unknown, patch: State): State {
+	const fields = new Map(isState(target) ? Object.entries(target) : []);
+	for (const [name, value] of Object.entries(patch)) {
+		fields.set(name, isState(value) ? mergePatch(fields.get(name), value) : value);
+	}
+	return Object.fromEntries([...fields].filter(([, value]) => value !== null));
+}
+
+/** Removes the values at the paths that `fields` has, and the objects that become empty. */
+function withoutFields(state: unknown, fields: unknown): State | undefined {
+	if (fields === undefined) {
+		return state as State | undefined;
+	}
+	if (!isState(state) || !isState(fields)) {
+		return undefined;
+	}
+	const kept = Object.entries(state)
+		.map(([name, value]) => [name, Object.hasOwn(fields, name) ? withoutFields(value, fields[name]) : value])
+		.filter(([, value]) => value !== undefined);
+	return kept.length > 0 ? (Object.fromEntries(kept) as State) : undefined;
+}

@@ -1,0 +1,152 @@
+import { availableParallelism } from "node:os";
+
+import type { LeaseClock } from "../clock.js";
+import type { Logger } from "../logger.js";
+import type { CoreConfig, LeaseDeadline } from "../messages.js";
+import type { Failure, StopReason } from "../outcomes.js";
+import type { Invocation, Runner } from "./invocation.js";
+import { WorkerProcess } from "./worker-process.js";
+
+/** A worker that has been idle for this many milliseconds exits, unless it is the last one. */
+const idleTimeout = 60_000;
+/** Calls use no slots. As many calls as there are slots can run concurrently, but at least this many. */
+const minCallWorkers = 4;
+/** The number of workers that may load their modules concurrently. */
+const maxStarting = Math.max(2, availableParallelism());
+
+/** Runs module handlers in worker processes, which it starts on demand. */
+export class WorkerPool implements Runner {
+	readonly canKill = true;
+	/** Each worker, with a promise for its end. */
+	readonly #workers = new Map<WorkerProcess, Promise<void>>();
+	/** The invocations that are waiting for a worker, oldest first. */
+	#queue: Invocation[] = [];
+	/** The idle workers, most recently used last. */
+	#idle: WorkerProcess[] = [];
+	readonly #starting = new Set<WorkerProcess>();
+	#idleTimer: NodeJS.Timeout | undefined;
+	/** Settles the promise of `open`. */
+	#opening: { resolve(): void; reject(error: Error): void } | undefined;
+
+	constructor(
+		private readonly config: CoreConfig,
+		private readonly clock: LeaseClock,
+		private readonly logger: Logger,
+	) {}
+
+	/** Starts the first worker. Rejects if it cannot load the modules. */
+	open(): Promise<void> {
+		this.#idleTimer = setInterval(() => this.#retireIdle(), idleTimeout / 4);
+		return new Promise((resolve, reject) => {
+			this.#opening = { resolve, reject };
+			this.#spawn();
+		});
+	}
+
+	/** Ends all workers. Call it after all invocations have finished. */
+	async close(): Promise<void> {
+		clearInterval(this.#idleTimer);
+		this.#workers.forEach((_, worker) => worker.retire());
+		await Promise.all(this.#workers.values());
+	}
+
+	start(invocation: Invocation): void {
+		this.#queue.push(invocation);
+		this.#assign();
+	}
+
+	renew(invocation: Invocation, lease: LeaseDeadline): void {
+		this.#workerOf(invocation)?.host.notify("renew", invocation.key, lease);
+	}
+
+	stop(invocation: Invocation, reason: StopReason, detail: string): void {
+		const worker = this.#workerOf(invocation);
+		if (worker) {
+			const { lease } = invocation.assignment!;
+			const urgent = lease && (reason === "lease_lost" || reason === "dropped");
+			worker.host.notify("stop", invocation.key, reason, detail);
+			worker.killAfter(Math.min(this.config.settings.stopGrace, urgent ? (lease.killAt - lease.abortAt) / 2 : Infinity));
+		} else if (this.#queue.includes(invocation)) {
+			this.#queue = this.#queue.filter((other) => other !== invocation);
+			queueMicrotask(() => invocation.finish(undefined)); // the caller may be updating its attempts
+		}
+	}
+
+	#workerOf(invocation: Invocation): WorkerProcess | undefined {
+		return [...this.#workers.keys()].find((worker) => worker.invocation === invocation);
+	}
+
+	/** Gives queued invocations to idle workers, and starts workers for the rest. */
+	#assign(): void {
+		let callsLeft: number | undefined;
+		let needed = 0;
+		this.#queue = this.#queue.filter((invocation) => {
+			if (invocation.assignment!.call && (callsLeft = (callsLeft ?? this.#callCapacity()) - 1) < 0) {
+				return true;
+			}
+			const worker = this.#takeIdle();
+			worker?.assign(invocation);
+			needed += worker ? 0 : 1;
+			return !worker;
+		});
+		while (this.#starting.size < Math.min(needed, maxStarting)) {
+			this.#spawn();
+		}
+	}
+
+	#callCapacity(): number {
+		const running = [...this.#workers.keys()].filter((worker) => worker.invocation?.assignment?.call);
+		return Math.max(this.config.settings.slots, minCallWorkers) - running.length;
+	}
+
+	#takeIdle(): WorkerProcess | undefined {
+		const worker = this.#idle.pop();
+		return worker?.exiting ? this.#takeIdle() : worker;
+	}
+
+	#spawn(): void {
+		const worker = new WorkerProcess(this.config, () => {
+			this.#opening?.resolve();
+			this.#starting.delete(worker);
+			this.#idle.push(worker);
+			this.#assign();
+		});
+		this.#starting.add(worker);
+		this.#workers.set(worker, worker.run().then((error) => this.#handleExit(worker, error)));
+	}
+
+	#handleExit(worker: WorkerProcess, error: Failure): void {
+		this.#workers.delete(worker);
+		this.#starting.delete(worker);
+		this.#idle = this.#idle.filter((other) => other !== worker);
+		if (worker.invocation) {
+			this.#finish(worker.invocation, worker, error);
+		} else if (!worker.ready && worker.signal === "SIGTERM") {
+			this.#opening?.resolve(); // the service is stopping, and the worker had not installed its signal handler yet
+		} else if (!worker.ready) {
+			this.#opening?.reject(new Error(error.message));
+			this.#queue.shift()?.finish({ outcome: "failed", error }); // otherwise, the pool would start workers forever
+		}
+		this.#assign();
+	}
+
+	/** Finishes the invocation of a dead worker. */
+	#finish(invocation: Invocation, worker: WorkerProcess, error: Failure): void {
+		const { lease, dispatch, call } = invocation.assignment!;
+		if (lease && this.clock.now() >= lease.killAt) {
+			invocation.stop("lease_lost"); // the watchdog killed the worker while this process was paused
+		}
+		if (invocation.stopCause || (dispatch && invocation.startedAt === undefined)) {
+			invocation.finish(worker.outcome);
+			return;
+		}
+		this.logger.warn(`${dispatch ? `job ${dispatch.job}` : `a call to ${call!.type}`} failed: ${error.message}`);
+		invocation.finish({ outcome: "failed", error });
+	}
+
+	#retireIdle(): void {
+		while (this.#idle.length > 1 && performance.now() - this.#idle[0]!.idleSince >= idleTimeout) {
+			this.#idle.shift()!.retire();
+		}
+	}
+}

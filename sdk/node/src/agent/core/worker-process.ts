@@ -1,0 +1,154 @@
+import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import type { Readable, Writable } from "node:stream";
+
+import { sleep, withTimeout } from "../../timers.js";
+import { entryFile } from "../entry-files.js";
+import { workerInputFD, workerOutputFD, type Completion, type CoreConfig, type FromHost, type FromWorker, type ToHost, type WorkerConfig } from "../messages.js";
+import { describe, type Failure, type Outcome } from "../outcomes.js";
+import { Peer, unbatched } from "../peer.js";
+import { readLines } from "../worker/lines.js";
+import { markerVariable, ProcessTree } from "../worker/process-tree.js";
+import { routeReports, type Invocation } from "./invocation.js";
+
+/** How long a worker may take to load its modules, in milliseconds. */
+const startTimeout = 120_000;
+
+/** Supervises one worker process, which runs one invocation at a time. */
+export class WorkerProcess {
+	readonly host: Peer<FromHost & FromWorker, ToHost>;
+	/** Whether the worker has loaded its modules. */
+	ready = false;
+	/** Whether the process has exited or is about to. */
+	exiting = false;
+	/** The signal that ended the process, if any. */
+	signal: string | null = null;
+	invocation: Invocation | undefined;
+	/** The outcome of a handler that returned after it was told to stop. It is reported once the process is dead. */
+	outcome: Outcome | undefined;
+	idleSince = 0;
+	#jobsLeft: number;
+	#input: Writable | undefined;
+	#tree: ProcessTree | undefined;
+	#crash: { message: string; stack?: string } | undefined;
+	readonly #timers: NodeJS.Timeout[] = [];
+
+	constructor(
+		private readonly config: CoreConfig,
+		/** Called when the worker can take an invocation. */
+		private readonly onIdle: () => void,
+	) {
+		this.#jobsLeft = config.settings.maxJobsPerWorker ?? Infinity;
+		this.host = new Peer<FromHost & FromWorker, ToHost>(
+			{
+				...routeReports((key) => (this.invocation?.key === key ? this.invocation : undefined)),
+				finished: (_, completion) => this.#handleFinished(completion),
+				ready: () => this.#becomeIdle(),
+				exhausted: () => (this.#jobsLeft = 0),
+				crashing: (message, stack) => (this.#crash = { message, stack }),
+			},
+			unbatched((batch) => this.#input?.write(`${batch}\n`)),
+		);
+	}
+
+	/** Starts the process. Resolves with the reason for its exit once it and its descendants are dead. */
+	async run(): Promise<Failure> {
+		this.#timers.push(setTimeout(() => this.ready || this.#abort(`its modules did not load within ${startTimeout / 1000} seconds`), startTimeout));
+		try {
+			const code = await this.#spawnAndWait();
+			const how = this.signal ? `was killed by ${this.signal}` : `exited with code ${code}`;
+			const why = this.#crash ? `: ${this.#crash.message}` : this.signal === "SIGABRT" || this.signal === "SIGKILL" ? "; it may have run out of memory" : "";
+			return { kind: "worker_crashed", message: `the worker process ${how}${why}`, stack: this.#crash?.stack, exit_code: code ?? undefined };
+		} catch (error) {
+			return { kind: "worker_crashed", message: `cannot start a worker process: ${describe(error)}` };
+		} finally {
+			this.#tree = undefined;
+			this.#timers.forEach(clearTimeout);
+		}
+	}
+
+	async #spawnAndWait(): Promise<number | null> {
+		const { settings, modules, clockOrigin, workerEnv } = this.config;
+		const marker = randomUUID();
+		const child = spawn(process.execPath, [...settings.workerExecArgv, entryFile("worker/main")], {
+			env: { ...workerEnv, [markerVariable]: marker },
+			stdio: ["ignore", "inherit", "inherit", "pipe", "pipe"],
+			detached: process.platform !== "win32", // a new session, which Ctrl-C does not reach
+		});
+		await once(child, "spawn");
+		const tree = (this.#tree = new ProcessTree(child.pid!, marker));
+		const output = (child.stdio[workerOutputFD] as Readable).on("error", () => {});
+		const outputClosed = new Promise<void>((resolve) => output.on("close", resolve));
+		readLines(output, (batch) => this.#receive(batch));
+		this.#input = (child.stdio[workerInputFD] as Writable).on("error", () => {});
+		this.#input.write(`${JSON.stringify({ modules, clockOrigin, maxMemory: settings.maxWorkerMemory } satisfies WorkerConfig)}\n`);
+
+		await once(child, "exit");
+		this.exiting = true;
+		this.signal = child.signalCode;
+		for (let delay = 5; tree.kill(); delay = Math.min(2 * delay, 1000)) {
+			await sleep(delay);
+		}
+		await withTimeout(1000, outputClosed); // read the last log lines
+		output.destroy();
+		this.#input.destroy();
+		return child.exitCode;
+	}
+
+	assign(invocation: Invocation): void {
+		this.invocation = invocation;
+		this.#jobsLeft--;
+		this.host.notify("run", invocation.key, invocation.assignment!);
+	}
+
+	/** Kills the process and its descendants after `ms` milliseconds. The earliest request applies. */
+	killAfter(ms: number): void {
+		this.exiting = true;
+		this.#timers.push(setTimeout(() => this.#tree?.kill(), ms));
+	}
+
+	/** Ends a worker that is not running a handler. */
+	retire(): void {
+		this.host.notify("exit");
+		this.killAfter(this.ready ? this.config.settings.stopGrace : 0);
+	}
+
+	#receive(batch: string): void {
+		try {
+			this.host.receive(batch);
+		} catch (error) {
+			this.#abort(`it wrote an invalid message to file descriptor ${workerOutputFD}: ${describe(error)}`);
+		}
+	}
+
+	#abort(message: string): void {
+		this.#crash ??= { message };
+		this.killAfter(0);
+	}
+
+	#handleFinished({ outcome, stopped }: Completion): void {
+		const invocation = this.invocation!;
+		if (stopped || invocation.stopCause) {
+			// An interrupted handler may have left callbacks and subprocesses running.
+			this.outcome = outcome;
+			if (!invocation.stopCause) {
+				invocation.stop("lease_lost"); // the only reason that a worker detects by itself
+			}
+			this.killAfter(0);
+			return;
+		}
+		this.invocation = undefined;
+		this.#becomeIdle();
+		invocation.finish(outcome);
+	}
+
+	#becomeIdle(): void {
+		this.ready = true;
+		this.idleSince = performance.now();
+		if (this.#jobsLeft <= 0) {
+			this.retire();
+		}
+		this.onIdle();
+	}
+}

@@ -1,0 +1,20 @@
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { Worker, type MessagePort } from "node:worker_threads";
+
+/** Returns the path of a file that runs as a thread or process. Throws if a bundler has left it behind. */
+export function entryFile(name: "core/main" | "worker/main" | "worker/watchdog"): string {
+	const path = typeof __dirname === "string" ? join(__dirname, `${name}.js`) : undefined;
+	if (path === undefined || !existsSync(path)) {
+		throw new Error(
+			`cannot find the agent's file ${name}.js, probably because the orrery package was bundled; mark the package as external, such as with --external:orrery in esbuild or serverExternalPackages in Next.js`,
+		);
+	}
+	return path;
+}
+
+/** Starts a thread that runs no user code, not even the modules that Node.js options preload. */
+export function startThread(name: "core/main" | "worker/watchdog", workerData: object, transferList: MessagePort[]): Worker {
+	// Do not pipe the output of the thread, which would change how process.stderr handles errors.
+	return new Worker(entryFile(name), { workerData, transferList, execArgv: [], env: { ...process.env, NODE_OPTIONS: "" }, stdout: true, stderr: true });
+}

@@ -1,0 +1,183 @@
+import { types } from "node:util";
+
+import { catchRejection } from "../../promises.js";
+import type { Progress } from "../../types.js";
+import type { Assignment, Reporter } from "../messages.js";
+import { encodeChunk, outcomeFromError, StopError, type Outcome, type StopReason } from "../outcomes.js";
+import type { Dispatch, Step, StepAck } from "../protocol.js";
+import { Backlog } from "./backlog.js";
+import type { Handler } from "./handlers.js";
+import { RunningJob, type HandlerSink, type JobDetails } from "./job.js";
+import { Steps } from "./steps.js";
+
+const maxCheckpointBytes = 256 << 10;
+
+/** The parts of a host that an execution uses. */
+export interface Environment {
+	/** Returns the time of the lease clock. */
+	now(): number;
+	/** Handles the messages that have arrived from the core, without waiting for the event loop. */
+	poll(): void;
+}
+
+/** One run of a handler, in the thread that runs it. */
+export class Execution implements HandlerSink {
+	/** The reason why the agent has told the handler to stop, if it has. */
+	stopCause: StopError | undefined;
+	readonly #abort = new AbortController();
+	readonly #backlog = new Backlog();
+	#steps: Steps | undefined;
+	#startedAt = 0;
+	#returned = false;
+
+	constructor(
+		readonly assignment: Assignment,
+		private readonly reporter: Reporter,
+		private readonly environment: Environment,
+	) {}
+
+	/**
+	 * Runs the handler. One that returns normally is reported as completed even if it was aborted.
+	 * The cluster uses the fencing token to decide whether the result still counts.
+	 */
+	async run(handler: Handler): Promise<Outcome | undefined> {
+		this.#startedAt = performance.now();
+		let outcome: Outcome | undefined;
+		let thrown: unknown;
+		try {
+			outcome = await RunningJob.callHandler(handler, new RunningJob(jobDetails(this.assignment), this));
+		} catch (error) {
+			thrown = error;
+			this.checkStopped();
+			outcome = outcomeFromError(error, this.stopCause);
+		}
+		if (this.#steps) {
+			outcome = (await this.#steps.finish(thrown)) ?? outcome;
+		}
+		this.#returned = true;
+		return outcome;
+	}
+
+	get signal(): AbortSignal {
+		return this.#abort.signal;
+	}
+
+	get steps(): Steps {
+		if (this.#returned && !this.#steps) {
+			throw new Error("cannot start a step after the handler has returned");
+		}
+		const { dispatch } = this.assignment;
+		return (this.#steps ??= new Steps(dispatch, this.#startedAt + (dispatch?.timeout_ms || Infinity), this));
+	}
+
+	stop(reason: StopReason, detail?: string): void {
+		if (this.assignment.lease && (reason === "lease_lost" || reason === "dropped")) {
+			this.assignment.lease.abortAt = -Infinity;
+		}
+		this.abort((this.stopCause ??= new StopError(reason, detail)));
+	}
+
+	abort(reason: unknown): void {
+		this.#abort.abort(reason);
+	}
+
+	checkStopped(): void {
+		if (this.leaseLeft() <= 0 && this.assignment.lease && !this.#returned) {
+			this.stop("lease_lost");
+		}
+	}
+
+	leaseLeft(): number {
+		this.environment.poll();
+		const { lease, call } = this.assignment;
+		if (this.#returned || (call && (call.fire_and_forget || this.stopCause))) {
+			return 0;
+		}
+		return Math.max(0, (lease?.abortAt ?? Infinity) - this.environment.now());
+	}
+
+	writeLogLine(level: string, text: string, continued: boolean): void {
+		this.reporter.writeLogLine(level, text, continued);
+	}
+
+	waitForLogSpace(): Promise<void> {
+		return this.reporter.waitForLogSpace().catch(() => {});
+	}
+
+	progress(progress: Progress): void {
+		this.reporter.progress(progress);
+	}
+
+	async send(part: unknown): Promise<void> {
+		const chunk = encodeChunk(part);
+		if (chunk && !this.#returned) {
+			await this.#backlog.run(chunk.field.length, () => this.#request(() => this.reporter.send(chunk)));
+		}
+	}
+
+	async checkpoint(data: string | Uint8Array): Promise<void> {
+		if (typeof data !== "string" && !types.isUint8Array(data)) {
+			catchRejection(data);
+			throw new TypeError("a checkpoint must be a string or a Uint8Array");
+		}
+		const size = Buffer.byteLength(data);
+		if (size > maxCheckpointBytes) {
+			throw new RangeError(`the checkpoint is ${size} bytes; the limit is ${maxCheckpointBytes}`);
+		}
+		await this.#backlog.run(size, () => this.#request(() => this.reporter.checkpoint(Buffer.from(data).toString("base64"))));
+	}
+
+	async *input(): AsyncGenerator<unknown> {
+		for (let chunk; (chunk = await this.#request(() => this.reporter.readInput())); ) {
+			yield chunk.bytes ? Buffer.from(chunk.bytes, "base64") : chunk.data;
+		}
+	}
+
+	sendStep(step: Step): Promise<StepAck> {
+		return this.#request(() => this.reporter.step(step));
+	}
+
+	/** Sends a request to the core. If it fails because the handler was aborted, the error is the signal's reason. */
+	async #request<T>(send: () => Promise<T>): Promise<T> {
+		this.signal.throwIfAborted();
+		if (this.#returned) {
+			throw new Error("the handler has returned");
+		}
+		try {
+			return await send();
+		} catch (error) {
+			this.signal.throwIfAborted();
+			throw error;
+		}
+	}
+}
+
+const optionalID = (id: number | string | undefined) => (id === undefined ? undefined : String(id));
+
+/** Returns the job fields that are passed to the handler. */
+function jobDetails({ dispatch, call }: Assignment): JobDetails<unknown> {
+	const d: Dispatch = dispatch ?? { job: "0", fence: "0", queue: "", attempt: 1, max_attempts: 1, created_at_ms: Date.now(), ...call! };
+	return {
+		id: d.job,
+		fence: d.fence,
+		type: d.type,
+		queue: d.queue,
+		attempt: d.attempt,
+		maxAttempts: d.max_attempts,
+		snoozed: d.snoozed ?? 0,
+		priority: d.priority ?? 0,
+		payload: d.payload_bytes === undefined ? d.payload : Buffer.from(d.payload_bytes, "base64"),
+		lastCheckpoint: d.checkpoint === undefined ? undefined : Buffer.from(d.checkpoint, "base64"),
+		createdAt: new Date(d.created_at_ms),
+		timeout: d.timeout_ms || undefined,
+		metadata: d.metadata ?? {},
+		tags: d.tags ?? [],
+		correlationId: d.correlation_id,
+		traceparent: d.traceparent,
+		schedule: d.schedule,
+		tick: d.tick_ms ? new Date(d.tick_ms) : undefined,
+		batch: optionalID(d.batch),
+		callbackOf: optionalID(d.callback_of),
+		isCall: call !== undefined,
+	};
+}

@@ -1,0 +1,87 @@
+import { pathToFileURL } from "node:url";
+
+import { mayIgnore } from "../../promises.js";
+import { describe, JobError } from "../outcomes.js";
+import type { RunningJob } from "./job.js";
+
+/**
+ * Runs one attempt of a job, or serves a call. The return value becomes the result, which may be up
+ * to 1 MiB. A Uint8Array is stored as binary data, and other values are encoded as JSON. Throwing
+ * fails the attempt.
+ */
+export type Handler<Payload = unknown, Result = unknown> = (job: RunningJob<Payload>) => Result | Promise<Result>;
+
+/**
+ * Wraps every handler. Middleware can inspect the job and change the handler's result or error. To
+ * skip the handler, return without calling `next`. If the middleware returns while the handler is
+ * still running, the attempt ends only when the handler has returned too.
+ */
+export type Middleware = (job: RunningJob, next: () => Promise<unknown>) => unknown;
+
+/** Validates a payload and returns the value to pass to the handler. */
+export type Parser<Payload = unknown> = (payload: unknown) => Payload | Promise<Payload>;
+
+/** Wraps a handler in its payload validation, and then in the middleware. */
+export function compose(handler: Handler, parse: Parser | undefined, middleware: readonly Middleware[]): Handler {
+	return middleware.reduceRight(withMiddleware, parse ? withParser(handler, parse) : handler);
+}
+
+function withParser(handler: Handler, parse: Parser): Handler {
+	return async (job) => {
+		try {
+			(job as { payload: unknown }).payload = await parse(job.payload);
+		} catch (cause) {
+			throw new JobError(`invalid payload: ${describe(cause)}`, { kind: "bad_payload", permanent: true, cause });
+		}
+		return handler(job);
+	};
+}
+
+function withMiddleware(handler: Handler, middleware: Middleware): Handler {
+	return async (job) => {
+		const started: Promise<unknown>[] = [];
+		let returned = false;
+		const next = () => {
+			const result = mayIgnore(async () => (returned ? Promise.reject(new Error("next was called after the middleware returned")) : handler(job)));
+			started.push(result);
+			return result;
+		};
+		try {
+			return await middleware(job, next);
+		} finally {
+			returned = true;
+			await Promise.allSettled(started);
+		}
+	};
+}
+
+/** The exports of a handler or middleware module. */
+interface Exports<Default> {
+	default: Default;
+	parse?: Parser;
+}
+
+/** Loads an ES or CommonJS module whose default export is a function. */
+export async function loadModule<Default>(path: string): Promise<Exports<Default>> {
+	try {
+		const loaded = await import(pathToFileURL(path).href).catch((error: NodeJS.ErrnoException) => {
+			if (error?.code !== "ERR_UNKNOWN_FILE_EXTENSION" || !require.extensions[".ts"]) {
+				throw error;
+			}
+			return { default: require(path) }; // the TypeScript loader supports only CommonJS
+		});
+		// For a CommonJS module, `loaded.default` is module.exports, which holds the named exports.
+		const exports = { ...loaded, ...loaded.default } as Exports<Default>;
+		if (typeof exports.default !== "function") {
+			throw new TypeError("its default export must be a function");
+		}
+		return exports;
+	} catch (cause) {
+		throw new Error(`cannot load the module ${path}: ${describe(cause)}`, { cause });
+	}
+}
+
+/** Replaces each path in a list of middleware with the module's default export. */
+export function loadMiddleware(list: readonly (Middleware | string)[]): Promise<Middleware[]> {
+	return Promise.all(list.map(async (entry) => (typeof entry === "string" ? (await loadModule<Middleware>(entry)).default : entry)));
+}

@@ -1,0 +1,104 @@
+import { receiveMessageOnPort, type MessagePort } from "node:worker_threads";
+
+import type { LeaseClock } from "../clock.js";
+import type { Assignment, Completion, FromHost, FromWorker, LeaseDeadline, Reporter, ToHost } from "../messages.js";
+import type { StopReason } from "../outcomes.js";
+import { Peer, unbatched } from "../peer.js";
+import { Execution, type Environment } from "./execution.js";
+import type { Handler } from "./handlers.js";
+
+export interface HostConfig {
+	clock: LeaseClock;
+	/** Delivers the core's messages. */
+	port: MessagePort;
+	/** Sends messages to the core without using the event loop. */
+	write(batch: string): void;
+	/** Called just before the core is notified that an assignment has finished. */
+	onFinished?(key: number, completion: Completion): void;
+}
+
+/** Runs the core's assignments on the current thread. */
+export class Host implements ToHost, Environment {
+	handlers = new Map<string, Handler>();
+	readonly core: Peer<ToHost, FromHost & FromWorker>;
+	readonly #executions = new Map<number, Execution>();
+	/** Keeps messages in order if an abort listener causes a `poll`. */
+	#receiving = false;
+
+	constructor(private readonly config: HostConfig) {
+		this.core = new Peer(this as ToHost, unbatched(config.write));
+		config.port.on("message", (batch: string) => this.#receive(batch));
+	}
+
+	now(): number {
+		return this.config.clock.now();
+	}
+
+	poll(): void {
+		for (let entry; !this.#receiving && (entry = receiveMessageOnPort(this.config.port)); ) {
+			this.#receive(entry.message as string);
+		}
+	}
+
+	#receive(batch: string): void {
+		this.#receiving = true;
+		this.core.receive(batch);
+		this.#receiving = false;
+	}
+
+	run(key: number, assignment: Assignment): void {
+		const execution = new Execution(assignment, this.#reporter(key), this);
+		this.#executions.set(key, execution);
+		// Each handler gets its own callback, so that its result is sent before the next one can block.
+		setImmediate(() => void this.#execute(key, execution));
+	}
+
+	renew(key: number, lease: LeaseDeadline): void {
+		const execution = this.#executions.get(key);
+		if (execution) {
+			execution.assignment.lease = lease;
+		}
+	}
+
+	stop(key: number, reason: StopReason, detail: string): void {
+		this.#executions.get(key)?.stop(reason, detail);
+	}
+
+	exit(): void {
+		process.exit(0);
+	}
+
+	/** Releases the port after the core has ended. Handlers are still running only if the core has crashed. */
+	close(): void {
+		this.#executions.forEach((execution) => execution.stop("lease_lost"));
+		this.core.close(new Error("the agent has stopped"));
+		this.config.port.close();
+	}
+
+	async #execute(key: number, execution: Execution): Promise<void> {
+		const { dispatch, call, startBy } = execution.assignment;
+		const completion: Completion = {};
+		execution.checkStopped(); // this thread may have been blocked since the assignment was sent
+		if (!execution.stopCause && (startBy === undefined || this.now() <= startBy)) {
+			this.core.notify("started", key);
+			completion.outcome = await execution.run(this.handlers.get((dispatch ?? call!).type)!);
+			completion.stopped = execution.stopCause && true;
+		}
+		this.#executions.delete(key);
+		this.config.onFinished?.(key, completion);
+		this.core.notify("finished", key, completion);
+	}
+
+	#reporter(key: number): Reporter {
+		const request = (method: keyof Reporter, ...args: unknown[]) => this.core.request("report", key, method, ...args) as Promise<never>;
+		return {
+			writeLogLine: (...line) => this.core.notify("report", key, "writeLogLine", ...line),
+			progress: (progress) => this.core.notify("report", key, "progress", progress),
+			waitForLogSpace: () => request("waitForLogSpace"),
+			checkpoint: (data) => request("checkpoint", data),
+			send: (chunk) => request("send", chunk),
+			readInput: () => request("readInput"),
+			step: (step) => request("step", step),
+		};
+	}
+}

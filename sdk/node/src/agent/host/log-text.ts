@@ -1,0 +1,49 @@
+import { utf8Prefix } from "../outcomes.js";
+
+/** The maximum length of a log line. Longer lines are split. */
+export const maxLogLineBytes = 32 << 10;
+/** `abridge` shortens text that exceeds either of these limits, which are twice what a buffer holds. */
+const maxTextLength = 1 << 20;
+const maxTextLines = 16_384;
+/** The most that `abridge` keeps of each end. Both ends together fit in a buffer. */
+const keptLength = 60 << 10;
+const keptLines = 1000;
+
+/**
+ * Replaces the middle of a text that is far too large for a log buffer with a note. This limits the
+ * time for which one write blocks the event loop.
+ */
+export function abridge(text: string | Buffer): string | Buffer {
+	if (text.length < maxTextLines || (text.length <= maxTextLength && text.toString().split("\n", maxTextLines + 2).length <= maxTextLines + 1)) {
+		return text;
+	}
+	// Encoding a string replaces a surrogate pair that the cut has split.
+	const lines = (from: number, to?: number) => (typeof text === "string" ? Buffer.from(text.slice(from, to)) : text.subarray(from, to)).toString().split("\n");
+	const [head, tail] = [lines(0, keptLength).slice(0, keptLines), lines(-keptLength).slice(-keptLines)];
+	return [...head, `… (the middle of this text was dropped; ${Buffer.byteLength(text)} bytes total)`, ...tail].join("\n");
+}
+
+/**
+ * Splits text into lines, and long lines into pieces. `continued` is set on every piece of a line
+ * except the last.
+ */
+export function* splitLines(text: string): Generator<{ text: string; continued: boolean }> {
+	for (const line of text.replace(/\r?\n$/, "").split(/\r?\n/)) {
+		yield* splitLongLine(line);
+	}
+}
+
+/** Splits a line into pieces of at most `maxLogLineBytes`. */
+export function* splitLongLine(line: string): Generator<{ text: string; continued: boolean }> {
+	if (line.length * 3 <= maxLogLineBytes || Buffer.byteLength(line) <= maxLogLineBytes) {
+		yield { text: line, continued: false };
+		return;
+	}
+	let rest = Buffer.from(line);
+	while (rest.length > maxLogLineBytes) {
+		const text = utf8Prefix(rest, maxLogLineBytes);
+		yield { text, continued: true };
+		rest = rest.subarray(Buffer.byteLength(text));
+	}
+	yield { text: rest.toString(), continued: false };
+}

@@ -1,0 +1,152 @@
+import { Writable, type Readable } from "node:stream";
+import { StringDecoder } from "node:string_decoder";
+
+import { catchRejection } from "../../promises.js";
+import type { Reporter } from "../messages.js";
+import { describe } from "../outcomes.js";
+import { abridge, maxLogLineBytes, splitLines, splitLongLine } from "./log-text.js";
+
+/**
+ * Milliseconds to wait for a newline before logging a partial line. The wait is limited because the
+ * partial line may be a prompt that never gets a newline.
+ */
+const partialLineTimeout = 1000;
+
+/**
+ * The maximum number of writes per stream, and of streams per job, that wait for space in the log
+ * buffer. Further writes complete without waiting.
+ */
+export const maxWaitingWrites = 1024;
+
+/**
+ * Logs each chunk as soon as it is written, so that only the log buffer holds text. Writable has no
+ * limit on its queue. It receives a one-byte placeholder for each chunk, which provides the
+ * backpressure and the callback.
+ */
+export class LogLineWriter extends Writable {
+	readonly #decoder = new StringDecoder();
+	/** The streams that are piped into this one. */
+	readonly #sources = new Set<Readable>();
+	#partial = "";
+	#timer: NodeJS.Timeout | undefined;
+	#encoding: BufferEncoding = "utf8";
+
+	constructor(
+		readonly level: string,
+		readonly sink: Pick<Reporter, "writeLogLine">,
+		readonly waitForSpace: () => Promise<void>,
+		/** Contains this stream while it holds a partial line. */
+		readonly partialOutputs: Set<LogLineWriter>,
+	) {
+		super({ decodeStrings: false, highWaterMark: 1 });
+		this.on("pipe", (source: Readable) => this.#sources.add(source));
+		this.on("unpipe", (source: Readable) => this.#sources.delete(source));
+		// Without a listener, an "error" event would end the process.
+		this.on("error", (error) => {
+			for (const line of splitLines(`the ${level} log stream failed: ${describe(error)}`)) {
+				sink.writeLogLine("warn", line.text, line.continued);
+			}
+		});
+	}
+
+	/**
+	 * Reports an invalid chunk as a stream error. Writable throws instead, and an exception inside
+	 * `pipe` would end the process.
+	 */
+	override write(chunk: unknown, ...args: unknown[]): boolean {
+		const callback = args.find((arg) => typeof arg === "function") as ((error?: unknown) => void) | undefined;
+		try {
+			if (!this.writable || (typeof chunk !== "string" && !ArrayBuffer.isView(chunk))) {
+				catchRejection(chunk);
+				// Let Writable report the error. It inspects an invalid chunk, so pass a small one.
+				return super.write(this.writable ? (typeof chunk === "object" ? {} : undefined) : "", callback);
+			}
+			const encoding = typeof args[0] === "string" && args[0] !== "" ? (args[0] as BufferEncoding) : this.#encoding;
+			this.#logChunk(typeof chunk !== "string" ? Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength) : encoding === "utf8" ? chunk : Buffer.from(chunk, encoding));
+			if (this.writableLength < (callback ? maxWaitingWrites : 1)) {
+				return super.write(".", "utf8", callback);
+			}
+			if (callback) {
+				setImmediate(callback);
+			}
+		} catch (error) {
+			this.destroy(error as Error);
+			if (callback) {
+				process.nextTick(callback, error);
+			}
+		}
+		return false;
+	}
+
+	override setDefaultEncoding(encoding: BufferEncoding): this {
+		super.setDefaultEncoding(encoding);
+		this.#encoding = encoding;
+		return this;
+	}
+
+	/** Ignores the call that `pipe` makes at the end of a source if another source is still open. */
+	override end(...args: unknown[]): this {
+		const ended = [...this.#sources].find((source) => source.readableEnded);
+		if (ended && this.#sources.delete(ended) && this.#sources.size > 0 && args.length === 0) {
+			return this;
+		}
+		if (args[0] !== undefined && args[0] !== null && typeof args[0] !== "function") {
+			this.write(args[0], typeof args[1] === "string" ? args[1] : undefined);
+		}
+		return super.end(args.find((arg) => typeof arg === "function") as (() => void) | undefined);
+	}
+
+	override _write(_placeholder: unknown, _encoding: BufferEncoding, done: () => void): void {
+		void this.waitForSpace().then(done);
+	}
+
+	#logChunk(chunk: string | Buffer): void {
+		const text = abridge(chunk);
+		const lines = (this.#partial + this.#decoder.write(typeof text === "string" ? Buffer.from(text) : text)).split("\n");
+		this.#partial = lines.pop()!;
+		for (const line of lines) {
+			this.#emitLine(line.replace(/\r$/, ""), false);
+		}
+		if (this.#partial.length > maxLogLineBytes) {
+			this.#emitPartial();
+		}
+		if (this.#partial === "") {
+			this.#clearPartial();
+		} else {
+			this.#timer ??= setTimeout(() => this.#emitPartial(), partialLineTimeout).unref();
+			this.partialOutputs.add(this);
+		}
+	}
+
+	override _final(done: () => void): void {
+		this.endLine();
+		done();
+	}
+
+	/** Logs the buffered partial line as a complete line. */
+	endLine(): void {
+		this.#partial += this.#decoder.end();
+		if (this.#partial !== "") {
+			this.#emitLine(this.#partial, false);
+		}
+		this.#clearPartial();
+	}
+
+	/** Logs the buffered partial line and marks it as continued. */
+	#emitPartial(): void {
+		this.#emitLine(this.#partial, true);
+		this.#clearPartial();
+	}
+
+	#clearPartial(): void {
+		clearTimeout(this.#timer);
+		this.#timer = undefined;
+		this.#partial = "";
+		this.partialOutputs.delete(this);
+	}
+
+	#emitLine(text: string, continued: boolean): void {
+		const all = [...splitLongLine(text)];
+		all.forEach((line, i) => this.sink.writeLogLine(this.level, line.text, line.continued || (continued && i === all.length - 1)));
+	}
+}

@@ -1,0 +1,93 @@
+// All durations in this file are in milliseconds, and match those of the Go SDK.
+
+/** The grace period of a handler that awaits one step at a time. */
+const sequentialGracePeriod = 50;
+/** The grace period that leaves time for the code between the steps of other branches. */
+const concurrentGracePeriod = 2000;
+/** The grace period while the handler has not reached a wait from an earlier attempt. That wait may have woken the job. */
+const replayGracePeriod = 30_000;
+/** The longest remaining wait for which a job is not suspended. */
+const maxUnsuspendedWait = 1000;
+
+/**
+ * Decides when to suspend a job. The agent cannot see work outside steps, so it suspends a job that
+ * has had pending waits, and no running step, for a grace period.
+ */
+export class SuspensionTimer {
+	/** Whether the handler may have several branches. */
+	concurrent = false;
+	#inProgress = 0;
+	readonly #waits = new Map<string, { wakeAt: number; cancel: AbortSignal | undefined }>();
+	readonly #unreached: Set<string>;
+	#timer: NodeJS.Timeout | undefined;
+	#stopped = false;
+
+	constructor(
+		earlierWaits: readonly string[],
+		/** When the attempt times out, as returned by `performance.now`. */
+		private readonly timeoutAt: number,
+		private readonly suspend: (waits: string[]) => void,
+	) {
+		this.#unreached = new Set(earlierWaits);
+	}
+
+	begin(name: string): void {
+		this.#inProgress++;
+		this.concurrent ||= this.#inProgress > 1;
+		this.#unreached.delete(name);
+		this.#restart();
+	}
+
+	/** Records that the cluster has stored a pending wait. Call it from the async function that the handler awaits. */
+	markWaiting(name: string, remaining: number, cancel: AbortSignal | undefined): void {
+		if (!this.#waits.has(name)) {
+			this.concurrent ||= !isAwaitedByHandler();
+			this.#waits.set(name, { wakeAt: performance.now() + remaining, cancel });
+			this.#restart();
+		}
+	}
+
+	end(name: string): void {
+		this.#inProgress--;
+		this.#waits.delete(name);
+		this.#restart();
+	}
+
+	stop(): void {
+		this.#stopped = true;
+		clearTimeout(this.#timer);
+	}
+
+	#restart(): void {
+		clearTimeout(this.#timer);
+		if (!this.#stopped && this.#waits.size > 0 && this.#waits.size === this.#inProgress) {
+			const grace = this.#unreached.size > 0 ? replayGracePeriod : this.concurrent ? concurrentGracePeriod : sequentialGracePeriod;
+			this.#timer = setTimeout(() => this.#suspendUnlessWakingSoon(), this.#limitByTimeout(grace));
+		}
+	}
+
+	/** If a wait is about to end, its end restarts the grace period. */
+	#suspendUnlessWakingSoon(): void {
+		const soon = performance.now() + this.#limitByTimeout(maxUnsuspendedWait);
+		if ([...this.#waits.values()].every(({ wakeAt, cancel }) => wakeAt > soon && !cancel?.aborted)) {
+			this.suspend([...this.#waits.keys()].sort());
+		}
+	}
+
+	#limitByTimeout(delay: number): number {
+		return Math.max(0, Math.min(delay, (this.timeoutAt - performance.now()) / 2));
+	}
+}
+
+/**
+ * Reports whether the async stack trace leads to `RunningJob.callHandler` without passing through
+ * Promise.all or a similar method. If the trace is incomplete, the result is false, which only
+ * delays a suspension.
+ */
+function isAwaitedByHandler(): boolean {
+	const limit = Error.stackTraceLimit;
+	Reflect.set(Error, "stackTraceLimit", 64);
+	const stack = String(new Error().stack);
+	Reflect.set(Error, "stackTraceLimit", limit);
+	return stack.includes("callHandler") && !/\bPromise\.(all|any)/.test(stack);
+}

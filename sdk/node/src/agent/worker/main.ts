@@ -1,0 +1,77 @@
+// The entry file of a worker process, which runs module handlers.
+
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { MessageChannel } from "node:worker_threads";
+
+import { LeaseClock } from "../clock.js";
+import { startThread } from "../entry-files.js";
+import { compose, loadMiddleware, loadModule, type Handler } from "../host/handlers.js";
+import { Host } from "../host/host.js";
+import { workerOutputFD, type Modules, type WorkerConfig } from "../messages.js";
+import { outcomeFromError } from "../outcomes.js";
+import type { WatchdogConfig } from "./watchdog.js";
+
+async function main(): Promise<void> {
+	// systemd signals every process of a service. The agent drains, and then ends its workers.
+	process.on("SIGTERM", () => {}).on("SIGINT", () => {});
+	const { port1: port, port2 } = new MessageChannel();
+	const finishedKey = new BigInt64Array(new SharedArrayBuffer(8));
+	const watchdog = startThread("worker/watchdog", { port: port2, finishedKey } satisfies WatchdogConfig, [port2]);
+	const [{ modules, clockOrigin, maxMemory = Infinity }] = (await once(watchdog, "message")) as [WorkerConfig];
+	const host: Host = new Host({
+		clock: new LeaseClock(clockOrigin),
+		port,
+		write,
+		onFinished(key, { stopped }) {
+			if (!stopped) {
+				Atomics.store(finishedKey, 0, BigInt(key));
+			}
+			if (maxMemory < Infinity && process.memoryUsage.rss() > maxMemory) {
+				host.core.notify("exhausted");
+			}
+		},
+	});
+	process.on("uncaughtExceptionMonitor", (error) => {
+		if (process.listenerCount("uncaughtException") === 0) {
+			reportCrash(host, error);
+		}
+	});
+	try {
+		await loadHandlers(host, modules);
+	} catch (error) {
+		reportCrash(host, error);
+		console.error((error as Error).cause ?? error);
+		process.exit(1);
+	}
+	host.core.notify("ready");
+}
+
+/** Blocks while the pipe is full, so no message is lost if the handler then crashes. */
+function write(batch: string): void {
+	try {
+		writeFileSync(workerOutputFD, `${batch}\n`);
+	} catch {
+		// The agent has died. Leave the watchdog time to kill the descendants of this process.
+		Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10_000);
+		process.exit(1);
+	}
+}
+
+function reportCrash(host: Host, error: unknown): void {
+	const { message, stack = "" } = outcomeFromError(error, undefined)!.error!;
+	host.core.notify("crashing", message, stack);
+}
+
+async function loadHandlers(host: Host, modules: Modules): Promise<void> {
+	const middleware = await loadMiddleware(modules.middleware);
+	for (const { type, path, needsParse } of modules.handlers) {
+		const { default: handler, parse } = await loadModule<Handler>(path);
+		if ((needsParse || parse !== undefined) && typeof parse !== "function") {
+			throw new Error(`the module ${path} must export a function named parse to validate the payloads of ${type}, because functions cannot be passed to a worker process`);
+		}
+		host.handlers.set(type, compose(handler, parse, middleware));
+	}
+}
+
+void main();

@@ -1,0 +1,172 @@
+// The handlers of conformance-agent.ts. The default export serves all job types.
+import { appendFileSync, existsSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { JobError, NoSignalError, Snooze, StepError, type Handler, type RunningJob } from "orrery";
+
+export const handlers = new Map<string, Handler<never>>();
+
+export default (job: RunningJob<never>) => handlers.get(job.type)!(job);
+
+/** The payload fields of all conformance job types. */
+interface Payload {
+	kind?: string;
+	message?: string;
+	permanent?: boolean;
+	ms?: number;
+	until?: string;
+	lines?: number;
+	percent?: number;
+	data?: string;
+	parts?: number;
+}
+
+const handle = <P = Payload | undefined>(type: string, handler: Handler<P>) => handlers.set(`conformance.${type}`, handler);
+
+handle("echo", (job) => job.payload);
+handle("fail", ({ payload: p }) => {
+	throw new JobError(p?.message ?? "", { kind: p?.kind, permanent: p?.permanent });
+});
+handle("sleep", async ({ payload, signal }) => {
+	await sleep(payload?.ms ?? 0, undefined, { signal });
+	while (payload?.until && !existsSync(payload.until)) {
+		await sleep(20, undefined, { signal });
+	}
+});
+handle("log", (job) => {
+	for (let i = 1; i <= (job.payload?.lines ?? 0); i++) {
+		job.log(`line ${i}`);
+	}
+});
+handle("progress", async (job) => {
+	job.progress(job.payload?.percent ?? 0);
+	await sleep(job.payload?.ms ?? 0, undefined, { signal: job.signal });
+});
+handle("checkpoint", async (job) => {
+	if (job.payload?.data !== undefined) {
+		await job.checkpoint(job.payload.data);
+	}
+	return job.lastCheckpoint?.toString() ?? null;
+});
+handle("snooze", ({ payload }) => {
+	throw new Snooze(payload?.ms ?? 1000);
+});
+handle("send", async (job) => {
+	for (let i = 1; i <= (job.payload?.parts ?? 0); i++) {
+		await job.send(i);
+	}
+});
+handle("sum", async (job) => {
+	let sum = 0;
+	for await (const n of job.input<number>()) {
+		sum += n;
+	}
+	return sum;
+});
+handle("middleware", () => "handler");
+handle<{ activity: string; until: string }>("block", ({ payload }) => {
+	while (!existsSync(payload.until)) {
+		appendFileSync(payload.activity, ".");
+		Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+	}
+});
+handle<{ steps: Step[] }>("steps", async (job) => {
+	const outcomes = [];
+	for (const step of job.payload.steps) {
+		outcomes.push(await runStep(job, step));
+	}
+	return outcomes;
+});
+
+interface Step {
+	name: string;
+	signal?: string;
+	ms?: number;
+	fail?: string;
+	value?: unknown;
+}
+
+function runStep(job: RunningJob, { name, signal, ms, fail, value }: Step): Promise<unknown> {
+	if (signal) {
+		return job.waitFor(name, signal, { timeout: ms }).catch((error) => (error instanceof NoSignalError ? "no signal" : Promise.reject(error)));
+	}
+	if (ms) {
+		return job.sleep(name, ms);
+	}
+	if (fail) {
+		return job.tryStep(name, () => Promise.reject(new Error(fail))).catch((error) => (error instanceof StepError ? "failed" : Promise.reject(error)));
+	}
+	return job.step(name, () => value);
+}
+
+/** Returns a value that throws the result of `thrown` whenever it is converted or inspected. */
+const trap = (thrown: () => unknown): unknown => {
+	const spring = (): never => {
+		throw thrown();
+	};
+	return new Proxy({}, { get: (_, name) => (name === "then" ? undefined : spring()), getPrototypeOf: spring });
+};
+
+const hostileValues: Record<string, () => unknown> = {
+	huge: () => "x".repeat(2_200_000),
+	control_characters: () => "\x01".repeat(400_000),
+	invalid_text: () => "a\ud800",
+	deep: () => Array.from({ length: 20_000 }).reduce((inner) => [inner], null),
+	cyclic: () => {
+		const value = new Error("cyclic");
+		return Object.assign(value, { cause: value });
+	},
+	nan: () => NaN,
+	infinity: () => Infinity,
+	huge_number: () => 1e30,
+	negative_number: () => -1e30,
+	fraction: () => 1.5,
+	null: () => null,
+	unsupported: () => 10n,
+	throwing: () => trap(() => trap(() => null)),
+	// JavaScript has no exceptions that exit or interrupt, so these names cover other values.
+	exiting: () => Object.create(null) as unknown,
+	interrupting: () => Buffer.from("not a string"),
+	cancelling: () => trap(() => new DOMException("aborted", "AbortError")),
+};
+
+handle<{ use: string; value: string }>("hostile", async (job) => {
+	const value = hostileValues[job.payload.value]!() as never;
+	switch (job.payload.use as string) {
+		case "result":
+			return value;
+		case "error":
+			throw Object.assign(new Error(), { message: value, stack: value });
+		case "exception":
+			throw value;
+		case "error_fields":
+			throw new JobError("failed", { kind: typeof value === "string" ? value : "error", exitCode: value, httpStatus: value });
+		case "retry_delay":
+			throw new JobError("failed", { retryAfter: value });
+		case "snooze_delay":
+			throw new Snooze(value);
+		case "log_text":
+			job.log(value);
+			break;
+		case "log_level":
+			job.log("text", value);
+			job.output(value).end("text");
+			break;
+		case "progress_percent":
+			job.progress(value);
+			break;
+		case "progress_step":
+			job.progressStep(value, value);
+			break;
+		case "progress_message":
+			job.progress(1, value);
+			break;
+		case "checkpoint":
+			await job.checkpoint(value);
+			break;
+		case "output":
+			void job.send(value); // a rejection that the handler ignores must not end the process
+			await job.send(value);
+	}
+	return sleep(10);
+});

@@ -1,0 +1,3 @@
+import type { Middleware } from "orrery";
+
+export default (async (job, next) => (job.type === "conformance.middleware" ? `outer(${await next()})` : next())) satisfies Middleware;

@@ -1,0 +1,143 @@
+import assert from "node:assert/strict";
+import { after, before, describe, it } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Agent, Client, JobError, NoSignalError, StepError, StopError, type Handler, type RunningJob } from "orrery";
+import { runHandler } from "orrery/testing";
+
+import { run, startNode, until, type Node } from "./cluster.js";
+
+const retryOnce = (job: RunningJob) => assert(job.attempt > 1, new JobError("retry", { retryAfter: 1 }));
+
+describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () => {
+	const handlers: Handler[] = [];
+	let node: Node, client: Client, agent: Agent, running: Promise<void>;
+	before(async () => {
+		node = await startNode();
+		client = new Client({ addrs: node.addr });
+		agent = new Agent({ addrs: node.addr, slots: 16, logger: { info() {}, warn() {} } });
+		agent.handle<number>("steps", (job) => handlers[job.payload]!(job));
+		let twinCalls = 0;
+		agent.handleTwin((desired) => (++twinCalls === 1 ? assert.fail("not ready") : desired));
+		running = agent.run({ handleSignals: false });
+	});
+	after(() => (client.close(), agent.close(), running));
+
+	const cli = (...args: string[]) => run(...args, "--addr", node.addr);
+	const submit = async (handler: Handler) => (await client.submit({ type: "steps", payload: handlers.push(handler) - 1 })).id;
+	const suspended = (id: string) => until("the job is suspended", async () => (await client.get(id)).attempts?.at(-1)?.outcome === "snoozed");
+
+	it("replays results and failures after a signal wakes the job", async () => {
+		let calls = 0;
+		const id = await submit(async (job) => {
+			const date = await job.step("date", () => (calls++, new Date(0)));
+			const kind = await job.tryStep("card", () => (calls++, Promise.reject(new JobError("no", { kind: "declined" })))).catch((e: StepError) => e.kind);
+			return [date, kind, await job.waitFor("packing", "packed").catch(() => "the suspension was ignored")];
+		});
+		await suspended(id);
+		cli("job", "signal", id, "packed", "--payload", "7");
+		assert.deepEqual([await client.result(id), calls], [[new Date(0).toJSON(), "declined", 7], 2]);
+	});
+
+	it("lets another branch reach its step before a suspension", async () => {
+		const id = await submit((job) => Promise.all([(async () => void (await job.sleep("long", "30d")))(), sleep(300).then(() => job.step("other", () => job.attempt))]));
+		await suspended(id);
+		cli("job", "promote", id);
+		assert.deepEqual(await client.result(id), [null, 1]);
+	});
+
+	it("records a running step before it reports another branch's failure", async () => {
+		const id = await submit((job) => Promise.all([job.step("slow", () => sleep(300, job.attempt)), job.step("flaky", () => retryOnce(job))]));
+		assert.deepEqual(await client.result(id), [1, null]);
+	});
+
+	it("keeps the winner of a race, and does not consume the cancelled loser's signal", async () => {
+		const id = await submit(async (job) => {
+			const losers = new AbortController();
+			const winner = await Promise.race([job.waitFor("early", "go", { signal: losers.signal }), job.sleep("deadline", 10).then(() => "deadline")]);
+			losers.abort();
+			return [winner, await job.waitFor("late", "go")];
+		});
+		await suspended(id);
+		cli("job", "signal", id, "go", "--payload", "1");
+		assert.deepEqual(await client.result(id), ["deadline", 1]);
+	});
+
+	it("runs steps and sleeps in a call without recording them", async () => {
+		const handler: Handler = async (job) => [await job.sleep("nap", 5), await job.step("one", () => 1)];
+		await client.wait(await submit(handler));
+		assert.deepEqual(await client.invoke("steps", handlers.indexOf(handler)), [null, 1]);
+	});
+
+	it("retries the twin handler, and combines its result with reported fields", async () => {
+		const twin = async () => (await (await fetch(`${node.addr}/v1/agents/${agent.id}/twin`)).json()) as { difference?: object; reported: { state: object } };
+		await agent.report({ serial: "A", fan: { rpm: 1 } });
+		for (const desired of [{ mode: "day", fan: { speed: 3 } }, { mode: "night" }]) {
+			cli("twin", "set", agent.id, "--replace", JSON.stringify(desired));
+			await until("the twin has converged", async () => !(await twin()).difference);
+		}
+		await agent.report({ serial: null });
+		assert.deepEqual((await twin()).reported.state, { mode: "night", fan: { rpm: 1 } });
+		await assert.rejects(agent.report([]), /must be an object/);
+	});
+});
+
+describe("runHandler", () => {
+	it("returns everything that the handler reported", async () => {
+		const handler = async (job: RunningJob<{ n: number }>) => {
+			job.log("hello");
+			job.progress(50);
+			await job.checkpoint("saved");
+			await job.send((await job.input().next()).value);
+			await job.sleep("trial", "1d");
+			return [job.payload.n, job.attempt, await job.waitFor("approval", "approved")];
+		};
+		assert.deepEqual(await runHandler(handler, { n: 1 }, { job: { attempt: 2 }, input: ["part"], signals: [{ name: "approved", payload: 3 }] }), {
+			outcome: "completed",
+			result: [1, 2, 3],
+			error: undefined,
+			logs: [{ level: "info", text: "hello" }],
+			progress: [{ percent: 50 }],
+			output: ["part"],
+			checkpoint: Buffer.from("saved"),
+			steps: [{ name: "trial" }, { name: "approval", result: 3 }],
+			sleeps: [{ name: "trial", duration: 86_400_000 }],
+		});
+	});
+
+	it("suspends a sequential handler without the grace period for branches, and resumes it", async (t) => {
+		let calls = 0;
+		const timers = t.mock.method(globalThis, "setTimeout");
+		const handler: Handler = async (job) => {
+			await job.step("count", () => ++calls);
+			await assert.rejects(job.waitFor("check", "stop", { timeout: "1h" }), NoSignalError);
+			return job.waitFor("wait", "go");
+		};
+		const { outcome, steps } = await runHandler(handler, null, { parse: (p) => p, middleware: [(_, next) => next()] });
+		assert.equal(outcome, "suspended");
+		assert(timers.mock.calls.some((call) => call.arguments[1] === 50));
+		assert.deepEqual([(await runHandler(handler, null, { steps, signals: [{ name: "go", payload: 5 }] })).result, calls], [5, 1]);
+	});
+
+	it("aborts the handler", async () => {
+		const handler: Handler = ({ signal }) => sleep(60_000, null, { signal });
+		assert.equal((await runHandler(handler, null, { signal: AbortSignal.timeout(1) })).outcome, "cancelled");
+		assert.equal((await runHandler(handler, null, { signal: AbortSignal.abort(new StopError("timeout")) })).outcome, "timed_out");
+	});
+
+	it("fails the job for a misused step, even if the handler catches the error", async () => {
+		const mistakes: [RegExp, (job: RunningJob) => Promise<unknown>][] = [
+			[/used twice/, (job) => Promise.all([job.sleep("a", 1), job.sleep("a", 1)])],
+			[/nested/, (job) => job.tryStep("a", () => sleep(1).then(() => job.sleep("b", 1)))],
+			[/step name/, (job) => job.step("", () => 1)],
+			[/signal name/, (job) => job.waitFor("a", "a b")],
+			[/invalid duration/, (job) => job.sleep("a", "3 days")],
+			[/cannot be recorded/, (job) => job.step("a", () => 1n)],
+		];
+		for (const [message, mistake] of mistakes) {
+			const { error } = await runHandler((job) => mistake(job).catch(() => {}));
+			assert.match(error!.message, message);
+			assert(error!.permanent);
+		}
+	});
+});
