@@ -27,7 +27,9 @@ npm ci --ignore-scripts --no-audit --no-fund
 npm run --silent check
 # Run the conformance suite in the background while the SDK's tests run. This saves time, because
 # both spend most of their time waiting.
-"$ORRERY_BINARY" agent conformance -- node test/dist/conformance-agent.js >"$tmp/conformance" 2>&1 &
+for handlers in functions modules; do
+	"$ORRERY_BINARY" agent conformance -- node test/dist/conformance-agent.js $handlers || exit
+done >"$tmp/conformance" 2>&1 &
 conformance=$!
 npm test --silent || {
 	wait "$conformance" || true

@@ -3,4 +3,4 @@
  *
  * @packageDocumentation
  */
-export {};
+export { runHandler, type HandlerRun, type RecordedStep, type RunHandlerOptions } from "./agent/run-handler.js";

@@ -98,7 +98,7 @@ export class Agent {
 	 * @throws Error if the type already has a handler or the agent has started.
 	 */
 	handle<Payload = unknown, Result = unknown>(
-		task: string | Task<Payload, Result>,
+		task: string | Task<Payload, Result, never>,
 		handler: Handler<Payload, Result> | ModuleLocation,
 		{ parse, version }: HandlerOptions<Payload> = {},
 	): this {
