@@ -17,7 +17,7 @@ from ._agent.log_buffer import MAX_PROGRESS_BYTES
 from ._agent.worker.backend import Backend
 from ._agent.worker.offline import OfflineBackend
 from ._agent.worker.steps import Steps, describe_failure
-from .outcomes import Failure, StepError, StopReason, to_seconds
+from .outcomes import Failure, StepError, Stopped, StopReason, to_seconds
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -315,8 +315,10 @@ class Job(Attempt):
 
     async def _yield_to_loop(self) -> None:
         await asyncio.sleep(0)
-        if self.stopping is not None:  # the handler caught its cancellation, or this is another task
-            raise asyncio.CancelledError
+        try:
+            self._backend.check()
+        except Stopped:  # the handler caught its cancellation, or this is another task
+            raise asyncio.CancelledError from None
 
 
 class BlockingJob(Attempt):

@@ -145,6 +145,10 @@ class AgentProcess:
         }
         self._process = subprocess.Popen([sys.executable, str(SDK / "tests" / script)], env=environment)
 
+    @property
+    def pid(self) -> int:
+        return self._process.pid
+
     def signal(self, sig: signal.Signals) -> None:
         self._process.send_signal(sig)
 

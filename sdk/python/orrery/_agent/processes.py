@@ -42,10 +42,12 @@ def children() -> set[int]:
     return found
 
 
-def has_zombie() -> bool:
-    """Reports whether a child has exited and has not been reaped. It works only on Linux."""
+def has_children(zombies_only: bool = False) -> bool:
+    """Reports whether this process has children, without reaping any. It works only on Linux."""
+    if sys.platform != "linux":
+        return False
     try:
-        return sys.platform == "linux" and os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+        return os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None or not zombies_only
     except ChildProcessError:
         return False
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import os
 import signal
 import threading
@@ -24,12 +25,23 @@ class SignalHandler:
 
 @contextlib.contextmanager
 def handle_shutdown(action: Callable[[], None]) -> Iterator[None]:
-    """Calls action for SIGTERM and SIGINT. It has no effect outside the main thread."""
+    """Calls action for the first two SIGTERM or SIGINT signals. The third one ends the process.
+
+    It has no effect outside the main thread.
+    """
+    received = itertools.count(1)
+
+    def handle() -> None:
+        if next(received) == 2:
+            for number in SHUTDOWN_SIGNALS:
+                signal.signal(number, signal.SIG_DFL)
+        action()
+
     with contextlib.ExitStack() as restore:
         if threading.current_thread() is threading.main_thread():
             reset_in_children()
             for number in SHUTDOWN_SIGNALS:
-                restore.callback(signal.signal, number, signal.signal(number, SignalHandler(action)) or signal.SIG_DFL)
+                restore.callback(signal.signal, number, signal.signal(number, SignalHandler(handle)) or signal.SIG_DFL)
         yield
 
 

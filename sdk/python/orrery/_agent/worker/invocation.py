@@ -15,7 +15,7 @@ from typing import Any, Protocol
 from ...job import Attempt, BlockingJob, Job, _current_job
 from ...outcomes import Stopped, StopReason
 from .. import clock, result
-from .backend import Backend
+from .backend import Backend, current_branch
 from .dispatch import build_job
 from .handlers import Handler
 from .loops import is_ctrl_c
@@ -55,7 +55,9 @@ class Invocation(Backend):
         self.recorded_steps = message.get("steps") or ()
         # True while the handler is running and has not received Stopped or CancelledError.
         self.interruptible = False
-        self.interrupted = False  # a signal has raised an exception at an arbitrary point
+        # True if a signal has raised an exception at an arbitrary point, or a task that outlived the
+        # handler was cancelled. Either can leave shared state inconsistent.
+        self.interrupted = False
         # What the handler has started. The tracking module maintains these attributes.
         self.tasks: set[asyncio.Future[Any]] = set()
         self.executor_calls: set[asyncio.Future[Any]] = set()
@@ -127,7 +129,7 @@ class Invocation(Backend):
         while pending := self.executor_calls | (self.tasks if self.stop_cause else set()):
             for task in pending & self.tasks:
                 if not getattr(task, "cancelling", bool)():  # a second cancellation would interrupt cleanup
-                    task.cancel()
+                    self.interrupted |= task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await asyncio.wait(pending)
 
@@ -189,8 +191,8 @@ class Invocation(Backend):
 
     def check(self) -> None:
         if self.stop_cause is not None:
-            if self.main_branch == threading.get_ident():
-                self.interruptible = False
+            if self.main_branch in (current_branch(), threading.get_ident()):
+                self.interruptible = False  # a second exception would interrupt the cleanup
             raise Stopped(self.stop_cause)
 
     @contextlib.contextmanager

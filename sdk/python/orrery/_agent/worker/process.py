@@ -191,13 +191,17 @@ class ProcessWorker(Worker):
         if invocation.interrupted or self._start_failed or (limit is not None and processes.resident_bytes() > limit):
             return channel.EXHAUSTED
         # Adopted orphans become zombies. Reaping them could take an exit status from the application.
-        return channel.EXHAUSTED if not self._invocations and processes.has_zombie() else channel.REUSABLE
+        if not self._invocations and processes.has_children(zombies_only=True):
+            return channel.EXHAUSTED
+        return channel.REUSABLE
 
     def _left_code_running(self, invocation: Invocation) -> bool:
         if self._loop is None:
             threads = set(threading.enumerate()) - self._initial_threads
             # Libraries such as error reporters use daemon threads, which a mere failure must not kill.
             stopped = invocation.stop_cause not in (None, StopReason.SUSPENDED)
-            if stopped or invocation.interrupted or any(not thread.daemon for thread in threads):
+            if invocation.interrupted or any(stopped or not thread.daemon for thread in threads):
+                return True
+            if processes.has_children():  # also finds those of os.system and native code
                 return True
         return tracking.left_processes(invocation, self._invocations.values())

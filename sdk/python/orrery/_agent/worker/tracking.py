@@ -106,6 +106,6 @@ def left_processes(invocation: Invocation, neighbors: Iterable[Invocation]) -> b
     """Reports whether a process that the invocation started may still be running."""
     if sys.platform != "linux":
         return invocation.has_forked or any(process.returncode is None for process in invocation.subprocesses)
-    if not (invocation.has_forked or invocation.subprocesses):
+    if not (invocation.has_forked or invocation.subprocesses) or not processes.has_children():
         return False
     return bool(processes.children() - {process.pid for other in neighbors for process in other.subprocesses})

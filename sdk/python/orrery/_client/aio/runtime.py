@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import os
 from asyncio import Future as Future
 from asyncio import InvalidStateError as InvalidStateError
@@ -37,7 +38,8 @@ async def result_of(future: Future[T]) -> T:
 
 
 def spawn(function: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    task = asyncio.create_task(function())
+    # The task serves all callers. In a handler's context, it would be cancelled with that handler.
+    task = contextvars.Context().run(asyncio.create_task, function())
     _tasks.add(task)
     task.add_done_callback(_tasks.discard)
 

@@ -1,0 +1,82 @@
+"""Tests handlers and middleware that run without a node."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import itertools
+import logging
+from typing import Any
+
+import orrery
+import pytest
+from orrery.testing import run_handler
+
+
+def order(job: orrery.BlockingJob) -> Any:
+    logging.getLogger("shop").info("attempt %d", job.attempt)
+    job.progress(50)
+    job.send(b"x")
+    job.checkpoint(b"saved")
+    with pytest.raises(orrery.StepError, match="zero"):
+        job.try_step("card", lambda: 1 / (job.attempt - 1))
+    paid = job.step("invoice", lambda: (job.attempt,))
+    job.durable_sleep("trial", 86400)
+    with pytest.raises(orrery.NoSignal):
+        job.wait_for("check", "stop", timeout=0)
+    return paid, job.wait_for("packing", "packed")
+
+
+def test_attempts_can_be_chained() -> None:
+    first = run_handler(order)
+    assert (first.outcome, first.awaited_signal, first.sleeps) == ("suspended", "packed", {"trial": 86400})
+    assert (first.logs[0].text, first.progress[0]["percent"]) == ("attempt 1", 50)
+    assert (first.output, first.checkpoint) == ([b"x"], b"saved")
+    assert run_handler(order, attempt=2, steps=first.steps, signals={"packed": ["DHL"]}).result == [[1], "DHL"]
+
+
+def test_jobs_work_without_an_agent() -> None:
+    assert orrery.BlockingJob("t").step("a", abs, -1) == 1
+    assert asyncio.run(orrery.Job("t").step("a", abs, -1)) == 1
+
+
+@pytest.mark.parametrize(
+    "handler, message",
+    [
+        (lambda job: {1}, "cannot be encoded"),
+        (lambda job: job.step("a", set), "cannot be encoded"),
+        (lambda job: job.step("a", lambda: "x" * 300_000), "the limit is"),
+        (lambda job: job.step("", int), "1 to 200 bytes"),
+        (lambda job: job.try_step("a", job.step, "b", int), "nested"),
+        (lambda job: job.wait_for("a", "b c"), "signal name"),
+    ],
+)
+def test_mistakes_fail_permanently(handler: Any, message: str) -> None:
+    with pytest.raises(orrery.Failure, match=message) as raised:
+        run_handler(handler).result
+    assert raised.value.permanent
+
+
+def test_any_middleware_wraps_any_handler() -> None:
+    depth = contextvars.ContextVar("depth", default=0)
+
+    def sync_middleware(job: orrery.BlockingJob, handler: Any) -> Any:
+        depth.set(depth.get() + 1)
+        return [handler(job)]
+
+    async def async_middleware(job: orrery.Job, handler: Any) -> Any:
+        depth.set(depth.get() + 1)
+        await job.checkpoint(b"")
+        return [await handler(job)]
+
+    def sync_handler(job: orrery.BlockingJob) -> Any:
+        return asyncio.run(asyncio.sleep(0, depth.get() / job.payload))
+
+    async def async_handler(job: orrery.Job) -> Any:
+        return depth.get() / job.payload
+
+    handlers: list[Any] = [sync_handler, async_handler]
+    layers = [sync_middleware, async_middleware]
+    for handler, *middleware in itertools.product(handlers, layers, layers):
+        assert contextvars.Context().run(run_handler, handler, 1, middleware=middleware).result == [[2]]
+        assert isinstance(run_handler(handler, 0, middleware=middleware).error, ZeroDivisionError)
