@@ -120,7 +120,7 @@ func exerciseArtifacts(t *testing.T, c *client.Client) {
 func exerciseDeadLetters(t *testing.T, c *client.Client) {
 	ctx := t.Context()
 	id := must(c.SubmitAndWait(ctx, api.Submission{Type: "fail", MaxAttempts: 1})).ID
-	equal(t, must(c.DeadLetters(ctx, client.DeadLetterOptions{})).Total, 1)
+	equal(t, must(c.DeadLetters(ctx, client.DeadLetterOptions{Linearizable: true})).Total, 1)
 	equal(t, must(c.Redrive(ctx, client.DeadLetterSelection{IDs: []job.ID{id}})).Changed, 1)
 	equal(t, must(c.Wait(ctx, id)).State, job.Failed)
 	equal(t, must(c.Purge(ctx, client.DeadLetterSelection{IDs: []job.ID{id}})).Changed, 1)
@@ -157,7 +157,7 @@ func exerciseSchedules(t *testing.T, c *client.Client) {
 	equal(t, must(c.RunSchedule(ctx, name, "")).Job.Type, "ok")
 	from := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
 	equal(t, must(c.BackfillSchedule(ctx, name, api.BackfillRequest{From: from, To: from.AddDate(1, 0, 0)})).Count, 1)
-	equal(t, count(c.Ticks(ctx, name, client.TickOptions{})), 2)
+	equal(t, count(c.Ticks(ctx, name, client.TickOptions{Linearizable: true})), 2)
 	equal(t, count(c.Schedules(ctx, client.ScheduleOptions{})), 1)
 	check(t, c.DeleteSchedule(ctx, name, always))
 }
@@ -222,5 +222,5 @@ func exerciseRuns(t *testing.T, c *client.Client) {
 		equal(t, must(c.WaitRun(ctx, others[i].ID)).State, job.RunCancelled)
 	}
 	check(t, c.DeleteRun(ctx, id))
-	equal(t, count(c.Runs(ctx, client.RunListOptions{Workflow: "release", States: []job.RunState{job.RunCancelled}})), 3)
+	equal(t, count(c.Runs(ctx, client.RunListOptions{Linearizable: true, States: []job.RunState{job.RunCancelled}})), 3)
 }
