@@ -9,15 +9,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple
 
-from . import _text
-from ._agent import result
-from ._agent.worker.handlers import build_handler, is_async
-from ._agent.worker.log_capture import capture_logging
-from ._agent.worker.offline import OfflineBackend
-from .job import BlockingJob, Job, _current_job
-from .outcomes import Snooze, StepError, Stopped
-
-__all__ = ["HandlerResult", "LogLine", "run_handler", "run_handler_async"]
+from .. import _text
+from .._agent import result
+from .._agent.worker.handlers import build_handler, is_async
+from .._agent.worker.log_capture import capture_logging
+from .._agent.worker.offline import OfflineBackend
+from ..job import BlockingJob, Job, _current_job
+from ..outcomes import Snooze, StepError, Stopped
 
 
 class LogLine(NamedTuple):
