@@ -1,4 +1,4 @@
-"""Python SDK for Orrery. Use Client or AsyncClient to submit jobs and Agent to run them."""
+"""Python SDK for Orrery. Define tasks with App, or use Client, AsyncClient and Agent directly."""
 
 from ._submission_gen import (
     CollectPolicy,
@@ -6,6 +6,7 @@ from ._submission_gen import (
     DebouncePolicy,
     Dependencies,
     JobFilter,
+    JobOptions,
     Rate,
     Retention,
     RetryPolicy,
@@ -14,6 +15,9 @@ from ._submission_gen import (
     ScheduleTemplate,
     UniquePolicy,
 )
+from ._tasks.app import App
+from ._tasks.handle import JobFailed, JobHandle
+from ._tasks.task import AsyncTask, SyncTask, Task
 from .agent import Agent, RejectedError
 from .client import AsyncClient, Client
 from .errors import (
@@ -38,7 +42,9 @@ __version__ = "0.1.0"
 
 __all__ = [
     "Agent",
+    "App",
     "AsyncClient",
+    "AsyncTask",
     "Batch",
     "BlockingJob",
     "CallFailed",
@@ -55,7 +61,10 @@ __all__ = [
     "Internal",
     "Invalid",
     "Job",
+    "JobFailed",
     "JobFilter",
+    "JobHandle",
+    "JobOptions",
     "JobRecord",
     "LogHandler",
     "NoSignal",
@@ -74,6 +83,8 @@ __all__ = [
     "StopReason",
     "Stopped",
     "Submission",
+    "SyncTask",
+    "Task",
     "TooLarge",
     "Unauthorized",
     "Unavailable",

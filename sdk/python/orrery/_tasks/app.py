@@ -1,0 +1,164 @@
+"""The registry of an application's tasks."""
+
+from __future__ import annotations
+
+import os
+import ssl
+from collections.abc import Callable, Coroutine, Iterable, Mapping
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
+
+from .._client.config import resolve_settings
+from .._submission_gen import JobOptions
+from ..agent import Agent
+from ..client import AsyncClient, Client
+from .clients import Clients
+from .definition import Definition
+from .task import AsyncTask, SyncTask, Task
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+P = ParamSpec("P")
+R = TypeVar("R")
+AgentHook = TypeVar("AgentHook", bound=Callable[[Agent], object])
+
+
+class TaskDecorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...  # type: ignore[overload-overlap]
+    @overload
+    def __call__(self, function: Callable[P, R], /) -> SyncTask[P, R]: ...
+
+
+class App:
+    """A set of tasks, and the cluster that runs them.
+
+    An app connects on first use. You can share it among threads, event loops and forked processes.
+
+    Example:
+        app = orrery.App()
+
+        @app.task(queue="math", max_attempts=3)
+        def add(x: int, y: int) -> int:
+            return x + y
+
+        add.enqueue(1, 2).wait(timeout=10)
+    """
+
+    def __init__(
+        self,
+        addresses: str | Iterable[str] | None = None,
+        *,
+        token: str | None = None,
+        token_file: str | os.PathLike[str] | None = None,
+        namespace: str | None = None,
+        ca_file: str | None = None,
+        ssl_context: ssl.SSLContext | None = None,
+        insecure: bool | None = None,
+        agent_options: Mapping[str, Any] | None = None,
+    ) -> None:
+        """Creates an app. The connection arguments and their defaults are those of Client.
+
+        Args:
+            agent_options: Keyword arguments for the worker's Agent, such as {"slots": 8}. The
+                flags of the worker command override them.
+        """
+        settings = {
+            "addresses": addresses,
+            "token": token,
+            "token_file": token_file,
+            "namespace": namespace,
+            "ca_file": ca_file,
+            "ssl_context": ssl_context,
+            "insecure": insecure,
+        }
+        self._clients = Clients(settings)
+        self._agent_options = dict(agent_options or {})
+        self._agent_hooks: list[Callable[[Agent], object]] = []
+        self._tasks: dict[str, Task[..., Any]] = {}
+
+    @property
+    def client(self) -> Client:
+        """The app's client, for the rest of the API, such as batches and schedules."""
+        return self._clients.client
+
+    @property
+    def async_client(self) -> AsyncClient:
+        """The async version of client."""
+        return self._clients.async_client
+
+    @property
+    def tasks(self) -> Mapping[str, Task[..., Any]]:
+        """The registered tasks, by name."""
+        return MappingProxyType(self._tasks)
+
+    @property
+    def queues(self) -> list[str]:
+        """The queues that a worker serves by default: "default" and those set in @app.task."""
+        declared = {task._options.get("queue") or "default" for task in self.tasks.values()}
+        return list(self._agent_options.get("queues") or sorted({"default", *declared}))
+
+    @overload
+    def task(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...  # type: ignore[overload-overlap]
+    @overload
+    def task(self, function: Callable[P, R], /) -> SyncTask[P, R]: ...
+    @overload
+    def task(self, /, *, name: str | None = None, **options: Unpack[JobOptions]) -> TaskDecorator: ...
+
+    def task(self, function: Any = None, /, *, name: str | None = None, **options: Unpack[JobOptions]) -> Any:
+        """Registers a regular or async function as a task. Use it as @app.task or @app.task(...).
+
+        The job's payload is a JSON object keyed by parameter name. Pydantic converts the
+        arguments and the result according to the function's type annotations.
+
+        Args:
+            name: The job type. Defaults to the module and function name, as in "shop.tasks.charge".
+            **options: Options for every job of the task. See Submission.
+
+        Raises:
+            ValueError: The name is invalid or already registered.
+            TypeError: An option is unknown, or the function is a generator.
+        """
+
+        def register(function: Callable[..., Any]) -> Task[..., Any]:
+            definition = Definition(function, name)
+            if existing := self._tasks.get(definition.name):
+                raise ValueError(
+                    f"task {existing.name} is already registered by the module {existing.__module__}; "
+                    "pass a different name=, or check that the module is not imported under two names"
+                )
+            task_class = AsyncTask if definition.is_async else SyncTask
+            task = self._tasks[definition.name] = task_class(definition, self._clients, options)
+            return task
+
+        return register if function is None else register(function)
+
+    def configure_agent(self, hook: AgentHook) -> AgentHook:
+        """Registers a function that receives the worker's Agent before the agent starts.
+
+        Use it to add middleware, on_worker_start hooks and plain handlers.
+        """
+        self._agent_hooks.append(hook)
+        return hook
+
+    def agent(self, **options: Any) -> Agent:
+        """Returns a new Agent that handles the tasks registered so far. Call run() to start it.
+
+        Args:
+            **options: Keyword arguments for Agent. They override agent_options.
+
+        Raises:
+            TypeError: A task has an annotation that cannot be resolved or converted to JSON.
+        """
+        settings = resolve_settings(**self._clients.settings)
+        agent = Agent(**{**settings, **self._agent_options, "queues": self.queues, **options})
+        for task in self.tasks.values():
+            agent.handler(task.name)(self._handler(task))
+        for hook in self._agent_hooks:
+            hook(agent)
+        return agent
+
+    def _handler(self, task: Task[..., Any]) -> Callable[[Any], Any]:
+        """Returns a task's handler. Framework integrations override this method to wrap it."""
+        return task._definition.handler()

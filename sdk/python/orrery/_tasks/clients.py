@@ -1,0 +1,62 @@
+"""The clients through which tasks reach a cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from typing import Any, Protocol
+
+from ..client import AsyncClient, Client
+from ..errors import Error
+from ..records import JobRecord, Submission
+
+
+class JobClient(Protocol):
+    """The methods of Client that tasks use."""
+
+    def submit(self, job: Submission, /) -> JobRecord: ...
+    def submit_many(self, jobs: Sequence[Submission], /, *, atomic: bool) -> Sequence[JobRecord | Error]: ...
+    def get(self, id: int, /) -> JobRecord: ...
+    def wait(self, id: int, /, *, timeout: float | None) -> JobRecord: ...
+    def cancel(self, id: int, reason: str, /) -> JobRecord: ...
+
+
+class AsyncJobClient(Protocol):
+    """The methods of AsyncClient that tasks use."""
+
+    async def submit(self, job: Submission, /) -> JobRecord: ...
+    async def submit_many(self, jobs: Sequence[Submission], /, *, atomic: bool) -> Sequence[JobRecord | Error]: ...
+    async def get(self, id: int, /) -> JobRecord: ...
+    async def wait(self, id: int, /, *, timeout: float | None) -> JobRecord: ...
+    async def cancel(self, id: int, reason: str, /) -> JobRecord: ...
+
+
+class Clients:
+    """Creates an app's clients on first use, so that importing tasks needs no configuration."""
+
+    def __init__(self, settings: Mapping[str, Any]) -> None:
+        self.settings = settings  # keyword arguments that the clients and Agent have in common
+        self.substitutes: tuple[JobClient, AsyncJobClient] | None = None  # set by JobRecorder
+
+    def configure(self, settings: Mapping[str, Any]) -> None:
+        """Replaces the settings and discards the clients. No request may be in flight."""
+        self.settings = settings
+        vars(self).pop("async_client", None)
+        if client := vars(self).pop("client", None):
+            client.close()
+
+    @cached_property
+    def client(self) -> Client:
+        return Client(**self.settings)
+
+    @cached_property
+    def async_client(self) -> AsyncClient:
+        return AsyncClient(**self.settings)
+
+    @property
+    def jobs(self) -> JobClient:
+        return self.substitutes[0] if self.substitutes else self.client
+
+    @property
+    def async_jobs(self) -> AsyncJobClient:
+        return self.substitutes[1] if self.substitutes else self.async_client

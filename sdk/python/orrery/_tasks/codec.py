@@ -1,0 +1,135 @@
+"""Converts a task's arguments and result to and from JSON, according to its type annotations.
+
+This is the only module that imports Pydantic. It is loaded when a task is first used.
+"""
+
+from __future__ import annotations
+
+import inspect
+import typing
+from collections.abc import Callable, Mapping
+from inspect import Parameter
+from types import GenericAlias
+from typing import Any
+
+from pydantic import ConfigDict, PydanticSchemaGenerationError, TypeAdapter, ValidationError
+from typing_extensions import TypedDict
+
+from .. import _text
+
+_CONFIG = ConfigDict(ser_json_bytes="base64", val_json_bytes="base64", ser_json_inf_nan="constants")
+_VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+_MAX_REPORTED_ERRORS = 5
+
+# Pydantic writes this placeholder instead of the value of a SecretStr.
+_MASKED_SECRET = b'"**********"'
+
+
+class TaskCodec:
+    """The JSON format of one function. Its methods raise TypeError for values that do not fit."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._signature = inspect.signature(function)
+        parameters = self._signature.parameters.values()
+        self._required = {p.name for p in parameters if p.default is p.empty and p.kind not in _VARIADIC}
+        self._all_keywords = all(p.kind in (p.POSITIONAL_OR_KEYWORD, p.KEYWORD_ONLY) for p in parameters)
+        try:
+            hints = typing.get_type_hints(function, include_extras=True)
+            self._arguments = _ObjectCodec({p.name: _field_type(p, hints.get(p.name, Any)) for p in parameters})
+            result = hints.get("return", Any)
+            self._result = _ObjectCodec({"result": None if result is typing.NoReturn else result})
+        except NameError as exc:
+            raise TypeError(f"{exc.name!r} is undefined; import it at module level, outside TYPE_CHECKING") from None
+        except PydanticSchemaGenerationError as exc:
+            problem = exc.message.partition(". Set ")[0]  # Pydantic's advice does not apply to JSON
+            raise TypeError(f"{problem}; use an ID, a dataclass or a Pydantic model instead") from None
+
+    def encode_arguments(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:
+        """Returns the payload for a call. It shares no mutable objects with the arguments."""
+        return self._arguments.encode(self._signature.bind(*args, **kwargs).arguments)
+
+    def decode_arguments(self, payload: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Returns the positional and keyword arguments in a payload."""
+        if payload is None:
+            payload = {}
+        if not isinstance(payload, dict):
+            raise TypeError(f"expected a JSON object keyed by parameter name, got {type(payload).__name__}")
+        if unknown := payload.keys() - self._signature.parameters.keys():
+            raise TypeError(f"unknown arguments {sorted(unknown)}; the parameters are {[*self._signature.parameters]}")
+        if missing := self._required - payload.keys():
+            raise TypeError(f"missing arguments {sorted(missing)}")
+        values = self._arguments.decode(payload)
+        if self._all_keywords:
+            return (), values
+        bound = self._signature.bind_partial()
+        bound.arguments.update(values)
+        bound.apply_defaults()
+        return bound.args, bound.kwargs
+
+    def encode_result(self, value: Any) -> Any:
+        return self._result.encode({"result": value})["result"]
+
+    def decode_result(self, value: Any) -> Any:
+        return self._result.decode({"result": value})["result"]
+
+
+def _field_type(parameter: Parameter, annotation: Any) -> Any:
+    if annotation is Any or parameter.kind not in _VARIADIC:
+        return annotation
+    if parameter.kind is Parameter.VAR_POSITIONAL:
+        return GenericAlias(tuple, (annotation, ...))
+    return GenericAlias(dict, (str, annotation))
+
+
+class _ObjectCodec:
+    """Converts a dictionary whose keys are optional and whose values have the given types."""
+
+    def __init__(self, types: dict[str, Any]) -> None:
+        fields = TypedDict("fields", types, total=False)  # type: ignore[misc]
+        # Serializers ignore a TypedDict's own configuration, and TypeAdapter accepts none for a
+        # bare TypedDict. The union lets one configuration apply in both directions.
+        self._adapter: TypeAdapter[Any] = TypeAdapter(typing.cast(Any, fields | None), config=_CONFIG)
+        self._adapter.rebuild()  # raises NameError if a nested annotation is undefined
+        self._untyped = [name for name, annotation in types.items() if annotation is Any]
+
+    def encode(self, values: dict[str, Any]) -> dict[str, Any]:
+        for name in self._untyped:
+            _check_plain_json(name, values.get(name))
+        try:
+            self._adapter.validate_python(values, strict=True, by_name=True)
+            encoded: dict[str, Any] = self._adapter.dump_python(
+                values, mode="json", by_alias=False, round_trip=True, warnings="error"
+            )
+            # Decode the values too, so that the sender gets the error instead of the receiver.
+            text = _text.encode_json(encoded)
+            decoded = self._adapter.validate_json(text, by_name=True)
+        except ValueError as exc:
+            raise TypeError(_describe(exc)) from None
+        if _MASKED_SECRET in text and decoded != values:
+            raise TypeError("Pydantic replaces secret values with asterisks; load the secret inside the task instead")
+        return encoded
+
+    def decode(self, encoded: dict[str, Any]) -> dict[str, Any]:
+        try:
+            # Strict models accept strings for types such as datetime only in JSON mode.
+            values: dict[str, Any] = self._adapter.validate_json(_text.encode_json(encoded), by_name=True)
+        except ValueError as exc:
+            raise TypeError(_describe(exc)) from None
+        return values
+
+
+def _check_plain_json(name: str, value: Any) -> None:
+    """Rejects a value, such as a datetime, that cannot be restored without a type annotation."""
+    try:
+        _text.encode_json(value)
+    except (TypeError, ValueError) as exc:
+        raise TypeError(f"{name}: {exc}; add a type annotation or use a plain JSON value") from None
+
+
+def _describe(error: ValueError) -> str:
+    if not isinstance(error, ValidationError):
+        return str(error)
+    return "; ".join(
+        f"{'.'.join(map(str, item['loc']))}: {item['msg']} (got {type(item['input']).__name__})"
+        for item in error.errors(include_url=False)[:_MAX_REPORTED_ERRORS]
+    )

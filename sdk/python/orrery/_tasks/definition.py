@@ -1,0 +1,92 @@
+"""A task's name and function, and the handler that runs the function for a job."""
+
+from __future__ import annotations
+
+import inspect
+import re
+import sys
+from collections.abc import Callable
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from ..job import BlockingJob, Job
+from ..outcomes import Failure
+
+if TYPE_CHECKING:
+    from .codec import TaskCodec
+
+_VALID_NAME = re.compile(r"[A-Za-z0-9._:/@-]+")
+
+
+class Definition:
+    """The part of a task that does not depend on job options or on a cluster."""
+
+    def __init__(self, function: Callable[..., Any], name: str | None) -> None:
+        if not inspect.isroutine(function):
+            raise TypeError(f'a task must be a function, not {function!r}; to set a name, use @app.task(name="...")')
+        self.function = function
+        self.name = _default_name(function) if name is None else name
+        self.is_async = inspect.iscoroutinefunction(function)
+        if not _VALID_NAME.fullmatch(self.name):
+            raise ValueError(f"invalid task name {self.name!r}; pass name= with ASCII letters, digits and . _ - : / @")
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"task {self.name} is a generator; to stream output, use orrery.current_job().send()")
+
+    @cached_property
+    def codec(self) -> TaskCodec:
+        """Built on first use, because annotations can refer to classes that follow the task."""
+        from .codec import TaskCodec
+
+        try:
+            return TaskCodec(self.function)
+        except TypeError as exc:
+            raise TypeError(f"unsupported annotation in task {self.name}: {exc}") from None
+
+    def handler(self) -> Callable[[Any], Any]:
+        """Returns the job handler. Raises TypeError if an annotation is unsupported."""
+        _ = self.codec
+        return self._run_async if self.is_async else self._run
+
+    def _run(self, job: BlockingJob) -> Any:
+        args, kwargs = self._decode_arguments(job.payload)
+        return self._encode_result(self.function(*args, **kwargs))
+
+    async def _run_async(self, job: Job) -> Any:
+        args, kwargs = self._decode_arguments(job.payload)
+        return self._encode_result(await self.function(*args, **kwargs))
+
+    def _decode_arguments(self, payload: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        try:
+            return self.codec.decode_arguments(payload)
+        except TypeError as exc:
+            raise Failure(f"invalid payload for {self.name}: {exc}", kind="bad_payload", permanent=True) from None
+
+    def _encode_result(self, value: Any) -> Any:
+        try:
+            return self.codec.encode_result(value)
+        except TypeError as exc:
+            raise Failure(f"{self.name} returned an invalid value: {exc}", kind="bad_result", permanent=True) from None
+
+
+def _default_name(function: Callable[..., Any]) -> str:
+    module = function.__module__
+    if module in ("__main__", "__mp_main__"):
+        module = _import_name(module)
+    return f"{module}.{function.__qualname__.replace('<locals>.', '')}"
+
+
+def _import_name(main_module: str) -> str:
+    """Returns the name under which another process would import the main module."""
+    module = sys.modules[main_module]
+    if module.__spec__:  # python -m
+        return module.__spec__.name
+    path = Path(getattr(module, "__file__", "")).absolute()
+    if not path.is_file():  # an interactive session
+        return "__main__"
+    name = path.stem
+    for directory in path.parents:
+        if not (directory / "__init__.py").exists():
+            break
+        name = f"{directory.name}.{name}"
+    return name

@@ -1,0 +1,106 @@
+"""The handle that enqueuing a task returns."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any, Generic, TypeVar
+
+from ..errors import Conflict, NotFound
+from ..outcomes import to_seconds
+from ..records import JobRecord
+from .clients import Clients
+
+R = TypeVar("R", covariant=True)
+
+
+class JobFailed(Exception):
+    """A job failed its last attempt, timed out, expired or was cancelled.
+
+    Attributes:
+        job: The finished job. Its state distinguishes these cases.
+        kind: The class name of the task's exception, or a kind such as "timeout". It may be "".
+        message: The error message, or "".
+        traceback: The traceback from the worker, or "".
+    """
+
+    def __init__(self, job: JobRecord) -> None:
+        super().__init__(job)
+        self.job = job
+        error = job.to_json().get("error") or {}
+        self.kind: str = error.get("kind", "")
+        self.message: str = error.get("message", "")
+        self.traceback: str = error.get("stack", "")
+
+    def __str__(self) -> str:
+        outcome = f"job {self.job.id} ({self.job.type}) {self.job.state.replace('_', ' ')}"
+        summary = ": ".join(filter(None, [outcome, self.kind, self.message]))
+        return f"{summary}\n\nOn the worker:\n{self.traceback.rstrip()}" if self.traceback else summary
+
+
+class JobHandle(Generic[R]):
+    """A reference to a job whose task returns R. It is safe for concurrent use.
+
+    Every method sends a request. It raises orrery.Error if the request fails, and NotFound if
+    the job does not exist, is no longer retained or belongs to another task.
+
+    Attributes:
+        id: The job's ID. Pass it to Task.handle to rebuild the handle in another process.
+    """
+
+    def __init__(self, id: int, type: str, clients: Clients, decode: Callable[[Any], R]) -> None:
+        self.id = id
+        self._type = type
+        self._clients = clients
+        self._decode = decode
+
+    def __repr__(self) -> str:
+        return f"<JobHandle {self.id} of {self._type}>"
+
+    def wait(self, timeout: float | timedelta | None = None) -> R:
+        """Waits until the job finishes, including any retries, and returns the task's result.
+
+        Args:
+            timeout: The longest wait, in seconds or as a timedelta. None means no limit.
+
+        Raises:
+            JobFailed: The job finished without completing.
+            TimeoutError: The job has not finished in time. It is not cancelled.
+            TypeError: The stored result does not match the task's return annotation.
+        """
+        return self._result(self._clients.jobs.wait(self.id, timeout=to_seconds(timeout)))
+
+    async def wait_async(self, timeout: float | timedelta | None = None) -> R:
+        """The async version of wait()."""
+        return self._result(await self._clients.async_jobs.wait(self.id, timeout=to_seconds(timeout)))
+
+    def state(self) -> str:
+        """Returns the job's current state, such as "pending", "running" or "completed"."""
+        return self._check_type(self._clients.jobs.get(self.id)).state
+
+    async def state_async(self) -> str:
+        """The async version of state()."""
+        return self._check_type(await self._clients.async_jobs.get(self.id)).state
+
+    def cancel(self, reason: str = "") -> None:
+        """Cancels the job, unless it has finished. It does not wait for a running job to stop."""
+        self.state()  # checks the job's type
+        with contextlib.suppress(Conflict):
+            self._clients.jobs.cancel(self.id, reason)
+
+    async def cancel_async(self, reason: str = "") -> None:
+        """The async version of cancel()."""
+        await self.state_async()  # checks the job's type
+        with contextlib.suppress(Conflict):
+            await self._clients.async_jobs.cancel(self.id, reason)
+
+    def _result(self, job: JobRecord) -> R:
+        if not self._check_type(job).completed:
+            raise JobFailed(job)
+        return self._decode(job.result)
+
+    def _check_type(self, job: JobRecord) -> JobRecord:
+        if job.type != self._type:
+            raise NotFound(f"job {job.id} belongs to {job.type}, not to the task {self._type}", code="job_not_found")
+        return job

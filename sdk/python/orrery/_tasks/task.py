@@ -1,0 +1,159 @@
+"""The objects that the task decorator returns."""
+
+from __future__ import annotations
+
+import copy
+import functools
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
+
+from .._submission_gen import JobOptions
+from ..errors import Error
+from ..job import BlockingJob, Job, current_job
+from ..records import JobRecord, Submission
+from .clients import Clients
+from .definition import Definition
+from .handle import JobHandle
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+P = ParamSpec("P")
+R = TypeVar("R")
+J = TypeVar("J", Job, BlockingJob)
+
+
+class Task(Generic[P, R]):
+    """A function that can run as a job. Create one with @app.task.
+
+    Calling a task runs its function directly. A task is safe for concurrent use.
+
+    Attributes:
+        name: The job type.
+    """
+
+    def __init__(self, definition: Definition, clients: Clients, options: JobOptions) -> None:
+        functools.update_wrapper(cast(Any, self), definition.function, updated=())
+        self.name = definition.name
+        self._definition = definition
+        self._clients = clients
+        self._options = _check_options(options)
+
+    def __repr__(self) -> str:
+        return f"<Task {self.name}>"
+
+    def options(self, **options: Unpack[JobOptions]) -> Self:
+        """Returns a copy of the task with other job options.
+
+        It accepts the keyword arguments of Submission. Each replaces the task's option of the
+        same name, and None removes that option.
+
+        Example:
+            send_email.options(delay=60, priority=9).enqueue("ada@example.com")
+        """
+        task = copy.copy(self)
+        task._options = {**self._options, **_check_options(options)}
+        return task
+
+    def submission(self, /, *args: P.args, **kwargs: P.kwargs) -> Submission:
+        """Serializes a call without enqueuing it, for use in a batch, a schedule or the outbox.
+
+        Later changes to the arguments do not affect the submission.
+
+        Raises:
+            TypeError: The arguments do not match the function's signature or annotations.
+        """
+        codec = self._definition.codec
+        try:
+            payload = codec.encode_arguments(args, kwargs)
+        except TypeError as exc:
+            raise TypeError(f"invalid arguments for {self.name}: {exc}") from None
+        return Submission(self.name, payload, **copy.deepcopy(self._options))
+
+    def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobHandle[R]:
+        """Creates a job that calls the function, and returns once the job is stored durably.
+
+        Raises:
+            TypeError: The arguments do not match the function's signature or annotations.
+            orrery.Error: The request failed. See Client.submit.
+        """
+        return self.handle(self._clients.jobs.submit(self.submission(*args, **kwargs)).id)
+
+    async def enqueue_async(self, /, *args: P.args, **kwargs: P.kwargs) -> JobHandle[R]:
+        """The async version of enqueue()."""
+        return self.handle((await self._clients.async_jobs.submit(self.submission(*args, **kwargs))).id)
+
+    def enqueue_many(self, submissions: Iterable[Submission]) -> list[JobHandle[R]]:
+        """Atomically creates up to 10,000 jobs (4 MiB in total), and returns their handles in order.
+
+        Example:
+            resize.enqueue_many(resize.submission(path) for path in paths)
+
+        Raises:
+            ValueError: A submission belongs to another task.
+            orrery.Error: The request failed. If one job is rejected, no job is created.
+        """
+        return self._handles(self._clients.jobs.submit_many(self._check_types(submissions), atomic=True))
+
+    async def enqueue_many_async(self, submissions: Iterable[Submission]) -> list[JobHandle[R]]:
+        """The async version of enqueue_many()."""
+        return self._handles(await self._clients.async_jobs.submit_many(self._check_types(submissions), atomic=True))
+
+    def handle(self, id: int) -> JobHandle[R]:
+        """Returns a handle for an existing job of this task. It sends no request."""
+        return JobHandle(id, self.name, self._clients, self._definition.codec.decode_result)
+
+    def _check_types(self, submissions: Iterable[Submission]) -> list[Submission]:
+        jobs = list(submissions)
+        for job in jobs:
+            if not isinstance(job, Submission):
+                raise TypeError(f"expected a Submission, got {type(job).__name__}; use {self.name}.submission(...)")
+            if job.type != self.name:
+                raise ValueError(f"{self.name} cannot enqueue {job.type}; to mix tasks, use app.client.submit_many()")
+        return jobs
+
+    def _handles(self, jobs: Sequence[JobRecord | Error]) -> list[JobHandle[R]]:
+        handles = []
+        for job in jobs:
+            if isinstance(job, Error):
+                raise job
+            handles.append(self.handle(job.id))
+        return handles
+
+
+class SyncTask(Task[P, R]):
+    """A task that was defined with def."""
+
+    def current_job(self) -> BlockingJob:
+        """Like orrery.current_job(), but with the exact type. Raises RuntimeError outside a job."""
+        return _require_job(BlockingJob, self.name)
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return cast(R, self._definition.function(*args, **kwargs))
+
+
+class AsyncTask(Task[P, R]):
+    """A task that was defined with async def."""
+
+    def current_job(self) -> Job:
+        """Like orrery.current_job(), but with the exact type. Raises RuntimeError outside a job."""
+        return _require_job(Job, self.name)
+
+    async def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return cast(R, await self._definition.function(*args, **kwargs))
+
+
+def _require_job(kind: type[J], task: str) -> J:
+    job = current_job()
+    if not isinstance(job, kind):
+        raise RuntimeError(f"{task} is not running as a job; enqueue it, and use a JobRecorder in tests")
+    return job
+
+
+def _check_options(options: JobOptions) -> JobOptions:
+    known = JobOptions.__annotations__.keys()
+    if unknown := options.keys() - known:
+        raise TypeError(f"unknown job option {min(unknown)!r}; the options are {', '.join(known)}")
+    if options.get("collect"):
+        raise TypeError("tasks do not support collect, which merges payloads into a list; use @agent.handler instead")
+    return options

@@ -1,0 +1,163 @@
+"""Records and runs an app's jobs in tests, without a node."""
+
+from __future__ import annotations
+
+import copy
+import threading
+import traceback
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+from .. import _text
+from .._tasks.app import App
+from ..errors import NotFound, TooLarge
+from ..outcomes import Failure
+from ..records import JobRecord, Submission
+from ._handlers import HandlerResult, run_handler, run_handler_async
+
+# The fields of a submission that a handler can read from its job.
+_JOB_FIELDS = ("id", "type", "payload", "queue", "priority", "max_attempts", "metadata", "tags", "correlation_id")
+
+
+class JobRecorder:
+    """A context manager that records the jobs that an app's tasks enqueue, instead of sending them.
+
+    Jobs run when you call run() or wait for their handles. Each job runs once, as in run_handler,
+    without the agent's middleware. Options such as delays, retries and uniqueness have no effect.
+    A job that snoozes or waits for a signal stays unfinished.
+    """
+
+    def __init__(self, app: App) -> None:
+        self._clients = app._clients
+        self._store = _JobStore(app)
+
+    def __enter__(self) -> JobRecorder:
+        self._previous = self._clients.substitutes
+        self._clients.substitutes = self._store, _AsyncJobStore(self._store)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._clients.substitutes = self._previous
+
+    @property
+    def enqueued(self) -> list[Submission]:
+        """All recorded jobs in order, including finished ones. Compare them with task.submission()."""
+        return list(self._store.submissions)
+
+    def run(self) -> int:
+        """Runs the pending jobs in order, including jobs that they enqueue, and returns how many ran.
+
+        If a task raises an exception, this method raises it, and the remaining jobs stay pending.
+        """
+        count = 0
+        for count, id in enumerate(self._store.pending_ids(), 1):
+            if error := self._store.run(id):
+                raise error
+        return count
+
+    async def run_async(self) -> int:
+        """Like run(), but uses the current event loop. Regular tasks run in a thread."""
+        count = 0
+        for count, id in enumerate(self._store.pending_ids(), 1):
+            if error := await self._store.run_async(id):
+                raise error
+        return count
+
+
+class _JobStore:
+    """Implements JobClient in memory."""
+
+    def __init__(self, app: App) -> None:
+        self.submissions: list[Submission] = []
+        self._jobs: list[dict[str, Any]] = []  # in the API's format, at index ID - 1
+        self._app = app
+        self._lock = threading.Lock()
+
+    def submit(self, job: Submission) -> JobRecord:
+        body = _text.decode_json(_text.encode_json(job.body()))
+        if (size := len(_text.encode_json(body.get("payload")))) > _text.MAX_PAYLOAD:
+            raise TooLarge(f"the payload is {size} bytes; the limit is {_text.MAX_PAYLOAD}")
+        with self._lock:
+            self.submissions.append(copy.deepcopy(job))
+            self._jobs.append({**body, "id": len(self._jobs) + 1, "state": "pending"})
+            return JobRecord(self._jobs[-1])
+
+    def submit_many(self, jobs: Sequence[Submission], *, atomic: bool) -> list[JobRecord]:
+        return [self.submit(job) for job in jobs]
+
+    def get(self, id: int) -> JobRecord:
+        return JobRecord(self._job(id))
+
+    def wait(self, id: int, *, timeout: float | None) -> JobRecord:
+        if self.get(id).state == "pending":
+            self.run(id)
+        if not (job := self.get(id)).ended:
+            raise TimeoutError(f"job {id} is {job.state}, and the recorder runs each job only once; use a real node")
+        return job
+
+    def cancel(self, id: int, reason: str) -> JobRecord:
+        if not self.get(id).ended:
+            self._job(id).update(state="cancelled", error={"kind": "cancelled", "message": reason})
+        return self.get(id)
+
+    def pending_ids(self) -> Iterator[int]:
+        """Yields the pending jobs, including those that are added during the iteration."""
+        return (job["id"] for job in self._jobs if job["state"] == "pending")
+
+    def run(self, id: int) -> BaseException | None:
+        """Runs a job, and returns the exception that failed it, if any."""
+        handler, fields = self._start(id)
+        return self._finish(id, run_handler(handler, **fields))
+
+    async def run_async(self, id: int) -> BaseException | None:
+        handler, fields = self._start(id)
+        return self._finish(id, await run_handler_async(handler, **fields))
+
+    def _job(self, id: int) -> dict[str, Any]:
+        if not 1 <= id <= len(self._jobs):
+            raise NotFound(f"job {id} was not recorded", code="job_not_found")
+        return self._jobs[id - 1]
+
+    def _start(self, id: int) -> tuple[Callable[[Any], Any], dict[str, Any]]:
+        job = self._job(id)
+        if not (task := self._app.tasks.get(job["type"])):
+            raise LookupError(f"cannot run job {id}: the app has no task named {job['type']}")
+        job["state"] = "running"
+        return task._definition.handler(), {name: job[name] for name in _JOB_FIELDS if name in job}
+
+    def _finish(self, id: int, attempt: HandlerResult) -> BaseException | None:
+        job, error = self._job(id), attempt.error
+        if attempt.outcome == "failed":
+            kind = error.kind if isinstance(error, Failure) else type(error).__name__
+            stack = "".join(traceback.format_exception(error)) if error else ""
+            job.update(state="failed", error={"kind": kind, "message": str(error), "stack": stack})
+            return error
+        if attempt.outcome == "completed":
+            job.update(state="completed", result=attempt.result)
+        else:
+            job["state"] = "scheduled"
+        return None
+
+
+class _AsyncJobStore:
+    """Adapts _JobStore to AsyncJobClient."""
+
+    def __init__(self, store: _JobStore) -> None:
+        self._store = store
+
+    async def submit(self, job: Submission) -> JobRecord:
+        return self._store.submit(job)
+
+    async def submit_many(self, jobs: Sequence[Submission], *, atomic: bool) -> list[JobRecord]:
+        return self._store.submit_many(jobs, atomic=atomic)
+
+    async def get(self, id: int) -> JobRecord:
+        return self._store.get(id)
+
+    async def wait(self, id: int, *, timeout: float | None) -> JobRecord:
+        if self._store.get(id).state == "pending":
+            await self._store.run_async(id)
+        return self._store.wait(id, timeout=timeout)
+
+    async def cancel(self, id: int, reason: str) -> JobRecord:
+        return self._store.cancel(id, reason)

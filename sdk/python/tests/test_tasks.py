@@ -1,0 +1,171 @@
+"""Tests task definitions, serialization and the recorder, without a node."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import socket
+from datetime import datetime
+from typing import Annotated, Any, NamedTuple
+
+import pydantic
+import pytest
+
+import orrery
+from orrery.testing import JobRecorder
+from sample_tasks import ORDER, Order, add, divide, enqueue_add, enqueue_add_async, repeat
+
+
+def identity_task(annotation: Any, app: orrery.App | None = None) -> orrery.Task[..., Any]:
+    def identity(value: object) -> object:
+        return value
+
+    identity.__annotations__ = {"value": annotation, "return": annotation}
+    return (app or orrery.App()).task(identity)
+
+
+def test_payload_is_plain_json_keyed_by_parameter_name() -> None:
+    order = {
+        "id": "00000000-0000-0000-0000-000000000001",
+        "placed": "2030-01-02T00:00:00",
+        "items": [{"unit_price": "0.10", "color": "red"}],
+        "signature": "_wA=",
+    }
+    assert repeat.submission(ORDER, times=2).payload == {"order": order, "times": 2}
+    assert add.submission(1).body() == {"type": "sample_tasks.add", "payload": {"x": 1}}
+
+
+class Blob(pydantic.BaseModel):
+    data: bytes
+
+
+class Point(NamedTuple):
+    x: int
+    data: bytes
+
+
+@dataclasses.dataclass
+class Tree:
+    children: list[Tree]
+
+
+@pytest.mark.parametrize(
+    "annotation, value",
+    [
+        (bytes, b"abcd"),
+        (list[bytes], [b"\xff"]),
+        (Blob, Blob(data=b"abcd")),
+        (Point, Point(1, b"abcd")),
+        (Tree, Tree([Tree([])])),
+        (Order | None, ORDER),
+        (dict[int, set[str]], {1: {"a"}}),
+        (float, 1),
+        (int, 2**80),
+        (str, "**********"),
+        (None, None),
+    ],
+)
+def test_values_survive_a_round_trip(annotation: Any, value: Any) -> None:
+    app = orrery.App()
+    with JobRecorder(app):
+        assert identity_task(annotation, app).enqueue(value).wait() == value
+
+
+def test_options_override_without_changing_the_task() -> None:
+    job = repeat.options(delay=5).options(priority=None).submission(ORDER, times=1)
+    assert (job.queue, job.delay, job.priority) == ("orders", 5, None)
+    assert repeat.submission(ORDER, times=1).priority == 7
+    with pytest.raises(TypeError, match="unknown job option 'countdown'.*delay"):
+        add.options(countdown=5)  # type: ignore[call-arg]
+
+
+@pytest.mark.parametrize(
+    "annotation, value, message",
+    [
+        (int, "1", "value: Input should be a valid integer"),
+        (Annotated[int, pydantic.Field(gt=0)], 0, "greater than 0"),
+        (float, float("nan"), "Out of range"),
+        (Order, dataclasses.replace(ORDER, placed=3), "Expected `datetime`"),  # type: ignore[arg-type]
+        (Any, datetime.now(), "add a type annotation"),
+        (dict[str, Any], {"a": object()}, "Unable to serialize"),
+        (pydantic.SecretStr, pydantic.SecretStr("password"), "load the secret inside the task"),
+        (socket.socket, None, "unsupported annotation.*use an ID"),
+        ("Undefined", None, "outside TYPE_CHECKING"),
+    ],
+)
+def test_invalid_arguments_fail_at_enqueue_time(annotation: Any, value: Any, message: str) -> None:
+    with pytest.raises(TypeError, match=message):
+        identity_task(annotation).enqueue(value)
+
+
+@pytest.mark.parametrize("annotation", [Any, list[int]])
+def test_submission_copies_its_arguments(annotation: Any) -> None:
+    value = [1]
+    job = identity_task(annotation).submission(value)
+    value.append(2)
+    assert job.payload == {"value": [1]}
+
+
+def test_every_kind_of_parameter() -> None:
+    app = orrery.App()
+
+    @app.task
+    def describe(a: int, b: int = 2, /, *rest: bytes, self: int = 3, **extra: set[int]) -> str:
+        return repr((a, b, rest, self, extra))
+
+    with JobRecorder(app):
+        assert describe.enqueue(1).wait() == describe(1)
+        assert describe.enqueue(1, 5, b"x", self=4, z={1}).wait() == describe(1, 5, b"x", self=4, z={1})
+
+
+def test_invalid_definitions_are_rejected() -> None:
+    app = orrery.App()
+    app.task(name="a")(lambda: 1)
+    with pytest.raises(ValueError, match="task a is already registered"):
+        app.task(name="a")(lambda: 2)
+    with pytest.raises(ValueError, match="invalid task name"):
+        app.task(lambda: 1)
+    with pytest.raises(TypeError, match="name="):
+        app.task("b")  # type: ignore[call-overload]
+
+
+def test_invalid_result_fails_permanently() -> None:
+    app = orrery.App()
+
+    @app.task
+    def wrong() -> int:
+        return "one"  # type: ignore[return-value]
+
+    with JobRecorder(app) as jobs, pytest.raises(orrery.Failure, match="returned an invalid value") as failure:
+        wrong.enqueue()
+        jobs.run()
+    assert failure.value.permanent
+
+
+def test_recorder_runs_jobs_and_the_jobs_that_they_enqueue(orrery_jobs: JobRecorder) -> None:
+    first, cancelled = enqueue_add.enqueue(1), divide.enqueue(1, 0)
+    enqueue_add_async.enqueue(2)
+    cancelled.cancel()
+    assert (first.state(), cancelled.state()) == ("pending", "cancelled")
+    assert orrery_jobs.run() == 4
+    assert orrery_jobs.enqueued[3:] == [add.submission(1), add.submission(2)]
+    assert add.handle(first.wait()).wait() == 2
+
+
+def test_recorder_reports_failures(orrery_jobs: JobRecorder) -> None:
+    with pytest.raises(orrery.JobFailed, match="return x / y"):
+        divide.enqueue(1, 0).wait()
+    handle = divide.enqueue(1, 0)
+    with pytest.raises(ZeroDivisionError):
+        orrery_jobs.run()
+    assert handle.state() == "failed"
+
+
+def test_recorder_works_on_an_event_loop(orrery_jobs: JobRecorder) -> None:
+    async def main() -> None:
+        handle = await repeat.enqueue_async(ORDER, times=1)
+        assert await handle.wait_async() == await repeat(ORDER, times=1)
+        await add.enqueue_many_async([add.submission(1), add.submission(2)])
+        assert await orrery_jobs.run_async() == 2
+
+    asyncio.run(main())
