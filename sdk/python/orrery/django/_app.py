@@ -1,0 +1,41 @@
+"""The project's App, which discovers tasks and manages database connections."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import django
+from django.apps import apps
+from django.utils.module_loading import autodiscover_modules
+
+from .._tasks.app import App
+from .._tasks.task import AsyncTask, Task
+from ..agent import Agent
+from . import _connections, _settings
+
+
+class DjangoApp(App):
+    _discovered = False
+
+    @property
+    def tasks(self) -> Mapping[str, Task[..., Any]]:
+        """The tasks by name. The first access imports the tasks module of every installed app."""
+        if not self._discovered:
+            if not apps.ready:
+                django.setup()
+            autodiscover_modules("tasks")
+            self._discovered = True
+        return super().tasks
+
+    def agent(self, **options: Any) -> Agent:
+        agent = super().agent(**options)
+        _connections.prepare_for_fork()
+        return agent
+
+    def _handler(self, task: Task[..., Any]) -> Callable[[Any], Any]:
+        handler = super()._handler(task)
+        return _connections.wrap_async(handler) if isinstance(task, AsyncTask) else _connections.wrap(handler)
+
+
+app: App = DjangoApp(**_settings.app_arguments())

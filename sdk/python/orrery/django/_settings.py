@@ -1,0 +1,27 @@
+"""Reads the ORRERY setting."""
+
+from __future__ import annotations
+
+import inspect
+from typing import Any
+
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+
+from .._tasks.app import App
+
+
+def app_arguments() -> dict[str, Any]:
+    """Returns the keyword arguments for App. The setting has the same keys in uppercase."""
+    configured = getattr(settings, "ORRERY", {})
+    if not isinstance(configured, dict):
+        raise ImproperlyConfigured('the ORRERY setting must be a dictionary, such as {"ADDRESSES": "https://..."}')
+    arguments = [name.upper() for name in inspect.signature(App).parameters]
+    known = [*arguments, "OUTBOX_TABLE"]
+    if unknown := configured.keys() - known:
+        raise ImproperlyConfigured(f"unknown key {min(unknown)!r} in the ORRERY setting; use {', '.join(known)}")
+    return {key.lower(): value for key, value in configured.items() if key in arguments}
+
+
+def outbox_table() -> str:
+    return str(getattr(settings, "ORRERY", {}).get("OUTBOX_TABLE", "orrery_outbox"))

@@ -1,0 +1,24 @@
+"""Implements "manage.py orrery_worker"."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any
+
+from django.core.management.base import BaseCommand
+
+from orrery._tasks import command
+from orrery.django import app
+
+
+class Command(BaseCommand):
+    help = "Runs the Orrery tasks in the tasks.py modules of the installed apps."
+
+    # The checks import views and tasks. An error in those modules would end the reloader.
+    requires_system_checks: list[str] = []
+
+    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
+        command.add_flags(parser)
+
+    def handle(self, *args: str, **options: Any) -> None:
+        command.run(lambda: app, options)

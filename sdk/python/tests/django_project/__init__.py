@@ -1,0 +1,1 @@
+"""The Django project for test_django.py."""

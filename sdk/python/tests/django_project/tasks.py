@@ -1,0 +1,39 @@
+import multiprocessing
+
+from asgiref.sync import sync_to_async
+from django.db import connections, transaction
+
+from orrery.django import app
+
+
+def count_uses(alias: str) -> int:
+    """Returns how often this function has been called on the current database session."""
+    with connections[alias].cursor() as cursor:
+        cursor.execute("CREATE TEMPORARY TABLE IF NOT EXISTS uses (n integer)")
+        cursor.execute("INSERT INTO uses VALUES (1)")
+        cursor.execute("SELECT count(*) FROM uses")
+        return int(cursor.fetchone()[0])
+
+
+count_uses("persistent")  # opens a connection before the worker forks
+
+
+@app.task(max_attempts=1)
+def use(alias: str) -> int:
+    return count_uses(alias)
+
+
+@app.task(max_attempts=1)
+async def use_async(alias: str) -> int:
+    return await sync_to_async(count_uses)(alias)
+
+
+@app.task(max_attempts=1)
+def use_in_child(alias: str) -> int:
+    with multiprocessing.get_context("fork").Pool(1) as pool:
+        return pool.apply(count_uses, [alias])
+
+
+@app.task(max_attempts=1)
+def leave_transaction_open(alias: str) -> None:
+    transaction.atomic(alias).__enter__()

@@ -1,0 +1,88 @@
+"""Tests orrery.django. It uses PostgreSQL if ORRERY_TEST_POSTGRES is set, and otherwise SQLite."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import django
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connection, connections, transaction
+from django.test import override_settings
+
+import orrery
+from nodes import TIMEOUT, binary
+from orrery import Submission
+from orrery.testing import JobRecorder
+
+
+@pytest.fixture(scope="module", autouse=True)
+def orrery_app_path(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    """Configures Django. orrery.django reads the settings, so the tests import it afterward."""
+    binary()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("DJANGO_SETTINGS_MODULE", "django_project.settings")
+        patch.setenv("TEST_SQLITE_FILE", str(tmp_path_factory.mktemp("django") / "db"))
+        django.setup()
+        yield "orrery.django:app"
+        connections.close_all()
+
+
+def test_only_committed_jobs_are_enqueued(orrery_jobs: JobRecorder) -> None:
+    from orrery.django import enqueue_on_commit
+
+    with transaction.atomic():
+        enqueue_on_commit(Submission("rollback"))
+        transaction.set_rollback(True)
+    with transaction.atomic():
+        payload = [1]
+        enqueue_on_commit(Submission("commit", payload))
+        payload.append(2)
+        with transaction.atomic():
+            enqueue_on_commit(Submission("savepoint"))
+            transaction.set_rollback(True)
+        assert orrery_jobs.enqueued == []
+    assert orrery_jobs.enqueued == [Submission("commit", [1])]
+
+
+def test_using_selects_the_transaction(orrery_jobs: JobRecorder) -> None:
+    from orrery.django import enqueue_on_commit
+
+    with transaction.atomic("persistent"):
+        enqueue_on_commit(Submission("deferred"), using="persistent")
+        enqueue_on_commit(Submission("immediate"))
+    assert [job.type for job in orrery_jobs.enqueued] == ["immediate", "deferred"]
+
+
+def test_outbox_rows_commit_with_the_transaction() -> None:
+    from orrery.django import enqueue_in_outbox
+
+    if connection.vendor != "postgresql":
+        pytest.skip("set ORRERY_TEST_POSTGRES to a PostgreSQL URL")
+    with connections["persistent"].cursor() as cursor:
+        cursor.execute("CREATE TEMPORARY TABLE django_outbox (job json)")
+        for name in ("commit", "rollback"):
+            with transaction.atomic("persistent"):
+                enqueue_in_outbox(Submission(name), using="persistent")
+                transaction.set_rollback(name == "rollback", "persistent")
+        cursor.execute("SELECT job->>'type' FROM django_outbox")
+        assert cursor.fetchall() == [("commit",)]
+
+
+def test_unknown_setting_is_rejected() -> None:
+    from orrery.django import _settings
+
+    with override_settings(ORRERY={"URL": ""}), pytest.raises(ImproperlyConfigured, match="'URL'.*ADDRESSES"):
+        _settings.app_arguments()
+
+
+@pytest.mark.usefixtures("orrery_worker")
+def test_worker_manages_connections(orrery_app: orrery.App) -> None:
+    def run(task: str, alias: str = "persistent") -> object:
+        return orrery_app.tasks[f"django_project.tasks.{task}"].enqueue(alias).wait(TIMEOUT)
+
+    assert [run("use", "default"), run("use", "default")] == [1, 1]
+    assert [run("use"), run("use_in_child"), run("use")] == [1, 1, 2]
+    run("leave_transaction_open")
+    assert run("use") == 1
+    assert [run("use_async"), run("use_async")] == [1, 1]
