@@ -16,6 +16,7 @@
 #   race        the concurrent packages under the race detector (needs a C compiler)
 #   node        the Node.js SDK
 #   python      the Python SDK
+#   wheel       the Python SDK's wheel, in the Django and FastAPI examples
 #   dashboard   the dashboard in Chromium
 #   docs        the examples in the documentation, against real nodes
 #   examples    the fleet examples, with real agents
@@ -155,6 +156,7 @@ step_race_build() { CGO_ENABLED=1 go build "${race_flags[@]}" ./...; }
 
 step_node() { use_binary && scripts/sdk-node.sh; }
 step_python() { use_binary && scripts/sdk-python.sh; }
+step_wheel() { use_binary && timeout --foreground -k 10 900 scripts/python-wheel.sh; }
 step_dashboard() { use_binary && scripts/dashboard.sh; }
 step_docs() { use_binary && scripts/docs.sh; }
 step_examples() { use_binary && timeout --foreground -k 10 900 scripts/examples.sh; }
@@ -224,7 +226,7 @@ run_all() {
 	nice -n 19 scripts/check.sh race-build lint spelling >"$tmp/background" 2>&1 &
 	background=$!
 	set +m
-	for name in release demo examples cluster node python docs dashboard chaos; do run_step "$name"; done
+	for name in release demo examples cluster node python wheel docs dashboard chaos; do run_step "$name"; done
 	wait "$background" || status=$?
 	background=
 	cat "$tmp/background"
