@@ -210,6 +210,7 @@ func (s *sandbox) installPythonSDK(ctx context.Context, repo string) error {
 	return errors.Join(
 		s.copyFiles(filepath.Join(repo, "sdk/python/orrery"), "python/orrery"),
 		launcher("python", ""), launcher("python3", ""),
+		launcher("orrery-worker", "-m orrery"), launcher("pytest", "-m pytest -p orrery.pytest_plugin"),
 	)
 }
 
