@@ -36,7 +36,7 @@ def test_step_cancelled_by_a_recorded_failure_never_runs_again(scenario: Scenari
 
 def test_reports_are_merged_with_the_applied_state(scenario: Scenario) -> None:
     def reported() -> Any:
-        return scenario.cluster.request("GET", f"/v1/agents/{scenario.id}/twin").get("reported")
+        return scenario.cluster.request("GET", f"/v1/agents/{scenario.id}/twin")["reported"]["state"]
 
     assert scenario.run("report", {"disk": 1})["state"] == "completed"
     for desired in {"fan": 3}, {"pump": 1}:
