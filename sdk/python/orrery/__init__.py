@@ -1,5 +1,6 @@
 """Python SDK for Orrery. Define tasks with App, or use Client, AsyncClient and Agent directly."""
 
+from . import outbox, records
 from ._submission_gen import (
     CollectPolicy,
     Concurrency,
@@ -90,4 +91,6 @@ __all__ = [
     "Unavailable",
     "UniquePolicy",
     "current_job",
+    "outbox",
+    "records",
 ]
