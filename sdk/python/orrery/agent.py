@@ -142,6 +142,7 @@ class Agent:
         configured = _addresses.normalize_all(addresses)
         has_token = bool(token or token_file)
         _addresses.check_token(token)
+        _addresses.check_header("the namespace", namespace)
         if has_token and not insecure:
             for address in configured:
                 _addresses.check_secure(address)

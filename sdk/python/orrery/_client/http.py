@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import copy
 import encodings.idna  # noqa: F401 (the first connection would import it, without holding import_lock)
 import functools
+import itertools
 import ssl
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -16,6 +19,7 @@ from .config import Config
 from .request import Request
 
 _CONNECT_TIMEOUT = 5.0  # seconds
+_UPLOAD_BYTES = 1 << 20
 # Idle connections expire before the idle timeouts of nodes and common proxies.
 _LIMITS = httpx.Limits(max_connections=1, keepalive_expiry=50)
 # Without a context, httpx would load the CA certificates for every plain HTTP connection.
@@ -38,6 +42,27 @@ def to_httpx(config: Config, address: str, request: Request) -> httpx.Request:
         raise ValueError(f"invalid request URL: {exc}") from None
     headers = {**config.headers, **request.headers}
     return httpx.Request(request.method, url, headers=headers, content=request.content, extensions={"timeout": timeout})
+
+
+def is_upload(request: Request) -> bool:
+    """Reports whether a request has a large body, and a response that is not streamed."""
+    small = request.content is None or (isinstance(request.content, bytes) and len(request.content) < _UPLOAD_BYTES)
+    return request.retryable and not small
+
+
+def send_upload(config: Config, address: str, request: Request, abandoned: threading.Event) -> httpx.Response:
+    """Sends a request on a blocking socket and reads the response. Setting `abandoned` stops a streamed body.
+
+    A node rejects an oversized body without reading it and closes the connection. A blocking
+    socket can still read the rejection after the write fails, but asyncio discards it.
+    """
+    if not isinstance(request.content, bytes):
+        request = copy.copy(request)
+        request.content = itertools.takewhile(lambda _: not abandoned.is_set(), request.content)
+    with httpx.HTTPTransport(**connection_options(config, address)) as connection:
+        response = connection.handle_request(to_httpx(config, address, request))
+        response.read()
+        return response
 
 
 @contextmanager

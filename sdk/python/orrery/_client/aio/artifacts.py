@@ -6,7 +6,7 @@ import hashlib
 import io
 import os
 import tempfile
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, Iterator
 from contextlib import aclosing
 from pathlib import Path
 from typing import IO
@@ -139,11 +139,11 @@ class _Upload:
         self.digest = f"sha256:{checksum.hexdigest()}"
         self.size = file.tell() - self._start
 
-    async def __aiter__(self) -> AsyncIterator[bytes]:
+    def __iter__(self) -> Iterator[bytes]:
         self._file.seek(self._start)
         remaining = self.size
         while remaining:
-            if not (chunk := await runtime.run_blocking(self._file.read, min(remaining, _CHUNK_BYTES))):
+            if not (chunk := self._file.read(min(remaining, _CHUNK_BYTES))):
                 raise Invalid("the file was truncated during the upload", code="checksum_mismatch")
             remaining -= len(chunk)
             yield chunk

@@ -40,6 +40,7 @@ class BaseClient:
         ca_file: str | None = None,
         ssl_context: ssl.SSLContext | None = None,
         insecure: bool | None = None,
+        linearizable: bool = False,
     ) -> None:
         """Creates a client. It connects on the first request.
 
@@ -56,6 +57,8 @@ class BaseClient:
             ca_file: A PEM file with CA certificates to trust instead of the system's (ORRERY_CA_FILE).
             ssl_context: A custom TLS context. It cannot be combined with ca_file.
             insecure: Allows sending the token over plain HTTP to other machines (ORRERY_INSECURE).
+            linearizable: Makes reads include every acknowledged write, which requires a leader. By
+                default, reads may lag slightly. It does not apply to streams or to request().
 
         Raises:
             ValueError: An argument is invalid, or the token would be sent unencrypted.
@@ -71,6 +74,7 @@ class BaseClient:
             ssl_context=ssl_context,
             insecure=insecure,
         )
+        self._linearizable = linearizable
         current = CurrentNode()
         self._transports = runtime.Local(lambda: Transport(config, current))
 
@@ -98,10 +102,13 @@ class BaseClient:
         Returns:
             The decoded JSON response, or None if the response is empty.
         """
-        return await self._send(method, path, to_json_value(body), query=query)
+        transport = await self._transports.get()
+        return await transport.send(Request(method, path, to_json_value(body), query=query))
 
     async def _send(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
         """Sends a Request with these arguments and returns the decoded response."""
+        if self._linearizable and method == "GET":
+            options["query"] = {**options.get("query", {}), "consistency": "linearizable"}
         transport = await self._transports.get()
         return await transport.send(Request(method, path, body, **options))
 

@@ -44,7 +44,7 @@ class QueueMethods(BaseClient):
         return Queue(await self._send("PUT", api_path("queues", name, "retention"), body))
 
     async def delete_queue(self, name: str) -> None:
-        """Deletes an empty queue. Raises Conflict if it has jobs."""
+        """Deletes an empty queue. Raises Conflict if it has unfinished jobs."""
         await self._send("DELETE", api_path("queues", name))
 
     async def dead_letters(

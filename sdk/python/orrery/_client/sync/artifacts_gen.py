@@ -145,7 +145,7 @@ class _Upload:
         self._file.seek(self._start)
         remaining = self.size
         while remaining:
-            if not (chunk := runtime.run_blocking(self._file.read, min(remaining, _CHUNK_BYTES))):
+            if not (chunk := self._file.read(min(remaining, _CHUNK_BYTES))):
                 raise Invalid("the file was truncated during the upload", code="checksum_mismatch")
             remaining -= len(chunk)
             yield chunk

@@ -42,6 +42,7 @@ class BaseClient:
         ca_file: str | None = None,
         ssl_context: ssl.SSLContext | None = None,
         insecure: bool | None = None,
+        linearizable: bool = False,
     ) -> None:
         """Creates a client. It connects on the first request.
 
@@ -58,6 +59,8 @@ class BaseClient:
             ca_file: A PEM file with CA certificates to trust instead of the system's (ORRERY_CA_FILE).
             ssl_context: A custom TLS context. It cannot be combined with ca_file.
             insecure: Allows sending the token over plain HTTP to other machines (ORRERY_INSECURE).
+            linearizable: Makes reads include every acknowledged write, which requires a leader. By
+                default, reads may lag slightly. It does not apply to streams or to request().
 
         Raises:
             ValueError: An argument is invalid, or the token would be sent unencrypted.
@@ -73,6 +76,7 @@ class BaseClient:
             ssl_context=ssl_context,
             insecure=insecure,
         )
+        self._linearizable = linearizable
         current = CurrentNode()
         self._transports = runtime.Local(lambda: Transport(config, current))
 
@@ -100,10 +104,13 @@ class BaseClient:
         Returns:
             The decoded JSON response, or None if the response is empty.
         """
-        return self._send(method, path, to_json_value(body), query=query)
+        transport = self._transports.get()
+        return transport.send(Request(method, path, to_json_value(body), query=query))
 
     def _send(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
         """Sends a Request with these arguments and returns the decoded response."""
+        if self._linearizable and method == "GET":
+            options["query"] = {**options.get("query", {}), "consistency": "linearizable"}
         transport = self._transports.get()
         return transport.send(Request(method, path, body, **options))
 

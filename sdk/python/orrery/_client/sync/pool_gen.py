@@ -11,6 +11,7 @@ reaches only the configured addresses.
 
 from __future__ import annotations
 
+import threading
 from collections import deque
 from collections.abc import Iterator
 
@@ -18,8 +19,9 @@ import httpx
 
 from ...errors import Internal, OutcomeUnknown
 from ..config import Config
-from ..http import connection_options, to_httpx, translate_errors
+from ..http import connection_options, is_upload, send_upload, to_httpx, translate_errors
 from ..request import Request
+from . import runtime
 
 _MAX_IDLE_CONNECTIONS = 128
 _MAX_LINE_BYTES = 8 << 20
@@ -34,6 +36,8 @@ class Pool:
 
     def send(self, request: Request) -> Response:
         """Sends a request once, and returns when the response headers arrive."""
+        if is_upload(request):
+            return self._upload(request)
         message = to_httpx(self._config, self.address, request)
         # The node may be closing an idle connection, so use one only if the request can be resent.
         connection = self._take_idle() if request.retryable else None
@@ -46,6 +50,15 @@ class Pool:
             if isinstance(exc, OutcomeUnknown):
                 self._close_idle()  # they are probably broken too, and the retry must not use one
             raise
+
+    def _upload(self, request: Request) -> Response:
+        abandoned = threading.Event()
+        try:
+            with translate_errors(self.address):
+                response = runtime.run_blocking(send_upload, self._config, self.address, request, abandoned)
+            return Response(self, None, response)
+        finally:
+            abandoned.set()
 
     def release(self, connection: httpx.HTTPTransport) -> None:
         if len(self._idle) >= _MAX_IDLE_CONNECTIONS:
@@ -74,7 +87,7 @@ class Pool:
 class Response:
     """A response whose body has not been read. The caller must close it exactly once."""
 
-    def __init__(self, pool: Pool, connection: httpx.HTTPTransport, response: httpx.Response) -> None:
+    def __init__(self, pool: Pool, connection: httpx.HTTPTransport | None, response: httpx.Response) -> None:
         self.status = response.status_code
         self.headers = response.headers
         self._pool = pool
@@ -118,6 +131,8 @@ class Response:
         return self._lines.popleft().removesuffix(b"\r")
 
     def close(self) -> None:
+        if self._connection is None:
+            return
         if self._finished:
             self._pool.release(self._connection)
         else:

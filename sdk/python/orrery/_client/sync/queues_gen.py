@@ -46,7 +46,7 @@ class QueueMethods(BaseClient):
         return Queue(self._send("PUT", api_path("queues", name, "retention"), body))
 
     def delete_queue(self, name: str) -> None:
-        """Deletes an empty queue. Raises Conflict if it has jobs."""
+        """Deletes an empty queue. Raises Conflict if it has unfinished jobs."""
         self._send("DELETE", api_path("queues", name))
 
     def dead_letters(

@@ -45,9 +45,12 @@ class RunMethods(BaseClient):
         body = json_object({"input": input, "version": version})
         return WorkflowPlan(self._send("POST", api_path("workflows", workflow, "plan"), body))
 
-    def get_run(self, id: int) -> Run:
-        """Returns the current state of a run. Raises NotFound if it does not exist."""
-        return Run(self._send("GET", api_path("runs", id)))
+    def get_run(self, id: int, *, graph: bool = False) -> Run:
+        """Returns the current state of a run. Raises NotFound if it does not exist.
+
+        The attributes `graph` and `waiting` are filled in only if `graph` is true.
+        """
+        return Run(self._send("GET", api_path("runs", id), query={"graph": graph}))
 
     def wait_run(self, id: int, *, timeout: Duration | None = None) -> Run:
         """Waits until a run has finished, successfully or not. See wait() for the timeout."""
