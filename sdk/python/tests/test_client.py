@@ -60,13 +60,14 @@ class ClientTest(NodeTest):
             )
         )
         self.assertEqual((job.state, job.queue, job.payload), ("scheduled", "mail", {"text": "grüße, 世界 <&>"}))
-        d = job.data
+        d = job.to_json()
         self.assertEqual((d["priority"], d["max_attempts"], d["timeout"], d["retention"]), (9, 3, "1.5s", "48h"))
         self.assertEqual((d["retry"]["backoff"], d["retry"]["initial"]), ("fixed", "30s"))
         self.assertEqual((d["tags"], d["metadata"], d["fairness_key"]), (["a", "b"], {"customer": "17"}, "t1"))
         self.assertEqual((d["concurrency"][0]["key"], d["rate"][0]["per"]), ("stripe", "1m"))
-        ready = datetime.fromisoformat(d["run_at"].replace("Z", "+00:00"))
-        self.assertLess(abs(ready - soon), timedelta(milliseconds=2))
+        self.assertEqual((job.timeout, job.retention), (timedelta(seconds=1.5), timedelta(days=2)))
+        assert job.run_at
+        self.assertLess(abs(job.run_at - soon), timedelta(milliseconds=2))
 
     async def test_binary_payload_round_trips(self) -> None:
         raw = bytes(range(256))
@@ -75,7 +76,7 @@ class ClientTest(NodeTest):
 
     async def test_cancel_and_retry(self) -> None:
         job = await self.client.submit("nobody")
-        self.assertEqual((await self.client.cancel(job.id, "not needed")).data["cancel_reason"], "not needed")
+        self.assertEqual((await self.client.cancel(job.id, "not needed")).cancel_reason, "not needed")
         self.assertEqual((await self.client.wait(job.id)).state, "cancelled")
         self.assertEqual((await self.client.retry(job.id)).state, "pending")
         self.assertTrue((await self.client.explain(job.id))["reasons"])
@@ -144,7 +145,7 @@ class ClientTest(NodeTest):
         tenant = orrery.AsyncClient(self.address, namespace="tenant")
         self.addCleanup(tenant.close)
         job = await tenant.submit("nobody")
-        self.assertEqual((await tenant.get(job.id)).data["namespace"], "tenant")
+        self.assertEqual((await tenant.get(job.id)).namespace, "tenant")
         with self.assertRaises(orrery.NotFound):
             await self.client.get(job.id)
 
