@@ -2,6 +2,7 @@
 #
 # Generates the API types of the Python SDK, the Node.js SDK and the dashboard from
 # api/openapi.json. After changing the API, run `make generate`, which updates that document first.
+# Also generates the synchronous Python client from the asynchronous one.
 #
 #   scripts/generate-types.sh           rewrite the *_gen.* files
 #   scripts/generate-types.sh --check   change nothing, and fail if a file is out of date

@@ -24,7 +24,7 @@ async def generate(client: orrery.AsyncClient, prompt: str) -> None:
         if part.data:
             print(f"{part.agent}: " if first else "", part.data, sep="", end="", flush=True)
             first = False
-        elif part.reply and part.reply["outcome"] != "completed":
+        elif part.reply and part.reply.outcome != "completed":
             raise orrery.CallFailed(part.reply, None)
     print()
 
