@@ -136,6 +136,15 @@ async def busy(job: orrery.Job) -> None:
         record("cleaned up")
 
 
+@agent.handler("gather")
+async def gather(job: orrery.Job) -> None:
+    async def sibling() -> None:
+        with locked():
+            await asyncio.sleep(FOREVER)
+
+    await asyncio.gather(sibling(), asyncio.to_thread(decline))
+
+
 def decline() -> None:
     raise ValueError(record("declined"))
 

@@ -42,6 +42,12 @@ def test_failure_is_reported_after_descendants_are_dead(scenario: Scenario) -> N
             assert not scenario.is_running()
 
 
+def test_failure_is_reported_after_other_tasks_have_ended(scenario: Scenario) -> None:
+    scenario.start()
+    assert scenario.run("gather")["error"]["kind"] == "ValueError"
+    assert "cleaned up" in scenario.events()
+
+
 def test_stopped_handler_can_clean_up(scenario: Scenario) -> None:
     scenario.start(stop_grace=30)
     for type in *KINDS, "busy":

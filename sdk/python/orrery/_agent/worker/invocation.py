@@ -104,6 +104,8 @@ class Invocation(Backend):
                 raise
             error = exc
         outcome = self._encode(value, error)
+        if error is not None and self.tasks:  # for example, the other arguments of a failed asyncio.gather
+            self.stop(StopReason.CANCELLED)
         await self._join_branches()
         self._finish(outcome)
 
