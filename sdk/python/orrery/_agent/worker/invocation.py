@@ -122,7 +122,7 @@ class Invocation(Backend):
 
     def _encode(self, value: Any, error: BaseException | None) -> result.Outcome | None:
         self._worker.exit_if_forked(error)
-        if not self._started and self.stop_cause is StopReason.TIMEOUT:
+        if self.handler.is_async and not self._started and self.stop_cause is StopReason.TIMEOUT:
             return None  # another handler was blocking the event loop
         return result.build_outcome(value, error, self.stop_cause, self._stop_detail)
 
