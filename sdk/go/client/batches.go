@@ -61,11 +61,11 @@ func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []api.Submissio
 	if len(jobs) == 0 {
 		return &api.BatchResult{}, nil
 	}
-	body, err := encodeSubmissions(jobs)
+	encoded, err := encodeSubmissions(jobs)
 	if err != nil {
 		return nil, err
 	}
-	r := request{method: http.MethodPost, path: batchPath(id) + "/jobs", query: url.Values{}, body: body, idempotent: true}
+	r := request{method: http.MethodPost, path: batchPath(id) + "/jobs", query: url.Values{}, body: jsonArray(encoded), idempotent: true}
 	opts.From.addToQuery(r.query)
 	if opts.Atomic {
 		r.query.Set("atomic", "true")

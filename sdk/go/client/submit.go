@@ -107,14 +107,21 @@ func decodeBatchResultRows(r *api.BatchResult, data []byte) error {
 // An error means that the request as a whole failed. If only some jobs are rejected, the error is
 // nil. The item for each rejected job then has its Problem field set.
 func (c *Client) SubmitBatch(ctx context.Context, jobs []api.Submission, opts BatchOptions) (*api.BatchResult, error) {
-	if len(jobs) == 0 {
-		return &api.BatchResult{}, nil
-	}
-	body, err := encodeSubmissions(jobs)
+	encoded, err := encodeSubmissions(jobs)
 	if err != nil {
 		return nil, err
 	}
-	r := request{method: http.MethodPost, path: "/v1/jobs/batch", body: body, idempotent: true}
+	return c.SubmitBatchJSON(ctx, encoded, opts)
+}
+
+// SubmitBatchJSON is like [Client.SubmitBatch] for jobs that are already encoded. Each element must
+// be one JSON object in the format of POST /v1/jobs. The elements are sent unchanged, so malformed
+// JSON in one of them fails the whole request.
+func (c *Client) SubmitBatchJSON(ctx context.Context, jobs [][]byte, opts BatchOptions) (*api.BatchResult, error) {
+	if len(jobs) == 0 {
+		return &api.BatchResult{}, nil
+	}
+	r := request{method: http.MethodPost, path: "/v1/jobs/batch", body: jsonArray(jobs), idempotent: true}
 	if opts.Atomic {
 		r.query = url.Values{"atomic": {"true"}}
 	}
@@ -152,18 +159,25 @@ func encodeSubmission(s *api.Submission) (encodedBody, error) {
 	return body, nil
 }
 
-// encodeSubmissions encodes jobs as a JSON array.
-func encodeSubmissions(jobs []api.Submission) (encodedBody, error) {
-	body := encodedBody("[")
+func encodeSubmissions(jobs []api.Submission) ([][]byte, error) {
+	encoded := make([][]byte, len(jobs))
 	for i := range jobs {
-		one, err := encodeSubmission(&jobs[i])
-		if err != nil {
+		var err error
+		if encoded[i], err = encodeSubmission(&jobs[i]); err != nil {
 			return nil, err
 		}
+	}
+	return encoded, nil
+}
+
+// jsonArray joins encoded JSON values into an array.
+func jsonArray(values [][]byte) encodedBody {
+	body := encodedBody("[")
+	for i, value := range values {
 		if i > 0 {
 			body = append(body, ',')
 		}
-		body = append(body, one...)
+		body = append(body, value...)
 	}
-	return append(body, ']'), nil
+	return append(body, ']')
 }
