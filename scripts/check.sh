@@ -17,6 +17,7 @@
 #   node        the Node.js SDK
 #   python      the Python SDK
 #   wheel       the Python SDK's wheel, in the Django and FastAPI examples
+#   relay       orrery-relay, without the tests that need a database or broker
 #   dashboard   the dashboard in Chromium
 #   docs        the examples in the documentation, against real nodes
 #   examples    the fleet examples, with real agents
@@ -29,6 +30,7 @@
 #   long-race   the full-size fault tests under the race detector
 #   fuzz        every fuzz test, for ORRERY_FUZZ_TIME each (default 5s)
 #   long-chaos  a longer chaos run (scripts/chaos.sh --soak runs for as long as you like)
+#   long-relay  orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
 #   bench-tools the benchmark programs build and work
 
 set -euo pipefail
@@ -144,7 +146,7 @@ step_race() {
 	local all bubbles status=0
 	local flags=("${race_flags[@]}" -vet=off -short -parallel 3 -timeout 20m)
 	all=$(go list ./... | grep -vE "$single_threaded")
-	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!scripts/peers' | xargs -n1 dirname |
+	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!scripts/peers' ':!sdk/relay' | xargs -n1 dirname |
 		sort -ru | sed 's|^|./|' | xargs go list) # reverse order starts the slowest package (server) first
 	grep -vxF "$bubbles" <<<"$all" | CGO_ENABLED=1 xargs go test "${flags[@]}" || status=1
 	CGO_ENABLED=1 xargs go test "${flags[@]}" -cpu 1 <<<"$bubbles" || status=1
@@ -202,10 +204,18 @@ step_fuzz() {
 			fuzz_one "$pkg" "$name"
 			count=$((count + 1))
 		done < <(cd "$pkg" && "$tmp/fuzz.test" -test.list '^Fuzz' | grep '^Fuzz')
-	done < <(git grep -l --untracked '^func Fuzz' -- '*_test.go' ':!scripts/peers' | xargs -r -n1 dirname | sort -u | sed 's|^|./|')
+	done < <(git grep -l --untracked '^func Fuzz' -- '*_test.go' ':!scripts/peers' ':!sdk/relay' | xargs -r -n1 dirname | sort -u | sed 's|^|./|')
 	((count > 0)) || fail "found no fuzz tests"
 	echo "$count fuzz tests"
 }
+
+step_relay() {
+	use_binary
+	go -C sdk/relay mod tidy -diff || fail "to fix: cd sdk/relay && go mod tidy"
+	go -C sdk/relay vet
+	go -C sdk/relay test
+}
+step_long_relay() { use_binary && scripts/relay.sh; }
 
 step_bench_tools() {
 	go vet -modfile=tools.mod scripts/perf/*.go
@@ -226,7 +236,7 @@ run_all() {
 	nice -n 19 scripts/check.sh race-build lint spelling >"$tmp/background" 2>&1 &
 	background=$!
 	set +m
-	for name in release demo examples cluster node python wheel docs dashboard chaos; do run_step "$name"; done
+	for name in release demo examples cluster node python wheel relay docs dashboard chaos; do run_step "$name"; done
 	wait "$background" || status=$?
 	background=
 	cat "$tmp/background"

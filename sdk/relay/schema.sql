@@ -8,7 +8,7 @@ CREATE TABLE IF NOT EXISTS orrery_outbox (
     -- or after the sequence restarts.
     message_id uuid NOT NULL DEFAULT gen_random_uuid(),
     created_at timestamptz NOT NULL DEFAULT now(),
-    -- The relay postpones a row if, for example, the job's queue is full.
+    -- A relay claims a row by moving this time into the future.
     next_try   timestamptz NOT NULL DEFAULT now(),
     -- Why the job is invalid. The relay skips the row until you set this column to NULL.
     error      text

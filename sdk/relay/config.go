@@ -1,0 +1,183 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/sdk/go/outbox"
+	"github.com/spf13/pflag"
+)
+
+// config holds the flags, whose help text describes the fields.
+type config struct {
+	newConnector func(*config) (connector, error)
+	endpoint     endpoint
+	name         string // the table, stream, queue or topic
+	rejected     string
+	group        string
+	field        string
+	batchSize    int
+	claimTimeout time.Duration
+	format       format
+	cluster      client.Config
+	tokenFile    string
+	healthAddr   string
+}
+
+// parseConfig reads the flags and the environment. Its errors do not quote positional arguments,
+// because a misplaced URL may contain a password.
+func parseConfig(command string, args []string) (*config, error) {
+	c := &config{}
+	flags := pflag.NewFlagSet(command, pflag.ContinueOnError)
+	flags.SortFlags = false
+	flags.Usage = func() {
+		fmt.Printf("Usage: orrery-relay %s [flags]\n\n%s", command, flags.FlagUsagesWrapped(110))
+	}
+	nameFlag := c.addSourceFlags(flags, command)
+	if nameFlag == "" {
+		return nil, errors.New("the first argument must be postgres, redis, rabbitmq, kafka or schema; see --help")
+	}
+	if command != "schema" {
+		c.addRelayFlags(flags)
+	}
+	variables := map[*pflag.Flag]string{}
+	nameVariables(flags, "ORRERY_RELAY_", variables)
+	if command != "schema" {
+		c.addClusterFlags(flags)
+		nameVariables(flags, "ORRERY_", variables)
+	}
+	if err := flags.Parse(args); err != nil {
+		return nil, err
+	}
+	for f, variable := range variables {
+		if value := os.Getenv(variable); value != "" && !f.Changed {
+			if err := f.Value.Set(value); err != nil {
+				return nil, fmt.Errorf("invalid %s: %w", variable, err)
+			}
+		}
+	}
+	if flags.NArg() > 0 {
+		return nil, errors.New("unexpected argument after the command; use flags such as --url (see --help)")
+	}
+	if command == "schema" {
+		return c, nil
+	}
+	if c.rejected == "" {
+		c.rejected = c.name + ".rejected"
+	}
+	return c, c.validate(flags, nameFlag)
+}
+
+// nameVariables assigns an environment variable to each flag that has none yet.
+func nameVariables(flags *pflag.FlagSet, prefix string, variables map[*pflag.Flag]string) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if variables[f] == "" {
+			variables[f] = prefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
+			f.Usage += " [$" + variables[f] + "]"
+		}
+	})
+}
+
+// addSourceFlags returns the flag that sets c.name, or "" if the command is unknown.
+func (c *config) addSourceFlags(f *pflag.FlagSet, command string) (nameFlag string) {
+	switch command {
+	case "postgres":
+		c.newConnector = postgresConnector
+		f.StringVar(&c.endpoint.url, "url", "", "postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full; the PG* variables also apply")
+		c.addClaimFlag(f)
+		fallthrough
+	case "schema":
+		f.StringVar(&c.name, "table", outbox.DefaultTable, "the outbox table, optionally with a schema")
+		return "table"
+	case "redis":
+		c.newConnector, nameFlag = redisConnector, "stream"
+		c.addBrokerFlags(f, nameFlag, "redis://USER:PASSWORD@HOST:6379/DB, or rediss:// for TLS")
+		c.addGroupFlags(f)
+		f.StringVar(&c.field, "field", "job", "the entry field that holds the message, or * for a JSON object of all fields")
+	case "rabbitmq":
+		c.newConnector, nameFlag = rabbitConnector, "queue"
+		c.addBrokerFlags(f, nameFlag, "amqp://USER:PASSWORD@HOST:5672/VHOST, or amqps:// for TLS")
+		f.BoolVar(&c.format.allowMissingID, "allow-missing-id", false, "accept messages without a message_id, although a redelivery then creates a second job")
+		f.StringVar(&c.format.keyScope, "key-scope", "", "a permanent name for this broker, if another broker has the same queue and message IDs")
+	case "kafka":
+		c.newConnector, nameFlag = kafkaConnector, "topic"
+		c.addBrokerFlags(f, nameFlag, "kafka://USER:PASSWORD@HOST:9092?sasl=scram-sha-512&broker=HOST2:9092, or kafkas:// for TLS")
+		c.addGroupFlags(f)
+	}
+	return nameFlag
+}
+
+func (c *config) addBrokerFlags(f *pflag.FlagSet, noun, urlUsage string) {
+	f.StringVar(&c.endpoint.url, "url", "", urlUsage)
+	f.StringVar(&c.name, noun, "", "the "+noun+" to read")
+	f.StringVar(&c.rejected, "rejected", "", "the "+noun+" for invalid messages (default "+strings.ToUpper(noun)+".rejected)")
+	f.StringVar(&c.endpoint.caFile, "source-ca-file", "", "PEM file with the CAs that verify the broker (default: the system's)")
+	f.StringVar(&c.endpoint.certFile, "source-cert-file", "", "PEM file with a client certificate for the broker")
+	f.StringVar(&c.endpoint.keyFile, "source-key-file", "", "PEM file with the client certificate's key")
+}
+
+func (c *config) addGroupFlags(f *pflag.FlagSet) {
+	f.StringVar(&c.group, "group", "orrery-relay", "the consumer group that the relays share")
+	c.addClaimFlag(f)
+}
+
+func (c *config) addClaimFlag(f *pflag.FlagSet) {
+	f.DurationVar(&c.claimTimeout, "claim-timeout", 30*time.Second, "how long until a crashed relay's messages are delivered again")
+}
+
+func (c *config) addRelayFlags(f *pflag.FlagSet) {
+	f.StringVar(&c.format.jobType, "type", "", "treat each message as the JSON payload of a job of this type")
+	f.BoolVar(&c.format.binary, "binary", false, "with --type, treat each message as a binary payload")
+	f.IntVar(&c.batchSize, "batch-size", 200, "the maximum number of messages to fetch at a time")
+	f.StringVar(&c.healthAddr, "health", "", "serve GET /healthz at this `address`, such as 127.0.0.1:7790")
+}
+
+func (c *config) addClusterFlags(f *pflag.FlagSet) {
+	f.StringSliceVar(&c.cluster.Addrs, "addr", []string{client.DefaultAddr}, "the Orrery nodes, separated by commas")
+	f.StringVar(&c.cluster.Namespace, "namespace", "default", "the namespace of the jobs")
+	f.StringVar(&c.cluster.Token, "token", "", "the Orrery token")
+	f.StringVar(&c.tokenFile, "token-file", "", "a file that contains the Orrery token")
+	f.StringVar(&c.cluster.CAFile, "ca-file", "", "PEM file with the CAs that verify the nodes")
+	f.StringSliceVar(&c.cluster.Pins, "pin", nil, "the accepted public keys of the nodes, as sha256/...")
+	f.BoolVar(&c.cluster.Insecure, "insecure", false, "allow sending the token to another machine over plain HTTP")
+}
+
+func (c *config) validate(flags *pflag.FlagSet, nameFlag string) error {
+	switch jobType := c.format.jobType; {
+	case c.endpoint.url == "":
+		return errors.New("the source's address is missing; set --url or ORRERY_RELAY_URL")
+	case c.name == "":
+		return fmt.Errorf("--%s is required", nameFlag)
+	case c.rejected == c.name:
+		return fmt.Errorf("--rejected must differ from --%s", nameFlag)
+	case c.batchSize < 1 || c.batchSize > job.MaxBatchJobs:
+		return fmt.Errorf("--batch-size is %d; it must be from 1 to %d", c.batchSize, job.MaxBatchJobs)
+	case flags.Lookup("claim-timeout") != nil && c.claimTimeout < time.Second:
+		return fmt.Errorf("--claim-timeout is %s; it must be at least 1s", c.claimTimeout)
+	case c.format.binary && jobType == "":
+		return errors.New("--binary requires --type")
+	case jobType != "" && job.ValidateName(jobType) != "":
+		return fmt.Errorf("invalid --type %q: the name %s", jobType, job.ValidateName(jobType))
+	case c.cluster.Token != "" && c.tokenFile != "":
+		return errors.New("both a token and a token file are set; remove one of them")
+	}
+	return nil
+}
+
+func (c *config) newClient() (*client.Client, error) {
+	cluster := c.cluster
+	cluster.UserAgent, cluster.Timeout = "orrery-relay", requestTimeout
+	if c.tokenFile != "" {
+		token, err := os.ReadFile(c.tokenFile)
+		if err != nil {
+			return nil, fmt.Errorf("read the token: %w", err)
+		}
+		cluster.Token = strings.TrimSpace(string(token))
+	}
+	return client.New(cluster)
+}

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+)
+
+func kafkaConnector(cfg *config) (connector, error) {
+	u, secure, err := cfg.endpoint.parse("kafka")
+	if err != nil {
+		return nil, err
+	}
+	options, err := kafkaURLOptions(u)
+	if err != nil {
+		return nil, err
+	}
+	options = append(options,
+		kgo.DialTLSConfig(secure), kgo.ClientID("orrery-relay"),
+		kgo.ConsumeTopics(cfg.name), kgo.ConsumerGroup(cfg.group), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(fetchWait),
+		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
+		kgo.SessionTimeout(cfg.claimTimeout), kgo.HeartbeatInterval(cfg.claimTimeout/10),
+	)
+	if err := kgo.ValidateOpts(options...); err != nil {
+		return nil, fmt.Errorf("configure the Kafka client: %w", err)
+	}
+	return func(ctx context.Context) (_ source, err error) {
+		s := &kafkaSource{cfg: cfg}
+		callbacks := []kgo.Opt{kgo.OnPartitionsRevoked(s.onRevoked), kgo.OnPartitionsLost(s.onRevoked)}
+		if s.client, err = kgo.NewClient(slices.Concat(options, callbacks)...); err != nil {
+			return nil, err
+		}
+		if err := s.checkTopics(ctx); err != nil {
+			s.Close()
+			return nil, err
+		}
+		return s, nil
+	}, nil
+}
+
+func kafkaURLOptions(u *url.URL) ([]kgo.Opt, error) {
+	query := u.Query()
+	for name := range query {
+		if name != "broker" && name != "sasl" {
+			return nil, fmt.Errorf("--url has the unknown parameter %q; use broker or sasl", name)
+		}
+	}
+	options := []kgo.Opt{kgo.SeedBrokers(append(query["broker"], u.Host)...)}
+	if u.User == nil && !query.Has("sasl") {
+		return options, nil
+	}
+	user := u.User.Username()
+	password, _ := u.User.Password()
+	switch query.Get("sasl") {
+	case "plain":
+		return append(options, kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism())), nil
+	case "scram-sha-256":
+		return append(options, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha256Mechanism())), nil
+	case "scram-sha-512":
+		return append(options, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism())), nil
+	}
+	return nil, errors.New("a --url with credentials needs ?sasl=plain, ?sasl=scram-sha-256 or ?sasl=scram-sha-512")
+}
+
+// checkTopics checks that the topic exists, and creates the topic for rejected records if necessary.
+func (s *kafkaSource) checkTopics(ctx context.Context) error {
+	admin := kadm.NewClient(s.client)
+	topics, err := admin.ListTopics(ctx, s.cfg.name, s.cfg.rejected)
+	if err != nil {
+		return err
+	}
+	if err := topics[s.cfg.name].Err; err != nil {
+		return fmt.Errorf("topic %s: %w", s.cfg.name, err)
+	}
+	if topics.Has(s.cfg.rejected) {
+		return nil
+	}
+	const defaultReplication = -1
+	keepForever := map[string]*string{"retention.ms": new("-1"), "cleanup.policy": new("delete")}
+	_, err = admin.CreateTopic(ctx, 1, defaultReplication, keepForever, s.cfg.rejected)
+	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		return fmt.Errorf("create the topic %s for invalid messages: %w", s.cfg.rejected, err)
+	}
+	return nil
+}

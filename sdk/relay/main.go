@@ -1,0 +1,76 @@
+// Orrery-relay submits a job for each message in a PostgreSQL outbox table, a Redis stream, a
+// RabbitMQ queue or a Kafka topic. See docs/guides/relay.md.
+//
+// The loop is in relay.go, message.go derives jobs and their idempotency keys, and submit.go decides
+// which errors make a message invalid. Each source has its own file.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/pflag"
+)
+
+const usage = `orrery-relay submits an Orrery job for each message in a database or broker.
+It acknowledges a message only after the cluster has stored the job.
+
+Usage:
+  orrery-relay postgres --url postgres://HOST/DATABASE [--table NAME]
+  orrery-relay redis    --url redis://HOST --stream NAME
+  orrery-relay rabbitmq --url amqp://HOST --queue NAME
+  orrery-relay kafka    --url kafka://HOST:9092 --topic NAME
+  orrery-relay schema   [--table NAME]     print the SQL that creates the outbox table
+
+A message is the JSON body of POST /v1/jobs, such as {"type":"echo","payload":1}.
+With --type, a message is the job's payload. You can run several relays at once.
+
+Run "orrery-relay COMMAND --help" to list the flags.
+`
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop) // a second signal ends the process immediately
+	if err := run(ctx, os.Args[1:]); err != nil && !errors.Is(err, pflag.ErrHelp) {
+		fmt.Fprintln(os.Stderr, "orrery-relay:", err)
+		os.Exit(2)
+	}
+}
+
+func run(ctx context.Context, args []string) error {
+	if len(args) == 0 || args[0] == "help" || args[0] == "--help" || args[0] == "-h" {
+		fmt.Print(usage)
+		return nil
+	}
+	cfg, err := parseConfig(args[0], args[1:])
+	if err != nil {
+		return err
+	}
+	if args[0] == "schema" {
+		sql, err := outboxSchema(cfg.name)
+		fmt.Print(sql)
+		return err
+	}
+	r := &relay{format: cfg.format}
+	if r.connect, err = cfg.newConnector(cfg); err != nil {
+		return err
+	}
+	if r.client, err = cfg.newClient(); err != nil {
+		return err
+	}
+	if cfg.healthAddr != "" {
+		stop, err := r.status.serve(cfg.healthAddr)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
+	slog.Info("relay started", "source", args[0], "name", cfg.name, "nodes", r.client.Addrs())
+	r.Run(ctx)
+	return nil
+}

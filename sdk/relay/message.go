@@ -1,0 +1,131 @@
+package main
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+const (
+	// maxMessageBytes fits the largest payload in base64, along with the job's options.
+	maxMessageBytes = 2 * job.MaxPayloadBytes
+	maxReasonBytes  = 2000
+	// reasonField is the field or header that explains why a message was set aside.
+	reasonField = "orrery-error"
+	// originField is the field or header that holds a rejected message's original position.
+	originField = "orrery-origin"
+)
+
+type outcome int
+
+const (
+	pending  outcome = iota // the job may or may not exist, so the message must be delivered again
+	accepted                // the cluster has committed the job
+	rejected                // the message is invalid
+)
+
+// message is a row, stream entry, delivery or record.
+type message struct {
+	// id identifies the message within origin. It is empty if the producer did not set one.
+	id string
+	// origin identifies the source, independently of its network address.
+	origin string
+	body   []byte
+	// receipt holds the data that the source needs to settle the message.
+	receipt any
+
+	job     []byte // the encoded submission
+	outcome outcome
+	reason  string // why the message was rejected
+}
+
+// reject marks m as invalid. It makes the reason safe to store in a text column or a header.
+func (m *message) reject(reason string) {
+	reason = strings.ReplaceAll(reason[:min(len(reason), maxReasonBytes)], "\x00", "")
+	m.outcome, m.reason = rejected, strings.ToValidUTF8(reason, "?")
+}
+
+func withOutcome(batch []*message, o outcome) []*message {
+	return slices.DeleteFunc(slices.Clone(batch), func(m *message) bool { return m.outcome != o })
+}
+
+// format converts messages to submissions.
+type format struct {
+	jobType        string // if set, a message is a payload
+	binary         bool
+	allowMissingID bool
+	keyScope       string
+}
+
+// encode returns m's submission. It rejects only the messages that have no identity or would fail
+// the whole request. The cluster validates the rest, including fields that are newer than the relay.
+func (f format) encode(m *message) ([]byte, error) {
+	fields, err := f.decode(m.body)
+	if err != nil {
+		return nil, err
+	}
+	has := func(name string) bool { return !slices.Contains([]string{"", "null", `""`}, string(fields[name])) }
+	// The cluster does not accept an idempotency key together with debounce or collect.
+	if !has("idempotency_key") && !has("debounce") && !has("collect") {
+		if m.id == "" && !f.allowMissingID {
+			return nil, errors.New("the message has no message_id, so a redelivery would create a second job; " +
+				"set message_id or idempotency_key, or run the relay with --allow-missing-id")
+		}
+		fields["idempotency_key"] = quote(f.key(m))
+	}
+	return json.Marshal(fields, jsontext.PreserveRawStrings(true))
+}
+
+func (f format) decode(body []byte) (map[string]jsontext.Value, error) {
+	if len(body) > maxMessageBytes {
+		return nil, fmt.Errorf("the message is larger than %d bytes; store large data elsewhere and send a reference", maxMessageBytes)
+	}
+	if f.binary {
+		return map[string]jsontext.Value{"type": quote(f.jobType), "payload_bytes": quote(base64.StdEncoding.EncodeToString(body))}, nil
+	}
+	var value jsontext.Value
+	if err := json.Unmarshal(body, &value); err != nil {
+		return nil, fmt.Errorf("the message is not valid JSON: %w", err)
+	}
+	if job.JSON(value).Depth() > job.MaxJSONDepth+1 {
+		return nil, fmt.Errorf("the message is nested too deeply; a payload can have up to %d levels", job.MaxJSONDepth)
+	}
+	if f.jobType != "" {
+		return map[string]jsontext.Value{"type": quote(f.jobType), "payload": value}, nil
+	}
+	if !bytes.HasPrefix(value, []byte("{")) {
+		return nil, errors.New(`the message must be a JSON object such as {"type":"echo"}; to relay bare payloads, use --type`)
+	}
+	var fields map[string]jsontext.Value
+	err := json.Unmarshal(value, &fields)
+	return fields, err
+}
+
+// key returns the idempotency key for m. The hash covers the body, so that two different messages
+// with the same ID both get a job. Changing the formula would duplicate the messages that are in
+// flight during an upgrade.
+func (f format) key(m *message) string {
+	if m.id == "" {
+		return "relay-" + rand.Text() // protects only this relay's own retries
+	}
+	h := sha256.New()
+	for _, part := range []string{f.keyScope, f.jobType, m.origin, m.id} {
+		fmt.Fprintf(h, "%d:%s", len(part), part)
+	}
+	h.Write(m.body)
+	return fmt.Sprintf("relay-%x", h.Sum(nil)[:20])
+}
+
+func quote(s string) jsontext.Value {
+	quoted, _ := jsontext.AppendQuote(nil, s) // fails only for invalid UTF-8, which no caller passes
+	return quoted
+}

@@ -1,0 +1,159 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+
+	"github.com/go-json-experiment/json"
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+)
+
+// redisSource reads a stream as a member of a consumer group.
+type redisSource struct {
+	cfg         *config
+	client      *redis.Client
+	consumer    string
+	claimCursor string
+}
+
+func redisConnector(cfg *config) (connector, error) {
+	u, secure, err := cfg.endpoint.parse("redis")
+	if err != nil {
+		return nil, err
+	}
+	options, err := redis.ParseURL(cfg.endpoint.url)
+	if err != nil {
+		return nil, errInvalidURL
+	}
+	if secure != nil {
+		secure.ServerName = u.Hostname()
+		options.TLSConfig = secure
+	}
+	logging.Disable() // the relay logs the same errors
+	return func(ctx context.Context) (source, error) {
+		s := &redisSource{cfg: cfg, client: redis.NewClient(new(*options)), consumer: "relay-" + rand.Text(), claimCursor: "0"}
+		err := s.client.XGroupCreateMkStream(ctx, cfg.name, cfg.group, "0").Err()
+		if err != nil && !redis.HasErrorPrefix(err, "BUSYGROUP") {
+			s.Close()
+			return nil, err
+		}
+		return s, nil
+	}, nil
+}
+
+// identifyStream returns a random identity for the stream, because entry IDs repeat on other
+// servers and in a recreated stream. The identity is stored as the name of a consumer, so that Redis
+// replicates and deletes it together with the stream. The script also removes the consumers of
+// relays that have been idle for an hour and have no pending entries.
+var identifyStream = redis.NewScript(`
+local identity
+for _, consumer in ipairs(redis.call('XINFO', 'CONSUMERS', KEYS[1], ARGV[1])) do
+	local name, pending, idle = consumer[2], consumer[4], consumer[6]
+	if name:find('^identity%-') then
+		identity = name
+	elseif name:find('^relay%-') and pending == 0 and idle > 3600000 then
+		redis.call('XGROUP', 'DELCONSUMER', KEYS[1], ARGV[1], name)
+	end
+end
+if not identity then
+	identity = 'identity-' .. ARGV[2]
+	redis.call('XGROUP', 'CREATECONSUMER', KEYS[1], ARGV[1], identity)
+end
+return identity`)
+
+func (s *redisSource) identity(ctx context.Context) (string, error) {
+	return identifyStream.Run(ctx, s.client, []string{s.cfg.name}, s.cfg.group, rand.Text()).Text()
+}
+
+func (s *redisSource) Fetch(ctx context.Context) ([]*message, error) {
+	batch, err := s.reclaim(ctx)
+	if err != nil {
+		return nil, err
+	}
+	args := &redis.XReadGroupArgs{
+		Streams: []string{s.cfg.name, ">"}, Group: s.cfg.group, Consumer: s.consumer,
+		Count: int64(max(s.cfg.batchSize-len(batch), 1)), Block: fetchWait,
+	}
+	if len(batch) > 0 {
+		args.Block = -1 // do not wait
+	}
+	streams, err := s.client.XReadGroup(ctx, args).Result()
+	if err != nil && !errors.Is(err, redis.Nil) {
+		return nil, err
+	}
+	for _, stream := range streams {
+		for _, entry := range stream.Messages {
+			batch = append(batch, s.toMessage(entry))
+		}
+	}
+	origin, err := s.identity(ctx)
+	for _, m := range batch {
+		m.origin = origin
+	}
+	return batch, err
+}
+
+// reclaim takes over entries that have been pending for the claim timeout. They fill at most half
+// of a batch, so that postponed entries cannot starve new ones.
+func (s *redisSource) reclaim(ctx context.Context) (batch []*message, err error) {
+	entries, cursor, deleted, err := s.client.XAutoClaimWithDeleted(ctx, &redis.XAutoClaimArgs{
+		Stream: s.cfg.name, Group: s.cfg.group, Consumer: s.consumer,
+		MinIdle: s.cfg.claimTimeout, Start: s.claimCursor, Count: int64(max(s.cfg.batchSize/2, 1)),
+	}).Result()
+	s.claimCursor = cursor
+	for _, entry := range entries {
+		batch = append(batch, s.toMessage(entry))
+	}
+	for _, id := range deleted {
+		batch = append(batch, s.toMessage(redis.XMessage{ID: id}))
+	}
+	return batch, err
+}
+
+func (s *redisSource) toMessage(entry redis.XMessage) *message {
+	m := &message{id: entry.ID, receipt: entry.Values}
+	body, found := entry.Values[s.cfg.field].(string)
+	switch {
+	case len(entry.Values) == 0:
+		m.reject("the entry was trimmed or deleted before it was acknowledged, so its job may not exist")
+	case s.cfg.field == "*":
+		var err error
+		if m.body, err = json.Marshal(entry.Values, json.Deterministic(true)); err != nil {
+			m.reject("the entry's fields must be UTF-8 text: " + err.Error())
+		}
+	case found:
+		m.body = []byte(body)
+	default:
+		m.reject(fmt.Sprintf("the entry has no field %q; add it, or select another field with --field", s.cfg.field))
+	}
+	return m
+}
+
+// Settle leaves pending entries claimed until the claim timeout passes.
+func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
+	var ids []string
+	for _, m := range batch {
+		if m.outcome == rejected {
+			fields := map[string]any{}
+			maps.Copy(fields, m.receipt.(map[string]any))
+			fields[reasonField], fields[originField] = m.reason, m.id
+			if err := s.client.XAdd(ctx, &redis.XAddArgs{Stream: s.cfg.rejected, Values: fields}).Err(); err != nil {
+				return fmt.Errorf("add an entry to %s: %w", s.cfg.rejected, err)
+			}
+		}
+		if m.outcome != pending {
+			ids = append(ids, m.id)
+		}
+	}
+	// If the stream was recreated, the IDs may now belong to other entries.
+	if origin, err := s.identity(ctx); err != nil || origin != batch[0].origin || len(ids) == 0 {
+		return err
+	}
+	return s.client.XAck(ctx, s.cfg.name, s.cfg.group, ids...).Err()
+}
+
+func (s *redisSource) Close() { _ = s.client.Close() }

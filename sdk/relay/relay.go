@@ -1,0 +1,136 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+const (
+	// fetchWait is the longest time that a source waits for a message.
+	fetchWait = time.Second
+	// sourceTimeout limits each operation on a source.
+	sourceTimeout = 30 * time.Second
+	// requestTimeout limits each request to the cluster.
+	requestTimeout = 15 * time.Second
+	// retryWindow is how long the relay retries a batch before returning it to the source. Another
+	// relay may take over the messages, so a copy must not be held until their keys have expired.
+	retryWindow = 20 * time.Second
+
+	minBackoff, maxBackoff = 100 * time.Millisecond, 5 * time.Second
+)
+
+// source is a connection to a database or broker. After any error, the relay closes it and connects
+// again. The messages that were not acknowledged must then be delivered again.
+type source interface {
+	// Fetch returns the next batch, which is empty if no message arrives within fetchWait.
+	Fetch(ctx context.Context) ([]*message, error)
+	// Settle stores the batch's rejected messages with their reasons, and then acknowledges them
+	// and the accepted messages. A later Fetch returns the pending messages again.
+	Settle(ctx context.Context, batch []*message) error
+	Close()
+}
+
+type connector func(context.Context) (source, error)
+
+type relay struct {
+	connect connector
+	client  *client.Client
+	format  format
+	status  status
+	backoff time.Duration
+}
+
+// Run relays messages until ctx is done, and then finishes the current batch. It retries all errors.
+func (r *relay) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	wg.Go(func() { r.status.logProgress(ctx) })
+	for ctx.Err() == nil {
+		if err := r.consume(ctx); err != nil {
+			r.status.fail("source failed; reconnecting", err)
+			r.backOff(ctx)
+		}
+	}
+	wg.Wait()
+	r.status.log("relay stopped")
+}
+
+func (r *relay) consume(ctx context.Context) error {
+	connectCtx, cancel := context.WithTimeout(ctx, sourceTimeout)
+	src, err := r.connect(connectCtx)
+	cancel()
+	if err != nil {
+		return fmt.Errorf("connect: %w", err)
+	}
+	defer src.Close()
+	slog.Info("connected to the source")
+	for ctx.Err() == nil && err == nil {
+		err = r.relayBatch(ctx, src)
+	}
+	return err
+}
+
+func (r *relay) relayBatch(ctx context.Context, src source) error {
+	// A shutdown does not interrupt the source, which would leave messages claimed.
+	fetchCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sourceTimeout)
+	defer cancel()
+	batch, err := src.Fetch(fetchCtx)
+	if err != nil {
+		return fmt.Errorf("fetch messages: %w", err)
+	}
+	if len(batch) == 0 {
+		return nil
+	}
+	r.deliver(ctx, batch)
+	settleCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sourceTimeout)
+	defer cancel()
+	if err := src.Settle(settleCtx, batch); err != nil {
+		return fmt.Errorf("acknowledge messages: %w", err)
+	}
+	r.status.record(batch)
+	if len(withOutcome(batch, pending)) == len(batch) {
+		r.backOff(ctx)
+	} else {
+		r.backoff = 0
+	}
+	return nil
+}
+
+// deliver submits the batch and sets the outcomes of its messages.
+func (r *relay) deliver(ctx context.Context, batch []*message) {
+	for _, m := range withOutcome(batch, pending) {
+		var err error
+		if m.job, err = r.format.encode(m); err != nil {
+			m.reject(err.Error())
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, retryWindow)
+	defer cancel()
+	for {
+		err := r.submit(context.WithoutCancel(ctx), withOutcome(batch, pending))
+		if err == nil {
+			return
+		}
+		r.status.fail("cannot submit jobs; retrying", err)
+		if r.backOff(ctx); ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+func (r *relay) backOff(ctx context.Context) {
+	r.backoff = min(max(2*r.backoff, minBackoff), maxBackoff)
+	sleep(ctx, r.backoff-rand.N(r.backoff/2))
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// maxRequestBytes is the size above which a batch is split without trying to send it.
+const maxRequestBytes = 4 << 20
+
+// submit sends the messages' jobs and records the outcomes. An error for a whole request may come
+// from the relay's configuration or a proxy, so it rejects a message only if a node reports that the
+// message alone is too large.
+func (r *relay) submit(ctx context.Context, batch []*message) error {
+	jobs, size := make([][]byte, len(batch)), 0
+	for i, m := range batch {
+		jobs[i] = m.job
+		size += len(m.job)
+	}
+	if size > maxRequestBytes && len(batch) > 1 {
+		return r.submitHalves(ctx, batch)
+	}
+	result, err := r.client.SubmitBatchJSON(ctx, jobs, client.BatchOptions{})
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusRequestEntityTooLarge {
+		switch {
+		case len(batch) > 1:
+			return r.submitHalves(ctx, batch)
+		case e.Type == "urn:orrery:problem:too_large":
+			batch[0].reject(e.Code + ": " + e.Error())
+		default:
+			r.status.fail("message postponed; raise the proxy's request size limit", fmt.Errorf("message %s: %w", batch[0].id, err))
+		}
+		return nil
+	}
+	if err == nil {
+		r.recordOutcomes(batch, result.Items)
+	}
+	return err
+}
+
+func (r *relay) submitHalves(ctx context.Context, batch []*message) error {
+	if err := r.submit(ctx, batch[:len(batch)/2]); err != nil {
+		return err
+	}
+	return r.submit(ctx, batch[len(batch)/2:])
+}
+
+func (r *relay) recordOutcomes(batch []*message, items []api.BatchItem) {
+	var postponed error
+	for i, item := range items {
+		switch p := item.Problem; {
+		case p == nil && item.ID != 0:
+			batch[i].outcome = accepted
+		case p == nil:
+			postponed = errors.New("the response has no job ID; check that --addr points to an Orrery node")
+		case isInvalidJob(p):
+			batch[i].reject(p.Code + ": " + client.ProblemError(p).Error())
+		default:
+			postponed = client.ProblemError(p)
+		}
+	}
+	if postponed != nil {
+		r.status.fail("messages postponed", postponed)
+	}
+}
+
+// isInvalidJob reports whether the job itself caused p, so that a retry would not help.
+func isInvalidJob(p *api.Problem) bool {
+	switch p.Status {
+	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
+		return true
+	case http.StatusNotFound:
+		return p.Code != "namespace_not_found"
+	case http.StatusConflict:
+		return p.Code == "not_unique" || p.Code == "wrong_state" || strings.HasPrefix(p.Code, "batch_")
+	}
+	return false
+}
