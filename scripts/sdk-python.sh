@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 #
 # Checks the formatting and types of the Python SDK, and runs its tests against real nodes. This
-# takes about 30 seconds. scripts/python-env.sh installs the dependencies.
+# takes a minute or two. scripts/python-env.sh installs the dependencies.
 #
 #   scripts/sdk-python.sh             run all checks and tests
 #   scripts/sdk-python.sh test_agent  run only these tests
@@ -42,19 +42,18 @@ if (($# == 0)); then
 	done
 fi
 
-# Run the steps concurrently, because they spend most of their time waiting.
-pids=()
-for step in "${steps[@]}"; do
-	$step >"$tmp/$step" 2>&1 &
-	pids+=($!)
-done
-status=0
-for i in "${!steps[@]}"; do
-	if wait "${pids[$i]}"; then
-		echo "${steps[$i]}: $(grep -E '^[0-9]+ (passed|skipped)' "$tmp/${steps[$i]}" || echo ok)"
+# report runs a step, and prints its output only if it fails.
+report() {
+	if $1 >"$tmp/$1" 2>&1; then
+		echo "$1: $(grep -E '^[0-9]+ (passed|skipped)' "$tmp/$1" || echo ok)"
 	else
-		cat "$tmp/${steps[$i]}"
-		status=1
+		cat "$tmp/$1"
+		return 1
 	fi
-done
-exit $status
+}
+export tmp
+export -f format types run report
+
+# The steps spend much of their time waiting. Running all of them together would starve the agents
+# of CPU time, and their short leases would expire.
+printf '%s\0' "${steps[@]}" | xargs -0 -n 1 -P $((3 * $(getconf _NPROCESSORS_ONLN))) bash -c 'report "$0"'
