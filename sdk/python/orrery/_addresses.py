@@ -113,6 +113,8 @@ class TlsConfig:
     def __init__(self, ca_file: str | None, context: ssl.SSLContext | None) -> None:
         if context is not None and ca_file is not None:
             raise ValueError("pass either ca_file or ssl_context, not both")
+        if ca_file and not os.path.exists(ca_file):
+            raise ValueError(f"the CA file {ca_file} does not exist")
         self._ca_file = ca_file
         self._context = context
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Literal, TypedDict
+from typing import Any, Literal, TypedDict
 
-if TYPE_CHECKING:
-    from typing_extensions import Required
+from typing_extensions import Required
 
 # A number of seconds or a timedelta. Durations are rounded up to whole milliseconds.
 Duration = float | timedelta

@@ -12,8 +12,6 @@ import socket
 import ssl
 import threading
 from collections.abc import Callable, Iterable, Mapping
-from functools import partial
-from pathlib import Path
 from typing import Any, TypeVar
 
 from . import _addresses
@@ -170,7 +168,7 @@ class Agent:
         }
         connect = ConnectConfig(
             addresses=configured,
-            token=partial(_read_token, token, token_file),
+            token=lambda: token if token_file is None else _addresses.read_token_file(token_file),
             has_token=has_token,
             insecure=insecure,
             namespace=namespace,
@@ -421,18 +419,3 @@ def _check_limits(**limits: int | None) -> None:
     for name, value in limits.items():
         if value is not None and (not isinstance(value, int) or value < 1):
             raise ValueError(f"{name} must be a positive integer, not {value!r}")
-
-
-def _read_token(token: str, file: str | os.PathLike[str] | None) -> str:
-    """Returns the bearer token to use.
-
-    If `file` is None, it returns `token`. Otherwise, it returns the first word in the file,
-    skipping blank lines and comment lines.
-    """
-    if file is None:
-        return token
-    for line in Path(file).read_text().splitlines():
-        if (words := line.split()) and not line.startswith("#"):
-            _addresses.check_token(words[0])
-            return words[0]
-    raise ValueError(f"token file {file} contains no token")

@@ -42,7 +42,7 @@ class Scenario:
 
     def wait(self, id: int) -> Any:
         """Waits for a job to finish, and returns it as the HTTP API does."""
-        return self.client.wait(id, timeout=TIMEOUT).data
+        return self.client.wait(id, timeout=TIMEOUT).to_json()
 
     def run(self, type: str, payload: Any = None, **options: Any) -> Any:
         return self.wait(self.submit(type, payload, **options))

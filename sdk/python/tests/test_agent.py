@@ -76,7 +76,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
                 with self.subTest(kind, n=n):
                     job = await self.run_job("value", {"kind": kind, "n": n})
                     assert job.error
-                    self.assertEqual((job.state, job.error["kind"], job.data["failures"]), ("failed", kind, 1))
+                    self.assertEqual((job.state, job.error["kind"], job.failures), ("failed", kind, 1))
 
     async def test_failures_include_handler_details(self) -> None:
         @self.agent.handler("fail")
@@ -115,7 +115,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         await self.start_agent()
         job = await self.run_job("import")
         self.assertEqual(job.result, [3, 1, "row 5000"])
-        self.assertEqual([a["outcome"] for a in job.data["attempts"]], ["failed", "snoozed", "completed"])
+        self.assertEqual([a["outcome"] for a in job.attempts], ["failed", "snoozed", "completed"])
 
     async def test_blocking_handlers_run_concurrently(self) -> None:
         barrier = threading.Barrier(4)
@@ -171,7 +171,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
 
         await self.start_agent()
         job = await self.run_job("block")
-        self.assertEqual((job.result, job.data["lost"]), (1, 0))
+        self.assertEqual((job.result, job.lost), (1, 0))
 
     async def test_blocked_event_loop_does_not_cause_a_burst_of_rate_limited_jobs(self) -> None:
         @self.agent.handler("limited")
@@ -184,7 +184,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         second = await self.submit("limited", rate=rate, max_attempts=1)
         await self.start_agent()
         job = await asyncio.wait_for(self.client.wait(second.id), TIMEOUT)
-        outcomes = [attempt["outcome"] for attempt in job.data["attempts"]]
+        outcomes = [attempt["outcome"] for attempt in job.attempts]
         self.assertEqual((outcomes[0], outcomes[-1]), ("revoked", "completed"))
 
     async def test_logs_are_complete_before_result(self) -> None:

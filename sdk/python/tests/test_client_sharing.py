@@ -48,6 +48,7 @@ def test_loop_shutdown_closes_busy_connections(proxy: Proxy, caplog: pytest.LogC
         job = await client.submit("nobody")
         waiting, events = asyncio.create_task(client.wait(job.id)), client.events("oldest")
         await anext(events)
+        await asyncio.to_thread(eventually, lambda: len(proxy.requests) >= 3)
         return waiting, events
 
     abandoned = asyncio.run(abandon_requests())

@@ -82,8 +82,8 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
         first.signal(signal.SIGKILL)
         ended = await self.client.wait(job.id)
         self.assertEqual((ended.state, ended.result), ("completed", "heir"))
-        self.assertEqual(ended.data["lost"], 1)
-        self.assertEqual(ended.data["failures"], 0)
+        self.assertEqual(ended.lost, 1)
+        self.assertEqual(ended.failures, 0)
         self.assert_no_concurrent_attempts(job.id)
 
     async def test_suspended_agent_stops_after_lease_expires(self) -> None:
@@ -109,7 +109,7 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
         self.addCleanup(self.cluster.start, 0)
         ended = await self.client.wait(job.id)
         self.assertEqual((ended.state, ended.result), ("completed", "steady"))
-        self.assertEqual(len(ended.data["attempts"]), 1, "the job was restarted")
+        self.assertEqual(len(ended.attempts), 1, "the job was restarted")
 
     async def test_drain_finishes_running_jobs_and_returns_queued_jobs(self) -> None:
         first = self.agent("leaving")
@@ -123,7 +123,7 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
         self.agent("staying")
         for job in jobs:
             ended = await self.client.wait(job.id)
-            self.assertEqual((ended.state, ended.data["lost"], ended.data["failures"]), ("completed", 0, 0))
+            self.assertEqual((ended.state, ended.lost, ended.failures), ("completed", 0, 0))
 
     async def test_no_lost_or_overlapping_jobs_when_agent_and_node_die(self) -> None:
         agents = [self.agent(f"crowd-{n}", slots=4) for n in range(2)]

@@ -8,10 +8,9 @@ from pathlib import Path
 from unittest import mock
 
 from orrery import _text
-from orrery._addresses import NodeList, is_trusted
+from orrery._addresses import NodeList, is_trusted, read_token_file
 from orrery._agent.lease import Lease, LeaseTerms
 from orrery._agent.log_buffer import LogUsage, LogBuffer
-from orrery.agent import _read_token
 from orrery.client import AsyncClient
 
 
@@ -21,7 +20,7 @@ class TokenFileTest(unittest.TestCase):
             file = Path(directory, "token")
             file.write_bytes(b"abc\x7fdef\n")
             with self.assertRaisesRegex(ValueError, "printable ASCII"):
-                _read_token("", file)
+                read_token_file(file)
 
 
 class LogPagingTest(unittest.IsolatedAsyncioTestCase):

@@ -111,11 +111,3 @@ class JobBase(Waitable):
     def completed(self) -> bool:
         """Whether the job finished successfully."""
         return bool(self["state"] == "completed")
-
-    @property
-    def data(self) -> dict[str, Any]:
-        return self._json
-
-    @classmethod
-    def from_json(cls, json: Mapping[str, Any]) -> Any:
-        return cls(json)

@@ -5,7 +5,9 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from typing_extensions import Unpack
 
 from ... import _text
 from ..._submission_gen import Duration, JobFilter
@@ -15,9 +17,6 @@ from ..request import api_path
 from ..submission import as_submission
 from ..values import filter_query
 from .base_gen import BaseClient
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 _LOG_PAGE_SIZE = 10_000  # lines
 

@@ -6,16 +6,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from typing_extensions import Unpack
 
 from ..._submission_gen import Duration, JobFilter, Retention
 from ...records import DeadLetterResult, DeadLetters, Queue
 from ..request import api_path
 from ..values import filter_query, format_duration, json_object, to_json_value, to_query_value
 from .base_gen import BaseClient
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 
 class QueueMethods(BaseClient):
