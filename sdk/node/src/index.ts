@@ -3,9 +3,9 @@
  *
  * @packageDocumentation
  */
-export { Client, type Abortable, type FromAttempt } from "./client.js";
-export type { ClientOptions, ConnectOptions } from "./transport.js";
-export type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions } from "./queries.js";
+export { Client, type Abortable, type FromAttempt } from "./client/client.js";
+export type { ClientOptions, ConnectOptions } from "./client/transport.js";
+export type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions } from "./client/queries.js";
 export { CallError, JobEndedError, OrreryError, type ErrorKind } from "./errors.js";
 export type { AnyID, Duration, ID, Time } from "./scalars.js";
 export { defineTask, type JobOptions, type Task, type TaskDefaults } from "./task.js";

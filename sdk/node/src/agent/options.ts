@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { availableParallelism, hostname } from "node:os";
 
 import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
-import type { ConnectOptions } from "../transport.js";
+import type { ConnectOptions } from "../client/transport.js";
 import type { Logger } from "./logger.js";
 
 /** Options for {@link Agent}. All of them are optional. */

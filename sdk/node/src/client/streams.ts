@@ -1,10 +1,10 @@
 import type { IncomingMessage } from "node:http";
 
-import { OrreryError } from "./errors.js";
-import { parseResponse } from "./json.js";
-import { Backoff } from "./timers.js";
+import { OrreryError } from "../errors.js";
+import { parseResponse } from "../json.js";
+import { Backoff } from "../timers.js";
 import { streamError, decodeResponse, type Request, type Transport } from "./transport.js";
-import type { Problem } from "./types.js";
+import type { Problem } from "../types.js";
 
 /**
  * The maximum length of a line in a streamed response, in characters. The limit is large because a

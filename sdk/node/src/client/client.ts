@@ -12,17 +12,17 @@ import type {
 	ScheduleDefinition,
 	StartedRun,
 	Submission,
-} from "./types.js";
-import { hasEnded } from "./types.js";
-import { CallError, JobEndedError, OrreryError } from "./errors.js";
-import { rawID } from "./json.js";
-import type { AnyID } from "./scalars.js";
-import { Backoff, sleep } from "./timers.js";
+} from "../types.js";
+import { hasEnded } from "../types.js";
+import { CallError, JobEndedError, OrreryError } from "../errors.js";
+import { rawID } from "../json.js";
+import type { AnyID } from "../scalars.js";
+import { Backoff, sleep } from "../timers.js";
 import { batchQuery, callQuery, eventQuery, jobQuery, logQuery } from "./queries.js";
 import type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions } from "./queries.js";
 import { SubmissionBatcher } from "./batcher.js";
 import { readNDJSON, followEvents } from "./streams.js";
-import { batchBody, formatDuration, toMilliseconds, scheduleBody, submissionBody, submissionsBody } from "./encode.js";
+import { batchBody, formatDuration, toMilliseconds, scheduleBody, submissionBody, submissionsBody } from "../encode.js";
 import { decodeResponse, Transport, type ClientOptions, type Request } from "./transport.js";
 
 /**

@@ -3,11 +3,11 @@ import * as http from "node:http";
 import * as https from "node:https";
 import type { ConnectionOptions } from "node:tls";
 
-import { checkSecure, checkToken, isSecure, normalizeAddresses, tokenSource } from "./address.js";
-import { OrreryError } from "./errors.js";
-import { parseResponse } from "./json.js";
-import { deadline, sleep } from "./timers.js";
-import type { Problem } from "./types.js";
+import { checkSecure, checkToken, isSecure, normalizeAddresses, tokenSource } from "../address.js";
+import { OrreryError } from "../errors.js";
+import { parseResponse } from "../json.js";
+import { deadline, sleep } from "../timers.js";
+import type { Problem } from "../types.js";
 
 /** The connection options that Client and Agent share. */
 export interface ConnectOptions {

@@ -1,7 +1,7 @@
-import { rawID } from "./json.js";
-import type { AnyID, Duration, Time } from "./scalars.js";
-import type { BatchState, State } from "./types.js";
-import { formatDuration } from "./encode.js";
+import { rawID } from "../json.js";
+import type { AnyID, Duration, Time } from "../scalars.js";
+import type { BatchState, State } from "../types.js";
+import { formatDuration } from "../encode.js";
 
 type OneOrMany<T> = T | readonly T[];
 

@@ -1,5 +1,5 @@
-import type { BatchResult, Job } from "./types.js";
-import { OrreryError } from "./errors.js";
+import type { BatchResult, Job } from "../types.js";
+import { OrreryError } from "../errors.js";
 
 /**
  * The maximum number of submission requests in flight. Further submissions queue until a request
