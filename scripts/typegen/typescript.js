@@ -5,17 +5,18 @@ import ts from "typescript";
 import { allowShorthand, document, header, isDuration, refName, selectSchemas, walk } from "./schemas.js";
 
 /** The schemas that the Node.js SDK sends and receives. Schemas that they refer to are included automatically. */
-const requestSchemas = ["Submission", "BatchDefinition", "ScheduleDefinition"];
+const requestSchemas = [
+  ...["Submission", "BatchDefinition", "PauseRequest", "RedriveRequest"],
+  ...["ScheduleDefinition", "SchedulePreviewRequest", "BackfillRequest"],
+  ...["RunRequest", "RetryRunRequest", "VoteRequest"],
+];
 const responseSchemas = [
-  "Agent",
-  "BatchResult",
-  "CallResult",
-  "CreatedBatch",
-  "Event",
-  "Job",
-  "LogLine",
-  "Problem",
-  "Schedule",
+  ...["Job", "BatchResult", "CreatedBatch", "LogLine", "Event", "Problem", "Artifact"],
+  ...["Agent", "AgentActionResult", "CallResult", "Twin", "TwinSummary"],
+  ...["Queue", "DeadLetters", "DeadLetterResult"],
+  ...["Schedule", "SchedulePreview", "BackfillResult", "NextTicks", "Tick"],
+  ...["Workflow", "WorkflowDiff", "WorkflowPlan", "WorkflowValidation", "WorkflowVersion"],
+  ...["Run", "RunExplanation", "RunItem", "RolloutTargets", "StartRunResult"],
 ];
 
 /** Integer properties with these names may exceed 2^53, so the Node.js SDK represents them as strings. */
@@ -23,6 +24,7 @@ const idFields = [
   ...["id", "job", "jobs", "job_ids", "open_jobs", "last_job", "waiting_for"],
   ...["batch", "parent", "callback_of", "success", "failure", "complete"],
   ...["fence", "max_job_id", "position"],
+  ...["ids", "run", "child"],
 ];
 
 /** Returns "duration", "time", "bytes" or "id" for a value that the Node.js SDK converts, and otherwise undefined. */
@@ -70,13 +72,40 @@ function fieldKinds(schemas) {
   return kinds;
 }
 
+/** Reports whether the Node.js SDK converts anything in a value of this schema when it decodes a response. */
+function needsDecoding(property, name) {
+  const nested = [];
+  walk(property, (s) => s.$ref && nested.push(refName(s.$ref)));
+  let found = false;
+  for (const schema of [{ properties: { [name]: property } }, ...Object.values(selectSchemas(...nested))]) {
+    walk(schema, (s, field) => (found ||= ["id", "bytes"].includes(kindOf(s, field))));
+  }
+  return found;
+}
+
+/**
+ * Returns the names of the properties that hold arbitrary JSON or a map. The SDK decodes by field
+ * name, so generation fails if another property with such a name needs decoding.
+ */
+function freeFormFields(schemas) {
+  const isFreeForm = (s) => (s.items ? isFreeForm(s.items) : !s.$ref && !s.oneOf && !s.properties && (s.type ?? "object") === "object");
+  const isCountByState = (s) => s.additionalProperties?.type === "integer";
+  const properties = Object.values(schemas).flatMap((schema) => Object.entries(schema.properties ?? {}));
+  const names = new Set(properties.filter(([, property]) => isFreeForm(property) && !isCountByState(property)).map(([name]) => name));
+  const conflict = properties.find(([name, property]) => names.has(name) && needsDecoding(property, name));
+  if (conflict) throw new Error(`the field name ${conflict[0]} is used both for free-form data and for IDs or bytes; rename one of the fields`);
+  return [...names].sort();
+}
+
 const literal = (value) => JSON.stringify(value, null, 4);
 
 export async function nodeRequests() {
   const schemas = selectSchemas(...requestSchemas);
   allowShorthand(schemas.Submission, "depends_on", { type: "array", items: { type: "integer", "x-type": "AnyID" } });
   for (const name of ["Submission", "ScheduleTemplate"]) allowShorthand(schemas[name], "unique", { type: "boolean", enum: [true] });
-  allowShorthand(schemas.ScheduleDefinition, "catch_up", { type: "string", enum: schemas.CatchUpConfig.properties.policy.enum });
+  for (const name of ["ScheduleDefinition", "SchedulePreviewRequest"]) {
+    allowShorthand(schemas[name], "catch_up", { type: "string", enum: schemas.CatchUpConfig.properties.policy.enum });
+  }
   return `// ${header}
 
 import type { AnyID, Duration, Time } from "./scalars.js";
@@ -96,6 +125,9 @@ import type { ID } from "./scalars.js";
 ${await declarations(schemas, { bytes: "Buffer", id: "ID" })}
 /** The names of integer fields that are decoded as strings. */
 export const idFields: ReadonlySet<string> = new Set(${literal(idFields)});
+
+/** The names of fields whose keys the user chooses. Nothing inside them is converted. */
+export const freeFormFields: ReadonlySet<string> = new Set(${literal(freeFormFields(schemas))});
 `;
 }
 

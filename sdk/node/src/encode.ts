@@ -1,7 +1,7 @@
 import { rawID } from "./json.js";
-import { fieldKinds } from "./requests_gen.js";
+import { fieldKinds, type components } from "./requests_gen.js";
 import type { AnyID, Duration } from "./scalars.js";
-import type { BatchDefinition, ScheduleDefinition, Submission } from "./types.js";
+import type { Submission } from "./types.js";
 
 /** Formats a duration for the API. Numbers are rounded up to whole milliseconds. */
 export function formatDuration(d: Duration): string {
@@ -63,6 +63,12 @@ function encode(value: unknown, kind: string | undefined): string | undefined {
 	if (typeof value !== "object") {
 		return JSON.stringify(value); // a simple value given in place of an object, as in `unique: true`
 	}
+	if (value instanceof Promise) {
+		throw new TypeError(`expected a ${kind}, but got a promise: add await, as in "await task.submission(payload)"`);
+	}
+	if ("submission" in value) {
+		throw new TypeError(`expected a ${kind}, but got a task: pass "await task.submission(payload)"`);
+	}
 	const kinds = fieldKinds[kind]!;
 	const fields: string[] = [];
 	for (const [name, field] of Object.entries(value)) {
@@ -74,14 +80,11 @@ function encode(value: unknown, kind: string | undefined): string | undefined {
 	return `{${fields.join()}}`;
 }
 
+/** Encodes a request body that has the named OpenAPI schema. */
+export const requestBody = (schema: keyof components["schemas"], value: object): string => encode(value, schema)!;
+
 /** Returns the body of POST /v1/jobs. */
 export const submissionBody = (job: Submission): string => encode(job, "Submission")!;
 
 /** Returns the body of POST /v1/jobs/batch. */
 export const submissionsBody = (jobs: readonly Submission[]): string => encode(jobs, "Submission")!;
-
-/** Returns the body of POST /v1/batches. */
-export const batchBody = (batch: BatchDefinition): string => encode(batch, "BatchDefinition")!;
-
-/** Returns the body of PUT /v1/schedules/{name}. */
-export const scheduleBody = (schedule: ScheduleDefinition): string => encode(schedule, "ScheduleDefinition")!;

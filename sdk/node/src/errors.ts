@@ -45,6 +45,8 @@ export class OrreryError extends Error {
 	 * - "untrusted": the TLS handshake or certificate verification failed.
 	 * - "no_response": the response was lost, so the request may have taken effect.
 	 * - "bad_response": the response is not a valid Orrery response.
+	 * - "checksum_mismatch": a downloaded artifact does not match its digest.
+	 * - "wrong_job_type": the job of a handle belongs to another task.
 	 */
 	readonly code: string;
 	/** A suggested fix, or "". */
@@ -78,7 +80,7 @@ export class OrreryError extends Error {
 
 	/** Whether the error is likely to be temporary. */
 	get transient(): boolean {
-		return this.status === 0 ? this.code !== "bad_response" : [429, 502, 503, 504].includes(this.status);
+		return this.status === 0 ? this.notSent || this.code === "no_response" : [429, 502, 503, 504].includes(this.status);
 	}
 }
 

@@ -3,9 +3,21 @@
  *
  * @packageDocumentation
  */
-export { Client, type Abortable, type FromAttempt } from "./client/client.js";
+export { Client } from "./client/client.js";
+export * as outbox from "./outbox.js";
+export type { Abortable } from "./client/abort.js";
+export type { PutOptions, ReasonOptions, UpdateOptions } from "./client/api.js";
+export type { JobHandle, StoredResult, TaskJob } from "./client/job-handle.js";
+export type { Artifacts, UploadOptions } from "./client/artifacts.js";
+export type { Batches, FromAttempt } from "./client/batches.js";
+export type { DeadLetterSelection, DeadLetters, PurgeOptions, RedriveOptions } from "./client/dead-letters.js";
+export type { Queues, RetentionPolicy } from "./client/queues.js";
+export type { RunFilter, Runs } from "./client/runs.js";
+export type { MergePatch, ScheduleFilter, Schedules } from "./client/schedules.js";
+export type { Twins } from "./client/twins.js";
+export type { WorkflowSource, Workflows } from "./client/workflows.js";
 export type { ClientOptions, ConnectOptions } from "./client/transport.js";
-export type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions } from "./client/queries.js";
+export type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions, ReadOptions } from "./client/queries.js";
 export { CallError, JobEndedError, OrreryError, type ErrorKind } from "./errors.js";
 export type { AnyID, Duration, ID, Time } from "./scalars.js";
 export { defineTask, type JobOptions, type Task, type TaskDefaults } from "./task.js";
@@ -15,7 +27,7 @@ export type * from "./types.js";
 export { Agent, type HandlerOptions, type ModuleLocation, type RunOptions } from "./agent/agent.js";
 export { JobError, Snooze, StopError, type StopReason } from "./agent/outcomes.js";
 export { RunningJob, type JobDetails, type Level } from "./agent/host/job.js";
-export type { Handler, Middleware } from "./agent/host/handlers.js";
+export type { Handler, HandlerOf, Middleware } from "./agent/host/handlers.js";
 export { NoSignalError, StepError, type SleepOptions, type WaitOptions } from "./agent/host/steps.js";
 export type { AgentHooks, AgentOptions } from "./agent/options.js";
 export type { Logger } from "./agent/logger.js";

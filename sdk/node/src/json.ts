@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import { idFields } from "./responses_gen.js";
+import { freeFormFields, idFields } from "./responses_gen.js";
 import type { AnyID } from "./scalars.js";
 
 /** Validates an ID and returns its decimal digits, for use in a URL or as a JSON integer. */
@@ -25,7 +25,7 @@ const integer = /^-?[0-9]+$/;
 const bigIntMarker = `${randomUUID()}:`;
 
 /**
- * The fields that hold user data. Their values are parsed exactly as JSON.parse would parse them,
+ * The fields of the agent protocol that hold user data. Their values are parsed exactly as JSON.parse would parse them,
  * so no IDs are converted inside them.
  */
 const userDataFields = new Set(["payload", "payloads", "result", "data", "metadata", "labels"]);
@@ -35,15 +35,15 @@ const userDataFields = new Set(["payload", "payloads", "result", "data", "metada
  * strings, so that they lose no precision. Inside user data, such as a job's payload, all integers
  * remain numbers.
  */
-export function parseExact(text: string): unknown {
+export function parseExact(text: string, userFields: ReadonlySet<string> = userDataFields): unknown {
 	if (!longNumber.test(text)) {
 		return JSON.parse(text);
 	}
 	const marked = text.replace(jsonToken, (t) => (integer.test(t) && !Number.isSafeInteger(Number(t)) ? `"${bigIntMarker}${t}"` : t));
-	return restoreBigInts(JSON.parse(marked), false);
+	return restoreBigInts(JSON.parse(marked), userFields, false);
 }
 
-function restoreBigInts(value: unknown, user: boolean): unknown {
+function restoreBigInts(value: unknown, userFields: ReadonlySet<string>, user: boolean): unknown {
 	if (typeof value === "string") {
 		if (!value.startsWith(bigIntMarker)) {
 			return value;
@@ -54,7 +54,7 @@ function restoreBigInts(value: unknown, user: boolean): unknown {
 	if (typeof value === "object" && value !== null) {
 		const fields = value as Record<string, unknown>;
 		for (const key of Object.keys(fields)) {
-			setOwnProperty(fields, key, restoreBigInts(fields[key], user || userDataFields.has(key)));
+			setOwnProperty(fields, key, restoreBigInts(fields[key], userFields, user || userFields.has(key)));
 		}
 	}
 	return value;
@@ -76,7 +76,7 @@ const bytesFields = new Set(["payload_bytes", "result_bytes", "data_bytes"]);
 
 /** Parses an API response, converting IDs to strings and base64 fields to Buffers. */
 export function parseResponse(text: string): unknown {
-	return convertFields(parseExact(text));
+	return convertFields(parseExact(text, freeFormFields));
 }
 
 function convertFields(value: unknown): unknown {
@@ -89,7 +89,7 @@ function convertFields(value: unknown): unknown {
 	const fields = value as Record<string, unknown>;
 	for (const key of Object.keys(fields)) {
 		const field = fields[key];
-		if (userDataFields.has(key)) {
+		if (freeFormFields.has(key)) {
 			continue;
 		}
 		if (idFields.has(key) && typeof field === "number") {

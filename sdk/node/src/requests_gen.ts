@@ -4,6 +4,24 @@ import type { AnyID, Duration, Time } from "./scalars.js";
 
 export interface components {
     schemas: {
+        BackfillRequest: {
+            /** @description Count the ticks without submitting jobs. */
+            dry_run?: boolean;
+            /**
+             * Format: date-time
+             * @description The start of the range, inclusive.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            from: Time;
+            /** @description The reason for the backfill. */
+            reason?: string;
+            /**
+             * Format: date-time
+             * @description The end of the range, exclusive. The default is now, and it cannot be in the future.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            to?: Time;
+        };
         BatchDefinition: {
             /** @description A human-readable description. */
             description?: string;
@@ -106,6 +124,21 @@ export interface components {
              */
             on_failure?: "fail" | "continue" | "wait";
         };
+        PauseRequest: {
+            /**
+             * @description How long to pause, counted from now. Use it instead of the until field.
+             * @example 1h30m
+             */
+            for?: Duration;
+            /** @description The reason for the pause. */
+            reason?: string;
+            /**
+             * Format: date-time
+             * @description When to resume automatically. If you omit both this field and the 'for' field, the pause lasts until you resume manually.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until?: Time;
+        };
         Rate: {
             /**
              * Format: int64
@@ -137,6 +170,52 @@ export interface components {
              */
             when_full?: "queue" | "drop" | "cancel_oldest" | "keep_newest";
         };
+        RedriveRequest: {
+            /** @description Count the matching jobs without changing them. */
+            dry_run?: boolean;
+            /** @description The filter parameters of GET /v1/jobs, as an object or as a query string such as type=a&queue=b. */
+            filter?: {
+                /** @description Only jobs whose current or last attempt is on one of these agents. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                agent?: string | string[];
+                /** @description Only jobs in one of these batches. */
+                batch?: string | string[];
+                /** @description Only jobs with this correlation ID. */
+                correlation_id?: string;
+                /** @description Only jobs submitted at or after this time. Use an RFC 3339 timestamp, or a duration before now such as 24h. */
+                created_after?: string;
+                /** @description Only jobs submitted before this time. */
+                created_before?: string;
+                /** @description Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups. */
+                error_group?: string;
+                /** @description Only jobs whose last error is of one of these kinds. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                error_kind?: string | string[];
+                /** @description Only jobs that finished at or after this time. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                finished_after?: string;
+                /** @description Only jobs that finished before this time. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                finished_before?: string;
+                metadata?: {
+                    [key: string]: string;
+                };
+                /** @description Only jobs in one of these queues. */
+                queue?: string | string[];
+                /** @description Only jobs created by one of these schedules. */
+                schedule?: string | string[];
+                /** @description Only jobs in one of these states. */
+                state?: string | string[];
+                /** @description Only jobs with all of these tags. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                tag?: string | string[];
+                /** @description Only jobs that contain this string in their type, queue, tags, metadata, correlation ID, error or payload. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                text?: string;
+                /** @description Only jobs of one of these types. */
+                type?: string | string[];
+            } | string;
+            /** @description The IDs of the jobs to redrive. Jobs that are not in the dead-letter queue are skipped. */
+            ids?: AnyID[];
+            /** @description A new payload for all redriven jobs. */
+            payload?: unknown;
+            /** @description A new queue for all redriven jobs. */
+            queue?: string;
+        };
         RetryPolicy: {
             /**
              * @description How the delay grows. The default is exponential.
@@ -167,6 +246,25 @@ export interface components {
             /** @description Retry only the errors that match one of these patterns: an error kind such as timeout, a string of the form "kind: message", an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. In a kind or message, * matches any text. The default is all errors. A lost attempt is retried regardless of this field. */
             on?: string[];
         };
+        RetryRunRequest: {
+            /** @description The ID of a step to run again even if it completed, together with all steps that follow it. */
+            from?: string;
+            /** @description A replacement for the run's input. Completed steps keep their results. The input cannot change if the workflow contains an approval step or a workflow step. */
+            input?: unknown;
+        };
+        RunRequest: {
+            /** @description Repeating a request with the same key and body returns the original run, for as long as that run is retained. You can also send the key in the Idempotency-Key header. */
+            idempotency_key?: string;
+            /** @description The run's input, as declared by the workflow. Omitted fields get their declared defaults. */
+            input?: unknown;
+            /** @description Tags for finding the run. */
+            tags?: string[];
+            /**
+             * Format: int64
+             * @description The workflow version to run. The default is the latest version. You can run an older version only if the latest definition sets allow_old_versions. Otherwise the request returns 409 old_version_not_allowed.
+             */
+            version?: number;
+        };
         ScheduleDefinition: {
             /** @description The ID of an agent that runs the schedule locally. The agent stores the schedule on disk, executes its ticks even while disconnected, and reports them afterward. This field cannot be changed later. */
             agent?: string;
@@ -196,6 +294,69 @@ export interface components {
              * @example 1h30m
              */
             jitter?: Duration;
+            /**
+             * @description How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires.
+             * @enum {string}
+             */
+            overlap?: "allow" | "skip" | "queue_one" | "cancel_running";
+            /**
+             * Format: date-time
+             * @description No ticks are planned before this time.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            start?: Time;
+            /** @description The job that each tick submits. It accepts the same fields as POST /v1/jobs, except run_at, expires_at, idempotency_key, debounce, collect, depends_on and batch. Required unless the workflow field is set. */
+            template?: components["schemas"]["ScheduleTemplate"];
+            /**
+             * @description The IANA time zone in which the expressions are evaluated. Defaults to "UTC".
+             * @example Europe/Berlin
+             */
+            timezone?: string;
+            /** @description The workflow that each tick runs, instead of submitting a job. */
+            workflow?: string;
+        };
+        SchedulePreviewRequest: {
+            /** @description The ID of an agent that runs the schedule locally. The agent stores the schedule on disk, executes its ticks even while disconnected, and reports them afterward. This field cannot be changed later. */
+            agent?: string;
+            /** @description How to handle ticks that could not fire on time. You can pass just the policy name as a string. */
+            catch_up?: ("last" | "none" | "all") | components["schemas"]["CatchUpConfig"];
+            /** @description A human-readable description. */
+            description?: string;
+            /**
+             * Format: date-time
+             * @description No ticks are planned at or after this time.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            end?: Time;
+            /**
+             * @description Dates and weekly time windows in which the schedule does not fire.
+             * @example [
+             *       "12-24..12-26"
+             *     ]
+             */
+            exclude?: string[];
+            /** @description When the schedule fires: cron expressions with 5 or 6 fields, macros such as @daily, intervals such as @every 90s, or fixed times such as @at 2027-01-31T08:00:00Z. A time that matches several expressions fires once. */
+            expressions: string | string[];
+            /**
+             * Format: date-time
+             * @description The time at which the preview starts. The default is now.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            from?: Time;
+            /** @description The input for the workflow runs. */
+            input?: unknown;
+            /**
+             * @description The upper bound of a pseudorandom delay added to each tick, at most 24h. A given tick always gets the same delay.
+             * @example 1h30m
+             */
+            jitter?: Duration;
+            /**
+             * Format: int64
+             * @description The maximum number of ticks to return. Defaults to 10.
+             */
+            n?: number;
+            /** @description The name that the schedule will have. Hashed (H) expressions and jitter depend on it. */
+            name?: string;
             /**
              * @description How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires.
              * @enum {string}
@@ -424,6 +585,12 @@ export interface components {
             /** @description The states in which the job blocks duplicates. The default is all unfinished states. A finished job blocks duplicates only if its state is listed. */
             states?: ("scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired")[];
         };
+        VoteRequest: {
+            /** @description The values for the step's approval form. */
+            form?: unknown;
+            /** @description The reason for the approval or rejection. */
+            reason?: string;
+        };
     };
     responses: never;
     parameters: never;
@@ -434,6 +601,7 @@ export interface components {
 
 /** For each schema, the fields that need encoding: "duration", "bytes", "id" or the name of a nested schema. */
 export const fieldKinds: Record<string, Record<string, string>> = {
+    "BackfillRequest": {},
     "BatchDefinition": {
         "jobs": "Submission",
         "on_complete": "ScheduleTemplate",
@@ -455,15 +623,28 @@ export const fieldKinds: Record<string, Record<string, string>> = {
     "Dependencies": {
         "jobs": "id"
     },
+    "PauseRequest": {
+        "for": "duration"
+    },
     "Rate": {
         "per": "duration"
+    },
+    "RedriveRequest": {
+        "ids": "id"
     },
     "RetryPolicy": {
         "delays": "duration",
         "initial": "duration",
         "max": "duration"
     },
+    "RetryRunRequest": {},
+    "RunRequest": {},
     "ScheduleDefinition": {
+        "catch_up": "CatchUpConfig",
+        "jitter": "duration",
+        "template": "ScheduleTemplate"
+    },
+    "SchedulePreviewRequest": {
         "catch_up": "CatchUpConfig",
         "jitter": "duration",
         "template": "ScheduleTemplate"
@@ -498,5 +679,6 @@ export const fieldKinds: Record<string, Record<string, string>> = {
     },
     "UniquePolicy": {
         "period": "duration"
-    }
+    },
+    "VoteRequest": {}
 };

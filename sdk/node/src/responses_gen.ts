@@ -51,6 +51,19 @@ export interface components {
             status: "ready" | "draining" | "disconnected" | "lost" | "left";
             version?: string;
         };
+        AgentActionResult: {
+            /** @description The IDs of the matching agents. */
+            agents: string[];
+            /**
+             * Format: int64
+             * @description The number of agents that the action changed.
+             */
+            changed: number;
+            /** @description True if this was a dry run and nothing was changed. */
+            dry_run?: boolean;
+            /** @description The IDs of the matching agents that are offline. The change is stored for them, but they have not received it. */
+            offline?: string[];
+        };
         AgentBackoff: {
             /** Format: int64 */
             failures: number;
@@ -101,6 +114,44 @@ export interface components {
              */
             waiting: number;
         };
+        Approval: {
+            /** @description The names of the tokens that may vote. */
+            by?: string[];
+            /**
+             * Format: int64
+             * @description The number of approvals required.
+             */
+            count: number;
+            /** @description The JSON Schema of the form that voters fill in. */
+            form?: unknown;
+            /** @description The roles that may vote. If both `by` and `roles` are empty, anyone with the submit permission may vote. */
+            roles?: string[];
+        };
+        Artifact: {
+            /**
+             * Format: date-time
+             * @description When the first upload finished.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            /** @description The name of the token that uploaded the artifact. */
+            created_by?: string;
+            /** @description The artifact's identifier: sha256: followed by the SHA-256 hash of the content in lowercase hexadecimal. */
+            digest: string;
+            /**
+             * Format: date-time
+             * @description The earliest time at which retention deletes the artifact. The time is postponed while the artifact is referenced.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            expires_at: string;
+            /** @description The label from the first upload, usually a file name. It does not have to be unique. */
+            name?: string;
+            /**
+             * Format: int64
+             * @description The size of the content in bytes.
+             */
+            size: number;
+        };
         Attempt: {
             /** @description The agent that ran the attempt. */
             agent: string;
@@ -140,6 +191,31 @@ export interface components {
              * @description The size of the output that the handler streamed, in bytes.
              */
             output_size?: number;
+        };
+        BackfillResult: {
+            /**
+             * Format: int64
+             * @description The number of planned times in the range.
+             */
+            count: number;
+            /** @description True if this was a dry run and no jobs were submitted. */
+            dry_run?: boolean;
+            /**
+             * Format: date-time
+             * @description The first planned time in the range.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            first?: string;
+            /** @description The IDs of the submitted jobs, ordered by planned time. If workflow is set, these are the IDs of runs. */
+            jobs: ID[];
+            /**
+             * Format: date-time
+             * @description The last planned time in the range.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            last?: string;
+            /** @description The workflow that the schedule starts. Absent if the schedule submits jobs. */
+            workflow?: string;
         };
         BatchItem: {
             /**
@@ -400,6 +476,70 @@ export interface components {
             /** @description Tags that you can filter batches by. */
             tags?: string[];
         };
+        DeadLetterGroup: {
+            /** Format: int64 */
+            count: number;
+            /** @description The group's identifier. Pass it as the error_group filter to select the group's jobs. */
+            error_group?: string;
+            error_kind: string;
+            /** @description The error message of the newest job in the group. */
+            message?: string;
+            /**
+             * Format: date-time
+             * @description The latest finish time of any job in the group. Jobs that have since been redriven or deleted still count.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            newest: string;
+            /**
+             * Format: date-time
+             * @description The earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            oldest: string;
+            type: string;
+        };
+        DeadLetterResult: {
+            /**
+             * Format: int64
+             * @description The number of jobs that were redriven or purged. It is 0 in a dry run.
+             */
+            changed: number;
+            dry_run: boolean;
+            /** @description The IDs of the first 100 matching jobs. */
+            ids: ID[];
+            /**
+             * Format: int64
+             * @description The number of dead letters that matched.
+             */
+            matched: number;
+            /** @description The bulk operation that processes the jobs in the background. Present only if many jobs match. When it is present, the changed field is 0 and the ids field is empty. */
+            operation?: components["schemas"]["Operation"];
+        };
+        DeadLetters: {
+            /** @description The matching jobs grouped by type and error, largest group first. At most 200 groups are listed. */
+            groups: components["schemas"]["DeadLetterGroup"][];
+            /** @description One page of the matching jobs, newest first. */
+            jobs: components["schemas"]["Job"][];
+            /** @description Pass this value as the cursor parameter to get the next page. Absent on the last page. */
+            next_cursor?: string;
+            /**
+             * Format: int64
+             * @description The number of smaller groups that are not listed.
+             */
+            omitted_groups?: number;
+            /**
+             * Format: int64
+             * @description The number of dead letters that were scanned because no index covers the whole filter.
+             */
+            scanned?: number;
+            /**
+             * Format: int64
+             * @description The number of dead letters that match the filter.
+             */
+            total: number;
+            /** @description True if counting stopped after half a second, so the actual total is higher. */
+            total_is_lower_bound?: boolean;
+        };
         DebouncePolicy: {
             /** @description Submissions with the same type and key are merged into one job. */
             key?: string;
@@ -458,7 +598,7 @@ export interface components {
              * Format: int64
              * @description The ID of the run whose emit step emitted the custom event.
              */
-            run?: number;
+            run?: ID;
             /**
              * @description The job's state after the event.
              * @enum {string}
@@ -698,6 +838,39 @@ export interface components {
             /** @description The dependencies that the job is still waiting for, or was waiting for when it finished. */
             waiting_for?: ID[];
         };
+        JobChange: {
+            /**
+             * @description The new start delay, measured from the time at which each job is changed.
+             * @example 1h30m
+             */
+            delay?: string;
+            /** @description The new JSON payload. */
+            payload?: unknown;
+            /** @description The new binary payload, encoded in base64. */
+            payload_bytes?: Buffer;
+            /**
+             * Format: int64
+             * @description The new priority. Jobs with a higher priority run first.
+             */
+            priority?: number;
+            /** @description The new queue. */
+            queue?: string;
+            /**
+             * Format: date-time
+             * @description The new earliest start time.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            run_at?: string;
+        };
+        JobError: {
+            /**
+             * Format: int64
+             * @description The job's ID.
+             */
+            job: ID;
+            /** @description The reason that the job could not be changed. */
+            message: string;
+        };
         LogLine: {
             /**
              * Format: int64
@@ -721,6 +894,39 @@ export interface components {
              */
             time: string;
         };
+        LoopProgress: {
+            /**
+             * Format: int64
+             * @description The number of items that were stopped because the step or the run stopped.
+             */
+            cancelled?: number;
+            /**
+             * Format: int64
+             * @description The number of completed items.
+             */
+            completed: number;
+            /**
+             * Format: int64
+             * @description The number of items that failed or timed out.
+             */
+            failed: number;
+            /**
+             * Format: int64
+             * @description The number of items in progress.
+             */
+            running: number;
+            /** Format: int64 */
+            skipped?: number;
+            /**
+             * Format: int64
+             * @description The total number of items.
+             */
+            total: number;
+            /** Format: int64 */
+            unreachable?: number;
+            /** Format: int64 */
+            waiting?: number;
+        };
         NestedCounts: {
             /**
              * Format: int64
@@ -737,6 +943,108 @@ export interface components {
              * @description The number of nested batches that have not finished.
              */
             unfinished?: number;
+        };
+        NextTicks: {
+            /** @description The upcoming ticks, in order. If there are fewer than requested, the schedule has no further ticks. */
+            next: components["schemas"]["PlannedTime"][];
+            /** @description True if the schedule is paused. If the pause has no end time, none of these ticks fire until the schedule is resumed. */
+            paused?: boolean;
+            /**
+             * Format: date-time
+             * @description When the pause ends automatically. Ticks up to this time are omitted.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            paused_until?: string;
+        };
+        Operation: {
+            /**
+             * @description The action to apply to each job.
+             * @enum {string}
+             */
+            action: "cancel" | "retry" | "redrive" | "delete" | "set";
+            /**
+             * Format: date-time
+             * @description The time at which the operation was started.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            /** @description The name of the token that started the operation. */
+            created_by?: string;
+            /**
+             * Format: int64
+             * @description The number of jobs that were changed.
+             */
+            done: number;
+            /** @description The error that stopped the operation. */
+            error?: string;
+            /** @description The errors for the first jobs that could not be changed. */
+            errors?: components["schemas"]["JobError"][];
+            /**
+             * Format: int64
+             * @description The number of jobs that could not be changed.
+             */
+            failed: number;
+            /** @description The filter that selects the jobs, in the query syntax of GET /v1/jobs. */
+            filter: string;
+            /**
+             * Format: date-time
+             * @description The time at which the operation finished.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            finished_at?: string;
+            /**
+             * Format: int64
+             * @description The operation's ID, from the same sequence as job IDs.
+             */
+            id: ID;
+            /**
+             * Format: int64
+             * @description The highest job ID at the time the operation started. The operation ignores jobs with a higher ID.
+             */
+            max_job_id: ID;
+            /** @description The namespace of the operation's jobs. Omitted for the default namespace. */
+            namespace?: string;
+            /**
+             * Format: int64
+             * @description The maximum number of jobs to change per second.
+             */
+            per_second?: number;
+            /**
+             * Format: int64
+             * @description The ID of the last job that the operation has examined.
+             */
+            position: ID;
+            /**
+             * Format: double
+             * @description The progress as a percentage, from 0 to 100.
+             */
+            progress: number;
+            /** @description The reason given when the operation was started. */
+            reason?: string;
+            /**
+             * Format: int64
+             * @description Increases each time the operation makes progress.
+             */
+            revision: number;
+            /** @description The changes to apply to each job. A payload larger than 1 KiB is removed from this field when the operation finishes. */
+            set?: components["schemas"]["JobChange"];
+            /**
+             * Format: int64
+             * @description The number of jobs that were skipped because the action no longer applied to their state.
+             */
+            skipped: number;
+            /**
+             * @description The operation's current state.
+             * @enum {string}
+             */
+            state: "running" | "completed" | "cancelled" | "failed";
+            /**
+             * Format: int64
+             * @description The number of jobs that matched the filter when the operation started.
+             */
+            total: number;
+            /** @description True if counting stopped early, so more jobs may have matched than the total field reports. */
+            total_is_lower_bound?: boolean;
         };
         OutdatedType: {
             /** @description The newest handler version among the connected agents. */
@@ -778,6 +1086,45 @@ export interface components {
             deadline?: string;
             now?: boolean;
             reason?: string;
+        };
+        PlannedStep: {
+            /** @description The predicted action: run, skip, fail, or maybe if it depends on the output of other steps. */
+            action: string;
+            /** @description The step's ID. */
+            id: string;
+            /**
+             * Format: int64
+             * @description The number of items in a loop step. Omitted if it is not known in advance.
+             */
+            items?: number;
+            /** @description The reason for the predicted action, if the action is skip, fail or maybe. */
+            reason?: string;
+            /** @description For an agents step, the targets and batches that it would have if it started now. Absent if they depend on other steps. */
+            targets?: components["schemas"]["RolloutTarget"][];
+        };
+        PlannedTime: {
+            /**
+             * Format: date-time
+             * @description The time at which the tick fires, including jitter.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            fires_at: string;
+            /**
+             * @description The planned time in the schedule's time zone.
+             * @example 2027-03-28T03:00:00+02:00
+             */
+            local: string;
+            /**
+             * Format: date-time
+             * @description The time that the expressions specify. It also identifies the tick in the schedule's history.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            planned_at: string;
+            /**
+             * @description The time zone abbreviation at the planned time.
+             * @example CEST
+             */
+            zone: string;
         };
         Problem: {
             /**
@@ -843,6 +1190,58 @@ export interface components {
              */
             steps?: number;
         };
+        Queue: {
+            /**
+             * Format: int64
+             * @description The number of jobs that completed in the last minute. The one-minute window can lag by up to ten seconds.
+             */
+            completed_last_minute: number;
+            /** @description The number of jobs in each state. States with no jobs are omitted. */
+            counts: {
+                [key: string]: number;
+            };
+            /**
+             * Format: int64
+             * @description The number of attempts that failed or timed out in the last minute. The one-minute window can lag by up to ten seconds.
+             */
+            failed_last_minute: number;
+            name: string;
+            namespace?: string;
+            /**
+             * Format: date-time
+             * @description When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long lists, because a request looks up this timestamp for at most 200 entries.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            oldest_waiting_at?: string;
+            /**
+             * Format: int64
+             * @description The number of tenants that are not listed.
+             */
+            omitted_tenants?: number;
+            /**
+             * Format: int64
+             * @description The number of job types that are not listed.
+             */
+            omitted_types?: number;
+            paused: boolean;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            paused_at?: string;
+            paused_by?: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            paused_until?: string;
+            reason?: string;
+            retention?: components["schemas"]["Retention"];
+            /** @description Up to 100 tenants of the queue, in the order in which the fair queue will serve them. Omitted in queue lists. */
+            tenants?: components["schemas"]["TenantStatus"][];
+            /** @description Statistics for up to 100 job types, starting with the type that has the most waiting and running jobs. Omitted in queue lists. */
+            types?: components["schemas"]["TypeStats"][];
+        };
         Rate: {
             /**
              * Format: int64
@@ -874,6 +1273,33 @@ export interface components {
              */
             when_full?: "queue" | "drop" | "cancel_oldest" | "keep_newest";
         };
+        Retention: {
+            /**
+             * @description How long to keep jobs in the cancelled state. If omitted, the period is inherited from a broader retention policy.
+             * @example 1h30m
+             */
+            cancelled?: string;
+            /**
+             * @description How long to keep jobs in the completed state. If omitted, the period is inherited from a broader retention policy.
+             * @example 1h30m
+             */
+            completed?: string;
+            /**
+             * @description How long to keep jobs in the expired state. If omitted, the period is inherited from a broader retention policy.
+             * @example 1h30m
+             */
+            expired?: string;
+            /**
+             * @description How long to keep jobs in the failed state. If omitted, the period is inherited from a broader retention policy.
+             * @example 1h30m
+             */
+            failed?: string;
+            /**
+             * @description How long to keep jobs in the timed_out state. If omitted, the period is inherited from a broader retention policy.
+             * @example 1h30m
+             */
+            timed_out?: string;
+        };
         RetryPolicy: {
             /**
              * @description How the delay grows. The default is exponential.
@@ -903,6 +1329,318 @@ export interface components {
             no_jitter?: boolean;
             /** @description Retry only the errors that match one of these patterns: an error kind such as timeout, a string of the form "kind: message", an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. In a kind or message, * matches any text. The default is all errors. A lost attempt is retried regardless of this field. */
             on?: string[];
+        };
+        RolloutTarget: {
+            /** @description The agent's ID. */
+            agent: string;
+            /**
+             * Format: int64
+             * @description The batch in which the target last started or, if it is pending, is expected to start. Batches are numbered from 1.
+             */
+            batch?: ID;
+            /** @description Why the target has not succeeded. */
+            error?: components["schemas"]["RunError"];
+            /**
+             * Format: int64
+             * @description The target's job, if the step runs one job per agent.
+             */
+            job?: ID;
+            /** @description running, restored or failed. Absent unless a rollback has reached the target and had something to undo. */
+            rollback?: string;
+            /** @description Why the target could not be restored. */
+            rollback_error?: components["schemas"]["RunError"];
+            /**
+             * Format: int64
+             * @description The target's child run, if the step runs several steps or a workflow per agent.
+             */
+            run?: ID;
+            /** @description pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable, skipped or unknown. */
+            state: string;
+        };
+        RolloutTargets: {
+            /** @description The ID of the step. */
+            step: string;
+            /** @description The targets, in their planned order. The list is empty until the step starts. */
+            targets: components["schemas"]["RolloutTarget"][];
+        };
+        Run: {
+            agent?: components["schemas"]["RunAgent"];
+            /** @description The trigger that started the run. Omitted if a client started it directly. */
+            cause?: components["schemas"]["RunCause"];
+            compensation_requested?: boolean;
+            /** @description Runs with the same key share the workflow's concurrency limit. */
+            concurrency_key?: string;
+            /**
+             * Format: date-time
+             * @description The time at which the run was created.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            /** @description The name of the token that created the run. */
+            created_by?: string;
+            /**
+             * Format: date-time
+             * @description The time at which the run times out. Omitted if it has no timeout.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            deadline?: string;
+            /** @description The error that prevented the run from completing. */
+            error?: components["schemas"]["RunError"];
+            /**
+             * Format: date-time
+             * @description The time at which the run most recently finished.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            finished_at?: string;
+            /** @description All steps of the workflow definition. Present only if the graph parameter was set. */
+            graph?: components["schemas"]["WorkflowStep"][];
+            /**
+             * Format: int64
+             * @description The run's ID, which is lower than the IDs of its jobs.
+             */
+            id: ID;
+            /** @description The idempotency key with which the run was created. */
+            idempotency_key?: string;
+            /** @description The run's input, with defaults applied. */
+            input?: unknown;
+            /** @description If this run is one iteration of a loop, the ID of the loop step. Omitted if the run executes a whole workflow. */
+            loop_step?: string;
+            /** @description The namespace of the run and its jobs. Omitted for the default namespace. */
+            namespace?: string;
+            /**
+             * @description The terminal state that the run will reach. Omitted until the outcome is decided.
+             * @enum {string}
+             */
+            outcome?: "pending" | "running" | "paused" | "stopping" | "compensating" | "finishing" | "completed" | "failed" | "cancelled" | "timed_out";
+            /** @description The run's output. */
+            output?: unknown;
+            /** @description True if the output was discarded because it is too large. */
+            output_omitted?: boolean;
+            /** @description The step of the parent run that started this run. Omitted if the run has no parent. */
+            parent?: components["schemas"]["StepRef"];
+            /**
+             * Format: date-time
+             * @description The time at which the run was paused. Omitted unless it is paused. A pending run that is paused keeps the state pending until it gets its concurrency slot.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            paused_at?: string;
+            /** @description The name of the token that paused the run. */
+            paused_by?: string;
+            /** @description The reason that the run was paused or cancelled. */
+            reason?: string;
+            /**
+             * @description How long the run is retained after it finishes. Defaults to the cluster's retention for completed jobs.
+             * @example 1h30m
+             */
+            retention?: string;
+            /** Format: int64 */
+            retries?: number;
+            /** @description The schedule that started the run. The run's child runs and jobs inherit the `schedule` and `tick` fields. */
+            schedule?: string;
+            /** @description Signals that the run has received but no step has consumed yet. */
+            signals?: components["schemas"]["Signal"][];
+            /**
+             * Format: date-time
+             * @description The time at which the run started. Omitted while it is pending.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at?: string;
+            /**
+             * @description The run's state. A pending run is waiting for other runs with the same concurrency key. A paused run starts no new steps. A stopping run is waiting for its active steps to finish. A compensating run is rolling back its completed steps.
+             * @enum {string}
+             */
+            state: "pending" | "running" | "paused" | "stopping" | "compensating" | "finishing" | "completed" | "failed" | "cancelled" | "timed_out";
+            /** @description The steps that have started or were skipped, in chronological order. A compensation has the ID of the step that it rolls back, prefixed with ~. */
+            steps: components["schemas"]["RunStep"][];
+            /** @description Tags by which you can filter runs. */
+            tags?: string[];
+            /**
+             * Format: date-time
+             * @description The planned time of the schedule's tick. Omitted if the schedule was run manually.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            tick?: string;
+            /**
+             * Format: int64
+             * @description The workflow version, which stays the same for the life of the run.
+             */
+            version: number;
+            /** @description The steps that are waiting for an approval or a signal, including steps inside loops. Lists up to 20 approvals and 20 signals from the first 1,000 running iterations. Present only if the graph parameter was set. */
+            waiting?: components["schemas"]["WaitingStep"][];
+            /** @description The name of the workflow. */
+            workflow: string;
+        };
+        RunAgent: {
+            id: string;
+            labels?: {
+                [key: string]: string;
+            };
+        };
+        RunCause: {
+            /** @description Identifies the tick, event or webhook delivery. */
+            id?: string;
+            /** @description The kind of trigger: schedule, event, webhook or run. */
+            kind?: string;
+            /** @description The name of the schedule or trigger, or the ID of the step. */
+            name?: string;
+        };
+        RunError: {
+            agent?: string;
+            /**
+             * Format: int64
+             * @description The exit code of the process that failed, if any.
+             */
+            exit_code?: number;
+            /**
+             * Format: int64
+             * @description The status code of the HTTP response that caused the error, if any.
+             */
+            http_status?: number;
+            /**
+             * Format: int64
+             * @description The number of the item that failed in the innermost loop, starting at 1.
+             */
+            item?: number;
+            /** @description A machine-readable error kind. */
+            kind: string;
+            /** @description A human-readable error message. */
+            message: string;
+            /** @description The ID of the step that failed. */
+            step?: string;
+        };
+        RunExplanation: {
+            /** @description Sentences that explain why the run is unfinished and what you can do, or how it finished. */
+            reasons: string[];
+            /**
+             * @description The run's current state.
+             * @enum {string}
+             */
+            state: "pending" | "running" | "paused" | "stopping" | "compensating" | "finishing" | "completed" | "failed" | "cancelled" | "timed_out";
+        };
+        RunItem: {
+            /**
+             * Format: int64
+             * @description The ID of the child run that processes the item.
+             */
+            child?: ID;
+            /** @description The error that prevented the item from completing. */
+            error?: components["schemas"]["RunError"];
+            /**
+             * Format: date-time
+             * @description The time at which the item finished.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            finished_at?: string;
+            /**
+             * Format: int64
+             * @description The item's number, starting at 1.
+             */
+            item?: number;
+            /**
+             * Format: int64
+             * @description The ID of the job that processes the item.
+             */
+            job?: ID;
+            /** @description The item's output. */
+            output?: unknown;
+            /** @description True if the output was discarded because it is too large. */
+            output_omitted?: boolean;
+            /**
+             * Format: int64
+             * @description The run's ID.
+             */
+            run: ID;
+            /**
+             * @description The item's state.
+             * @enum {string}
+             */
+            state: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
+            /** @description The loop step's ID. */
+            step: string;
+        };
+        RunStep: {
+            /**
+             * Format: int64
+             * @description The number of the selected branch, starting at 1. In a race, this is the winning branch.
+             */
+            branch?: number;
+            /**
+             * Format: int64
+             * @description The number of the catch handler that was selected for the step's failure, starting at 1.
+             */
+            catch?: number;
+            /** @description The error that the catch handler handles. */
+            caught_error?: components["schemas"]["RunError"];
+            /** Format: int64 */
+            consecutive_failures?: number;
+            /** @description The error that prevented the step from completing. */
+            error?: components["schemas"]["RunError"];
+            /**
+             * Format: date-time
+             * @description The time at which the step finished.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            finished_at?: string;
+            /** @description The step's ID in the workflow definition. */
+            id: string;
+            /** @description The progress of a loop step. */
+            items?: components["schemas"]["LoopProgress"];
+            /**
+             * Format: int64
+             * @description The ID of the job that executes the step.
+             */
+            job?: ID;
+            /**
+             * @description The step's result before its `finally` steps ran. The step stays in the running state until its `finally` steps have finished.
+             * @enum {string}
+             */
+            outcome?: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
+            /** @description The step's output. */
+            output?: unknown;
+            /** @description True if the output is too large to include in the run. The step's job or child run has the full value. */
+            output_omitted?: boolean;
+            /** @description The reason that the step was skipped or is waiting. */
+            reason?: string;
+            /**
+             * Format: int64
+             * @description The number of completed repetitions of a step with a repeat field.
+             */
+            repetitions?: number;
+            /**
+             * Format: int64
+             * @description The ID of the child run that executes the step.
+             */
+            run?: ID;
+            /** @description The name of the signal that a wait step waits for. */
+            signal?: string;
+            /**
+             * Format: int64
+             * @description The number of times that the step has been started.
+             */
+            start_count?: number;
+            /**
+             * Format: date-time
+             * @description The time at which the step started.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at?: string;
+            /**
+             * @description The step's state. A waiting step is waiting for a timer, a signal, an event or an approval.
+             * @enum {string}
+             */
+            state: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
+            /** @description The durable steps that the job's handler recorded while executing this workflow step. Lists up to about 70 of the most recent steps, without their results. Includes any wait in progress. */
+            steps?: components["schemas"]["Steps"];
+            /** @enum {string} */
+            stopping?: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
+            /**
+             * Format: date-time
+             * @description The time at which the step stops waiting or times out.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until?: string;
+            /** @description The votes cast on an approval step. */
+            votes?: components["schemas"]["Vote"][];
         };
         Schedule: {
             /** @description The ID of the agent that runs the schedule. Setting this field makes the schedule a local schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them afterward. This field cannot be changed. */
@@ -1042,6 +1780,16 @@ export interface components {
             /** @description The workflow that each tick starts, instead of creating a job. */
             workflow?: string;
         };
+        SchedulePreview: {
+            /** @description The upcoming ticks, in order. If there are fewer than requested, the schedule has no further ticks. */
+            next: components["schemas"]["PlannedTime"][];
+            /** @description The expressions, with month names, weekday names and hashed (H) values replaced by numbers. */
+            normalized: string[];
+            /** @description A plain-English description of when the schedule would fire. */
+            summary: string;
+            /** @description Warnings about potentially surprising behavior of the schedule. */
+            warnings: string[];
+        };
         Signal: {
             /**
              * Format: date-time
@@ -1055,6 +1803,17 @@ export interface components {
             name: string;
             /** @description The JSON value sent with the signal. */
             payload: unknown;
+        };
+        StartRunResult: {
+            /** @description True if a run with this idempotency key already existed. */
+            existing?: boolean;
+            /**
+             * Format: int64
+             * @description The ID of the run.
+             */
+            id?: ID;
+            /** @description The error, if the run was not started. */
+            problem?: components["schemas"]["Problem"];
         };
         Step: {
             /**
@@ -1080,7 +1839,7 @@ export interface components {
              * Format: int64
              * @description The run's ID.
              */
-            run: number;
+            run: ID;
             /** @description The step's ID. */
             step: string;
         };
@@ -1217,6 +1976,81 @@ export interface components {
             /** @description Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not submit it. */
             unique?: components["schemas"]["UniquePolicy"];
         };
+        TenantStatus: {
+            /**
+             * Format: int64
+             * @description The number of the tenant's jobs that are dispatched or running.
+             */
+            running: number;
+            /** @description The tenant's fairness key. An empty string represents all jobs without one. */
+            tenant: string;
+            /**
+             * Format: int64
+             * @description The number of the tenant's jobs that are ready to run.
+             */
+            waiting: number;
+            /** @description True if counting stopped early, so more jobs may be waiting than the `waiting` field reports. */
+            waiting_is_lower_bound?: boolean;
+            /**
+             * Format: int64
+             * @description The tenant's share of dispatches, relative to the default weight of 1.
+             */
+            weight: number;
+        };
+        Tick: {
+            /**
+             * @description The outcome: fired (on time), caught_up (fired late), missed (too late for the catch-up policy), skipped or queued (by the overlap policy), paused, changed (the schedule's times were edited before the due tick fired), manual or backfilled. A queued tick gets a second entry when it fires.
+             * @enum {string}
+             */
+            action: "fired" | "caught_up" | "missed" | "skipped" | "queued" | "paused" | "changed" | "manual" | "backfilled" | "unknown";
+            /**
+             * Format: date-time
+             * @description The time at which the entry was recorded.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            at: string;
+            /**
+             * Format: int64
+             * @description The number of ticks that the entry covers.
+             */
+            count: number;
+            /** @description True if counting stopped early, so the entry may cover more ticks than the count field reports. */
+            count_is_lower_bound?: boolean;
+            /**
+             * Format: int64
+             * @description The ID of the job that was created. For a backfill, this is the first job.
+             */
+            job?: ID;
+            /**
+             * @description The time between the tick's planned time and when it fired. This delay includes jitter.
+             * @example 1h30m
+             */
+            late?: string;
+            /**
+             * Format: date-time
+             * @description The planned time of the tick, or of the first tick if the entry covers several.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            planned_at: string;
+            /** @description A human-readable explanation of the outcome. */
+            reason?: string;
+            /**
+             * Format: int64
+             * @description The ID of the run that was started, if the schedule starts a workflow.
+             */
+            run?: ID;
+            /**
+             * Format: int64
+             * @description The entry's sequence number within the schedule.
+             */
+            seq: number;
+            /**
+             * Format: date-time
+             * @description The planned time of the last tick, if the entry covers several consecutive ticks.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            through?: string;
+        };
         TickCounts: {
             /**
              * Format: int64
@@ -1244,6 +2078,96 @@ export interface components {
              */
             unknown?: number;
         };
+        Twin: {
+            /** @description The agent's ID. */
+            agent: string;
+            /** @description The state that the agent should reach. */
+            desired: components["schemas"]["TwinState"];
+            /** @description The desired fields that the agent is not known to have, as a JSON merge patch. Absent if and only if the twin has converged. */
+            difference?: unknown;
+            /** @description Why the agent could not apply its desired state (the version in the observed_version field). Omitted if there was no error. */
+            error?: string;
+            /** @description The agent's namespace. Omitted for the default namespace. */
+            namespace?: string;
+            /**
+             * Format: int64
+             * @description The latest version of the desired state that the agent has applied or failed to apply since it last connected.
+             */
+            observed_version?: number;
+            /** @description The state that the agent last reported. */
+            reported: components["schemas"]["TwinState"];
+            /** @description True after the agent connects, and after a restore or recovery, until the agent has confirmed its reported state. Until then, the difference contains every desired field. */
+            unconfirmed?: boolean;
+        };
+        TwinState: {
+            /** @description The state, as a JSON object. */
+            state?: unknown;
+            /**
+             * Format: date-time
+             * @description The time of the last change.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            updated_at?: string;
+            /** @description The name of the token that made the last change. Omitted if the agent made the change itself. */
+            updated_by?: string;
+            /**
+             * Format: int64
+             * @description Increases with every change and is never reused. Send it in If-Match to make an update conditional. Omitted if the state has not been set.
+             */
+            version?: number;
+        };
+        TwinSummary: {
+            /** @description The agent's ID. */
+            agent: string;
+            /**
+             * Format: int64
+             * @description The version of the desired state. Absent if no desired state is set.
+             */
+            desired_version?: number;
+            /** @description True if the twin has not converged: the agent has not applied and confirmed the current desired state, or its reported state differs. */
+            differs: boolean;
+            /** @description The reason why the agent could not apply the desired state. */
+            error?: string;
+            /**
+             * Format: int64
+             * @description The latest version of the desired state that the agent has applied or failed to apply since it last connected.
+             */
+            observed_version?: number;
+            /**
+             * Format: int64
+             * @description The version of the reported state. Absent if the agent has not reported a state.
+             */
+            reported_version?: number;
+            /**
+             * Format: date-time
+             * @description When the desired or reported state last changed.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            updated_at: string;
+        };
+        TypeStats: {
+            /**
+             * Format: int64
+             * @description The number of jobs that completed in the last minute. The one-minute window can lag by up to ten seconds.
+             */
+            completed_last_minute: number;
+            /** @description The number of jobs in each state. States with no jobs are omitted. */
+            counts: {
+                [key: string]: number;
+            };
+            /**
+             * Format: int64
+             * @description The number of attempts that failed or timed out in the last minute. The one-minute window can lag by up to ten seconds.
+             */
+            failed_last_minute: number;
+            /**
+             * Format: date-time
+             * @description When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long lists, because a request looks up this timestamp for at most 200 entries.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            oldest_waiting_at?: string;
+            type: string;
+        };
         UniquePolicy: {
             /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
             by?: string[];
@@ -1259,6 +2183,207 @@ export interface components {
             period?: string;
             /** @description The states in which the job blocks duplicates. The default is all unfinished states. A finished job blocks duplicates only if its state is listed. */
             states?: ("scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired")[];
+        };
+        Vote: {
+            /** @description True for an approval and false for a rejection. */
+            approve: boolean;
+            /**
+             * Format: date-time
+             * @description The time of the vote.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            at: string;
+            /** @description The name of the token that cast the vote. */
+            by?: string;
+            /** @description The form values submitted with the vote. */
+            form?: unknown;
+            /** @description The reason given for the vote. */
+            reason?: string;
+        };
+        WaitingStep: {
+            /**
+             * Format: int64
+             * @description The number of the loop's iteration, starting at 1.
+             */
+            iteration?: number;
+            /** @description The ID of the innermost loop step that contains the step. Omitted if the step is not in a loop. */
+            loop?: string;
+            /** @description The message for the approvers. */
+            message?: string;
+            /**
+             * Format: int64
+             * @description The ID of the run to send the vote or signal to. For an approval inside a loop, this is the ID of the run that executes the iteration.
+             */
+            run: ID;
+            /** @description The name of the signal. Omitted if the step is waiting for approval. */
+            signal?: string;
+            /** @description The step's ID. */
+            step: string;
+            /**
+             * Format: date-time
+             * @description The time at which the step stops waiting.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until?: string;
+            /**
+             * Format: int64
+             * @description The number of approvals received so far.
+             */
+            votes?: number;
+        };
+        Workflow: {
+            /**
+             * Format: date-time
+             * @description The time at which the first version was saved.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            /** @description A human-readable description. */
+            description?: string;
+            /** @description Whether the workflow has triggers that start runs automatically. */
+            has_triggers?: boolean;
+            /** @description The JSON Schema for the input. Absent if the workflow declares no input. */
+            input?: {
+                [key: string]: unknown;
+            };
+            /** @description The workflow's name. */
+            name: string;
+            /** @description The namespace of the workflow and its runs. Omitted for the default namespace. */
+            namespace?: string;
+            /**
+             * Format: int64
+             * @description Changes with every new version. The ETag starts with this value.
+             */
+            revision: number;
+            /** @description The number of runs in each state. States with no runs are omitted. */
+            runs: {
+                [key: string]: number;
+            };
+            /** @description The definition's original source. Omitted in workflow lists. */
+            source?: string;
+            /** @description The step graph. Omitted in workflow lists. */
+            steps?: components["schemas"]["WorkflowStep"][];
+            trigger_error?: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            trigger_error_at?: string;
+            /**
+             * Format: date-time
+             * @description The time at which the latest version was saved.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            updated_at: string;
+            /** @description The name of the token that saved the latest version. Omitted if no token was used. */
+            updated_by?: string;
+            /**
+             * Format: int64
+             * @description The version of the definition. New runs use the latest version by default.
+             */
+            version: number;
+        };
+        WorkflowDiff: {
+            /** @description The changes in unified diff format. Empty if the versions are identical. */
+            diff: string;
+            /**
+             * Format: int64
+             * @description The older version.
+             */
+            from: number;
+            /**
+             * Format: int64
+             * @description The newer version.
+             */
+            to: number;
+        };
+        WorkflowPlan: {
+            /** @description The input with defaults applied. Absent if there is no input. */
+            input?: {
+                [key: string]: unknown;
+            };
+            /** @description All steps, in definition order. */
+            steps: components["schemas"]["PlannedStep"][];
+            /**
+             * Format: int64
+             * @description The version of the workflow definition.
+             */
+            version: number;
+        };
+        WorkflowProblem: {
+            /**
+             * Format: int64
+             * @description The column number in characters, starting at 1.
+             */
+            column: number;
+            /**
+             * Format: int64
+             * @description The line number of the problem, starting at 1.
+             */
+            line: number;
+            /** @description A description of the problem. */
+            message: string;
+            /** @description The path of the affected field in the definition. */
+            path?: string;
+        };
+        WorkflowStep: {
+            /** @description The approval that the step requires. */
+            approval?: components["schemas"]["Approval"];
+            /** @description The branch of the parent step that contains this step. */
+            branch?: string;
+            /** @description Whether the step is in a `finally` list, either directly or nested inside another step. The list can belong to the workflow or to a step. You cannot retry a run from a step in a `finally` list. */
+            finally?: boolean;
+            /** @description Whether the step has a compensation that rolls it back. */
+            has_compensation?: boolean;
+            /** @description The step's ID. */
+            id: string;
+            /** @description The kind of step. */
+            kind: string;
+            /** @description Whether the step runs once for each item in a list. */
+            loop?: boolean;
+            /** @description The step's target, such as a job type, a workflow name or a signal name. */
+            name?: string;
+            /** @description The IDs of the steps that must finish before this step starts. */
+            needs?: string[];
+            /** @description The ID of the step that contains this step. */
+            parent?: string;
+            /** @description Whether the step runs a job, a workflow or nested steps once per agent. `GET /v1/runs/{id}/targets` lists the agents of such a step. */
+            rollout?: boolean;
+            /** @description The name of the signal that the step waits for. */
+            signal?: string;
+        };
+        WorkflowValidation: {
+            /** @description The JSON Schema for the input. Absent if the workflow declares no input. */
+            input?: {
+                [key: string]: unknown;
+            };
+            /** @description The steps that a run would execute. Present if the definition is valid and the input parameter was given. */
+            plan?: components["schemas"]["PlannedStep"][];
+            /** @description The validation errors and their locations. */
+            problems: components["schemas"]["WorkflowProblem"][];
+            /** @description The step graph. Present if the definition is valid. */
+            steps?: components["schemas"]["WorkflowStep"][];
+            /** @description True if the definition is valid and can be saved. */
+            valid: boolean;
+        };
+        WorkflowVersion: {
+            /**
+             * Format: date-time
+             * @description The time at which the version was saved.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            /** @description The name of the token that saved the version. Omitted if no token was used. */
+            created_by?: string;
+            /** @description The workflow's name. */
+            name: string;
+            /** @description The workflow's namespace. Omitted for the default namespace. */
+            namespace?: string;
+            /**
+             * Format: int64
+             * @description The version number. Versions start at 1. After a restore or recovery, some version numbers are skipped.
+             */
+            version: number;
         };
     };
     responses: never;
@@ -1285,5 +2410,25 @@ export const idFields: ReadonlySet<string> = new Set([
     "complete",
     "fence",
     "max_job_id",
-    "position"
+    "position",
+    "ids",
+    "run",
+    "child"
+]);
+
+/** The names of fields whose keys the user chooses. Nothing inside them is converted. */
+export const freeFormFields: ReadonlySet<string> = new Set([
+    "data",
+    "difference",
+    "form",
+    "gauges",
+    "input",
+    "labels",
+    "metadata",
+    "output",
+    "payload",
+    "payloads",
+    "result",
+    "server_labels",
+    "state"
 ]);

@@ -58,22 +58,49 @@ export type BatchResult = Responses["BatchResult"];
 export type BatchItem = Responses["BatchItem"];
 
 export interface Batch extends Omit<Responses["CreatedBatch"], "job_ids"> {
-	/** The IDs of the initial jobs, in order. Only `createBatch` returns them. */
+	/** The IDs of the initial jobs, in order. Only `batches.create` returns them. */
 	job_ids?: ID[];
 }
 
 export type BatchState = Batch["state"];
 export type Schedule = Responses["Schedule"];
-/**
- * A workflow run that a schedule started. To distinguish it from a job, check for the `workflow`
- * field, which jobs do not have. See `GET /v1/runs/{id}` for a run's other fields.
- */
-export interface StartedRun {
-	id: ID;
-	workflow: string;
-	version: number;
-	state: string;
+
+/** One execution of a workflow. Unlike a job, it has a `workflow` field. */
+export interface Run<Output = unknown> extends Omit<Responses["Run"], "output"> {
+	output?: Output;
 }
+
+/** The number of dead letters that match a filter, grouped by error. */
+export type DeadLetterSummary = Omit<Responses["DeadLetters"], "jobs" | "next_cursor">;
+/** The durable steps, waits and unread signals of a job. */
+export type JobSteps = Responses["Steps"];
+
+export type BackfillRequest = Requests["BackfillRequest"];
+export type PauseRequest = Requests["PauseRequest"];
+export type RetryRunRequest = Requests["RetryRunRequest"];
+export type RunRequest = Requests["RunRequest"];
+export type SchedulePreviewRequest = Requests["SchedulePreviewRequest"];
+export type VoteRequest = Requests["VoteRequest"];
+
+export type AgentActionResult = Responses["AgentActionResult"];
+export type Artifact = Responses["Artifact"];
+export type BackfillResult = Responses["BackfillResult"];
+export type DeadLetterResult = Responses["DeadLetterResult"];
+export type NextTicks = Responses["NextTicks"];
+export type Queue = Responses["Queue"];
+export type RolloutTargets = Responses["RolloutTargets"];
+export type RunExplanation = Responses["RunExplanation"];
+export type RunItem = Responses["RunItem"];
+export type SchedulePreview = Responses["SchedulePreview"];
+export type StartRunResult = Responses["StartRunResult"];
+export type Tick = Responses["Tick"];
+export type Twin = Responses["Twin"];
+export type TwinSummary = Responses["TwinSummary"];
+export type Workflow = Responses["Workflow"];
+export type WorkflowDiff = Responses["WorkflowDiff"];
+export type WorkflowPlan = Responses["WorkflowPlan"];
+export type WorkflowValidation = Responses["WorkflowValidation"];
+export type WorkflowVersion = Responses["WorkflowVersion"];
 export type AgentInfo = Responses["Agent"];
 /** An entry of the event feed. */
 export type Event = Responses["Event"];

@@ -276,8 +276,8 @@ describe("Agent", () => {
 					active--;
 				}),
 			async () => {
-				const batch = await client.createBatch({ jobs: Array.from({ length: 1000 }, (_, i) => ({ type: "many", payload: i })) });
-				assert.equal((await client.waitBatch(batch.id)).state, "succeeded");
+				const batch = await client.batches.create({ jobs: Array.from({ length: 1000 }, (_, i) => ({ type: "many", payload: i })) });
+				assert.equal((await client.batches.wait(batch.id)).state, "succeeded");
 				assert.equal(runs.size, 1000);
 				assert.deepEqual([...new Set(runs.values())], [1]);
 				assert.equal(peak, 4);

@@ -66,15 +66,15 @@ describe("Client", () => {
 	});
 
 	it("creates, extends, closes and cancels a batch", async () => {
-		const batch = await client.createBatch({ open: true, description: "night", jobs: [{ type: "part" }], on_complete: { type: "sum" } });
+		const batch = await client.batches.create({ open: true, description: "night", jobs: [{ type: "part" }], on_complete: { type: "sum" } });
 		assert.equal(batch.job_ids?.length, 1);
-		const more = await client.addToBatch(batch.id, [{ type: "part" }, { type: "" }]);
+		const more = await client.batches.add(batch.id, [{ type: "part" }, { type: "" }]);
 		assert.deepEqual([more.accepted, more.rejected, more.items[1]?.problem?.code], [1, 1, "invalid_value"]);
-		assert.equal((await client.closeBatch(batch.id)).progress.total, 2);
-		await client.cancelBatch(batch.id);
-		assert.equal((await client.waitBatch(batch.id)).state, "cancelled");
+		assert.equal((await client.batches.close(batch.id)).progress.total, 2);
+		await client.batches.cancel(batch.id);
+		assert.equal((await client.batches.wait(batch.id)).state, "cancelled");
 		const ids: string[] = [];
-		for await (const { id } of client.batches({ text: "night" })) {
+		for await (const { id } of client.batches.list({ text: "night" })) {
 			ids.push(id);
 		}
 		assert.deepEqual(ids, [batch.id]);
@@ -82,14 +82,14 @@ describe("Client", () => {
 
 	it("creates, runs and deletes a schedule", async () => {
 		const definition = { expressions: ["@every 1h"], jitter: 1000, catch_up: { window: "1h" }, template: { type: "tick", timeout: 5000 } };
-		const schedule = await client.putSchedule("hourly", definition);
+		const schedule = await client.schedules.put("hourly", definition);
 		assert.equal(schedule.state, "active");
-		assert.equal((await client.putSchedule("hourly", definition)).revision, schedule.revision);
-		const { id } = await client.runSchedule("hourly", { reason: "manual test" });
+		assert.equal((await client.schedules.put("hourly", definition)).revision, schedule.revision);
+		const { id } = await client.schedules.run("hourly", { reason: "manual test" });
 		assert.equal((await client.get(id)).schedule, "hourly");
-		assert.equal((await client.schedule("hourly")).summary, schedule.summary);
-		await client.deleteSchedule("hourly");
-		await assert.rejects(client.schedule("hourly"), { kind: "not_found" });
+		assert.equal((await client.schedules.get("hourly")).summary, schedule.summary);
+		await client.schedules.delete("hourly");
+		await assert.rejects(client.schedules.get("hourly"), { kind: "not_found" });
 	});
 
 	it("yields each stored event once", async () => {

@@ -52,7 +52,7 @@ it("accepts and sends the short forms of unique and catch_up", async (t) => {
 		server.close();
 	});
 	await client.submit({ type: "t", unique: true });
-	await client.putSchedule("s", { expressions: "@daily", catch_up: "all", template: { type: "t", unique: true } });
+	await client.schedules.put("s", { expressions: "@daily", catch_up: "all", template: { type: "t", unique: true } });
 	assert.deepEqual(bodies, [
 		`{"type":"t","unique":true}`,
 		`{"expressions":"@daily","catch_up":"all","template":{"type":"t","unique":true}}`,

@@ -1,5 +1,6 @@
 import type { BatchResult, Job } from "../types.js";
 import { OrreryError } from "../errors.js";
+import { onAbort } from "./abort.js";
 
 /**
  * The maximum number of submission requests in flight. Further submissions queue until a request
@@ -51,9 +52,7 @@ export class SubmissionBatcher {
 				reject(signal.reason);
 				return;
 			}
-			const onAbort = () => reject(signal?.reason);
-			signal?.addEventListener("abort", onAbort, { once: true });
-			const cleanup = () => signal?.removeEventListener("abort", onAbort);
+			const cleanup = onAbort(signal, () => reject(signal?.reason));
 			this.#pending.push({
 				body,
 				signal,
@@ -103,12 +102,7 @@ export class SubmissionBatcher {
 		}
 		const batchAbort = new AbortController();
 		let remaining = batch.length;
-		const onAbort = () => {
-			if (--remaining === 0) {
-				batchAbort.abort();
-			}
-		};
-		batch.forEach((submission) => submission.signal?.addEventListener("abort", onAbort, { once: true }));
+		const cleanups = batch.map(({ signal }) => onAbort(signal, () => --remaining === 0 && batchAbort.abort()));
 		let result: BatchResult | undefined;
 		try {
 			this.#countRequest(batch.length);
@@ -119,7 +113,7 @@ export class SubmissionBatcher {
 				return;
 			}
 		} finally {
-			batch.forEach((submission) => submission.signal?.removeEventListener("abort", onAbort));
+			cleanups.forEach((cleanup) => cleanup());
 		}
 		const followups: Promise<void>[] = [];
 		batch.forEach((submission, i) => {

@@ -1,29 +1,24 @@
-import type {
-	AgentInfo,
-	Batch,
-	BatchDefinition,
-	BatchResult,
-	CallPart,
-	Event,
-	Job,
-	JobPart,
-	LogLine,
-	Schedule,
-	ScheduleDefinition,
-	StartedRun,
-	Submission,
-} from "../types.js";
-import { hasEnded } from "../types.js";
-import { CallError, JobEndedError, OrreryError } from "../errors.js";
+import { submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
+import { CallError, OrreryError } from "../errors.js";
 import { rawID } from "../json.js";
 import type { AnyID } from "../scalars.js";
-import { Backoff, sleep } from "../timers.js";
-import { batchQuery, callQuery, eventQuery, jobQuery, logQuery } from "./queries.js";
-import type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions } from "./queries.js";
+import type { JobOptions, Task } from "../task.js";
+import { hasEnded, type AgentInfo, type BatchResult, type CallPart, type Event, type Job, type JobPart, type LogLine, type Submission } from "../types.js";
+import type { Abortable } from "./abort.js";
+import { API, segment, type ReasonOptions, type UpdateOptions } from "./api.js";
+import { Artifacts } from "./artifacts.js";
 import { SubmissionBatcher } from "./batcher.js";
-import { readNDJSON, followEvents } from "./streams.js";
-import { batchBody, formatDuration, toMilliseconds, scheduleBody, submissionBody, submissionsBody } from "../encode.js";
-import { decodeResponse, Transport, type ClientOptions, type Request } from "./transport.js";
+import { Batches } from "./batches.js";
+import { DeadLetters } from "./dead-letters.js";
+import { JobHandle, resultOf } from "./job-handle.js";
+import { callQuery, eventQuery, jobQuery, logQuery, type CallOptions, type EventOptions, type JobFilter, type ListOptions, type LogOptions, type ReadOptions } from "./queries.js";
+import { Queues } from "./queues.js";
+import { Runs } from "./runs.js";
+import { Schedules } from "./schedules.js";
+import { followEvents, readNDJSON } from "./streams.js";
+import { Transport, decodeResponse, type ClientOptions, type Request } from "./transport.js";
+import { Twins } from "./twins.js";
+import { Workflows } from "./workflows.js";
 
 /**
  * Matches the paths of endpoints for which resending a write is unsafe. These endpoints ignore the
@@ -31,29 +26,10 @@ import { decodeResponse, Transport, type ClientOptions, type Request } from "./t
  */
 const ignoresRequestID = /^\/v1\/(calls?|cluster|hooks|agents\/[^/]+\/(call|messages))([/?]|$)/;
 
-/**
- * The option for aborting an operation. When the signal is aborted, the operation rejects with the
- * signal's reason.
- */
-export interface Abortable {
-	signal?: AbortSignal;
-}
-
-/** Identifies a running attempt. In a handler, use `{ job: job.id, fence: job.fence }`. */
-export interface FromAttempt {
-	job: AnyID;
-	fence: AnyID;
-}
-
-/**
- * The initial long-poll duration in milliseconds. It is shorter than the idle timeouts of common
- * proxies, so that a proxy does not interrupt the poll.
- */
-const longPollTimeout = 30_000;
+/** The payload may be omitted only if the task accepts undefined. */
+type EnqueueArguments<Input> = undefined extends Input ? [payload?: Input, options?: JobOptions & Abortable] : [payload: Input, options?: JobOptions & Abortable];
 
 const jobPath = (id: AnyID) => `/v1/jobs/${rawID(id)}`;
-const schedulePath = (name: string) => `/v1/schedules/${encodeURIComponent(name)}`;
-const batchPath = (id: AnyID) => `/v1/batches/${rawID(id)}`;
 
 /**
  * A client for Orrery's HTTP API. Create one client and share it. A shared client automatically
@@ -64,18 +40,45 @@ const batchPath = (id: AnyID) => `/v1/batches/${rawID(id)}`;
  * takes effect only once. A failed request rejects with an {@link OrreryError}.
  */
 export class Client {
+	/** Files that the cluster stores by SHA-256 digest. */
+	readonly artifacts: Artifacts;
+	/** Groups of jobs that are tracked together. */
+	readonly batches: Batches;
+	/** Jobs that have failed permanently. */
+	readonly deadLetters: DeadLetters;
+	/** Queue statistics, pauses and retention. */
+	readonly queues: Queues;
+	/** Runs of workflows. */
+	readonly runs: Runs;
+	/** Recurring jobs and workflows. */
+	readonly schedules: Schedules;
+	/** Agents' desired and reported state. */
+	readonly twins: Twins;
+	/** Workflow definitions and their versions. */
+	readonly workflows: Workflows;
+
+	readonly #api: API;
 	readonly #transport: Transport;
 	readonly #batcher: SubmissionBatcher;
 
 	/**
-	 * Creates a client. Throws TypeError if an address or the token is invalid. It also throws
+	 * Creates a client. Throws TypeError if an address, the namespace or the token is invalid. It also throws
 	 * TypeError if the token would be sent unencrypted.
 	 */
 	constructor(options: ClientOptions = {}) {
 		this.#transport = new Transport(options);
+		this.#api = new API(this.#transport);
+		this.artifacts = new Artifacts(this.#api);
+		this.batches = new Batches(this.#api);
+		this.deadLetters = new DeadLetters(this.#api);
+		this.queues = new Queues(this.#api);
+		this.runs = new Runs(this.#api);
+		this.schedules = new Schedules(this.#api);
+		this.twins = new Twins(this.#api);
+		this.workflows = new Workflows(this.#api);
 		this.#batcher = new SubmissionBatcher({
-			submitOne: (body, signal) => this.#post("/v1/jobs", { body, signal }),
-			submitBatch: (body, count, signal) => this.#postBatch(count, { path: "/v1/jobs/batch", body, headers: { prefer: "return=representation" }, signal }),
+			submitOne: (body, signal) => this.#api.post("/v1/jobs", { signal }, body),
+			submitBatch: (body, count, signal) => this.#api.postJobs("/v1/jobs/batch", count, { signal }, { body, headers: { prefer: "return=representation" } }),
 			get: (id, signal) => this.get(id, { signal }),
 		});
 	}
@@ -92,7 +95,7 @@ export class Client {
 
 	/**
 	 * Closes all connections, including those of requests in flight. The client can still be used
-	 * afterward.
+	 * afterward. Closing is optional, because idle connections do not keep the process alive.
 	 */
 	close(): void {
 		this.#transport.close();
@@ -107,8 +110,40 @@ export class Client {
 	 * twice. For those writes, the promise rejects with an error of kind "unknown".
 	 */
 	async request<T = unknown>(method: string, path: string, options: Abortable & { query?: Record<string, string>; body?: unknown } = {}): Promise<T> {
+		if (!/^\/[\x21-\x7e]*$/.test(path)) {
+			throw new TypeError(`invalid path ${JSON.stringify(path)}: start it with "/" and escape names with encodeURIComponent`);
+		}
 		const body = options.body === undefined ? undefined : JSON.stringify(options.body);
 		return this.#transport.json({ method, path, query: new URLSearchParams(options.query), body, retryable: method === "GET" || !ignoresRequestID.test(path), signal: options.signal });
+	}
+
+	/**
+	 * Validates a payload and enqueues a job for the task, with the same guarantees as {@link submit}.
+	 * `options` replace the task's defaults. If the job is deduplicated, the handle refers to the existing job.
+	 *
+	 * @throws {@link PayloadError} if the payload is invalid. Nothing is sent in that case.
+	 */
+	async enqueue<P, R, Input>(task: Task<P, R, Input>, ...[payload, options]: EnqueueArguments<NoInfer<Input>>): Promise<JobHandle<R, Input>> {
+		const { signal, ...jobOptions } = options ?? {};
+		const job = await this.submit(await checkTask(task).submission(payload as Input, jobOptions), { signal });
+		return new JobHandle(this, task.type, job.id, job.type === task.type);
+	}
+
+	/**
+	 * Enqueues up to 10,000 jobs atomically, and resolves with their handles in order. If one job is
+	 * invalid, none is created. Each item has a `payload` and any job options. To accept or reject jobs
+	 * individually, or to mix tasks, use {@link submitBatch}.
+	 */
+	async enqueueMany<P, R, Input>(task: Task<P, R, Input>, jobs: Iterable<JobOptions & { payload: NoInfer<Input> }>, { signal }: Abortable = {}): Promise<JobHandle<R, Input>[]> {
+		checkTask(task);
+		const submissions = await Promise.all(Array.from(jobs, async ({ payload, ...options }) => task.submission(payload, options)));
+		const { items } = await this.submitBatch(submissions, { atomic: true, signal });
+		return items.map((item) => new JobHandle(this, task.type, item.id!, !item.existing));
+	}
+
+	/** Returns the handle of an existing job without sending a request. Throws TypeError if the ID is malformed. */
+	job<P, R, Input>(task: Task<P, R, Input>, id: AnyID): JobHandle<R, Input> {
+		return new JobHandle(this, checkTask(task).type, id);
 	}
 
 	/**
@@ -137,20 +172,21 @@ export class Client {
 	 * request and no jobs are created.
 	 */
 	async submitBatch(jobs: readonly Submission[], options: Abortable & { atomic?: boolean } = {}): Promise<BatchResult> {
+		options.signal?.throwIfAborted();
 		if (jobs.length === 0) {
 			return { items: [], accepted: 0, rejected: 0 };
 		}
 		const query = new URLSearchParams(options.atomic ? { atomic: "true" } : {});
-		return this.#postBatch(jobs.length, { path: "/v1/jobs/batch", query, body: submissionsBody(jobs), signal: options.signal });
+		return this.#api.postJobs("/v1/jobs/batch", jobs.length, options, { query, body: submissionsBody(jobs) });
 	}
 
 	/**
-	 * Returns the current state of a job.
+	 * Returns the current state of a job. Its `steps` field lists its durable steps, waits and unread signals.
 	 *
 	 * @throws {@link OrreryError} of kind "not_found" if the job does not exist.
 	 */
-	async get<P = unknown, R = unknown>(id: AnyID, options: Abortable = {}): Promise<Job<P, R>> {
-		return this.#get(jobPath(id), options);
+	async get<P = unknown, R = unknown>(id: AnyID, options: ReadOptions = {}): Promise<Job<P, R>> {
+		return this.#api.get(jobPath(id), options);
 	}
 
 	/**
@@ -161,7 +197,7 @@ export class Client {
 	 * timeout. To set a timeout, use `signal`.
 	 */
 	async wait<P = unknown, R = unknown>(id: AnyID, options: Abortable = {}): Promise<Job<P, R>> {
-		return this.#pollUntil<Job<P, R>>(jobPath(id), (job) => hasEnded(job.state), options.signal);
+		return this.#api.pollUntil<Job<P, R>>(jobPath(id), (job) => hasEnded(job.state), options.signal);
 	}
 
 	/**
@@ -170,19 +206,24 @@ export class Client {
 	 * @throws {@link JobEndedError} if the job finishes in a state other than "completed".
 	 */
 	async result<R = unknown>(id: AnyID, options: Abortable = {}): Promise<R> {
-		const job = await this.wait<unknown, R>(id, options);
-		if (job.state !== "completed") {
-			throw new JobEndedError(job);
-		}
-		return (job.result_bytes ?? job.result ?? null) as R;
+		return resultOf(await this.wait(id, options)) as R;
 	}
 
 	/**
 	 * Cancels a job and returns its current state. A job that has not started is cancelled
 	 * immediately. A running job is asked to stop, so it may still be running.
 	 */
-	async cancel(id: AnyID, options: Abortable & { reason?: string } = {}): Promise<Job> {
-		return this.#post(`${jobPath(id)}/cancel`, { body: JSON.stringify({ reason: options.reason }), signal: options.signal });
+	async cancel(id: AnyID, options: ReasonOptions = {}): Promise<Job> {
+		return this.#api.postReason(`${jobPath(id)}/cancel`, options);
+	}
+
+	/**
+	 * Sends a signal with a JSON payload to a job, which stores it until its handler waits for that name.
+	 *
+	 * @throws {@link OrreryError} of kind "conflict" if the job has finished.
+	 */
+	async signal(id: AnyID, name: string, payload?: unknown, options: UpdateOptions = {}): Promise<Job> {
+		return this.#api.post(`${jobPath(id)}/signals/${segment(name)}`, options, JSON.stringify(payload));
 	}
 
 	/**
@@ -190,12 +231,12 @@ export class Client {
 	 * skips the rest of its backoff delay.
 	 */
 	async retry(id: AnyID, options: Abortable = {}): Promise<Job> {
-		return this.#post(`${jobPath(id)}/retry`, options);
+		return this.#api.post(`${jobPath(id)}/retry`, options);
 	}
 
 	/** Yields the jobs that match a filter, newest first, fetching pages as needed. */
-	list<P = unknown, R = unknown>(filter: JobFilter & ListOptions & Abortable = {}): AsyncGenerator<Job<P, R>> {
-		return this.#paginate("/v1/jobs", "jobs", jobQuery(filter), filter);
+	list<P = unknown, R = unknown>(filter: JobFilter & ListOptions = {}): AsyncGenerator<Job<P, R>> {
+		return this.#api.paginate("/v1/jobs", "jobs", filter, jobQuery(filter));
 	}
 
 	/**
@@ -292,8 +333,8 @@ export class Client {
 	 * @throws {@link OrreryError} with code "no_response" if the connection breaks before the call ends. The call is not retried.
 	 */
 	async *call(type: string, payload?: unknown, options: CallOptions & Abortable = {}): AsyncGenerator<CallPart> {
-		const prefix = options.agent === undefined ? "/v1/call/" : `/v1/agents/${encodeURIComponent(options.agent)}/call/`;
-		const r: Request = { method: "POST", path: prefix + encodeURIComponent(type), query: callQuery(options), signal: options.signal };
+		const prefix = options.agent === undefined ? "/v1/call/" : `/v1/agents/${segment(options.agent)}/call/`;
+		const r: Request = { method: "POST", path: prefix + segment(type), query: callQuery(options), signal: options.signal };
 		r.wait = toMilliseconds(options.timeout ?? 30_000);
 		if (payload instanceof Uint8Array) {
 			r.body = payload;
@@ -328,80 +369,6 @@ export class Client {
 	}
 
 	/**
-	 * Atomically creates a batch and its initial jobs, and resolves when they are stored durably.
-	 */
-	async createBatch(definition: BatchDefinition = {}, options: Abortable & { from?: FromAttempt } = {}): Promise<Batch> {
-		return this.#post("/v1/batches", { query: fromQuery(options.from), body: batchBody(definition), signal: options.signal });
-	}
-
-	/**
-	 * Adds jobs to an open batch. The `atomic` option and the result have the same meaning as in
-	 * `submitBatch`.
-	 *
-	 * A running job can add jobs to its own batch even after the batch is closed. To do so, its
-	 * handler must pass `from: { job: job.id, fence: job.fence }`.
-	 */
-	async addToBatch(id: AnyID, jobs: readonly Submission[], options: Abortable & { atomic?: boolean; from?: FromAttempt } = {}): Promise<BatchResult> {
-		const query = fromQuery(options.from);
-		if (options.atomic) {
-			query.set("atomic", "true");
-		}
-		return this.#postBatch(jobs.length, { path: `${batchPath(id)}/jobs`, query, body: submissionsBody(jobs), signal: options.signal });
-	}
-
-	/** Closes an open batch. The batch then finishes as soon as all of its jobs have finished. */
-	async closeBatch(id: AnyID, options: Abortable = {}): Promise<Batch> {
-		return this.#post(`${batchPath(id)}/close`, options);
-	}
-
-	/**
-	 * Cancels the unfinished jobs of a batch. Cancellation may still be in progress when this
-	 * resolves, so check the batch's `state`.
-	 */
-	async cancelBatch(id: AnyID, options: Abortable & { reason?: string } = {}): Promise<Batch> {
-		return this.#post(`${batchPath(id)}/cancel`, { body: JSON.stringify({ reason: options.reason }), signal: options.signal });
-	}
-
-	/** Returns the current state of a batch. */
-	async batch(id: AnyID, options: Abortable = {}): Promise<Batch> {
-		return this.#get(batchPath(id), options);
-	}
-
-	/**
-	 * Resolves with the batch when it has finished. Check its `state` to see whether it succeeded.
-	 */
-	async waitBatch(id: AnyID, options: Abortable = {}): Promise<Batch> {
-		const ended = ["succeeded", "failed", "cancelled"];
-		return this.#pollUntil<Batch>(batchPath(id), (batch) => ended.includes(batch.state), options.signal);
-	}
-
-	/** Yields the batches that match a filter, newest first, fetching pages as needed. */
-	batches(filter: BatchFilter & ListOptions & Abortable = {}): AsyncGenerator<Batch> {
-		return this.#paginate("/v1/batches", "batches", batchQuery(filter), filter);
-	}
-
-	/** Creates or replaces a schedule. Sending an unchanged definition has no effect. */
-	async putSchedule(name: string, definition: ScheduleDefinition, options: Abortable = {}): Promise<Schedule> {
-		const body = scheduleBody(definition);
-		return this.#transport.json({ method: "PUT", path: schedulePath(name), body, retryable: true, signal: options.signal });
-	}
-
-	/** Returns a schedule by name. */
-	async schedule(name: string, options: Abortable = {}): Promise<Schedule> {
-		return this.#get(schedulePath(name), options);
-	}
-
-	/** Submits a schedule's job or starts its workflow immediately, in addition to its regular ticks. */
-	async runSchedule(name: string, options: Abortable & { reason?: string } = {}): Promise<Job | StartedRun> {
-		return this.#post(`${schedulePath(name)}/run`, { body: JSON.stringify({ reason: options.reason }), signal: options.signal });
-	}
-
-	/** Deletes a schedule by name. */
-	async deleteSchedule(name: string, options: Abortable = {}): Promise<void> {
-		return this.#transport.json({ method: "DELETE", path: schedulePath(name), retryable: true, signal: options.signal });
-	}
-
-	/**
 	 * Returns all known agents, including offline agents. If `selector` is set, such as
 	 * "env=prod,group!=web", only the matching agents are returned.
 	 */
@@ -410,79 +377,11 @@ export class Client {
 		const { agents } = await this.#transport.json<{ agents: AgentInfo[] }>({ method: "GET", path: "/v1/agents", query, signal: options.signal });
 		return agents;
 	}
-
-	#get<T>(path: string, options: Abortable): Promise<T> {
-		return this.#transport.json({ method: "GET", path, signal: options.signal });
-	}
-
-	#post<T>(path: string, r: Partial<Request>): Promise<T> {
-		return this.#transport.json({ ...r, method: "POST", path, retryable: true });
-	}
-
-	async #postBatch(count: number, r: Omit<Request, "method">): Promise<BatchResult> {
-		const result = await this.#post<BatchResult>(r.path, r);
-		if (result.items.length !== count) {
-			const detail = `the node returned ${result.items.length} results for ${count} submitted jobs`;
-			throw new OrreryError({ code: "bad_response", detail });
-		}
-		for (const item of result.items) {
-			item.id ??= item.job?.id;
-		}
-		return result;
-	}
-
-	/** Long-polls `path` until `ended` returns true, retrying transient errors. */
-	async #pollUntil<T>(path: string, ended: (document: T) => boolean, signal: AbortSignal | undefined): Promise<T> {
-		let backoff = new Backoff();
-		let poll = longPollTimeout;
-		for (;;) {
-			const startedAt = performance.now();
-			try {
-				const query = new URLSearchParams({ wait: formatDuration(poll) });
-				const document = await this.#transport.json<T>({ method: "GET", path, query, wait: poll, signal });
-				if (ended(document)) {
-					return document;
-				}
-				backoff = new Backoff();
-			} catch (error) {
-				if (!(error instanceof OrreryError) || !error.transient) {
-					throw error;
-				}
-				// A proxy may have timed out the long poll, so use shorter polls.
-				if (performance.now() - startedAt >= 500 && (error.code === "no_response" || error.status === 502 || error.status === 504)) {
-					poll = Math.max(poll / 2, 500);
-				}
-				if (!(await backoff.retry(signal))) {
-					throw error;
-				}
-				continue;
-			}
-			if (performance.now() - startedAt < 1000) {
-				await sleep(100, signal); // avoid a tight loop if the node responds early
-			}
-		}
-	}
-
-	/**
-	 * Yields the items of a paginated list endpoint, fetching pages as needed. `name` is the
-	 * response field that contains each page's items, such as "jobs".
-	 */
-	async *#paginate<T>(path: string, name: string, query: URLSearchParams, options: ListOptions & Abortable): AsyncGenerator<T> {
-		const size = options.pageSize ?? 100;
-		for (let remaining = options.limit ?? Infinity; remaining > 0; ) {
-			query.set("limit", String(Math.min(size, remaining)));
-			const page = await this.#transport.json<Record<string, unknown>>({ method: "GET", path, query, signal: options.signal });
-			const items = (page[name] ?? []) as T[];
-			yield* items;
-			remaining -= items.length;
-			if (!page["next_cursor"]) {
-				return;
-			}
-			query.set("cursor", page["next_cursor"] as string);
-		}
-	}
 }
 
-function fromQuery(from: FromAttempt | undefined): URLSearchParams {
-	return new URLSearchParams(from ? { from_job: rawID(from.job), fence: rawID(from.fence) } : {});
+function checkTask<P, R, Input>(task: Task<P, R, Input>): Task<P, R, Input> {
+	if (typeof task?.submission !== "function") {
+		throw new TypeError("the first argument must be a task from defineTask; to enqueue by type name, use submit({ type, payload })");
+	}
+	return task;
 }

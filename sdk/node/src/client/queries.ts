@@ -2,12 +2,13 @@ import { rawID } from "../json.js";
 import type { AnyID, Duration, Time } from "../scalars.js";
 import type { BatchState, State } from "../types.js";
 import { formatDuration } from "../encode.js";
+import type { Abortable } from "./abort.js";
 
-type OneOrMany<T> = T | readonly T[];
+export type OneOrMany<T> = T | readonly T[];
 
 /**
  * Selects jobs. A job must match every field that is set. If a field is an array, the job must
- * match one of its values.
+ * match one of its values, except that it must have every listed tag.
  */
 export interface JobFilter {
 	state?: OneOrMany<State>;
@@ -42,17 +43,21 @@ export interface BatchFilter {
 	text?: string;
 }
 
+/** Options for methods that read state. */
+export interface ReadOptions extends Abortable {
+	/**
+	 * If true, the response includes every write that was acknowledged before the call, at the cost of
+	 * extra latency. By default, the response may be slightly stale.
+	 */
+	linearizable?: boolean;
+}
+
 /** Options for methods that page through a list. */
-export interface ListOptions {
+export interface ListOptions extends ReadOptions {
 	/** The maximum number of items to yield. By default, there is no limit. */
 	limit?: number;
 	/** The number of items to fetch per request. Defaults to 100. */
 	pageSize?: number;
-	/**
-	 * If true, the list includes every write that was acknowledged before the call, at the cost of
-	 * extra latency. By default, the list may be slightly stale.
-	 */
-	linearizable?: boolean;
 }
 
 /** Options for `Client.logs`. */
@@ -127,66 +132,49 @@ export interface CallOptions {
 	fireAndForget?: boolean;
 }
 
-class Query extends URLSearchParams {
-	/**
-	 * Sets a query parameter. It does nothing if the value is undefined, empty or false. An array
-	 * becomes a comma-separated list.
-	 */
-	with(name: string, value: OneOrMany<string | number | boolean | bigint | Date> | undefined): this {
-		if (value !== undefined && value !== "" && value !== false) {
-			const all = (Array.isArray(value) ? value : [value]) as unknown[];
-			if (all.length > 0) {
-				this.set(name, all.map((v) => (v instanceof Date ? v.toISOString() : String(v))).join());
-			}
+export type QueryValues = Record<string, OneOrMany<string | number | boolean | Date> | undefined>;
+
+/** Builds a query string. It omits undefined, false and empty values, and joins arrays with commas. */
+export function toQuery(values: QueryValues): URLSearchParams {
+	const query = new URLSearchParams();
+	for (const [name, value] of Object.entries(values)) {
+		const text = [value ?? []].flat().map((v) => (v instanceof Date ? v.toISOString() : String(v))).join();
+		// An empty metadata value is a valid condition.
+		if (value !== false && (text !== "" || name.startsWith("meta."))) {
+			query.set(name, text);
 		}
-		return this;
 	}
+	return query;
 }
 
-const idList = (ids: OneOrMany<AnyID> | undefined) => (ids === undefined ? undefined : [ids].flat().map((id) => rawID(id as AnyID)));
+export const readQuery = (o: ReadOptions, values: QueryValues) => toQuery({ ...values, consistency: o.linearizable && "linearizable" });
 
-const listQuery = (o: ListOptions) => new Query().with("consistency", o.linearizable ? "linearizable" : undefined);
+export const idList = (ids: OneOrMany<AnyID> | undefined) => [ids ?? []].flat().map((id) => rawID(id as AnyID));
 
-export function jobQuery(f: JobFilter & ListOptions): URLSearchParams {
-	const q = listQuery(f).with("batch", idList(f.batch));
-	for (const name of [
-		"state", "queue", "type", "tag", "agent", "schedule", "correlation_id", "error_kind", "error_group", "text",
-		"created_after", "created_before", "finished_after", "finished_before",
-	] as const) {
-		q.with(name, f[name]);
-	}
-	for (const [key, value] of Object.entries(f.metadata ?? {})) {
-		q.append(`meta.${key}`, value);
-	}
-	return q;
+export const optionalDuration = (d: Duration | undefined) => (d === undefined ? undefined : formatDuration(d));
+
+/** Returns the fields of a filter without the SDK's own options. The node rejects unknown fields. */
+export function filterQuery({ limit, pageSize, linearizable, signal, ...filter }: ListOptions): QueryValues {
+	return filter;
 }
 
-export const batchQuery = (f: BatchFilter & ListOptions): URLSearchParams =>
-	listQuery(f).with("state", f.state).with("tag", f.tag).with("text", f.text).with("parent", idList(f.parent));
+export function jobQuery({ metadata = {}, batch, ...filter }: JobFilter & ListOptions): QueryValues {
+	const entries = Object.entries(metadata).map(([key, value]) => [`meta.${key}`, value]);
+	return { ...filterQuery(filter), batch: idList(batch), ...Object.fromEntries(entries) };
+}
 
-export const logQuery = (o: LogOptions): URLSearchParams =>
-	new Query().with("attempt", o.attempt).with("after", o.after).with("tail", o.tail);
+export const logQuery = ({ attempt, after, tail }: LogOptions) => toQuery({ attempt, after, tail });
 
-export const eventQuery = (o: EventOptions): URLSearchParams =>
-	new Query()
-		.with("types", o.types)
-		.with("kind", o.kind)
-		.with("subject", o.subject)
-		.with("queue", o.queue)
-		.with("job", idList(o.job))
-		.with("job_type", o.job_type)
-		.with("schedule", o.schedule)
-		.with("follow", o.stored ? "false" : undefined);
+export const eventQuery = ({ types, kind, subject, queue, job, job_type, schedule, stored }: EventOptions) =>
+	toQuery({ types, kind, subject, queue, job: idList(job), job_type, schedule, follow: stored && "false" });
 
 export function callQuery(o: CallOptions): URLSearchParams {
-	const q = new Query()
-		.with("timeout", o.timeout === undefined ? undefined : formatDuration(o.timeout))
-		.with("idle_timeout", o.idleTimeout === undefined ? undefined : formatDuration(o.idleTimeout))
-		.with("sentinel", JSON.stringify(o.sentinel))
-		.with("offline", o.offline)
-		.with("mode", o.fireAndForget ? "fire_and_forget" : undefined);
-	if (o.agent !== undefined) {
-		return q;
-	}
-	return q.with("selector", o.selector).with("target", o.target).with("placement", o.placement).with("max_replies", o.maxReplies);
+	return toQuery({
+		timeout: optionalDuration(o.timeout),
+		idle_timeout: optionalDuration(o.idleTimeout),
+		sentinel: JSON.stringify(o.sentinel),
+		offline: o.offline,
+		mode: o.fireAndForget && "fire_and_forget",
+		...(o.agent === undefined && { selector: o.selector, target: o.target, placement: o.placement, max_replies: o.maxReplies }),
+	});
 }

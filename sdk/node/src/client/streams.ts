@@ -56,6 +56,39 @@ export async function* readNDJSON(transport: Transport, r: Request): AsyncGenera
 	}
 }
 
+/**
+ * Yields the body of an immutable resource. If the transfer breaks or stalls, the function tries for
+ * up to a minute to resume it with a range request.
+ */
+export async function* readResumable(transport: Transport, r: Request): AsyncGenerator<Buffer> {
+	let backoff: Backoff | undefined; // set once a response has arrived
+	for (let offset = 0; ; ) {
+		try {
+			const response = await transport.send({ ...r, stream: true, headers: { accept: "*/*", ...(offset > 0 && { range: `bytes=${offset}-` }) } });
+			backoff ??= new Backoff();
+			response.setTimeout(transport.timeout, () => response.destroy(new Error("the download stalled")));
+			let position = response.statusCode === 206 ? offset : 0; // a proxy may ignore the range
+			for await (const chunk of response as AsyncIterable<Buffer>) {
+				position += chunk.length;
+				if (position > offset) {
+					yield chunk.subarray(offset - position);
+					offset = position;
+					backoff = new Backoff();
+				}
+			}
+			return;
+		} catch (error) {
+			const cause = streamError(error, r);
+			if (cause instanceof OrreryError && cause.status === 416) {
+				return; // the transfer broke after the last byte
+			}
+			if (!(cause instanceof OrreryError && cause.transient && (await backoff?.retry(r.signal)))) {
+				throw cause;
+			}
+		}
+	}
+}
+
 /** One server-sent event. */
 export interface ServerEvent {
 	name: string;

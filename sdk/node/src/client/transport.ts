@@ -8,6 +8,8 @@ import { OrreryError } from "../errors.js";
 import { parseResponse } from "../json.js";
 import { deadline, sleep } from "../timers.js";
 import type { Problem } from "../types.js";
+import { onAbort } from "./abort.js";
+import { sendUpload, type Upload } from "./upload.js";
 
 /** The connection options that Client and Agent share. */
 export interface ConnectOptions {
@@ -46,6 +48,8 @@ export interface Request {
 	headers?: Record<string, string>;
 	/** The encoded request body. */
 	body?: string | Uint8Array;
+	/** A streamed body, instead of `body`. The timeout restarts whenever data is sent. */
+	upload?: Upload;
 	/** The long-poll duration in milliseconds, which is added to the timeout. */
 	wait?: number;
 	/**
@@ -74,7 +78,7 @@ export class Transport {
 	readonly addrs: readonly string[];
 	readonly #token: () => string;
 	readonly #headers: Record<string, string>;
-	readonly #timeout: number;
+	readonly timeout: number;
 	readonly #nodes: readonly NodeConnection[];
 	/** The index of the node to try first. It advances when a failed request is retried. */
 	#current = 0;
@@ -89,9 +93,12 @@ export class Transport {
 				this.addrs.forEach(checkSecure);
 			}
 		}
-		this.#timeout = options.timeout ?? 30_000;
+		this.timeout = options.timeout ?? 30_000;
 		this.#headers = { "user-agent": "orrery-node", accept: "application/json" };
 		if (options.namespace) {
+			if (!/^[\x21-\x7e]+$/.test(options.namespace)) {
+				throw new TypeError(`invalid namespace ${JSON.stringify(options.namespace)}: use printable ASCII characters without spaces`);
+			}
 			this.#headers["orrery-namespace"] = options.namespace;
 		}
 		this.#nodes = this.addrs.map((addr) => new NodeConnection(addr, options.tls));
@@ -106,23 +113,8 @@ export class Transport {
 
 	/** Sends a request and decodes its JSON response. An empty response becomes undefined. */
 	async json<T>(r: Request): Promise<T> {
-		const { text } = await this.text(r);
-		return (text === "" ? undefined : decodeResponse(text, r)) as T;
-	}
-
-	/** Sends a request and returns the response body as a string. */
-	async text(r: Request): Promise<{ text: string; headers: http.IncomingHttpHeaders }> {
-		const { body, headers } = await this.bytes(r);
-		return { text: body.toString(), headers };
-	}
-
-	async bytes(r: Request): Promise<{ body: Buffer; headers: http.IncomingHttpHeaders }> {
-		const response = await this.send(r);
-		try {
-			return { body: await readAll(response), headers: response.headers };
-		} catch (error) {
-			throw streamError(error, r);
-		}
+		const body = await readAll(await this.send(r)).catch((error) => Promise.reject(streamError(error, r)));
+		return (body.length === 0 ? undefined : decodeResponse(body.toString(), r)) as T;
 	}
 
 	/**
@@ -143,13 +135,16 @@ export class Transport {
 			headers["content-type"] ??= "application/json";
 			headers["content-length"] = String(Buffer.byteLength(r.body));
 		}
+		if (r.upload) {
+			Object.assign(headers, { "content-type": "application/octet-stream", "content-length": String(r.upload.size), expect: "100-continue" });
+		}
 		const tries = Math.max(2, this.#nodes.length);
 		const startedAt = performance.now();
 		let outcome: OrreryError | undefined; // set if a failed try may have taken effect; later errors must not hide this error
 		for (let n = 1; ; n++) {
 			const index = this.#current;
 			try {
-				return await this.#nodes[index]!.send(r, headers, this.#timeout + (r.wait ?? 0));
+				return await this.#nodes[index]!.send(r, headers, this.timeout + (r.wait ?? 0));
 			} catch (error) {
 				if (!(error instanceof OrreryError)) {
 					throw error;
@@ -164,7 +159,7 @@ export class Transport {
 					// 50%, so that clients do not all retry at the same time.
 					const requested = Math.min(Math.max(error.retryAfter, 100), 10_000);
 					const wait = requested * (1 + Math.random() / 2);
-					if (performance.now() - startedAt + wait > this.#timeout) {
+					if (performance.now() - startedAt + wait > this.timeout) {
 						throw outcome ?? error;
 					}
 					await sleep(wait, r.signal);
@@ -246,13 +241,17 @@ class NodeConnection {
 			const req = this.#request({ ...this.#options, method: r.method, path: this.#prefix + r.path + query, headers });
 			let connected = false;
 			const cancelDialTimeout = deadline(dialTimeout, () => req.destroy(new Error("the connection timed out")));
-			const cancelResponseTimeout = deadline(timeout, () => req.destroy(timeoutError));
-			const abort = () => req.destroy(signal?.reason as Error);
-			signal?.addEventListener("abort", abort, { once: true });
+			let cancelResponseTimeout = () => {};
+			const restartResponseTimeout = () => {
+				cancelResponseTimeout();
+				cancelResponseTimeout = deadline(timeout, () => req.destroy(timeoutError));
+			};
+			restartResponseTimeout();
+			const unsubscribe = onAbort(signal, () => req.destroy());
 			const cleanup = () => {
 				cancelDialTimeout();
 				cancelResponseTimeout();
-				signal?.removeEventListener("abort", abort);
+				unsubscribe();
 			};
 			const established = () => {
 				connected = true;
@@ -279,9 +278,13 @@ class NodeConnection {
 					resolve(response);
 					return;
 				}
-				errorFromResponse(this.addr, status, response).then(reject, (error: Error) => reject(networkError(this.addr, error, true)));
+				errorFromResponse(this.addr, status, response).then(reject, (error: Error) => reject(streamError(error, r)));
 			});
-			req.end(r.body);
+			if (r.upload) {
+				sendUpload(req, r.upload, restartResponseTimeout, reject);
+			} else {
+				req.end(r.body);
+			}
 		});
 	}
 }

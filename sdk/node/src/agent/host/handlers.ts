@@ -1,5 +1,6 @@
 import { pathToFileURL } from "node:url";
 
+import type { Task } from "../../task.js";
 import { mayIgnore } from "../../promises.js";
 import { describe, JobError } from "../outcomes.js";
 import type { RunningJob } from "./job.js";
@@ -10,6 +11,9 @@ import type { RunningJob } from "./job.js";
  * fails the attempt.
  */
 export type Handler<Payload = unknown, Result = unknown> = (job: RunningJob<Payload>) => Result | Promise<Result>;
+
+/** The type of a task's handler, as in `HandlerOf<typeof resize>`. Use it for the default export of a module handler. */
+export type HandlerOf<T> = T extends Task<infer Payload, infer Result, never> ? Handler<Payload, Result> : never;
 
 /**
  * Wraps every handler. Middleware can inspect the job and change the handler's result or error. To

@@ -1,0 +1,136 @@
+import { inspect } from "node:util";
+
+import { formatDuration } from "../encode.js";
+import { OrreryError } from "../errors.js";
+import { Backoff, sleep } from "../timers.js";
+import type { BatchResult } from "../types.js";
+import type { Abortable } from "./abort.js";
+import { readQuery, type ListOptions, type QueryValues, type ReadOptions } from "./queries.js";
+import type { Request, Transport } from "./transport.js";
+
+/** Options for an action whose reason is recorded. */
+export interface ReasonOptions extends Abortable {
+	reason?: string;
+}
+
+/** Options for a conditional update. If the condition fails, the error's kind is "conflict". */
+export interface UpdateOptions extends Abortable {
+	/** Applies the change only if the resource has this `revision`. For a twin, pass the state's `version`. */
+	ifRevision?: number;
+}
+
+/** Options for creating or replacing a resource. */
+export interface PutOptions extends UpdateOptions {
+	/** Applies the change only if the resource does not exist. */
+	ifAbsent?: boolean;
+}
+
+/** Encodes a name as exactly one segment of a URL path, or throws TypeError. */
+export function segment(name: string): string {
+	// Servers and proxies remove these segments even if they are escaped, which selects another route.
+	if (typeof name !== "string" || name.split("/").some((part) => part === "." || part === "..") || name === "") {
+		throw new TypeError(`invalid name ${inspect(name)}: use a non-empty string without "." or ".." path segments`);
+	}
+	return encodeURIComponent(name);
+}
+
+function preconditions({ ifRevision, ifAbsent }: PutOptions): Record<string, string> {
+	if (ifRevision !== undefined && !(Number.isSafeInteger(ifRevision) && ifRevision >= 0)) {
+		throw new TypeError(`invalid ifRevision ${inspect(ifRevision)}: use a non-negative integer`);
+	}
+	return { ...(ifRevision !== undefined && { "if-match": `"${ifRevision}"` }), ...(ifAbsent && { "if-none-match": "*" }) };
+}
+
+/**
+ * The initial long-poll duration in milliseconds. It is shorter than the idle timeouts of common
+ * proxies, so that a proxy does not interrupt the poll.
+ */
+const longPollTimeout = 30_000;
+
+type Content = Pick<Request, "query" | "body" | "headers">;
+
+/** The request patterns that all areas of the client share. */
+export class API {
+	constructor(readonly transport: Transport) {}
+
+	get<T>(path: string, options: ReadOptions, query: QueryValues = {}): Promise<T> {
+		return this.transport.json({ method: "GET", path, query: readQuery(options, query), signal: options.signal });
+	}
+
+	/** Sends a write that is safe to retry, because it is idempotent or deduplicated by its request ID. */
+	write<T>(method: string, path: string, options: PutOptions, content: Content = {}): Promise<T> {
+		const headers = { ...content.headers, ...preconditions(options) };
+		return this.transport.json({ ...content, method, path, headers, retryable: true, signal: options.signal });
+	}
+
+	post<T>(path: string, options: UpdateOptions, body?: string): Promise<T> {
+		return this.write("POST", path, options, { body });
+	}
+
+	postReason<T>(path: string, options: ReasonOptions): Promise<T> {
+		return this.post(path, options, JSON.stringify({ reason: options.reason }));
+	}
+
+	/** Posts `count` submissions, and checks that the response has a result for each. */
+	async postJobs(path: string, count: number, options: Abortable, content: Content): Promise<BatchResult> {
+		const result = await this.write<BatchResult>("POST", path, options, content);
+		if (result.items.length !== count) {
+			const detail = `the node returned ${result.items.length} results for ${count} submitted jobs`;
+			throw new OrreryError({ code: "bad_response", detail });
+		}
+		for (const item of result.items) {
+			item.id ??= item.job?.id;
+		}
+		return result;
+	}
+
+	/** Long-polls `path` until `ended` returns true, retrying transient errors. */
+	async pollUntil<T>(path: string, ended: (document: T) => boolean, signal: AbortSignal | undefined): Promise<T> {
+		let backoff = new Backoff();
+		let poll = longPollTimeout;
+		for (;;) {
+			const startedAt = performance.now();
+			try {
+				const query = new URLSearchParams({ wait: formatDuration(poll) });
+				const document = await this.transport.json<T>({ method: "GET", path, query, wait: poll, signal });
+				if (ended(document)) {
+					return document;
+				}
+				backoff = new Backoff();
+			} catch (error) {
+				if (!(error instanceof OrreryError) || !error.transient) {
+					throw error;
+				}
+				// A proxy may have timed out the long poll, so use shorter polls.
+				if (performance.now() - startedAt >= 500 && (error.code === "no_response" || error.status === 502 || error.status === 504)) {
+					poll = Math.max(poll / 2, 500);
+				}
+				if (!(await backoff.retry(signal))) {
+					throw error;
+				}
+				continue;
+			}
+			if (performance.now() - startedAt < 1000) {
+				await sleep(100, signal); // avoid a tight loop if the node responds early
+			}
+		}
+	}
+
+	/** Yields the items of a list, fetching pages as needed. `field` names the array in each page, such as "jobs". */
+	async *paginate<T>(path: string, field: string, options: ListOptions, query: QueryValues = {}, cursorName = "cursor"): AsyncGenerator<T> {
+		let cursor: string | number | undefined;
+		for (let remaining = options.limit ?? Infinity; remaining > 0; ) {
+			const limit = Math.min(options.pageSize ?? 100, remaining);
+			const page = await this.get<Record<string, unknown>>(path, options, { ...query, limit, [cursorName]: cursor });
+			for (const item of (page[field] ?? []) as T[]) {
+				options.signal?.throwIfAborted();
+				remaining--;
+				yield item;
+			}
+			cursor = page[`next_${cursorName}`] as typeof cursor;
+			if (cursor === undefined || cursor === "") {
+				return;
+			}
+		}
+	}
+}

@@ -1,0 +1,83 @@
+import { requestBody } from "../encode.js";
+import type { AnyID } from "../scalars.js";
+import type { DeadLetterResult, DeadLetterSummary, Job } from "../types.js";
+import type { Abortable } from "./abort.js";
+import type { API } from "./api.js";
+import { idList, jobQuery, type JobFilter, type ListOptions, type ReadOptions } from "./queries.js";
+
+/**
+ * Selects dead letters by ID (up to 10,000) or by filter. `{ filter: {} }` selects all of them. An
+ * undefined or empty filter field is a TypeError, so that a missing value cannot widen the selection.
+ */
+export type DeadLetterSelection = { ids: readonly AnyID[]; filter?: never } | { filter: JobFilter; ids?: never };
+
+/** Options for purging dead letters. */
+export interface PurgeOptions extends Abortable {
+	/** Counts the matching jobs without changing them. */
+	dry_run?: boolean;
+}
+
+/** Options for redriving dead letters. */
+export interface RedriveOptions extends PurgeOptions {
+	/** Moves the jobs to this queue. */
+	queue?: string;
+	/** Replaces the payload of every selected job. */
+	payload?: unknown;
+}
+
+/** Jobs that have failed permanently. Available as `client.deadLetters`. */
+export class DeadLetters {
+	readonly #api: API;
+
+	constructor(api: API) {
+		this.#api = api;
+	}
+
+	/** Yields the dead letters that match a filter. */
+	async *list(filter: JobFilter & ListOptions = {}): AsyncGenerator<Job> {
+		yield* this.#api.paginate<Job>("/v1/dead-letters", "jobs", filter, jobQuery(filter));
+	}
+
+	/** Counts the dead letters that match a filter, and groups them by error. */
+	async summary(filter: JobFilter & ReadOptions = {}): Promise<DeadLetterSummary> {
+		type Page = DeadLetterSummary & { jobs: Job[]; next_cursor?: string };
+		const { jobs, next_cursor, ...summary } = await this.#api.get<Page>("/v1/dead-letters", filter, { ...jobQuery(filter), limit: 1 });
+		return summary;
+	}
+
+	/**
+	 * Runs dead letters again with a full set of attempts. If the result has an `operation`, the work
+	 * continues in the background.
+	 */
+	async redrive(selection: DeadLetterSelection, options: RedriveOptions = {}): Promise<DeadLetterResult> {
+		return this.#apply("redrive", selection, options);
+	}
+
+	/** Permanently deletes dead letters. If the result has an `operation`, the work continues in the background. */
+	async purge(selection: DeadLetterSelection, options: PurgeOptions = {}): Promise<DeadLetterResult> {
+		return this.#apply("purge", selection, options);
+	}
+
+	async #apply(action: string, selection: DeadLetterSelection, { signal, ...options }: RedriveOptions): Promise<DeadLetterResult> {
+		signal?.throwIfAborted();
+		const { ids, filter } = selection;
+		if (Object.keys(selection).length !== 1 || !(Array.isArray(ids) || (filter && typeof filter === "object"))) {
+			throw new TypeError("select dead letters with either { ids } or { filter }, and pass options as the second argument");
+		}
+		if (ids?.length === 0) {
+			return { matched: 0, changed: 0, ids: [], dry_run: options.dry_run ?? false };
+		}
+		const body = requestBody("RedriveRequest", { ...options, ids, filter: filter && filterBody(filter) });
+		return this.#api.post(`/v1/dead-letters/${action}`, { signal }, body);
+	}
+}
+
+function filterBody(filter: JobFilter): JobFilter {
+	for (const [name, value] of Object.entries(filter)) {
+		const values = name === "metadata" ? Object.values(value ?? {}) : [value].flat();
+		if (values.length === 0 || values.some((item) => String(item ?? "").trim() === "")) {
+			throw new TypeError(`the filter field ${name} is empty: set a value, or omit the field to match every job`);
+		}
+	}
+	return filter.batch === undefined ? filter : { ...filter, batch: idList(filter.batch) };
+}

@@ -1,0 +1,91 @@
+import { requestBody } from "../encode.js";
+import type { Time } from "../scalars.js";
+import type { BackfillRequest, BackfillResult, Job, NextTicks, PauseRequest, Run, Schedule, ScheduleDefinition, SchedulePreview, SchedulePreviewRequest, Tick } from "../types.js";
+import type { Abortable } from "./abort.js";
+import { segment, type API, type PutOptions, type ReasonOptions, type UpdateOptions } from "./api.js";
+import { filterQuery, toQuery, type ListOptions, type OneOrMany, type ReadOptions } from "./queries.js";
+
+/** Selects schedules. `type`, `queue` and `tag` refer to the job template. */
+export interface ScheduleFilter {
+	state?: OneOrMany<Schedule["state"]>;
+	/** The start of the schedule's name. */
+	prefix?: string;
+	text?: string;
+	type?: OneOrMany<string>;
+	queue?: OneOrMany<string>;
+	tag?: OneOrMany<string>;
+}
+
+/** A JSON merge patch (RFC 7396): omitted fields are unchanged, and null removes a field. */
+export type MergePatch<T> = T extends readonly unknown[] | Date | Uint8Array ? T : T extends object ? { [Key in keyof T]?: MergePatch<T[Key]> | null } : T;
+
+const path = (name: string) => `/v1/schedules/${segment(name)}`;
+
+/** Recurring jobs and workflows. Available as `client.schedules`. */
+export class Schedules {
+	readonly #api: API;
+
+	constructor(api: API) {
+		this.#api = api;
+	}
+
+	/** Creates or replaces a schedule. Sending an unchanged definition has no effect. */
+	async put(name: string, definition: ScheduleDefinition, options: PutOptions = {}): Promise<Schedule> {
+		return this.#api.write("PUT", path(name), options, { body: requestBody("ScheduleDefinition", definition) });
+	}
+
+	/** Changes part of a definition. The fields listed in `replace` are replaced instead of merged. */
+	async patch(name: string, patch: MergePatch<ScheduleDefinition>, options: UpdateOptions & { replace?: readonly string[] } = {}): Promise<Schedule> {
+		return this.#api.write("PATCH", path(name), options, { query: toQuery({ replace: options.replace }), body: requestBody("ScheduleDefinition", patch) });
+	}
+
+	/** Returns a schedule by name. */
+	async get(name: string, options: ReadOptions = {}): Promise<Schedule> {
+		return this.#api.get(path(name), options);
+	}
+
+	/** Yields the schedules that match a filter. */
+	async *list(filter: ScheduleFilter & ListOptions = {}): AsyncGenerator<Schedule> {
+		yield* this.#api.paginate<Schedule>("/v1/schedules", "schedules", filter, filterQuery(filter));
+	}
+
+	/** Deletes a schedule. */
+	async delete(name: string, options: UpdateOptions = {}): Promise<void> {
+		return this.#api.write("DELETE", path(name), options);
+	}
+
+	/** Submits a schedule's job or starts its workflow immediately, in addition to its regular ticks. */
+	async run(name: string, options: ReasonOptions = {}): Promise<Job | Run> {
+		return this.#api.postReason(`${path(name)}/run`, options);
+	}
+
+	/** Pauses a schedule. Without `for` or `until`, the pause lasts until you resume the schedule. */
+	async pause(name: string, { signal, ifRevision, ...pause }: PauseRequest & UpdateOptions = {}): Promise<Schedule> {
+		return this.#api.post(`${path(name)}/pause`, { signal, ifRevision }, requestBody("PauseRequest", pause));
+	}
+
+	/** Resumes a paused schedule. */
+	async resume(name: string, options: UpdateOptions = {}): Promise<Schedule> {
+		return this.#api.post(`${path(name)}/resume`, options);
+	}
+
+	/** Runs the ticks of a past period. With `dry_run`, it only counts them. */
+	async backfill(name: string, { signal, ...period }: BackfillRequest & Abortable): Promise<BackfillResult> {
+		return this.#api.post(`${path(name)}/backfill`, { signal }, requestBody("BackfillRequest", period));
+	}
+
+	/** Returns a schedule's next `n` ticks after `from`, which defaults to now. */
+	async next(name: string, options: ReadOptions & { n?: number; from?: Time } = {}): Promise<NextTicks> {
+		return this.#api.get(`${path(name)}/next`, options, { n: options.n, from: options.from });
+	}
+
+	/** Validates a definition and returns its next ticks, without storing it. */
+	async preview(definition: SchedulePreviewRequest, options: Abortable = {}): Promise<SchedulePreview> {
+		return this.#api.post("/v1/schedules/preview", options, requestBody("SchedulePreviewRequest", definition));
+	}
+
+	/** Yields a schedule's past ticks, newest first. */
+	async *ticks(name: string, options: ListOptions = {}): AsyncGenerator<Tick> {
+		yield* this.#api.paginate<Tick>(`${path(name)}/ticks`, "ticks", options);
+	}
+}

@@ -1,0 +1,54 @@
+import { inspect } from "node:util";
+
+import { submissionBody } from "./encode.js";
+import type { Submission } from "./types.js";
+
+/** A single PostgreSQL connection, such as a `Client` or `PoolClient` of the pg package. */
+export interface Connection {
+	query(text: string, values: string[]): PromiseLike<unknown>;
+	/** Only a pool has this property. Declaring it makes passing a pool a compile error. */
+	totalCount?: never;
+}
+
+/** Options for {@link enqueue}. */
+export interface Options {
+	/** The lowercase name of the table, optionally with a schema. Defaults to "orrery_outbox". */
+	table?: string;
+}
+
+const tableName = /^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,62}$/;
+
+/**
+ * Inserts a job into the outbox table as part of the connection's current transaction. It never
+ * commits. After you commit, the relay submits the job. Outside a transaction, PostgreSQL commits the
+ * row immediately.
+ *
+ * @throws TypeError if `connection` is a pool, or the submission or table name is invalid.
+ */
+export async function enqueue(connection: Connection, submission: Submission, { table = "orrery_outbox" }: Options = {}): Promise<void> {
+	if (typeof connection?.query !== "function") {
+		throw new TypeError("the connection has no query method: pass a pg client, or use outbox.encode with another driver");
+	}
+	if (connection.totalCount !== undefined) {
+		throw new TypeError("a pool would insert the job outside your transaction: pass the client from pool.connect() on which you ran BEGIN");
+	}
+	if (typeof table !== "string" || !tableName.test(table)) {
+		throw new TypeError(`invalid table name ${inspect(table)}: use a lowercase name such as orrery_outbox or app.outbox`);
+	}
+	await connection.query(`INSERT INTO "${table.replace(".", '"."')}" (job) VALUES ($1)`, [encode(submission)]);
+}
+
+/**
+ * Returns the JSON text for the outbox's `job` column, for use with other drivers and ORMs. Unlike
+ * JSON.stringify, it converts durations, IDs and binary payloads to the API's formats. Bind it as
+ * `$1::text::json`, so that the driver does not encode it a second time.
+ *
+ * @throws TypeError if the submission has no type.
+ */
+export function encode(submission: Submission): string {
+	const json = submissionBody(submission);
+	if (typeof submission?.type !== "string" || submission.type === "") {
+		throw new TypeError("the submission has no type: pass an object such as { type, payload }");
+	}
+	return json;
+}
