@@ -4,3 +4,5 @@
  * @packageDocumentation
  */
 export { runHandler, type HandlerRun, type RecordedStep, type RunHandlerOptions } from "./agent/run-handler.js";
+export { assertEnqueued, enqueuedJobs } from "./testing/enqueued.js";
+export { startTestNode, type TestNode, type TestNodeOptions } from "./testing/node.js";

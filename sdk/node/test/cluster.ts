@@ -28,7 +28,7 @@ let built: string | undefined;
 /**
  * Returns the path of the orrery binary. If ORRERY_BINARY is not set, the binary is built first.
  */
-function binary(): string {
+export function binary(): string {
 	built ??= process.env["ORRERY_BINARY"];
 	if (!built) {
 		built = join(tempDir, "orrery");

@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { it } from "node:test";
+import { promisify } from "node:util";
+
+import { Client, defineTask } from "orrery";
+import { assertEnqueued, enqueuedJobs, startTestNode } from "orrery/testing";
+
+import { binary, packageDir, until } from "./cluster.js";
+
+it("asserts on the jobs of one namespace", async (t) => {
+	const node = await startTestNode({ binary: binary() });
+	t.after(node.stop);
+	const client = new Client(await node.createNamespace());
+	const task = defineTask<number>("count");
+	const [first] = await client.enqueueMany(task, [{ payload: 1 }, { payload: 2 }, { payload: 2 }]);
+	assert.deepEqual((await enqueuedJobs(client, task)).map((job) => job.payload), [1, 2, 2]);
+	assert.deepEqual(await enqueuedJobs(node.client, task), []);
+	assert.equal((await assertEnqueued(client, task, 1)).id, first?.id);
+	await assert.rejects(assertEnqueued(client, task, 2), /found 2/);
+	await assert.rejects(assertEnqueued(client, task, 1, { queue: "mail" }), /found 0\n.*queue default/);
+	await node.stop();
+});
+
+it("explains why a node did not start", async () => {
+	await assert.rejects(startTestNode({ binary: "/missing/orrery" }), /set ORRERY_BINARY/);
+	await assert.rejects(startTestNode({ binary: binary(), args: ["--bad-flag"] }), /bad-flag/);
+});
+
+it("lets a process exit with an idle client and a running test node", async () => {
+	const script = `require("orrery/testing").startTestNode().then(async ({ client, addr }) => {
+		const { id } = await client.submit({ type: "t" });
+		await client.wait(id, { signal: AbortSignal.timeout(10) }).catch(() => {});
+		for await (const part of client.watch(id)) break;
+		await client.artifacts.upload(Buffer.alloc(1 << 20));
+		const { digest } = await client.artifacts.upload(Buffer.alloc(1 << 20));
+		for await (const chunk of client.artifacts.stream(digest)) break;
+		await client.get(id);
+		console.log(addr);
+	})`;
+	// The timeout is shorter than the lifetime of an idle connection.
+	const options = { cwd: packageDir, env: { ...process.env, ORRERY_BINARY: binary() }, timeout: 55_000 };
+	const { stdout } = await promisify(execFile)(process.execPath, ["-e", script], options);
+	assert.match(stdout, /^http:/);
+	await until("the node has stopped", () => new Client({ addrs: stdout }).agents().then(() => false, () => true));
+});
