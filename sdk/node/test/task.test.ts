@@ -1,0 +1,86 @@
+import assert from "node:assert/strict";
+import { after, it } from "node:test";
+
+import { Agent, defineTask, JobEndedError, PayloadError } from "orrery";
+import { enqueuedJobs, startTestNode } from "orrery/testing";
+import * as v from "valibot";
+import { z } from "zod";
+
+import { binary } from "./cluster.js";
+
+const schema = z.object({ at: z.coerce.date<Date | string>(), n: z.number().transform(async (n) => n * 2), unit: z.string().default("kg") });
+const weigh = defineTask("weigh", { schema }).returns<string>();
+const length = defineTask("length", { schema: v.object({ text: v.pipe(v.string(), v.transform((s) => s.length)) }) }).returns<number>();
+const ping = defineTask("ping", { schema: z.void() }).returns<void>();
+const nullable = defineTask("nullable", { schema: z.null() });
+const approval = defineTask<void>("approval");
+const unhandled = defineTask("unhandled", { queue: "slow", priority: 7, delay: "1h" });
+
+const { client, addr } = await startTestNode({ binary: binary() });
+const agent = new Agent({ addrs: addr })
+	.handle(weigh, ({ payload }) => `${payload.n} ${payload.unit} in ${payload.at.getUTCFullYear()}`)
+	.handle(length, ({ payload }) => payload.text)
+	.handle(ping, () => {})
+	.handle(nullable, () => true)
+	.handle(approval, (job) => job.waitFor("approval", "approved"));
+void agent.run();
+after(() => agent.close());
+
+it("stores the input and gives the handler the schema's output", async () => {
+	const job = await client.enqueue(weigh, { at: new Date(0), n: 2 });
+	assert.equal(await client.job(weigh, job.id).result(), "4 kg in 1970");
+	assert.deepEqual((await job.get()).payload, { at: "1970-01-01T00:00:00.000Z", n: 2 });
+	assert.equal(await (await client.enqueue(length, { text: "abc" })).result(), 3);
+});
+
+it("distinguishes a missing payload from null", async () => {
+	assert.equal(await (await client.enqueue(ping)).result(), null);
+	assert.equal(await (await client.enqueue(nullable, null)).result(), true);
+});
+
+it("validates payloads in the producer and in the agent", async () => {
+	await assert.rejects(client.enqueue(length, { text: 1 as never }), /PayloadError: .* length: text: /);
+	const job = await client.submitAndWait({ type: "weigh", payload: { n: "two" } });
+	assert.deepEqual([job.error?.kind, job.failures], ["bad_payload", 1]);
+});
+
+it("rejects values that do not survive JSON", async () => {
+	await assert.rejects(defineTask("t", { schema: z.date() }).submission(new Date()), PayloadError);
+	const cycle: unknown[] = [];
+	cycle.push(cycle);
+	for (const value of [new Map(), new Set(), 1n, NaN, new Date(NaN), new Error(), new Uint8Array(1), Promise.resolve(), () => {}, cycle]) {
+		await assert.rejects(unhandled.submission({ value }), PayloadError);
+	}
+});
+
+it("overrides defaults, including a delay with run_at", async () => {
+	const handle = await client.enqueue(unhandled, 1, { queue: undefined, priority: 0, run_at: new Date("2090-01-01") });
+	const job = await handle.get();
+	assert.deepEqual([job.queue, job.priority, job.run_at], ["slow", 0, "2090-01-01T00:00:00.000Z"]);
+	await handle.cancel();
+	await assert.rejects(handle.result(), JobEndedError);
+});
+
+it("signals a job, and does not cancel it through another task's handle", async () => {
+	const job = await client.enqueue(approval);
+	await assert.rejects(client.job(ping, job.id).cancel(), { kind: "not_found", code: "wrong_job_type" });
+	await job.signal("approved", "Ada");
+	assert.equal(await job.result(), "Ada");
+	assert.equal((await job.get()).steps?.done?.length, 1);
+});
+
+it("enqueues many jobs atomically", async () => {
+	const item = (text: string, priority = 4) => ({ payload: { text }, priority, queue: "bulk" });
+	await assert.rejects(client.enqueueMany(length, [item("a"), item("b", 99)]), { kind: "invalid" });
+	assert.deepEqual(await enqueuedJobs(client, length, { queue: "bulk" }), []);
+	const jobs = await client.enqueueMany(length, [item("a"), item("bb")]);
+	assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), [1, 2]);
+});
+
+it("builds submissions for batches and schedules", async () => {
+	const template = await length.submission({ text: "four" }, { timeout: 60_000 });
+	const batch = await client.batches.create({ jobs: [template] });
+	assert.equal((await client.batches.wait(batch.id)).state, "succeeded");
+	await client.schedules.put("yearly", { expressions: "@yearly", template });
+	assert.equal(await client.job(length, (await client.schedules.run("yearly")).id).result(), 4);
+});
