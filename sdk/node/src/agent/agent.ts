@@ -69,11 +69,14 @@ export class Agent {
 	/** Buffers messages until the core thread has started. */
 	readonly #control = new MessageChannel();
 	readonly #core: Peer<ToApplication, ToCore>;
+	/** Whether `handle` adds the queue of each task, which is the case unless the options list queues. */
+	readonly #addsTaskQueues: boolean;
 	#started = false;
 
 	/** Creates an agent without connecting it. Throws TypeError or RangeError for an invalid option. */
 	constructor(options: AgentOptions = {}) {
 		this.#settings = resolveOptions(options);
+		this.#addsTaskQueues = !options.queues?.length;
 		this.#callbacks = new Callbacks(options);
 		this.#core = new Peer<ToApplication, ToCore>(this.#callbacks, unbatched((batch) => this.#control.port1.postMessage(batch)));
 	}
@@ -110,6 +113,11 @@ export class Agent {
 		}
 		if (parse && typeof handler !== "function") {
 			throw new TypeError(`the parse option of ${type} cannot be passed to a worker process; export parse from the handler's module instead`);
+		}
+		const queue = typeof task === "string" ? undefined : task.defaults.queue;
+		if (queue && this.#addsTaskQueues) {
+			checkName("queue name", queue);
+			this.#settings.queues = [...new Set([...this.#settings.queues, queue])];
 		}
 		this.#handlers.push({ type, handler: functionOrPath(handler as Handler | ModuleLocation), parse: parse ?? taskParse, version });
 		return this;

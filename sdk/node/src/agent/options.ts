@@ -18,7 +18,7 @@ export interface AgentOptions extends ConnectOptions {
 	group?: string;
 	/** Key-value pairs that selectors can match, such as `{ gpu: "a100" }`. */
 	labels?: Record<string, string>;
-	/** The queues from which the agent receives jobs. Defaults to `["default"]`. */
+	/** The queues from which the agent receives jobs. Defaults to "default" and the queues of the registered tasks. */
 	queues?: readonly string[];
 	/** The maximum number of concurrent jobs, from 1 to 10,000. Defaults to the number of CPUs. */
 	slots?: number;
