@@ -47,7 +47,11 @@ export class PayloadError extends TypeError {
 
 /** Resolves with the schema's output, or rejects with a PayloadError. */
 export async function validate(type: string, schema: Schema, payload: unknown): Promise<unknown> {
-	const result = await schema["~standard"].validate(payload);
+	// The cluster does not distinguish a null payload from a missing one, so try both.
+	let result = await schema["~standard"].validate(payload ?? undefined);
+	if (result.issues && (payload === undefined || payload === null)) {
+		result = await schema["~standard"].validate(null);
+	}
 	if (!result.issues) {
 		return result.value;
 	}

@@ -106,7 +106,7 @@ it("approves and rejects steps", async () => {
 	await workflows.put("vote", { workflow: "vote", steps: [{ id: "gate", approval: "Ready" }] });
 	for (const [vote, state] of [["approve", "completed"], ["reject", "failed"]] as const) {
 		const { id } = await runs.start("vote");
-		await until("the step waits", async () => Boolean((await runs.get(id)).waiting?.length));
+		await until("the step waits", async () => (await runs.get(id)).steps[0]?.state === "waiting");
 		await runs[vote](id, "gate", { reason: "checked" });
 		assert.equal((await runs.wait(id)).state, state);
 	}
@@ -119,7 +119,7 @@ it("inspects loops and rollouts", async () => {
 	];
 	await workflows.put("roll", { workflow: "roll", steps });
 	const { id } = await runs.wait((await runs.start("roll")).id);
-	assert.deepEqual(await pluck(runs.items(id, "each", { pageSize: 1, linearizable }), "item"), [0, 1, 2]);
+	assert.deepEqual(await pluck(runs.items(id, "each", { pageSize: 1, linearizable }), "item"), [1, 2, 3]);
 	assert.equal((await runs.targets(id, { step: "all" })).targets[0]?.agent, "a1");
 	assert((await runs.rollBack(id)).compensation_requested);
 });

@@ -9,7 +9,7 @@ import { z } from "zod";
 import { binary } from "./cluster.js";
 
 const schema = z.object({ at: z.coerce.date<Date | string>(), n: z.number().transform(async (n) => n * 2), unit: z.string().default("kg") });
-const weigh = defineTask("weigh", { schema }).returns<string>();
+const weigh = defineTask("weigh", { schema, queue: "scales" }).returns<string>();
 const length = defineTask("length", { schema: v.object({ text: v.pipe(v.string(), v.transform((s) => s.length)) }) }).returns<number>();
 const ping = defineTask("ping", { schema: z.void() }).returns<void>();
 const nullable = defineTask("nullable", { schema: z.null() });
@@ -33,7 +33,7 @@ it("stores the input and gives the handler the schema's output", async () => {
 	assert.equal(await (await client.enqueue(length, { text: "abc" })).result(), 3);
 });
 
-it("distinguishes a missing payload from null", async () => {
+it("accepts schemas for a missing payload and for null", async () => {
 	assert.equal(await (await client.enqueue(ping)).result(), null);
 	assert.equal(await (await client.enqueue(nullable, null)).result(), true);
 });
@@ -70,9 +70,9 @@ it("signals a job, and does not cancel it through another task's handle", async 
 });
 
 it("enqueues many jobs atomically", async () => {
-	const item = (text: string, priority = 4) => ({ payload: { text }, priority, queue: "bulk" });
+	const item = (text: string, priority = 4) => ({ payload: { text }, priority, tags: ["bulk"] });
 	await assert.rejects(client.enqueueMany(length, [item("a"), item("b", 99)]), { kind: "invalid" });
-	assert.deepEqual(await enqueuedJobs(client, length, { queue: "bulk" }), []);
+	assert.deepEqual(await enqueuedJobs(client, length, { tag: "bulk" }), []);
 	const jobs = await client.enqueueMany(length, [item("a"), item("bb")]);
 	assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), [1, 2]);
 });
