@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 #
 # Checks the Node.js SDK (sdk/node). Installs its dependencies, checks its types, runs its tests
-# against real nodes, and runs the agent protocol conformance suite. Needs Node.js 20 or later with
-# npm.
+# against real nodes, and runs the agent protocol conformance suite. It then tests the packed SDK in
+# a copy of examples/express. Needs Node.js 20 or later with npm.
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 
@@ -24,6 +24,7 @@ unset ORRERY_ADDR ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE
 
 cd sdk/node
 npm ci --ignore-scripts --no-audit --no-fund
+rm -rf dist test/dist # tsc does not remove the output of deleted files
 npm run --silent check
 # Run the conformance suite in the background while the SDK's tests run. This saves time, because
 # both spend most of their time waiting.
@@ -40,3 +41,7 @@ wait "$conformance" || {
 	exit 1
 }
 echo "$(grep -c '^ok' "$tmp/conformance") agent protocol conformance cases passed"
+
+# This runs last, because packing rebuilds the files that the tests load.
+tarball=$(npm pack --silent --pack-destination "$tmp")
+test/consumer/check.sh "$tmp/$tarball" "$tmp/consumer"

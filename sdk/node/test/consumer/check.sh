@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+#
+# Installs a packed SDK into a copy of examples/express, runs the example's tests, and checks the
+# package's types as a consumer sees them. scripts/sdk-node.sh calls it.
+#
+#   check.sh TARBALL DIRECTORY    both are absolute paths, and DIRECTORY is outside the repository
+
+set -euo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+sdk=$here/../..
+
+mkdir "$2"
+cd "$2"
+cp -R "$sdk"/../../examples/express/{package.json,tsconfig.json,src} "$here/exports.cjs" .
+npm install --ignore-scripts --prefer-offline --no-audit --no-fund "orrery@file:$1"
+test ! -e node_modules/@types/ws
+node exports.cjs
+npm test --silent
+
+cp "$here/types.ts" types.mts
+cp "$here/types.ts" types.cts
+rm tsconfig.json
+flags=(--strict --declaration --noEmit --skipDefaultLibCheck --target es2022 --types node types.mts types.cts)
+# The example uses TypeScript 5, and the SDK uses the current version.
+for tsc in node_modules/.bin/tsc "$sdk/node_modules/.bin/tsc"; do
+	"$tsc" "${flags[@]}" --module nodenext
+	"$tsc" "${flags[@]}" --module preserve --moduleResolution bundler --exactOptionalPropertyTypes
+	echo "consumers compile with TypeScript $("$tsc" --version)"
+done

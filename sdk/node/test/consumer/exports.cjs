@@ -1,0 +1,7 @@
+// Checks that import and require return the same objects, so that instanceof works across them.
+
+const assert = require("node:assert/strict");
+
+for (const name of ["orrery", "orrery/testing"]) {
+	import(name).then(({ __esModule, ...imported }) => assert.deepEqual(imported, { ...require(name) }));
+}

@@ -1,0 +1,68 @@
+// check.sh compiles this file, but never runs it, as both an ES module and a CommonJS module.
+
+import { Agent, Client, defineTask, outbox, type Handler, type HandlerOf, type JobHandle } from "orrery";
+import { assertEnqueued, runHandler } from "orrery/testing";
+import { z } from "zod";
+
+type Equal<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
+/** `typeOf(value).is<T>(true)` compiles only if the type is exactly T. In particular, it rejects `any`. */
+declare function typeOf<A>(value: A): { is<B>(equal: Equal<A, B>): void };
+
+interface Tree {
+	name: string;
+	children: Tree[];
+}
+
+const client = new Client();
+const agent = new Agent();
+export const remind = defineTask<{ to: string; at?: Date }, { sent: Date }>("remind", { queue: "mail" });
+export const count = defineTask("count", { schema: z.string().transform((s) => s.length) }).returns<number>();
+export const ping = defineTask<void, void>("ping");
+export const render = defineTask<Tree, Uint8Array>("render");
+
+export async function accepted(tree: Tree) {
+	const handle: JobHandle<number> = await client.enqueue(count, "abc", { delay: "1m", signal: AbortSignal.timeout(1) });
+	typeOf(await client.job(count, handle.id).result()).is<number>(true);
+	typeOf(await (await client.enqueue(remind, { to: "a", at: new Date() })).result()).is<{ sent: string }>(true);
+	typeOf(await (await client.enqueue(ping)).result()).is<null>(true);
+	typeOf(await (await client.enqueue(render, tree)).result()).is<Buffer>(true);
+	typeOf((await client.runs.start("w")).id).is<string>(true);
+	agent.handle(remind, async ({ payload }) => {
+		typeOf(payload.at).is<string | undefined>(true);
+		return { sent: new Date() };
+	});
+	agent.handle(render, ({ payload }) => Buffer.from((payload satisfies Tree).name));
+	const handler: HandlerOf<typeof count> = ({ payload }) => payload;
+	typeOf(handler).is<Handler<number, number>>(true);
+	agent.handle(count, handler).handle(ping, "/handlers/ping.js");
+	await runHandler(handler, 3);
+}
+
+export async function rejected() {
+	// @ts-expect-error: the payload is missing
+	await client.enqueue(remind);
+	// @ts-expect-error: a field is missing
+	await client.enqueue(remind, {});
+	// @ts-expect-error: a field is unknown
+	await client.enqueue(remind, { to: "a", cc: "b" });
+	// @ts-expect-error: the producer passes the schema's input, not its output
+	await client.enqueue(count, 3);
+	// @ts-expect-error: the option is unknown
+	await client.enqueue(count, "a", { attempts: 3 });
+	// @ts-expect-error: one payload has the wrong type
+	await client.enqueueMany(count, [{ payload: "a" }, { payload: 1 }]);
+	// @ts-expect-error: the payload has the wrong type
+	await assertEnqueued(client, count, 1);
+	// @ts-expect-error: the result has the wrong type
+	agent.handle(count, () => "three");
+	// @ts-expect-error: the result lacks a field
+	agent.handle(remind, async () => ({}));
+	// @ts-expect-error: the handler receives the schema's output
+	agent.handle(count, ({ payload }) => payload.length);
+	// @ts-expect-error: every job would have the same key
+	defineTask("t", { idempotency_key: "k" });
+	// @ts-expect-error: await is missing
+	outbox.encode(count.submission("a"));
+	// @ts-expect-error: nothing is selected
+	await client.deadLetters.purge({});
+}
