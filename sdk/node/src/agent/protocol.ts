@@ -147,8 +147,8 @@ function stringifyIDs(part: AttemptRef): void {
 }
 
 /** Encodes a message about an attempt, with the job ID and fencing token as JSON integers. */
-export function encodeAttemptMessage(kind: string, { job, fence }: AttemptRef, fields: object = {}): string {
-	const more = JSON.stringify(fields);
+export function encodeAttemptMessage(kind: string, { job, fence }: AttemptRef, fields?: object): string {
+	const more = fields ? JSON.stringify(fields) : "{}";
 	return `{"${kind}":{"job":${job},"fence":${fence}${more === "{}" ? "" : `,${more.slice(1, -1)}`}}}`;
 }
 

@@ -13,10 +13,10 @@ import type { SendQueue } from "./send-queue.js";
  */
 const maxOutboxBytes = 64 << 20;
 /**
- * The number of removed attempts to remember. If a remembered attempt is dispatched again, the
+ * The minimum number of removed attempts to remember. If a remembered attempt is dispatched again, the
  * agent recognizes the duplicate and does not run it.
  */
-const maxRecentAttempts = 4096;
+const recentAttempts = 4096;
 const missedStartDeadline = "the attempt missed the start deadline set by its rate limit";
 
 /** Callbacks from the executor to the agent. */
@@ -47,7 +47,8 @@ export class Executor implements AttemptOwner {
 	/** The attempts of each job, oldest first. */
 	readonly #attempts = new Map<string, Attempt[]>();
 	#queue: Attempt[] = [];
-	readonly #recent = new Set<string>();
+	/** Two generations of removed attempts, newest first. Evicting single entries from a Set is much slower. */
+	#recent = [new Set<string>()];
 	/** The cluster that the attempts belong to. It is undefined until the agent is welcomed. */
 	clusterID: string | undefined;
 	running = 0;
@@ -109,8 +110,9 @@ export class Executor implements AttemptOwner {
 	handleDispatch(d: Dispatch): void {
 		const ack = encodeAttemptMessage("ack", d);
 		const attempts = this.#attempts.get(d.job) ?? [];
+		const key = attemptKey(d);
 		const newest = attempts.at(-1);
-		if (this.find(d) || this.#recent.has(attemptKey(d))) {
+		if (this.find(d) || this.#recent.some((keys) => keys.has(key))) {
 			this.sendQueue.send(ack);
 			return;
 		}
@@ -278,6 +280,9 @@ export class Executor implements AttemptOwner {
 			return;
 		}
 		if (c.drop) {
+			if (!attempt.revoked && attempt.invocation.stopCause && attempt.invocation.runner?.canKill === false) {
+				this.events.warn(`the handler of job ${c.job} (${attempt.type}) has not stopped, so the job must wait; make the handler observe job.signal, or register it as a module`);
+			}
 			this.revoke(attempt);
 		} else if (attempt.phase !== "ended") {
 			const wasWaiting = attempt.phase === "waiting";
@@ -327,7 +332,7 @@ export class Executor implements AttemptOwner {
 	 */
 	leaveCluster(): void {
 		this.sendQueue.discardLogs();
-		this.#recent.clear();
+		this.#recent = [new Set()];
 		this.clusterID = undefined;
 	}
 
@@ -354,9 +359,9 @@ export class Executor implements AttemptOwner {
 		attempt.phase = "ended";
 		attempt.logBuffer.detach();
 		this.sendQueue.queueLogs(attempt);
-		this.#recent.add(attemptKey(attempt));
-		if (this.#recent.size > maxRecentAttempts) {
-			this.#recent.delete(this.#recent.values().next().value!);
+		const recent = this.#recent[0]!.add(attemptKey(attempt));
+		if (recent.size >= recentAttempts) {
+			this.#recent = [new Set(), recent];
 		}
 		const remaining = (this.#attempts.get(attempt.job) ?? []).filter((other) => other !== attempt);
 		if (remaining.length > 0) {
@@ -414,7 +419,9 @@ export class Executor implements AttemptOwner {
 
 /** Encodes a result message. `outcome.result` is already JSON, so it is inserted as is. */
 function encodeResultMessage(attempt: Attempt, outcome: Outcome): string {
-	const { result, ...fields } = outcome;
-	const text = encodeAttemptMessage("result", attempt, { ...fields, log_seq: attempt.logBuffer.seq || undefined, output_size: attempt.output.length || undefined });
+	const fields = { log_seq: attempt.logBuffer.seq || undefined, output_size: attempt.output.length || undefined, ...outcome };
+	const { result } = outcome;
+	fields.result = undefined;
+	const text = encodeAttemptMessage("result", attempt, fields);
 	return result === undefined ? text : `${text.slice(0, -2)},"result":${result}}}`;
 }

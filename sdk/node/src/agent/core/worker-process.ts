@@ -98,7 +98,6 @@ export class WorkerProcess {
 
 	assign(invocation: Invocation): void {
 		this.invocation = invocation;
-		this.#jobsLeft--;
 		this.host.notify("run", invocation.key, invocation.assignment!);
 	}
 
@@ -137,6 +136,9 @@ export class WorkerProcess {
 			}
 			this.killAfter(0);
 			return;
+		}
+		if (invocation.startedAt !== undefined) {
+			this.#jobsLeft--;
 		}
 		this.invocation = undefined;
 		this.#becomeIdle();

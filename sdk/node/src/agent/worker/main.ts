@@ -23,11 +23,11 @@ async function main(): Promise<void> {
 		clock: new LeaseClock(clockOrigin),
 		port,
 		write,
-		onFinished(key, { stopped }) {
+		onFinished(key, { outcome, stopped }) {
 			if (!stopped) {
 				Atomics.store(finishedKey, 0, BigInt(key));
 			}
-			if (maxMemory < Infinity && process.memoryUsage.rss() > maxMemory) {
+			if (outcome && maxMemory < Infinity && process.memoryUsage.rss() > maxMemory) {
 				host.core.notify("exhausted");
 			}
 		},
