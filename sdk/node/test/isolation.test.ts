@@ -3,7 +3,6 @@ import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
 import { before, describe, it, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -29,6 +28,8 @@ function startAgent(t: TestContext, node: Node, options: AgentOptions = {}) {
 	const client = new Client({ addrs: node.addr });
 	const settings = { addrs: node.addr, id: queue, queues: [queue], slots: 1, stopGrace: 100, ...options };
 	const agent = start(process.execPath, [join(packageDir, "test/dist/isolation-agent.js"), JSON.stringify(settings)]);
+	let stderr = "";
+	agent.stderr!.on("data", (chunk) => (stderr += chunk));
 	t.after(() => (client.close(), kill(agent)));
 	async function submit(type: "function" | "module", action: Payload["action"], fields: object = {}) {
 		const file = join(node.dir, `job-${++lastID}`);
@@ -39,13 +40,13 @@ function startAgent(t: TestContext, node: Node, options: AgentOptions = {}) {
 			id,
 			runs,
 			alive: () => runs().flat().filter(isAlive),
-			started: () => until("the handler has started", () => runs().length > 0),
+			started: () => until("the handler has started", () => runs().length > 0).catch(async (error) => assert.fail(`${error}\n${JSON.stringify(await client.get(id))}\n${stderr}`)),
 			release: () => writeFileSync(`${file}.release`, ""),
 			wait: () => client.wait(id),
 		};
 	}
 	const finish = async (...args: Parameters<typeof submit>) => (await submit(...args)).wait();
-	return { agent, client, submit, finish, stderr: text(agent.stderr!), exit: once(agent, "exit") };
+	return { agent, client, submit, finish, stderr: () => stderr, exit: once(agent, "exit") };
 }
 
 describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
@@ -83,7 +84,7 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 		await (await submit("function", "block")).started();
 		await kill(own.child);
 		assert.deepEqual(await exit, [null, "SIGKILL"]);
-		assert.match(await stderr, /still running after its lease was lost/);
+		await until("the reason is logged", () => stderr().includes("still running after its lease was lost"));
 	});
 
 	for (const signal of ["SIGSTOP", "SIGKILL"] as const) {
@@ -101,7 +102,7 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 
 	it("reports a timeout or cancellation only after the worker and its descendants are dead", async (t) => {
 		const { submit, client } = startAgent(t, node);
-		const late = await submit("module", "spin", { timeout: 500 });
+		const late = await submit("module", "spin", { timeout: 1000 });
 		assert.deepEqual([(await late.wait()).state, late.alive()], ["timed_out", []]);
 		for (const action of ["spin", "cooperate"] as const) {
 			const job = await submit("module", action);

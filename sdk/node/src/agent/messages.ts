@@ -27,6 +27,8 @@ export interface Assignment {
 	lease?: LeaseDeadline;
 	/** The latest start time that the job's rate limit allows. */
 	startBy?: number;
+	/** If true, the core already counts the handler as started, and needs no `started` message. */
+	assumeStarted?: boolean;
 }
 
 /** Delivers a running handler's output to the cluster or the caller. */
@@ -131,3 +133,4 @@ export interface CoreConfig {
 /** The file descriptors of a worker process's pipes. */
 export const workerInputFD = 3;
 export const workerOutputFD = 4;
+export const watchdogInputFD = 5;

@@ -5,10 +5,10 @@ import type { Readable, Writable } from "node:stream";
 
 import { sleep, withTimeout } from "../../timers.js";
 import { entryFile } from "../entry-files.js";
-import { workerInputFD, workerOutputFD, type Completion, type CoreConfig, type FromHost, type FromWorker, type ToHost, type WorkerConfig } from "../messages.js";
+import { watchdogInputFD, workerInputFD, workerOutputFD, type Completion, type CoreConfig, type FromHost, type FromWorker, type ToHost, type WorkerConfig } from "../messages.js";
 import { describe, type Failure, type Outcome } from "../outcomes.js";
-import { Peer, unbatched } from "../peer.js";
-import { readLines } from "../worker/lines.js";
+import { Peer, type PeerMessage } from "../peer.js";
+import { lineSplitter } from "../worker/lines.js";
 import { markerVariable, ProcessTree } from "../worker/process-tree.js";
 import { routeReports, type Invocation } from "./invocation.js";
 
@@ -30,6 +30,7 @@ export class WorkerProcess {
 	idleSince = 0;
 	#jobsLeft: number;
 	#input: Writable | undefined;
+	#watchdogInput: Writable | undefined;
 	#tree: ProcessTree | undefined;
 	#crash: { message: string; stack?: string } | undefined;
 	readonly #timers: NodeJS.Timeout[] = [];
@@ -48,7 +49,7 @@ export class WorkerProcess {
 				exhausted: () => (this.#jobsLeft = 0),
 				crashing: (message, stack) => (this.#crash = { message, stack }),
 			},
-			unbatched((batch) => this.#input?.write(`${batch}\n`)),
+			(message) => this.#send(message),
 		);
 	}
 
@@ -73,16 +74,17 @@ export class WorkerProcess {
 		const marker = randomUUID();
 		const child = spawn(process.execPath, [...settings.workerExecArgv, entryFile("worker/main")], {
 			env: { ...workerEnv, [markerVariable]: marker },
-			stdio: ["ignore", "inherit", "inherit", "pipe", "pipe"],
+			stdio: ["ignore", "inherit", "inherit", "pipe", "pipe", "pipe"],
 			detached: process.platform !== "win32", // a new session, which Ctrl-C does not reach
 		});
 		await once(child, "spawn");
 		const tree = (this.#tree = new ProcessTree(child.pid!, marker));
 		const output = (child.stdio[workerOutputFD] as Readable).on("error", () => {});
 		const outputClosed = new Promise<void>((resolve) => output.on("close", resolve));
-		readLines(output, (batch) => this.#receive(batch));
+		output.on("data", lineSplitter((batch) => this.#receive(batch)));
 		this.#input = (child.stdio[workerInputFD] as Writable).on("error", () => {});
-		this.#input.write(`${JSON.stringify({ modules, clockOrigin, maxMemory: settings.maxWorkerMemory } satisfies WorkerConfig)}\n`);
+		this.#watchdogInput = (child.stdio.at(watchdogInputFD) as Writable).on("error", () => {});
+		this.#watchdogInput.write(`${JSON.stringify({ modules, clockOrigin, maxMemory: settings.maxWorkerMemory } satisfies WorkerConfig)}\n`);
 
 		await once(child, "exit");
 		this.exiting = true;
@@ -91,14 +93,19 @@ export class WorkerProcess {
 			await sleep(delay);
 		}
 		await withTimeout(1000, outputClosed); // read the last log lines
-		output.destroy();
-		this.#input.destroy();
+		child.stdio.forEach((pipe) => pipe?.destroy());
 		return child.exitCode;
 	}
 
 	assign(invocation: Invocation): void {
 		this.invocation = invocation;
-		this.host.notify("run", invocation.key, invocation.assignment!);
+		const assignment = invocation.assignment!;
+		// An idle worker starts immediately. Save a message unless the exact time matters.
+		if (assignment.startBy === undefined && !assignment.dispatch?.timeout_ms) {
+			assignment.assumeStarted = true;
+			invocation.handleStarted();
+		}
+		this.host.notify("run", invocation.key, assignment);
 	}
 
 	/** Kills the process and its descendants after `ms` milliseconds. The earliest request applies. */
@@ -111,6 +118,14 @@ export class WorkerProcess {
 	retire(): void {
 		this.host.notify("exit");
 		this.killAfter(this.ready ? this.config.settings.stopGrace : 0);
+	}
+
+	#send(message: PeerMessage): void {
+		const line = `[${JSON.stringify(message)}]\n`;
+		this.#input?.write(line);
+		if (message[0] === "renew" || message[0] === "stop") {
+			this.#watchdogInput?.write(line);
+		}
 	}
 
 	#receive(batch: string): void {

@@ -2,7 +2,7 @@ import { types } from "node:util";
 
 import { catchRejection } from "../../promises.js";
 import type { Progress } from "../../types.js";
-import type { Assignment, Reporter } from "../messages.js";
+import type { Assignment, LeaseDeadline, Reporter } from "../messages.js";
 import { encodeChunk, outcomeFromError, StopError, type Outcome, type StopReason } from "../outcomes.js";
 import type { Dispatch, Step, StepAck } from "../protocol.js";
 import { Backlog } from "./backlog.js";
@@ -29,6 +29,7 @@ export class Execution implements HandlerSink {
 	#steps: Steps | undefined;
 	#startedAt = 0;
 	#returned = false;
+	#lostOwnership = false;
 
 	constructor(
 		readonly assignment: Assignment,
@@ -70,10 +71,15 @@ export class Execution implements HandlerSink {
 		return (this.#steps ??= new Steps(dispatch, this.#startedAt + (dispatch?.timeout_ms || Infinity), this));
 	}
 
-	stop(reason: StopReason, detail?: string): void {
-		if (this.assignment.lease && (reason === "lease_lost" || reason === "dropped")) {
-			this.assignment.lease.abortAt = -Infinity;
+	/** Extends the lease. A worker receives each renewal on two paths, so an older one can arrive late. */
+	renew(lease: LeaseDeadline): void {
+		if (lease.abortAt > this.assignment.lease!.abortAt) {
+			this.assignment.lease = lease;
 		}
+	}
+
+	stop(reason: StopReason, detail?: string): void {
+		this.#lostOwnership ||= reason === "lease_lost" || reason === "dropped";
 		this.abort((this.stopCause ??= new StopError(reason, detail)));
 	}
 
@@ -90,7 +96,7 @@ export class Execution implements HandlerSink {
 	leaseLeft(): number {
 		this.environment.poll();
 		const { lease, call } = this.assignment;
-		if (this.#returned || (call && (call.fire_and_forget || this.stopCause))) {
+		if (this.#returned || this.#lostOwnership || (call && (call.fire_and_forget || this.stopCause))) {
 			return 0;
 		}
 		return Math.max(0, (lease?.abortAt ?? Infinity) - this.environment.now());

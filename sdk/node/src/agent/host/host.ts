@@ -9,12 +9,14 @@ import type { Handler } from "./handlers.js";
 
 export interface HostConfig {
 	clock: LeaseClock;
-	/** Delivers the core's messages. */
+	/** Delivers the core's messages. Unlike a pipe, it can be read while a handler blocks the event loop. */
 	port: MessagePort;
 	/** Sends messages to the core without using the event loop. */
 	write(batch: string): void;
+	/** Called just before a handler starts. */
+	onStart?(key: number, lease: LeaseDeadline | undefined): void;
 	/** Called just before the core is notified that an assignment has finished. */
-	onFinished?(key: number, completion: Completion): void;
+	onFinished?(completion: Completion): void;
 }
 
 /** Runs the core's assignments on the current thread. */
@@ -27,7 +29,7 @@ export class Host implements ToHost, Environment {
 
 	constructor(private readonly config: HostConfig) {
 		this.core = new Peer(this as ToHost, unbatched(config.write));
-		config.port.on("message", (batch: string) => this.#receive(batch));
+		config.port.on("message", (batch: string) => this.receive(batch));
 	}
 
 	now(): number {
@@ -36,11 +38,11 @@ export class Host implements ToHost, Environment {
 
 	poll(): void {
 		for (let entry; !this.#receiving && (entry = receiveMessageOnPort(this.config.port)); ) {
-			this.#receive(entry.message as string);
+			this.receive(entry.message as string);
 		}
 	}
 
-	#receive(batch: string): void {
+	receive(batch: string): void {
 		this.#receiving = true;
 		this.core.receive(batch);
 		this.#receiving = false;
@@ -54,10 +56,7 @@ export class Host implements ToHost, Environment {
 	}
 
 	renew(key: number, lease: LeaseDeadline): void {
-		const execution = this.#executions.get(key);
-		if (execution) {
-			execution.assignment.lease = lease;
-		}
+		this.#executions.get(key)?.renew(lease);
 	}
 
 	stop(key: number, reason: StopReason, detail: string): void {
@@ -76,16 +75,19 @@ export class Host implements ToHost, Environment {
 	}
 
 	async #execute(key: number, execution: Execution): Promise<void> {
-		const { dispatch, call, startBy } = execution.assignment;
+		const { dispatch, call, startBy, assumeStarted } = execution.assignment;
 		const completion: Completion = {};
 		execution.checkStopped(); // this thread may have been blocked since the assignment was sent
 		if (!execution.stopCause && (startBy === undefined || this.now() <= startBy)) {
-			this.core.notify("started", key);
+			if (!assumeStarted) {
+				this.core.notify("started", key);
+			}
+			this.config.onStart?.(key, execution.assignment.lease);
 			completion.outcome = await execution.run(this.handlers.get((dispatch ?? call!).type)!);
 			completion.stopped = execution.stopCause && true;
 		}
 		this.#executions.delete(key);
-		this.config.onFinished?.(key, completion);
+		this.config.onFinished?.(completion);
 		this.core.notify("finished", key, completion);
 	}
 

@@ -8,24 +8,27 @@ import { LeaseClock } from "../clock.js";
 import { startThread } from "../entry-files.js";
 import { compose, loadMiddleware, loadModule, type Handler } from "../host/handlers.js";
 import { Host } from "../host/host.js";
-import { workerOutputFD, type Modules, type WorkerConfig } from "../messages.js";
+import { workerInputFD, workerOutputFD, type Modules, type WorkerConfig } from "../messages.js";
 import { outcomeFromError } from "../outcomes.js";
+import { readPipe } from "./lines.js";
+import { SharedLease } from "./shared-lease.js";
 import type { WatchdogConfig } from "./watchdog.js";
 
 async function main(): Promise<void> {
 	// systemd signals every process of a service. The agent drains, and then ends its workers.
 	process.on("SIGTERM", () => {}).on("SIGINT", () => {});
 	const { port1: port, port2 } = new MessageChannel();
-	const finishedKey = new BigInt64Array(new SharedArrayBuffer(8));
-	const watchdog = startThread("worker/watchdog", { port: port2, finishedKey } satisfies WatchdogConfig, [port2]);
+	const sharedLease = new SharedLease();
+	const watchdog = startThread("worker/watchdog", { port: port2, cells: sharedLease.cells } satisfies WatchdogConfig, [port2]);
 	const [{ modules, clockOrigin, maxMemory = Infinity }] = (await once(watchdog, "message")) as [WorkerConfig];
 	const host: Host = new Host({
 		clock: new LeaseClock(clockOrigin),
 		port,
 		write,
-		onFinished(key, { outcome, stopped }) {
+		onStart: (key, lease) => lease && sharedLease.set(key, lease),
+		onFinished({ outcome, stopped }) {
 			if (!stopped) {
-				Atomics.store(finishedKey, 0, BigInt(key));
+				sharedLease.clear(); // after a stop, this process must end even if the agent is paused
 			}
 			if (outcome && maxMemory < Infinity && process.memoryUsage.rss() > maxMemory) {
 				host.core.notify("exhausted");
@@ -44,6 +47,7 @@ async function main(): Promise<void> {
 		console.error((error as Error).cause ?? error);
 		process.exit(1);
 	}
+	readPipe(workerInputFD, (batch) => host.receive(batch));
 	host.core.notify("ready");
 }
 

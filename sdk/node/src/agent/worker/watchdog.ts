@@ -1,59 +1,51 @@
-// The entry file of a worker process's second thread. It forwards the core's messages to the main
-// thread. It also kills the worker if the agent dies or stops renewing the lease, whatever the main
-// thread is doing.
+// The entry file of a worker process's second thread. It kills the worker if the agent dies or stops
+// renewing the lease, whatever the main thread is doing. It also forwards renewals and stop requests,
+// because a blocked main thread cannot read its own pipe.
 
-import { Socket } from "node:net";
 import { parentPort, workerData, type MessagePort } from "node:worker_threads";
 
 import { LeaseClock } from "../clock.js";
-import { workerInputFD, type LeaseDeadline, type ToHost, type WorkerConfig } from "../messages.js";
+import { watchdogInputFD, type LeaseDeadline, type ToHost, type WorkerConfig } from "../messages.js";
 import { Peer, unbatched } from "../peer.js";
-import { readLines } from "./lines.js";
+import { readPipe } from "./lines.js";
 import { markerVariable, ProcessTree, sendKill } from "./process-tree.js";
+import { SharedLease } from "./shared-lease.js";
 
 export interface WatchdogConfig {
 	port: MessagePort;
-	/** The key of the latest assignment that finished without being stopped, in shared memory. */
-	finishedKey: BigInt64Array;
+	cells: SharedLease["cells"];
 }
 
-/** Timers pause while the machine is suspended, so the lease is checked at least this often, in milliseconds. */
-const checkInterval = 250;
+/** The longest time between lease checks, in milliseconds. */
+const checkInterval = 100;
 /** Limits the search for descendants, because the main thread may keep starting new ones. */
 const maxKillRounds = 3;
 
-const { port, finishedKey } = workerData as WatchdogConfig;
+const { port, cells } = workerData as WatchdogConfig;
 const tree = new ProcessTree(process.pid, process.env[markerVariable]!);
+const sharedLease = new SharedLease(cells);
 let clock: LeaseClock | undefined;
-let current: { key: number; lease: LeaseDeadline | undefined } | undefined;
-let timer: NodeJS.Timeout | undefined;
+let renewal: (LeaseDeadline & { key: number }) | undefined;
 
-const observer = new Peer<ToHost, ToHost>(
-	{ run: (key, { lease }) => watch(key, lease), renew: watch, stop() {}, exit() {} },
+const observer = new Peer<Pick<ToHost, "renew" | "stop">, ToHost>(
+	{ renew: (key, lease) => (renewal = { key, ...lease }), stop() {} },
 	unbatched((batch) => port.postMessage(batch)),
 );
 
-function watch(key: number, lease: LeaseDeadline | undefined): void {
-	current = { key, lease };
-	if (!timer || (lease && lease.abortAt - clock!.now() < checkInterval)) {
-		checkLease();
-	}
-}
-
 function checkLease(): void {
-	clearTimeout(timer);
-	timer = undefined;
-	if (!current?.lease || Atomics.load(finishedKey, 0) === BigInt(current.key)) {
-		return;
+	const started = sharedLease.get();
+	let delay = checkInterval;
+	if (started) {
+		const { key, abortAt, killAt } = renewal?.key === started.key ? renewal : started;
+		const now = clock!.now();
+		if (now >= killAt) {
+			killWorker();
+		} else if (now >= abortAt) {
+			observer.notify("stop", key, "lease_lost", "");
+		}
+		delay = Math.min(delay, (now < abortAt ? abortAt : killAt) - now);
 	}
-	const { abortAt, killAt } = current.lease;
-	const now = clock!.now();
-	if (now >= killAt) {
-		killWorker();
-	} else if (now >= abortAt) {
-		observer.notify("stop", current.key, "lease_lost", "");
-	}
-	timer = setTimeout(checkLease, Math.min(checkInterval, (now < abortAt ? abortAt : killAt) - now));
+	setTimeout(checkLease, delay);
 }
 
 function killWorker(): void {
@@ -65,8 +57,7 @@ function killWorker(): void {
 	}
 }
 
-const input = new Socket({ fd: workerInputFD, writable: false }).on("error", killWorker).on("end", killWorker);
-readLines(input, (line) => {
+readPipe(watchdogInputFD, (line) => {
 	if (clock) {
 		port.postMessage(line);
 		observer.receive(line);
@@ -74,5 +65,6 @@ readLines(input, (line) => {
 		const config = JSON.parse(line) as WorkerConfig;
 		clock = new LeaseClock(config.clockOrigin);
 		parentPort!.postMessage(config);
+		checkLease();
 	}
-});
+}).on("close", killWorker);
