@@ -120,5 +120,5 @@ if (($# > 0)); then
 fi
 go -C sdk/relay test -v -count 1 -timeout 30m
 python=$(scripts/python-env.sh)/bin/python
-(cd sdk/python && "$python" -m pytest -q tests/test_outbox.py)
-(cd sdk/node && npm ci --silent && npm run --silent check && node --test test/dist/outbox.test.js)
+(cd sdk/python && PYTHONPATH=$PWD:$PWD/tests "$python" -m pytest -q tests/test_outbox.py)
+(cd sdk/node && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent check && node --test test/dist/outbox.test.js)
