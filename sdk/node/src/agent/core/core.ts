@@ -246,6 +246,7 @@ export class Core implements ToCore {
 		const attempts = [...exec.allAttempts()];
 		this.#logger.warn(`the node belongs to a different cluster; discarding ${attempts.length} attempts and results of cluster ${exec.clusterID}`);
 		exec.revokeAll(attempts);
+		this.#twin.discardDesired();
 		await this.#waitUntil(() => exec.empty);
 		exec.leaveCluster();
 	}
@@ -413,8 +414,9 @@ export class Core implements ToCore {
 		const { id, name, group, labels, queues, slots, version } = this.#settings;
 		const { held, outbox } = this.#executor.heldAttempts();
 		const fields = { protocol: 1, id, name, group, labels, capabilities: this.config.capabilities, queues, slots, version };
-		const extra = { sdk: "orrery-node", twin: this.config.callbacks.twin ? {} : undefined, cluster: this.#executor.clusterID, draining: this.#executor.draining || undefined };
-		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)},"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
+		const extra = { sdk: "orrery-node", cluster: this.#executor.clusterID, draining: this.#executor.draining || undefined };
+		const twin = this.config.callbacks.twin ? `,"twin":{"version":${this.#twin.version}}` : "";
+		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)}${twin},"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
 	}
 
 	/** Resolves when `condition` is true, or after `timeout` milliseconds. */

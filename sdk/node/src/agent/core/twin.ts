@@ -19,6 +19,8 @@ interface Report {
 
 /** Applies the desired state of the agent's twin, and delivers its reported state. */
 export class Twin {
+	/** The version of the latest desired state, or 0 if there is none. */
+	version: number | string = 0;
 	/** Identifies a period in which the cluster keeps the twin confirmed. A new session or a restore starts a new epoch. */
 	#epoch = "";
 	/** The latest epoch in which the agent has replaced the stored state. */
@@ -54,7 +56,7 @@ export class Twin {
 		if (epoch !== this.#epoch) {
 			// The node sends the desired state again. An earlier result must not confirm the twin.
 			this.#epoch = epoch;
-			this.#setDesired(undefined);
+			this.discardDesired();
 			this.#reported = withoutFields(this.#reported, this.#handlerResult);
 			this.#handlerResult = undefined;
 			if (this.#reported) {
@@ -69,6 +71,10 @@ export class Twin {
 		this.#setDesired(twin);
 	}
 
+	discardDesired(): void {
+		this.#setDesired(undefined);
+	}
+
 	handleAck({ seq, reason }: NonNullable<Message["twin_ack"]>): void {
 		if (seq === this.#seq) {
 			this.#inFlight?.settle(reason);
@@ -79,6 +85,7 @@ export class Twin {
 		clearTimeout(this.#retryTimer);
 		this.#backoff = backoff;
 		this.#unapplied = twin;
+		this.version = twin?.version ?? 0;
 		if (!this.#applying) {
 			void this.#applyPending();
 		}
@@ -92,7 +99,7 @@ export class Twin {
 			const epoch = this.#epoch;
 			const error = await this.#applyOnce(twin.desired ?? {}, epoch);
 			if (epoch === this.#epoch) {
-				if (error !== undefined && !this.#unapplied) {
+				if (error !== undefined && !this.#unapplied && this.version) {
 					this.#scheduleRetry(twin, error);
 				}
 				await this.#reportOrWarn({ version: twin.version, replace: error === undefined, error });
