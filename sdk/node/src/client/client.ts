@@ -1,6 +1,7 @@
 import { submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
 import { CallError, OrreryError } from "../errors.js";
 import { rawID } from "../json.js";
+import type { Serialized } from "../payload.js";
 import type { AnyID } from "../scalars.js";
 import type { JobOptions, Task } from "../task.js";
 import { hasEnded, type AgentInfo, type BatchResult, type CallPart, type Event, type Job, type JobPart, type LogLine, type Submission } from "../types.js";
@@ -123,7 +124,7 @@ export class Client {
 	 *
 	 * @throws {@link PayloadError} if the payload is invalid. Nothing is sent in that case.
 	 */
-	async enqueue<P, R, Input>(task: Task<P, R, Input>, ...[payload, options]: EnqueueArguments<NoInfer<Input>>): Promise<JobHandle<R, Input>> {
+	async enqueue<P, R, Input>(task: Task<P, R, Input>, ...[payload, options]: EnqueueArguments<NoInfer<Input>>): Promise<JobHandle<R, Serialized<Input>>> {
 		const { signal, ...jobOptions } = options ?? {};
 		const job = await this.submit(await checkTask(task).submission(payload as Input, jobOptions), { signal });
 		return new JobHandle(this, task.type, job.id, job.type === task.type);
@@ -134,7 +135,7 @@ export class Client {
 	 * invalid, none is created. Each item has a `payload` and any job options. To accept or reject jobs
 	 * individually, or to mix tasks, use {@link submitBatch}.
 	 */
-	async enqueueMany<P, R, Input>(task: Task<P, R, Input>, jobs: Iterable<JobOptions & { payload: NoInfer<Input> }>, { signal }: Abortable = {}): Promise<JobHandle<R, Input>[]> {
+	async enqueueMany<P, R, Input>(task: Task<P, R, Input>, jobs: Iterable<JobOptions & { payload: NoInfer<Input> }>, { signal }: Abortable = {}): Promise<JobHandle<R, Serialized<Input>>[]> {
 		checkTask(task);
 		const submissions = await Promise.all(Array.from(jobs, async ({ payload, ...options }) => task.submission(payload, options)));
 		const { items } = await this.submitBatch(submissions, { atomic: true, signal });
@@ -142,7 +143,7 @@ export class Client {
 	}
 
 	/** Returns the handle of an existing job without sending a request. Throws TypeError if the ID is malformed. */
-	job<P, R, Input>(task: Task<P, R, Input>, id: AnyID): JobHandle<R, Input> {
+	job<P, R, Input>(task: Task<P, R, Input>, id: AnyID): JobHandle<R, Serialized<Input>> {
 		return new JobHandle(this, checkTask(task).type, id);
 	}
 

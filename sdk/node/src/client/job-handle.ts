@@ -11,7 +11,7 @@ import type { ReadOptions } from "./queries.js";
 export type StoredResult<Result> = Result extends Uint8Array ? Buffer : Result extends void ? null : Serialized<Result>;
 
 /** A stored job of a task. Its payload is the JSON form of the producer's input. */
-export type TaskJob<Input, Result> = Job<Serialized<Input>, Serialized<Result>>;
+export type TaskJob<Payload, Result> = Job<Payload, Serialized<Result>>;
 
 /** The methods of the client that a handle calls. */
 interface JobClient {
@@ -33,7 +33,7 @@ export function resultOf(job: Job): unknown {
  * A typed reference to a job, returned by `Client.enqueue` and `Client.job`. If the job does not exist
  * or belongs to another task, every method rejects with an {@link OrreryError} of kind "not_found".
  */
-export class JobHandle<Result = unknown, Input = unknown> {
+export class JobHandle<Result = unknown, Payload = unknown> {
 	readonly id: ID;
 	readonly type: string;
 	readonly #client: JobClient;
@@ -47,12 +47,12 @@ export class JobHandle<Result = unknown, Input = unknown> {
 	}
 
 	/** Returns the current state of the job, including its progress and durable steps. */
-	async get(options: ReadOptions = {}): Promise<TaskJob<Input, Result>> {
+	async get(options: ReadOptions = {}): Promise<TaskJob<Payload, Result>> {
 		return this.#typed(await this.#client.get(this.id, options));
 	}
 
 	/** Resolves with the job when it has finished, even if it failed. Aborting the wait does not cancel the job. */
-	async wait(options: Abortable = {}): Promise<TaskJob<Input, Result>> {
+	async wait(options: Abortable = {}): Promise<TaskJob<Payload, Result>> {
 		await this.#checkType(options);
 		return this.#typed(await this.#client.wait(this.id, options));
 	}
@@ -67,13 +67,13 @@ export class JobHandle<Result = unknown, Input = unknown> {
 	}
 
 	/** Cancels the job. A running job may still be stopping when this resolves. */
-	async cancel(options: ReasonOptions = {}): Promise<TaskJob<Input, Result>> {
+	async cancel(options: ReasonOptions = {}): Promise<TaskJob<Payload, Result>> {
 		await this.#checkType(options);
 		return this.#typed(await this.#client.cancel(this.id, options));
 	}
 
 	/** Sends a signal with a JSON payload. The job stores it until its handler waits for that name. */
-	async signal(name: string, payload?: unknown, options: Abortable = {}): Promise<TaskJob<Input, Result>> {
+	async signal(name: string, payload?: unknown, options: Abortable = {}): Promise<TaskJob<Payload, Result>> {
 		await this.#checkType(options);
 		return this.#typed(await this.#client.signal(this.id, name, payload, options));
 	}
@@ -84,11 +84,11 @@ export class JobHandle<Result = unknown, Input = unknown> {
 		}
 	}
 
-	#typed(job: Job): TaskJob<Input, Result> {
+	#typed(job: Job): TaskJob<Payload, Result> {
 		if (job.type !== this.type) {
 			throw new OrreryError({ status: 404, code: "wrong_job_type", detail: `job ${this.id} has the type ${job.type}, not ${this.type}` });
 		}
 		this.#typeChecked = true;
-		return job as TaskJob<Input, Result>;
+		return job as TaskJob<Payload, Result>;
 	}
 }

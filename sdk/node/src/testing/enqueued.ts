@@ -5,15 +5,16 @@ import type { Abortable } from "../client/abort.js";
 import type { Client } from "../client/client.js";
 import type { TaskJob } from "../client/job-handle.js";
 import type { JobFilter } from "../client/queries.js";
+import type { Serialized } from "../payload.js";
 import type { Task } from "../task.js";
 
 type Filter = Omit<JobFilter, "type"> & Abortable;
 
 /** Returns a task's jobs in any state, oldest first. It includes every job whose enqueue has resolved. */
-export async function enqueuedJobs<P, R, Input>(client: Client, task: Task<P, R, Input>, filter: Filter = {}): Promise<TaskJob<Input, R>[]> {
-	const jobs: TaskJob<Input, R>[] = [];
+export async function enqueuedJobs<P, R, Input>(client: Client, task: Task<P, R, Input>, filter: Filter = {}): Promise<TaskJob<Serialized<Input>, R>[]> {
+	const jobs: TaskJob<Serialized<Input>, R>[] = [];
 	for await (const job of client.list({ ...filter, type: task.type, linearizable: true })) {
-		jobs.push(job as TaskJob<Input, R>);
+		jobs.push(job as TaskJob<Serialized<Input>, R>);
 	}
 	return jobs.reverse();
 }
@@ -24,7 +25,7 @@ export async function enqueuedJobs<P, R, Input>(client: Client, task: Task<P, R,
  *
  * @throws AssertionError, which lists the task's jobs, if no job or several jobs match.
  */
-export async function assertEnqueued<P, R, Input>(client: Client, task: Task<P, R, Input>, payload: NoInfer<Input>, filter: Filter = {}): Promise<TaskJob<Input, R>> {
+export async function assertEnqueued<P, R, Input>(client: Client, task: Task<P, R, Input>, payload: NoInfer<Input>, filter: Filter = {}): Promise<TaskJob<Serialized<Input>, R>> {
 	const expected = (await task.submission(payload)).payload ?? null;
 	const matches = (await enqueuedJobs(client, task, filter)).filter((job) => isDeepStrictEqual(job.payload ?? null, expected));
 	if (matches.length === 1) {
