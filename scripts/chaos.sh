@@ -9,6 +9,8 @@
 #   scripts/chaos.sh --failover 30     kill 30 leaders and report the failover time
 #   scripts/chaos.sh --single          test a single node
 #   scripts/chaos.sh --schedules 10000 measure the tick lag of 10,000 schedules, without faults
+#   scripts/chaos.sh --sdks            test Python and Node.js handlers that block, fork and crash
+#   scripts/chaos.sh --sdks-full       test every such handler with every fault (several minutes)
 #
 #   --seed N          repeat the fault plan of an earlier run (every run prints its seed)
 #   --faults A,B      inject only these faults
@@ -18,6 +20,8 @@
 #   --keep DIR        where to save the history of a failed run (default chaos-history)
 #   --overlay FILE    build with replaced source files (go build -overlay)
 #   --program FILE    use this orrery binary instead of building one
+#   --scenarios RE    run only the matching SDK scenarios, such as 'python-sync.*timeout'
+#   --sdk-dir DIR     test the SDKs in this directory, such as another checkout's (default sdk)
 #
 # As root, each node gets its own file system, which can be frozen, filled or powered off. Without
 # root, the run skips those faults and lists them.
@@ -25,11 +29,14 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-mode=quick seed=0 duration=0 kills=30 schedules=10000 faults= net= lease=0 keep=chaos-history overlay= program=
+mode=quick seed=0 duration=0 kills=30 schedules=10000 faults= net= lease=0 keep=chaos-history overlay= program= sdk_dir=$PWD/sdk scenarios=
 while (($# > 0)); do
 	case "$1" in
 	--quick) mode=quick ;;
 	--single) mode=single ;;
+	--sdks | --sdks-full) mode=${1#--} ;;
+	--scenarios) scenarios=$2 && shift ;;
+	--sdk-dir) sdk_dir=$(cd "$2" && pwd) && shift ;;
 	--soak) mode=soak duration=$2 && shift ;;
 	--schedules) mode=schedules schedules=$2 && shift ;;
 	--failover) mode=failover kills=$2 && shift ;;
@@ -53,6 +60,28 @@ while (($# > 0)); do
 	shift
 done
 
+# install_sdk_agents DIR copies the Python and Node.js agents and their SDKs to DIR, applies the
+# overlay to the copies, and builds the Node.js SDK.
+install_sdk_agents() {
+	PATH=$(scripts/python-env.sh)/bin:$PATH
+	export PYTHONPATH=$1/sdk/python
+	mkdir -p "$1/sdk" "$1/node_modules"
+	cp server/chaos/testdata/*.{py,mjs} "$1"
+	tar -C "$sdk_dir" --exclude node_modules --exclude dist --exclude __pycache__ -c python/orrery node | tar -C "$1/sdk" -x
+	[[ -z $overlay ]] || python - "$overlay" "$1" <<-'EOF'
+		import json, os, shutil, sys
+		for original, replacement in json.load(open(sys.argv[1]))["Replace"].items():
+		    if not original.endswith(".go"):
+		        shutil.copy(replacement, os.path.join(sys.argv[2], os.path.relpath(os.path.realpath(original))))
+	EOF
+	[[ $sdk_dir/node/node_modules/.package-lock.json -nt $sdk_dir/node/package-lock.json ]] ||
+		(cd "$sdk_dir/node" && npm ci --ignore-scripts --no-audit --no-fund)
+	ln -s "$sdk_dir/node/node_modules" "$1/sdk/node"
+	(cd "$1/sdk/node" && npm run --silent build)
+	ln -s ../sdk/node "$1/node_modules/orrery"
+	ulimit -c 0 # some handlers crash on purpose
+}
+
 export CGO_ENABLED=0
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
@@ -62,6 +91,7 @@ if [[ -z $program ]]; then
 fi
 # Build the test binary. The test also starts copies of the test binary to act as agents.
 go test -c ${overlay:+-overlay "$overlay"} -o "$tmp/chaos.test" ./server/chaos
+if [[ $mode == sdks* ]]; then install_sdk_agents "$tmp/agents"; fi
 mkdir -p "$tmp/cluster" "$keep"
 keep=$(cd "$keep" && pwd)
 
@@ -69,6 +99,7 @@ keep=$(cd "$keep" && pwd)
 cd "$tmp"
 status=0
 "$tmp/chaos.test" -test.run '^TestChaos$' -test.timeout 4h -chaos "$mode" -seed "$seed" -duration "$duration" \
-	-kills "$kills" -schedules "$schedules" -faults "$faults" -lease "$lease" -net "$net" -binary "$program" -keep "$keep" -folder "$tmp/cluster" || status=$?
+	-kills "$kills" -schedules "$schedules" -faults "$faults" -lease "$lease" -net "$net" -binary "$program" -keep "$keep" \
+	-folder "$tmp/cluster" -sdk-agents "$tmp/agents" -scenarios "$scenarios" || status=$?
 rmdir --ignore-fail-on-non-empty "$keep" 2>/dev/null || true
 exit $status

@@ -23,7 +23,7 @@
 #   examples    the fleet examples, with real agents
 #   demo        the README's demo command
 #   cluster     three real nodes and a leader kill
-#   chaos       a short chaos run
+#   chaos       short chaos runs with Go, Python and Node.js agents
 #
 # Steps of `make test-long`:
 #   long-tests  the full-size versions of the Go tests
@@ -165,14 +165,14 @@ step_examples() { use_binary && timeout --foreground -k 10 900 scripts/examples.
 step_spelling() { scripts/spelling.sh; }
 step_demo() { timeout --foreground -k 10 300 go run . demo --exit; }
 step_cluster() { use_binary && timeout --foreground -k 10 300 scripts/cluster.sh --check --base-port 27700; }
-step_chaos() { scripts/chaos.sh --quick --duration 45s; }
+step_chaos() { scripts/chaos.sh --quick --duration 45s && use_binary && scripts/chaos.sh --sdks --program "$ORRERY_BINARY"; }
 
 step_long_tests() { ORRERY_TEST_LONG=1 go test -parallel 2 -timeout 60m ./...; }
 step_long_race() {
 	ORRERY_TEST_LONG=1 CGO_ENABLED=1 go test "${race_flags[@]}" -vet=off -cpu 1 -parallel 2 -timeout 30m \
 		-run 'TestNodeKilled$|TestLossyLinksLoseNoAttempts|TestPartitions|TestConcurrentUniqueSubmissions' ./server ./agentconn/relay ./cluster/clustertest
 }
-step_long_chaos() { scripts/chaos.sh --quick; }
+step_long_chaos() { scripts/chaos.sh --quick && scripts/chaos.sh --sdks-full; }
 
 # fuzz_one PACKAGE NAME runs one fuzz test from the binary $tmp/fuzz.test. If an input fails, the
 # input is saved in testdata/fuzz and its file name is printed.

@@ -21,7 +21,7 @@ trap 'rm -rf "$tmp"' EXIT
 go build -o "$tmp/mutants" ./server/chaos/mutants
 survived=0
 table=
-while IFS='|' read -r name what expect faults duration pkg test needs; do
+while IFS='|' read -r name what expect faults duration pkg test needs scenarios; do
 	[[ -n $name ]] || continue
 	if ((${#wanted[@]})) && [[ " ${wanted[*]} " != *" $name "* ]]; then
 		continue
@@ -44,9 +44,11 @@ while IFS='|' read -r name what expect faults duration pkg test needs; do
 			verdict="caught by $(sed -n 's/^ *--- FAIL: \([^ ]*\).*/\1/p' "$tmp/out" | tail -1)"
 		fi
 	fi
+	run=(--quick --faults "$faults" --duration "$duration")
+	[[ -z $scenarios ]] || run=(--sdks-full --scenarios "$scenarios")
 	[[ -n $test ]] || for seed in $(seq 1 "${ORRERY_MUTANT_TRIES:-3}"); do
 		echo "=== mutant $name ($what), seed $seed"
-		if timeout 9m scripts/chaos.sh --quick --seed "$seed" --faults "$faults" --duration "$duration" --keep "$tmp/keep" \
+		if timeout 9m scripts/chaos.sh "${run[@]}" --seed "$seed" --keep "$tmp/keep" \
 			--overlay "$overlay" </dev/null >"$tmp/out" 2>&1; then
 			echo "    not detected"
 			continue

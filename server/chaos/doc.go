@@ -1,5 +1,5 @@
 // Package chaos tests Orrery's guarantees with real processes. It starts nodes and agents, injects
-// process, network, disk and clock faults while clients use the cluster, and then checks 22
+// process, network, disk and clock faults while clients use the cluster, and then checks 25
 // invariants from the outside.
 //
 // The package contains only tests. scripts/chaos.sh runs the suite; a plain go test runs only the
@@ -30,6 +30,7 @@
 //	history_test.go   the list of invariants
 //	check_*_test.go   the checkers; checkers*_test.go has their unit tests
 //	agent_test.go     the agent processes
+//	sdk_*_test.go     a separate run for the Python and Node.js agents in testdata
 //	proxy_test.go     the network, with netns_test.go
 //
 // Most other files contain one workload each, such as jobs_test.go and schedules_test.go.

@@ -53,6 +53,9 @@ var invariantDescriptions = [...]string{
 	20: "each workflow run finishes with the outcome that its model predicts",
 	21: "each step execution creates one job, and completed steps are compensated once, in reverse order",
 	22: "each requested run exists once and is counted",
+	23: "two attempts of a job never overlap on Python and Node.js agents",
+	24: "no attempt is recorded as finished while its handler or a child process still runs",
+	25: "each fault ends a misbehaving attempt with the expected outcome, and the job runs again",
 }
 
 // maxReportedViolations is the maximum number of messages kept for each invariant.

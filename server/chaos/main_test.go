@@ -19,7 +19,7 @@ import (
 
 // scripts/chaos.sh sets most of these flags.
 var (
-	flagMode = flag.String("chaos", "", "mode: quick, soak, failover, single (one node) or schedules (no faults); "+
+	flagMode = flag.String("chaos", "", "mode: quick, soak, failover, single (one node), schedules (no faults), sdks or sdks-full; "+
 		"if empty, only the checkers' unit tests run")
 	flagSeed        = flag.Uint64("seed", 0, "seed of the fault plan; 0 derives a seed from the clock")
 	flagDuration    = flag.Duration("duration", 0, "duration of the fault phase; 0 uses the mode's default")
@@ -32,6 +32,8 @@ var (
 	flagAgentCount  = flag.Int("workers", 3, "number of agents in schedules mode")
 	flagNet         = flag.String("net", "", "network between the nodes: proxies or spaces (network namespaces); if empty, the seed decides")
 	flagLease       = flag.Duration("lease", 0, "fixed lease duration for agents; 0 starts with 3s and lets faults change it")
+	flagSDKAgents   = flag.String("sdk-agents", "", "directory with a copy of the agents in testdata, from which they can import the SDKs")
+	flagScenarios   = flag.String("scenarios", "", "regular expression that selects scenarios in the sdks modes")
 	flagDir         = flag.String("folder", "", "directory for the nodes' data and logs; empty uses a temporary directory")
 )
 
@@ -119,9 +121,12 @@ func TestChaos(t *testing.T) {
 	if err := opts.applyDefaults(); err != nil {
 		t.Fatal(err)
 	}
-	if opts.mode == "schedules" {
+	switch opts.mode {
+	case "schedules":
 		runTickLagMode(t, opts)
-		return
+	case "sdks", "sdks-full":
+		runSDKMode(t, opts)
+	default:
+		runChaos(t, opts)
 	}
-	runChaos(t, opts)
 }

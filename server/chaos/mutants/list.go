@@ -192,6 +192,26 @@ func (p *Proposer) encodeEntry(`},
 		},
 	},
 	{
+		name: "python-lease", removedSafeguard: "the Python supervisor does not kill a worker whose lease has expired",
+		detectingInvariants: "23 24", sdkScenarios: "python-sync.native.agent-pause",
+		sourceEdits: []sourceEdit{{"sdk/python/orrery/_agent/supervisor.py", "self._kill(index, expired=True)", "pass"}},
+	},
+	{
+		name: "python-orphans", removedSafeguard: "a daemon survives the Python worker that started it",
+		detectingInvariants: "23 24", sdkScenarios: "python-sync.segfault.crash",
+		sourceEdits: []sourceEdit{{"sdk/python/orrery/_agent/supervisor.py", "processes.children()", "set()"}},
+	},
+	{
+		name: "node-lease", removedSafeguard: "the Node.js watchdog does not kill a worker whose lease has expired",
+		detectingInvariants: "23 24", sdkScenarios: "node-module.block.agent-pause",
+		sourceEdits: []sourceEdit{{"sdk/node/src/agent/worker/watchdog.ts", "now >= killAt", "now >= Infinity"}},
+	},
+	{
+		name: "node-orphans", removedSafeguard: "a daemon survives the Node.js worker that started it",
+		detectingInvariants: "23 24", sdkScenarios: "node-module.segfault.crash",
+		sourceEdits: []sourceEdit{{"sdk/node/src/agent/worker/process-tree.ts", `"environ"`, `"comm"`}},
+	},
+	{
 		name: "schedule-edit", removedSafeguard: "a queued tick ignores an edit of its schedule's target",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
 		sourceEdits: []sourceEdit{

@@ -25,6 +25,8 @@ type mutant struct {
 	//
 	// detectingInvariants is empty if a package test detects the mutant instead of a chaos run.
 	detectingInvariants, chaosFaults, chaosRunDuration string
+	// sdkScenarios selects scenarios of chaos.sh --sdks-full, which then replaces the usual run.
+	sdkScenarios string
 	// testPackage and testNamePrefix select the tests that must fail.
 	testPackage, testNamePrefix string
 	// needsRootReason explains why testing this mutant requires root. It is empty if root is not
@@ -83,7 +85,7 @@ func run(args []string) error {
 	case len(args) == 1 && args[0] == "list":
 		for i := range mutants {
 			m := &mutants[i]
-			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.detectingInvariants, m.chaosFaults, m.chaosRunDuration, m.testPackage, m.testNamePrefix, m.needsRootReason}, "|"))
+			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.detectingInvariants, m.chaosFaults, m.chaosRunDuration, m.testPackage, m.testNamePrefix, m.needsRootReason, m.sdkScenarios}, "|"))
 		}
 		return nil
 	case len(args) == 3 && args[0] == "make":

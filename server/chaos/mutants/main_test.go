@@ -25,7 +25,9 @@ func TestMutants(t *testing.T) {
 	dirs := map[string]bool{}
 	for i := range typeChecked {
 		for _, e := range mutants[i].sourceEdits {
-			dirs["./"+filepath.Dir(e.file)] = true
+			if filepath.Ext(e.file) == ".go" {
+				dirs["./"+filepath.Dir(e.file)] = true
+			}
 		}
 	}
 	imp := importer.ForCompiler(token.NewFileSet(), "gc", exportDataLookup(t, dirs))
@@ -52,7 +54,7 @@ func TestMutants(t *testing.T) {
 			}
 			checked := map[string]bool{}
 			for name := range changed {
-				if dir := filepath.Dir(name); !checked[dir] {
+				if dir := filepath.Dir(name); filepath.Ext(name) == ".go" && !checked[dir] {
 					checked[dir] = true
 					typeCheck(t, dir, changed, imp)
 				}
