@@ -58,10 +58,11 @@ class Attempt:
         libc = ctypes.PyDLL(None)  # unlike CDLL, PyDLL does not release the GIL
         fd = os.open(self.records, os.O_WRONLY | os.O_APPEND)
         micros = map((1000).__rfloordiv__, iter(time.time_ns, None))
-        lines = map(f"{self.fence} {os.getpid()} %d\n".encode().__mod__, micros)
+        # Format the time in C, because Python checks for signals when it formats an integer.
+        write = functools.partial(libc.dprintf, fd, f"{self.fence} {os.getpid()} %lld\n".encode())
         held = iter(functools.partial(libc.access, self.hold.encode(), os.F_OK), -1)
         sleeps = map(libc.usleep, repeat(int(INTERVAL * 1e6)))
-        collections.deque(zip(held, map(libc.dprintf, repeat(fd), lines), sleeps), maxlen=0)
+        collections.deque(zip(held, map(write, map(ctypes.c_longlong, micros)), sleeps), maxlen=0)
 
     def pool(self):
         with multiprocessing.get_context("fork").Pool(2) as pool:
