@@ -90,6 +90,7 @@ class Agent:
         gauges: Callable[[], Mapping[str, float]] | None = None,
         isolate: bool = True,
         stop_grace: float = 5.0,
+        worker_start_timeout: float = 120.0,
         max_jobs_per_worker: int | None = None,
         max_worker_memory: int | None = None,
         max_blocking_calls: int | None = None,
@@ -123,6 +124,8 @@ class Agent:
             isolate: Whether run() uses worker processes. If false, handlers run as in serve().
             stop_grace: Seconds that a handler gets for cleanup before its worker is killed. The
                 cluster's cancel_grace setting or a lost lease can shorten it.
+            worker_start_timeout: Seconds after which a worker process is killed if its
+                on_worker_start hooks have not returned.
             max_jobs_per_worker: Replaces a worker process after this many jobs and calls.
             max_worker_memory: Replaces a worker process whose resident memory exceeds this many
                 bytes after a job or call.
@@ -155,6 +158,8 @@ class Agent:
         )
         if not stop_grace >= 0:
             raise ValueError(f"stop_grace must be zero or more seconds, not {stop_grace!r}")
+        if not worker_start_timeout > 0:
+            raise ValueError(f"worker_start_timeout must be a positive number of seconds, not {worker_start_timeout!r}")
         hello: dict[str, Any] = {
             "protocol": 1,
             "id": self.id,
@@ -176,7 +181,11 @@ class Agent:
         )
         self._runtime = RuntimeThread(RuntimeConfig(connect, hello, drain_timeout, gauges))
         self._pool_config = PoolConfig(
-            stop_grace, max_blocking_calls or max(slots, 4), max_jobs_per_worker, exit_on_stuck_handler
+            stop_grace,
+            max_blocking_calls or max(slots, 4),
+            max_jobs_per_worker,
+            exit_on_stuck_handler,
+            worker_start_timeout,
         )
         self._isolate, self._capture_logging, self._max_worker_memory = isolate, capture_logging, max_worker_memory
         self._functions: dict[str, Callable[..., Any]] = {}

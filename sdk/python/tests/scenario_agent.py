@@ -1,4 +1,4 @@
-"""An agent with handlers that block, crash, fork and use steps. It deliberately has no main guard."""
+"""An agent with handlers that block, crash, fork and use steps."""
 
 from __future__ import annotations
 
@@ -17,9 +17,11 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+import anyio.to_thread
 import orrery
 
 DIRECTORY, ID = Path(os.environ["SCENARIO_DIRECTORY"]), os.environ["ORRERY_AGENT_ID"]
@@ -81,6 +83,25 @@ def fork() -> list[Any]:
         return [threads, os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), process.exitcode, pool.map(abs, [-1])]
 
 
+def fail_when_started() -> None:
+    while not (DIRECTORY / "events").read_text().endswith("started\n"):
+        time.sleep(0.02)
+    raise ValueError(record("failed"))
+
+
+def abandon_thread() -> None:
+    shared["threads"].submit(sleep)
+    fail_when_started()
+
+
+def abandon_process(method: Any) -> None:
+    context: Any = multiprocessing.get_context(method)
+    context.Process(target=sleep).start()
+    fail_when_started()
+
+
+shared: dict[str, Any] = {}
+
 ACTIONS: dict[str, Callable[[], Any]] = {
     "pid": os.getpid,
     "supervisor": os.getppid,
@@ -91,6 +112,11 @@ ACTIONS: dict[str, Callable[[], Any]] = {
     "exit": lambda: with_descendant(lambda: os._exit(7)),
     "raise": lambda: with_descendant(lambda: 1 / 0),
     "log": lambda: logging.getLogger("shop").info("order %d", 7),
+    "abandon_thread": abandon_thread,
+    "abandon_spawn": lambda: abandon_process("spawn"),
+    "abandon_forkserver": lambda: abandon_process("forkserver"),
+    "fail_in_pool": lambda: shared["processes"].submit(int, "x").result(),
+    "fail_in_command": lambda: subprocess.run("false", check=True),
     "drain": agent.drain,
 }
 
@@ -99,6 +125,15 @@ ACTIONS: dict[str, Callable[[], Any]] = {
 def start() -> None:
     if (DIRECTORY / "broken").exists():
         raise OSError("no database")
+    if (DIRECTORY / "hang").exists():
+        (DIRECTORY / "hang").unlink()
+        time.sleep(FOREVER)
+    if (DIRECTORY / "threads").exists():
+        shared["threads"] = ThreadPoolExecutor(1)
+        shared["threads"].submit(int).result()
+    if (DIRECTORY / "processes").exists():
+        shared["processes"] = ProcessPoolExecutor(1, multiprocessing.get_context("fork"))
+        shared["server"] = subprocess.Popen(["sleep", str(FOREVER)])
     record("worker")
 
 
@@ -115,6 +150,11 @@ async def run_async(job: orrery.Job) -> Any:
 @agent.handler("thread")
 async def run_in_thread(job: orrery.Job) -> Any:
     return await asyncio.to_thread(ACTIONS[job.payload])
+
+
+@agent.handler("anyio")
+async def run_in_anyio_thread(job: orrery.Job) -> Any:
+    return await anyio.to_thread.run_sync(ACTIONS[job.payload])
 
 
 @agent.handler("neighbor")
@@ -204,4 +244,5 @@ def report(job: orrery.BlockingJob) -> Any:
     return job.desired_state()
 
 
-agent.run()
+if __name__ == "__main__":
+    agent.run()

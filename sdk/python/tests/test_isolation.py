@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
@@ -151,6 +152,40 @@ def test_failed_start_hook_runs_again(scenario: Scenario) -> None:
         assert scenario.run(type, "pid")["error"]["kind"] == "worker_start_failed"
     (scenario.directory / "broken").unlink()
     assert scenario.run("sync", "pid")["state"] == "completed"
+
+
+def test_worker_with_hanging_start_hook_is_replaced(scenario: Scenario) -> None:
+    (scenario.directory / "hang").touch()
+    scenario.start(worker_start_timeout=2)
+    assert scenario.run("async", "pid")["error"]["kind"] == "worker_start_failed"
+    until(lambda: scenario.run("async", "pid")["state"] == "completed")
+
+
+@pytest.mark.parametrize(
+    "type, work", [("sync", "thread"), ("async", "thread"), ("async", "spawn"), ("async", "forkserver")]
+)
+def test_abandoned_work_ends_before_the_failure(scenario: Scenario, type: str, work: str) -> None:
+    (scenario.directory / "threads").touch()
+    scenario.start()
+    assert scenario.run(type, f"abandon_{work}")["error"]["kind"] == "ValueError"
+    assert not scenario.is_running()
+
+
+def test_anyio_thread_ends_before_the_result(scenario: Scenario) -> None:
+    scenario.start(stop_grace=0.5)
+    assert scenario.run("anyio", "pid")["result"] > 0
+    cancel(scenario, "anyio", "sleep")
+    assert not scenario.is_running()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux lists the children of a process")
+def test_shared_processes_belong_to_no_attempt(scenario: Scenario) -> None:
+    (scenario.directory / "processes").touch()
+    scenario.start()
+    worker = scenario.run("async", "pid")["result"]
+    for action in "fail_in_pool", "fail_in_command":
+        assert scenario.run("async", action)["state"] == "failed"
+        assert scenario.run("async", "pid")["result"] == worker
 
 
 def test_logging_is_captured(scenario: Scenario) -> None:

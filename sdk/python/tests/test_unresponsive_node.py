@@ -47,7 +47,7 @@ async def executor_for(handler: Callable[[Job], Awaitable[object]]) -> AsyncIter
     writer = concurrent.futures.ThreadPoolExecutor(1)
     setattr(worker, "send", functools.partial(writer.submit, worker.send))
     async with worker.serving():
-        with contextlib.closing(Pool(worker.peer, {"t": True}, PoolConfig(TIMEOUT, 1, None, False))) as pool:
+        with contextlib.closing(Pool(worker.peer, {"t": True}, PoolConfig(TIMEOUT, 1, None, False, TIMEOUT))) as pool:
             executor = Executor(pool, 4, lambda: None, lambda: None)
             executor.lease.renew(LeaseTerms(3600, 1, 100), clock.now())
             executor.connected = executor.send_queue.connected = True

@@ -37,6 +37,7 @@ class PoolConfig:
     max_blocking_calls: int
     max_jobs_per_worker: int | None
     exit_on_stuck_handler: bool
+    worker_start_timeout: float
 
 
 class _Role(enum.IntEnum):
@@ -55,10 +56,18 @@ class _Worker:
         # The worker's end of the socket. It stays open until the worker is ready, because macOS
         # can discard a socket that is closed while in transit.
         self.peer: socket.socket | None = None
+        self.start_timer: asyncio.TimerHandle | None = None
         self.runs: dict[int, Run] = {}
         self.leases: Counter[float] = Counter()  # the number of jobs with each Run.lease
         self.assigned = 0
         self.retired = False
+
+    def end_startup(self) -> None:
+        """Releases the resources that are needed only until the worker is ready."""
+        if self.peer is not None:
+            self.peer.close()
+        if self.start_timer is not None:
+            self.start_timer.cancel()
 
 
 class Pool:
@@ -139,6 +148,16 @@ class Pool:
         self._publish_deadline(worker)
         self._supervisor.send(Command.SPAWN, worker.index, worker.peer)
         self._add_worker(worker, sock)
+        worker.start_timer = self._loop.call_later(self.config.worker_start_timeout, self._handle_slow_start, worker)
+
+    def _handle_slow_start(self, worker: _Worker) -> None:
+        limit = self.config.worker_start_timeout
+        message = f"the worker did not start within {limit:g} s; check on_worker_start, or raise worker_start_timeout"
+        log.error("%s", message)
+        self._kill(worker)
+        for run in list(worker.runs.values()):
+            self._release(worker, run)
+            self._finish(run, result.rejected("worker_start_failed", message))
 
     def _add_worker(self, worker: _Worker, sock: socket.socket) -> None:
         on_message = functools.partial(self._handle_message, worker)
@@ -197,8 +216,7 @@ class Pool:
 
     def _handle_ready(self, worker: _Worker, pid: int) -> None:
         worker.pid = pid
-        if worker.peer is not None:
-            worker.peer.close()
+        worker.end_startup()
         for run in worker.runs.values():
             self._send_start(worker, run)
 
@@ -308,13 +326,13 @@ class Pool:
 
     def _handle_exit(self, index: int, cause: str | None) -> None:
         worker = self._workers.pop(index)
-        assert worker.status is not None and worker.peer is not None
+        assert worker.status is not None
         active, worker.status = int(worker.status[ACTIVE_RUN]), None  # a new worker may reuse the index
         self._retire(worker)
         while worker.channel.read():
             pass
         worker.channel.close()
-        worker.peer.close()
+        worker.end_startup()
         culprit = worker.runs.get(active)
         for run in list(worker.runs.values()):
             self._release(worker, run)

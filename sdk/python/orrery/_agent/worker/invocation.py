@@ -62,7 +62,10 @@ class Invocation(Backend):
         self.tasks: set[asyncio.Future[Any]] = set()
         self.executor_calls: set[asyncio.Future[Any]] = set()
         self.subprocesses: list[subprocess.Popen[Any]] = []
+        self.submitted: set[Future[Any]] = set()  # calls in thread pools and process pools
+        self.multiprocessing_pids: set[int | None] = set()
         self.has_forked = False
+        self.cancelled_task = ""  # the function of a task that outlived the handler and was cancelled
         self._worker, self._start_deadline = worker, start_deadline
         self._task: asyncio.Task[Any] | None = None
         self._stop_detail = ""
@@ -131,9 +134,14 @@ class Invocation(Backend):
         while pending := self.executor_calls | (self.tasks if self.stop_cause else set()):
             for task in pending & self.tasks:
                 if not getattr(task, "cancelling", bool)():  # a second cancellation would interrupt cleanup
-                    self.interrupted |= task.cancel()
+                    self._cancel_leftover(task)
             with contextlib.suppress(asyncio.CancelledError):
                 await asyncio.wait(pending)
+
+    def _cancel_leftover(self, task: Any) -> None:
+        if task.cancel():
+            self.interrupted = True
+            self.cancelled_task = getattr(task.get_coro(), "__qualname__", task.get_name())
 
     def _finish(self, outcome: result.Outcome | None) -> None:
         self._finished, self._task, self.main_branch = True, None, None

@@ -20,6 +20,7 @@ from typing import Any
 from ...outcomes import Failure, Stopped, StopReason
 from .. import channel, clock, describe, processes, signals
 from ..lease import ms_to_seconds
+from ..log import log
 from ..supervisor import JOB_LEASE, STOP_AT
 from . import tracking
 from .backend import current_task
@@ -77,6 +78,7 @@ class ProcessWorker(Worker):
         self._run_start_hooks()
         self._context = contextvars.copy_context()
         self._initial_threads = set(threading.enumerate())
+        self._initial_children = processes.children() if processes.has_children() else set()
         signal.signal(signal.SIGUSR1, self._gate)
         with capture_logging(self._config.capture_logging):
             self.send("ready", self._pid)
@@ -90,6 +92,7 @@ class ProcessWorker(Worker):
         os.register_at_fork(after_in_child=self._socket.close)
         signals.reset_in_children()
         tracking.track_processes()
+        tracking.track_executors()
         if isinstance(sys.stdout, io.TextIOWrapper):
             sys.stdout.reconfigure(line_buffering=True)  # a killed worker cannot flush its output
 
@@ -184,6 +187,13 @@ class ProcessWorker(Worker):
             raise asyncio.CancelledError if self._loop else Stopped(invocation.stop_cause)
 
     def _state_after(self, invocation: Invocation, completed: bool) -> int:
+        if invocation.cancelled_task and self._invocations:
+            log.warning(
+                "cancelled the task %s, which the %s handler left running; "
+                "if other jobs depend on that task, start it in on_worker_start",
+                invocation.cancelled_task,
+                invocation.message["type"],
+            )
         if not completed and self._left_code_running(invocation):
             # Nothing can overlap with a call, so it is no reason to interrupt a worker's other runs.
             return channel.TAINTED if "job" in invocation.message else channel.EXHAUSTED
@@ -196,6 +206,8 @@ class ProcessWorker(Worker):
         return channel.REUSABLE
 
     def _left_code_running(self, invocation: Invocation) -> bool:
+        if not all(call.done() for call in invocation.submitted.copy()):
+            return True
         if self._loop is None:
             threads = set(threading.enumerate()) - self._initial_threads
             # Libraries such as error reporters use daemon threads, which a mere failure must not kill.
@@ -204,4 +216,4 @@ class ProcessWorker(Worker):
                 return True
             if processes.has_children():  # also finds those of os.system and native code
                 return True
-        return tracking.left_processes(invocation, self._invocations.values())
+        return tracking.left_processes(invocation, self._invocations.values(), self._initial_children)

@@ -10,11 +10,14 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import functools
+import importlib
+import multiprocessing.process
 import os
 import subprocess
 import sys
 import weakref
 from collections.abc import Callable, Iterable
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from typing import Any
 
 from .. import processes
@@ -22,6 +25,7 @@ from ..supervisor import ACTIVE_RUN
 from .invocation import Invocation, current_invocation
 
 _tracked_loops: weakref.WeakSet[asyncio.AbstractEventLoop] = weakref.WeakSet()
+_process_pools: weakref.WeakSet[ProcessPoolExecutor] = weakref.WeakSet()
 
 
 def track_branches(loop: asyncio.AbstractEventLoop) -> None:
@@ -30,9 +34,11 @@ def track_branches(loop: asyncio.AbstractEventLoop) -> None:
         _tracked_loops.add(loop)
         setattr(loop, "create_task", functools.partial(_create_task, loop.create_task))
         setattr(loop, "run_in_executor", functools.partial(_run_in_executor, loop.run_in_executor))
+    if "anyio" in sys.modules:
+        _track_anyio_threads()
 
 
-def _track(futures: set[asyncio.Future[Any]], future: asyncio.Future[Any]) -> None:
+def _track(futures: set[Any], future: asyncio.Future[Any] | concurrent.futures.Future[Any]) -> None:
     futures.add(future)
     future.add_done_callback(futures.discard)
 
@@ -69,6 +75,49 @@ def _call_unless_cancelled(running: concurrent.futures.Future[None], function: C
         running.set_result(None)
 
 
+@functools.cache
+def _track_anyio_threads() -> None:
+    """Treats anyio.to_thread, which has its own thread pool, like run_in_executor."""
+    try:
+        backend = importlib.import_module("anyio.to_thread").get_async_backend("asyncio")
+        original = backend.run_sync_in_worker_thread
+    except (ImportError, AttributeError):  # not AnyIO 4
+        return
+
+    async def run_sync(func: Callable[..., Any], *args: Any, **options: Any) -> Any:
+        invocation = current_invocation()
+        if invocation is None or asyncio.get_running_loop() not in _tracked_loops:
+            return await original(func, *args, **options)
+        running: concurrent.futures.Future[None] = concurrent.futures.Future()
+        _track(invocation.executor_calls, asyncio.wrap_future(running))
+        try:
+            return await original(functools.partial(_call_unless_cancelled, running, func), *args, **options)
+        finally:
+            running.cancel()
+
+    backend.run_sync_in_worker_thread = staticmethod(run_sync)
+
+
+def track_executors() -> None:
+    """Maintains Invocation.submitted. Use it only in a worker process."""
+
+    def wrap(original: Callable[..., Any]) -> Callable[..., Any]:
+        @functools.wraps(original)
+        def submit(executor: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+            if isinstance(executor, ProcessPoolExecutor):
+                _process_pools.add(executor)
+            future = original(executor, function, *args, **kwargs)
+            # Invocation.executor_calls already has the calls of _call_unless_cancelled.
+            if function is not _call_unless_cancelled and (invocation := current_invocation()):
+                _track(invocation.submitted, future)
+            return future
+
+        return submit
+
+    for cls in ThreadPoolExecutor, ProcessPoolExecutor:
+        setattr(cls, "submit", wrap(cls.submit))
+
+
 def track_active_run(loop: asyncio.AbstractEventLoop, status: memoryview[float]) -> None:
     """Publishes which run occupies the loop, so that the pool knows which one crashed or blocked it."""
 
@@ -85,8 +134,9 @@ def track_active_run(loop: asyncio.AbstractEventLoop, status: memoryview[float])
 
 
 def track_processes() -> None:
-    """Maintains Invocation.subprocesses and Invocation.has_forked. Use it only in a worker process."""
+    """Records the child processes of each invocation. Use it only in a worker process."""
     original = subprocess.Popen.__init__
+    original_start = multiprocessing.process.BaseProcess.start
 
     @functools.wraps(original)
     def start(process: subprocess.Popen[Any], *args: Any, **options: Any) -> None:
@@ -94,18 +144,33 @@ def track_processes() -> None:
         if invocation := current_invocation():
             invocation.subprocesses = [*(p for p in invocation.subprocesses if p.returncode is None), process]
 
+    @functools.wraps(original_start)
+    def start_multiprocessing(process: multiprocessing.process.BaseProcess) -> None:
+        original_start(process)  # the spawn and forkserver methods use neither Popen nor os.fork
+        if invocation := current_invocation():
+            invocation.multiprocessing_pids.add(process.pid)
+
     def note_fork() -> None:
         if invocation := current_invocation():
             invocation.has_forked = True
 
     setattr(subprocess.Popen, "__init__", start)
+    setattr(multiprocessing.process.BaseProcess, "start", start_multiprocessing)
     os.register_at_fork(before=note_fork)
 
 
-def left_processes(invocation: Invocation, neighbors: Iterable[Invocation]) -> bool:
-    """Reports whether a process that the invocation started may still be running."""
+def left_processes(invocation: Invocation, neighbors: Iterable[Invocation], initial: set[int]) -> bool:
+    """Reports whether a process that the invocation started may still be running.
+
+    `initial` has the IDs of the processes that the start hooks created.
+    """
+    # A pool starts its processes on demand, but they run only the calls in Invocation.submitted.
+    shared = initial.union(*(getattr(pool, "_processes", None) or () for pool in list(_process_pools)))
+    own = invocation.multiprocessing_pids - shared
+    if own and any(process.pid in own for process in multiprocessing.active_children()):
+        return True
     if sys.platform != "linux":
         return invocation.has_forked or any(process.returncode is None for process in invocation.subprocesses)
     if not (invocation.has_forked or invocation.subprocesses) or not processes.has_children():
         return False
-    return bool(processes.children() - {process.pid for other in neighbors for process in other.subprocesses})
+    return bool(processes.children() - shared - {process.pid for other in neighbors for process in other.subprocesses})
