@@ -22,6 +22,8 @@ _SCHEMES = {"http": "http", "https": "https", "ws": "http", "wss": "https"}
 def normalize(address: str) -> str:
     """Validates a node address and returns its base URL, such as http://10.0.0.1:7700."""
     text = address.strip()
+    if "@" in text:  # checked first, because the other errors include the address
+        raise ValueError("a node address must not contain a user name or password; use a token instead")
     if " " in text or not text.isprintable():
         raise ValueError(f"invalid node address {address!r}: remove the spaces and control characters")
     if "://" not in text:
@@ -35,8 +37,6 @@ def normalize(address: str) -> str:
         raise ValueError(f"invalid node address {address!r}: use a URL such as {DEFAULT_ADDRESS}")
     if url.scheme not in _SCHEMES:
         raise ValueError(f"invalid node address {address!r}: the scheme must be http or https, not {url.scheme!r}")
-    if url.username is not None or url.password is not None:
-        raise ValueError("a node address must not contain a user name or password; use a token instead")
     if url.query or url.fragment:
         raise ValueError(f"invalid node address {address!r}: remove the query string and fragment")
     return f"{_SCHEMES[url.scheme]}://{url.netloc}{url.path.rstrip('/')}"
@@ -95,11 +95,11 @@ def check_header(description: str, value: str) -> None:
 
 
 def read_token_file(file: str | os.PathLike[str]) -> str:
-    """Returns the first word in a file, skipping blank lines and comment lines."""
-    for line in Path(file).read_text().splitlines():
-        if (words := line.split()) and not line.startswith("#"):
-            check_token(words[0])
-            return words[0]
+    """Returns the first token in a file. Each line is blank, a comment, "TOKEN" or "NAME: TOKEN"."""
+    for line in Path(file).read_text(encoding="utf-8-sig").splitlines():
+        if not line.lstrip().startswith("#") and (token := line.split(":", 1)[-1].strip()):
+            check_token(token)
+            return token
     raise ValueError(f"token file {file} contains no token")
 
 

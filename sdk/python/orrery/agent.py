@@ -30,6 +30,7 @@ from ._agent.worker.handlers import build_handler, build_twin_handler
 from ._agent.worker.in_process import InProcessWorker
 from ._agent.worker.loops import run_on_new_loop
 from ._agent.worker.process import ProcessWorker
+from ._client.config import Settings, resolve_settings
 from .job import current_job
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -71,21 +72,21 @@ class Agent:
 
     def __init__(
         self,
-        addresses: str | Iterable[str] = _addresses.DEFAULT_ADDRESS,
+        addresses: str | Iterable[str] | None = None,
         *,
         id: str | None = None,
         name: str | None = None,
         group: str = "",
         labels: Mapping[str, str] | None = None,
-        namespace: str = "",
+        namespace: str | None = None,
         queues: Iterable[str] = ("default",),
         slots: int | None = None,
         version: str = "",
-        token: str = "",
+        token: str | None = None,
         token_file: str | os.PathLike[str] | None = None,
         ca_file: str | None = None,
         ssl_context: ssl.SSLContext | None = None,
-        insecure: bool = False,
+        insecure: bool | None = None,
         drain_timeout: float = 30.0,
         gauges: Callable[[], Mapping[str, float]] | None = None,
         isolate: bool = True,
@@ -98,6 +99,9 @@ class Agent:
         exit_on_stuck_handler: bool = True,
     ) -> None:
         """Creates an agent. It does not connect until you call run() or serve().
+
+        As in Client, the connection arguments default to ORRERY_ADDR, ORRERY_NAMESPACE, ORRERY_TOKEN,
+        ORRERY_TOKEN_FILE, ORRERY_CA_FILE and ORRERY_INSECURE.
 
         Args:
             addresses: Node URLs, as a list or a comma-separated string. The agent connects
@@ -112,7 +116,7 @@ class Agent:
             slots: The maximum number of concurrent jobs. Defaults to the number of CPUs.
             version: Your application's version, which is shown with the agent.
             token: A bearer token for authentication.
-            token_file: A file that contains the token. It overrides token and is read again
+            token_file: A file that contains the token. It is read again
                 for each connection, so you can rotate the token without a restart.
             ca_file: A PEM file with the CA certificates to trust instead of the system's.
             ssl_context: A custom TLS context. It cannot be combined with ca_file.
@@ -138,15 +142,18 @@ class Agent:
 
         Raises:
             ValueError: An address, a limit or the token is invalid, the token would be sent
-                unencrypted, or both ca_file and ssl_context are set.
+                unencrypted, or you set both token and token_file, or both ca_file and ssl_context.
         """
-        configured = _addresses.normalize_all(addresses)
-        has_token = bool(token or token_file)
-        _addresses.check_token(token)
-        _addresses.check_header("the namespace", namespace)
-        if has_token and not insecure:
-            for address in configured:
-                _addresses.check_secure(address)
+        settings = resolve_settings(
+            addresses,
+            token=token,
+            token_file=token_file,
+            namespace=namespace,
+            ca_file=ca_file,
+            ssl_context=ssl_context,
+            insecure=insecure,
+        )
+        connect = _connect_config(settings)
         host = re.sub(r"[^A-Za-z0-9._:/@-]", "-", socket.gethostname())[:100] or "agent"
         self.id = id or f"{host}-{secrets.token_hex(4)}"
         slots = slots if slots is not None else os.cpu_count() or 1
@@ -171,14 +178,6 @@ class Agent:
             "version": version,
             "sdk": _SDK,
         }
-        connect = ConnectConfig(
-            addresses=configured,
-            token=lambda: token if token_file is None else _addresses.read_token_file(token_file),
-            has_token=has_token,
-            insecure=insecure,
-            namespace=namespace,
-            tls=_addresses.TlsConfig(ca_file, ssl_context),
-        )
         self._runtime = RuntimeThread(RuntimeConfig(connect, hello, drain_timeout, gauges))
         self._pool_config = PoolConfig(
             stop_grace,
@@ -398,6 +397,7 @@ class Agent:
             raise RuntimeError("the agent has already been started; create a new Agent")
 
     def _finish_setup(self) -> WorkerConfig:
+        _reject_monkey_patching()
         self._check_not_started()
         self._pid = os.getpid()
         handlers = {type: build_handler(function, self._middleware) for type, function in self._functions.items()}
@@ -422,6 +422,33 @@ class Agent:
         if self._pid not in (None, os.getpid()):
             raise RuntimeError("in a worker process, this method can be called only from a handler")
         return None
+
+
+def _connect_config(settings: Settings) -> ConnectConfig:
+    token, token_file = settings["token"], settings["token_file"]
+    has_token = bool(token or token_file)
+    _addresses.check_token(token)
+    _addresses.check_header("the namespace", settings["namespace"])
+    if has_token and not settings["insecure"]:
+        for address in settings["addresses"]:
+            _addresses.check_secure(address)
+    return ConnectConfig(
+        addresses=settings["addresses"],
+        token=lambda: token if token_file is None else _addresses.read_token_file(token_file),
+        has_token=has_token,
+        insecure=settings["insecure"],
+        namespace=settings["namespace"],
+        tls=_addresses.TlsConfig(settings["ca_file"], settings["ssl_context"]),
+    )
+
+
+def _reject_monkey_patching() -> None:
+    """Heartbeats need a real thread, and workers need sockets that honor MSG_DONTWAIT."""
+    if (library := socket.socket.__module__.partition(".")[0]) in ("gevent", "eventlet"):
+        raise RuntimeError(
+            f"an agent cannot run in a process that {library} has monkey-patched; "
+            "apply the patch only in your web server's entry point"
+        )
 
 
 def _check_limits(**limits: int | None) -> None:

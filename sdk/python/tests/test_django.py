@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import django
 import pytest
+from asgiref.sync import async_to_sync
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connection, connections, transaction
 from django.test import override_settings
@@ -86,3 +87,13 @@ def test_worker_manages_connections(orrery_app: orrery.App) -> None:
     run("leave_transaction_open")
     assert run("use") == 1
     assert [run("use_async"), run("use_async")] == [1, 1]
+
+
+def test_recorded_jobs_share_the_connection_of_the_test(orrery_jobs: JobRecorder) -> None:
+    from django_project.tasks import count_uses, use, use_async
+
+    for run in orrery_jobs.run, async_to_sync(orrery_jobs.run_async):
+        before = count_uses("default")
+        handles = use.enqueue("default"), use_async.enqueue("default")
+        run()
+        assert [handle.wait() for handle in handles] == [before + 1, before + 2]

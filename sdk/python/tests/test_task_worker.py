@@ -150,3 +150,18 @@ def test_reload_survives_a_syntax_error(orrery_client: orrery.Client) -> None:
         assert version() == 2
         worker.send_signal(signal.SIGKILL if sys.platform == "linux" else signal.SIGTERM)
         worker.communicate(timeout=TIMEOUT)  # returns once every descendant has closed stderr
+
+
+def test_plain_agent_uses_the_environment_and_logs_failures(
+    orrery_client: orrery.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    orrery_client.request("PUT", "/v1/namespaces/shop", {})
+    monkeypatch.setenv("ORRERY_NAMESPACE", "shop")
+    program = "import orrery\nagent = orrery.Agent()\nagent.handler('divide')(lambda job: 1 / 0)\nagent.run()"
+    with open("log", "w") as log, subprocess.Popen([sys.executable, "-c", program], stderr=log) as agent:
+        try:
+            with orrery.Client() as client:
+                job = client.wait(client.submit(orrery.Submission("divide", max_attempts=1)).id, timeout=TIMEOUT)
+        finally:
+            agent.terminate()
+    assert f"job {job.id} (divide) failed: ZeroDivisionError: division by zero" in Path("log").read_text()

@@ -49,6 +49,15 @@ class Tree:
     children: list[Tree]
 
 
+@dataclasses.dataclass
+class Forest:
+    children: list[Tree]
+
+
+class Park(pydantic.BaseModel):
+    plants: list[Tree | Forest]
+
+
 @pytest.mark.parametrize(
     "annotation, value",
     [
@@ -58,6 +67,7 @@ class Tree:
         (Point, Point(1, b"abcd")),
         (Tree, Tree([Tree([])])),
         (Order | None, ORDER),
+        (Tree | Blob, Blob(data=b"")),
         (dict[int, set[str]], {1: {"a"}}),
         (float, 1),
         (int, 2**80),
@@ -89,6 +99,8 @@ def test_options_override_without_changing_the_task() -> None:
         (Any, datetime.now(), "add a type annotation"),
         (dict[str, Any], {"a": object()}, "Unable to serialize"),
         (pydantic.SecretStr, pydantic.SecretStr("password"), "load the secret inside the task"),
+        (Tree | Forest, Forest([]), "Forest would arrive as Tree"),
+        (Park, Park(plants=[Forest([])]), "Forest would arrive as Tree"),
         (socket.socket, None, "unsupported annotation.*use an ID"),
         ("Undefined", None, "outside TYPE_CHECKING"),
     ],

@@ -15,6 +15,13 @@ from orrery.client import AsyncClient
 
 
 class TokenFileTest(unittest.TestCase):
+    def test_first_token_is_read_without_its_name(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            file = Path(directory, "token")
+            for text in "abc\n", "ops: abc\nci: def", "ops:abc", "\ufeff  # name: token\r\n\r\nabc\r\n":
+                file.write_bytes(text.encode())
+                self.assertEqual(read_token_file(file), "abc")
+
     def test_invalid_token_is_rejected(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
             file = Path(directory, "token")

@@ -25,6 +25,7 @@ class AttemptState:
 
     def __init__(self, dispatch: dict[str, Any], log_usage: LogUsage, received_at: float) -> None:
         self.id: int = dispatch["job"]
+        self.type: str = dispatch["type"]
         self.fence: int = dispatch["fence"]
         self.key = {"job": self.id, "fence": self.fence}
         self.lease = ms_to_seconds(dispatch.get("lease_ms"))  # the job's own lease in seconds, or 0 if none

@@ -175,6 +175,9 @@ class Executor:
             self._remove_attempt(attempt)
             self.request_heartbeat()  # report promptly that the agent no longer holds the attempt
         else:
+            if outcome.fields["outcome"] in ("failed", "timed_out"):
+                error = outcome.fields["error"]
+                log.warning("job %d (%s) failed: %s: %s", attempt.id, attempt.type, error["kind"], error["message"])
             if attempt.log_buffer.seq:
                 outcome.fields["log_seq"] = attempt.log_buffer.seq
             if attempt.output_bytes:

@@ -8,7 +8,6 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 
-from .._client.config import resolve_settings
 from .._submission_gen import JobOptions
 from ..agent import Agent
 from ..client import AsyncClient, Client
@@ -45,6 +44,11 @@ class App:
 
         add.enqueue(1, 2).wait(timeout=10)
     """
+
+    # A framework's own adapters between synchronous and async functions. JobRecorder uses them to
+    # run a task of either kind on the test's database connection.
+    _async_to_sync: Callable[..., Any] | None = None
+    _sync_to_async: Callable[..., Any] | None = None
 
     def __init__(
         self,
@@ -151,8 +155,7 @@ class App:
         Raises:
             TypeError: A task has an annotation that cannot be resolved or converted to JSON.
         """
-        settings = resolve_settings(**self._clients.settings)
-        agent = Agent(**{**settings, **self._agent_options, "queues": self.queues, **options})
+        agent = Agent(**{**self._clients.settings, **self._agent_options, "queues": self.queues, **options})
         for task in self.tasks.values():
             agent.handler(task.name)(self._handler(task))
         for hook in self._agent_hooks:

@@ -5,6 +5,7 @@ This is the only module that imports Pydantic. It is loaded when a task is first
 
 from __future__ import annotations
 
+import dataclasses
 import inspect
 import typing
 from collections.abc import Callable, Mapping
@@ -12,7 +13,7 @@ from inspect import Parameter
 from types import GenericAlias
 from typing import Any
 
-from pydantic import ConfigDict, PydanticSchemaGenerationError, TypeAdapter, ValidationError
+from pydantic import BaseModel, ConfigDict, PydanticSchemaGenerationError, TypeAdapter, ValidationError
 from typing_extensions import TypedDict
 
 from .. import _text
@@ -96,7 +97,7 @@ class _ObjectCodec:
         for name in self._untyped:
             _check_plain_json(name, values.get(name))
         try:
-            self._adapter.validate_python(values, strict=True, by_name=True)
+            validated = self._adapter.validate_python(values, strict=True, by_name=True)
             encoded: dict[str, Any] = self._adapter.dump_python(
                 values, mode="json", by_alias=False, round_trip=True, warnings="error"
             )
@@ -107,6 +108,7 @@ class _ObjectCodec:
             raise TypeError(_describe(exc)) from None
         if _MASKED_SECRET in text and decoded != values:
             raise TypeError("Pydantic replaces secret values with asterisks; load the secret inside the task instead")
+        _check_classes(validated, decoded)
         return encoded
 
     def decode(self, encoded: dict[str, Any]) -> dict[str, Any]:
@@ -116,6 +118,34 @@ class _ObjectCodec:
         except ValueError as exc:
             raise TypeError(_describe(exc)) from None
         return values
+
+
+def _check_classes(sent: Any, received: Any) -> None:
+    """Rejects an object that is decoded as another member of its union, because their JSON is the same."""
+    if isinstance(received, (str, int, float)):
+        return
+    if isinstance(sent, dict) and isinstance(received, dict):
+        pairs = [(sent[key], received[key]) for key in sent if key in received]
+    elif isinstance(sent, (list, tuple)) and isinstance(received, (list, tuple)):
+        pairs = list(zip(sent, received))
+    elif (names := _field_names(received)) is None:
+        return
+    elif isinstance(sent, type(received)) or _field_names(sent) is None:
+        pairs = [(getattr(sent, name, None), getattr(received, name, None)) for name in names]
+    else:
+        raise TypeError(
+            f"{type(sent).__name__} would arrive as {type(received).__name__}, because its JSON fits both classes; "
+            f'give each class a field such as kind: Literal["{type(sent).__name__}"]'
+        )
+    for pair in pairs:
+        _check_classes(*pair)
+
+
+def _field_names(value: Any) -> list[str] | None:
+    """Returns the fields of a Pydantic model or a dataclass, and None for other values."""
+    if isinstance(value, BaseModel):
+        return list(type(value).model_fields)
+    return [field.name for field in dataclasses.fields(value)] if dataclasses.is_dataclass(value) else None
 
 
 def _check_plain_json(name: str, value: Any) -> None:

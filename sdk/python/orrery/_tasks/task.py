@@ -154,6 +154,9 @@ def _check_options(options: JobOptions) -> JobOptions:
     known = JobOptions.__annotations__.keys()
     if unknown := options.keys() - known:
         raise TypeError(f"unknown job option {min(unknown)!r}; the options are {', '.join(known)}")
+    dependencies: object = options.get("depends_on")
+    if isinstance(dependencies, Sequence) and any(isinstance(job, JobHandle) for job in dependencies):
+        raise TypeError("depends_on takes job IDs, not handles; use handle.id")
     if options.get("collect"):
         raise TypeError("tasks do not support collect, which merges payloads into a list; use @agent.handler instead")
     return options

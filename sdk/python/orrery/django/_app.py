@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 import django
+from asgiref.sync import async_to_sync, sync_to_async
 from django.apps import apps
 from django.utils.module_loading import autodiscover_modules
 
@@ -17,6 +18,8 @@ from . import _connections, _settings
 
 class DjangoApp(App):
     _discovered = False
+    _async_to_sync = staticmethod(async_to_sync)
+    _sync_to_async = staticmethod(sync_to_async)
 
     @property
     def tasks(self) -> Mapping[str, Task[..., Any]]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import inspect
 import threading
 import traceback
 from collections.abc import Callable, Iterator, Sequence
@@ -107,10 +108,14 @@ class _JobStore:
     def run(self, id: int) -> BaseException | None:
         """Runs a job, and returns the exception that failed it, if any."""
         handler, fields = self._start(id)
+        if self._app._async_to_sync and inspect.iscoroutinefunction(handler):
+            return self._finish(id, self._app._async_to_sync(run_handler_async)(handler, **fields))
         return self._finish(id, run_handler(handler, **fields))
 
     async def run_async(self, id: int) -> BaseException | None:
         handler, fields = self._start(id)
+        if self._app._sync_to_async and not inspect.iscoroutinefunction(handler):
+            return self._finish(id, await self._app._sync_to_async(run_handler)(handler, **fields))
         return self._finish(id, await run_handler_async(handler, **fields))
 
     def _job(self, id: int) -> dict[str, Any]:
