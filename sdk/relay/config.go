@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/sdk/go/outbox"
 	"github.com/spf13/pflag"
@@ -173,11 +174,11 @@ func (c *config) newClient() (*client.Client, error) {
 	cluster := c.cluster
 	cluster.UserAgent, cluster.Timeout = "orrery-relay", requestTimeout
 	if c.tokenFile != "" {
-		token, err := os.ReadFile(c.tokenFile)
+		secret, err := token.ReadFirstSecret(c.tokenFile)
 		if err != nil {
-			return nil, fmt.Errorf("read the token: %w", err)
+			return nil, err
 		}
-		cluster.Token = strings.TrimSpace(string(token))
+		cluster.Token = secret
 	}
 	return client.New(cluster)
 }
