@@ -68,6 +68,8 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 			}
 			if x != nil {
 				c.NextTransition, preparedRuns[x.runBefore.ID] = x.command, true
+				// A transition is applied in its item's namespace, which the scheduler leaves empty.
+				items[i].Namespace = x.runBefore.Namespace
 			}
 		}
 		if x != nil {

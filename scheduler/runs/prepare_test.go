@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestPrepareLeavesExpensiveTransitionsToTheShard(t *testing.T) {
@@ -27,4 +28,20 @@ func TestPrepareLeavesExpensiveTransitionsToTheShard(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPreparedTransitionUsesTheNamespaceOfItsRun(t *testing.T) {
+	const source = `{workflow: w, steps: [{job: a}, {job: b}]}`
+	runTestOnce(t, source, true, func(h *harness) {
+		h.MustApply(&command.SetNamespace{Name: "other"})
+		h.proposeIn("other", &command.SetWorkflow{Name: "w", Source: []byte(source)})
+		run := h.proposeIn("other", &command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
+		synctest.Wait()
+		if result := h.proposeIn("", h.dispatchAndBuildFinish(run+1)); !result.Transitioned {
+			h.t.Fatalf("the result is %+v, want a transition", result)
+		}
+		if got := h.Machine.JobInMemory(run + 2).Namespace; got != "other" {
+			h.t.Errorf("the second job is in the namespace %q, want other", got)
+		}
+	})
 }
