@@ -3,7 +3,7 @@
 # Benchmarks the Python SDK against Celery, and the Node.js SDK against BullMQ, in alternating
 # rounds. docs/internals/performance.md explains the method. Keep the machine otherwise idle.
 #
-#   scripts/compare-sdks.sh                           run every comparison (under five minutes)
+#   scripts/compare-sdks.sh                           run every comparison (several minutes)
 #   scripts/compare-sdks.sh python --jobs 2000 --rounds 1
 #   scripts/compare-sdks.sh node --only orrery-module,bullmq-sandboxed --measure drain
 #   scripts/compare-sdks.sh --help                    list all flags

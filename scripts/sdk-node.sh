@@ -40,6 +40,10 @@ wait "$conformance" || {
 	cat "$tmp/conformance"
 	exit 1
 }
+if grep '^skip' "$tmp/conformance" | grep -v messagepack; then
+	echo "sdk-node.sh: the SDK must support every optional feature except MessagePack" >&2
+	exit 1
+fi
 echo "$(grep -c '^ok' "$tmp/conformance") agent protocol conformance cases passed"
 
 # This runs last, because packing rebuilds the files that the tests load.

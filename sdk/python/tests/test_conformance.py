@@ -28,6 +28,8 @@ class ConformanceTest(unittest.TestCase):
         for result in results:
             with self.subTest(result["case"]):
                 self.assertTrue(result["passed"], json.dumps(result, indent=1))
+        if not cases:  # the SDK must support every optional feature except MessagePack
+            self.assertEqual([result["case"] for result in results if result.get("skipped")], ["messagepack"])
         self.assertEqual(process.returncode, 0, process.stderr)
         self.assertGreater(len(results), 30)
 
