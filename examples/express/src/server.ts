@@ -2,4 +2,4 @@ import { Client } from "orrery";
 
 import { createApp } from "./app.js";
 
-createApp(new Client({ addrs: process.env.ORRERY_ADDR })).listen(Number(process.env.PORT ?? 3000), "127.0.0.1");
+createApp(new Client()).listen(Number(process.env.PORT ?? 3000), "127.0.0.1");

@@ -3,6 +3,7 @@ import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { MessageChannel, type MessagePort } from "node:worker_threads";
 
+import { withEnvironment } from "../environment.js";
 import { RejectedError } from "../errors.js";
 import type { Task } from "../task.js";
 import { Callbacks, encodeTwinState } from "./callbacks.js";
@@ -75,6 +76,7 @@ export class Agent {
 
 	/** Creates an agent without connecting it. Throws TypeError or RangeError for an invalid option. */
 	constructor(options: AgentOptions = {}) {
+		options = withEnvironment(options);
 		this.#settings = resolveOptions(options);
 		this.#addsTaskQueues = !options.queues?.length;
 		this.#callbacks = new Callbacks(options);

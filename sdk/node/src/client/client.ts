@@ -1,4 +1,5 @@
 import { submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
+import { withEnvironment } from "../environment.js";
 import { CallError, OrreryError } from "../errors.js";
 import { rawID } from "../json.js";
 import type { Serialized } from "../payload.js";
@@ -67,7 +68,7 @@ export class Client {
 	 * TypeError if the token would be sent unencrypted.
 	 */
 	constructor(options: ClientOptions = {}) {
-		this.#transport = new Transport(options);
+		this.#transport = new Transport(withEnvironment(options));
 		this.#api = new API(this.#transport);
 		this.artifacts = new Artifacts(this.#api);
 		this.batches = new Batches(this.#api);

@@ -15,19 +15,19 @@ import { sendUpload, type Upload } from "./upload.js";
 export interface ConnectOptions {
 	/**
 	 * The URLs of nodes in one cluster, as an array or a comma-separated string. If a node is
-	 * unreachable, the next address is tried. Defaults to "http://127.0.0.1:7700".
+	 * unreachable, the next address is tried. Defaults to ORRERY_ADDR, or else "http://127.0.0.1:7700".
 	 */
 	addrs?: string | readonly string[];
 	/**
 	 * A bearer token. To rotate the token, pass a function, which is called for each request or
-	 * agent connection.
+	 * agent connection. Defaults to the contents of ORRERY_TOKEN_FILE, which is read once, or else ORRERY_TOKEN.
 	 */
 	token?: string | (() => string);
-	/** The namespace to use. Defaults to "default". */
+	/** The namespace to use. Defaults to ORRERY_NAMESPACE, or else "default". */
 	namespace?: string;
-	/** Allows the token to be sent over plain HTTP to other machines. Defaults to false. */
+	/** Allows the token to be sent over plain HTTP to other machines. Defaults to ORRERY_INSECURE, or else false. */
 	insecure?: boolean;
-	/** TLS options for HTTPS addresses, such as a custom CA (`ca`) or a client certificate. */
+	/** TLS options for HTTPS addresses, such as a custom CA (`ca`) or a client certificate. `ca` defaults to the contents of ORRERY_CA_FILE. */
 	tls?: ConnectionOptions;
 }
 

@@ -49,7 +49,7 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
 	for (const handle of [child, child.stdout as Socket, child.stderr as Socket]) {
 		handle.unref();
 	}
-	const client = new Client({ addrs: addr });
+	const client = new Client({ addrs: addr, namespace: "default", token: "" });
 	const createNamespace = async () => {
 		const namespace = `test-${randomBytes(6).toString("hex")}`;
 		await client.request("PUT", `/v1/namespaces/${namespace}`, { body: {} });

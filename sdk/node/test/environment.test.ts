@@ -1,0 +1,32 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { it } from "node:test";
+
+import { Agent, Client } from "orrery";
+import { startTestNode } from "orrery/testing";
+
+import { binary } from "./cluster.js";
+
+it("takes omitted connection options from the environment", { timeout: 120_000 }, async (t) => {
+	const dir = mkdtempSync(join(tmpdir(), "orrery-token-"));
+	const [file, token] = [join(dir, "token"), "0123456789abcdef".repeat(2)];
+	writeFileSync(file, `${token}\n`, { mode: 0o600 });
+	const node = await startTestNode({ binary: binary(), args: ["--token-file", file] });
+	t.after(() => (rmSync(dir, { recursive: true }), node.stop()));
+
+	Object.assign(process.env, { ORRERY_ADDR: node.addr, ORRERY_TOKEN: token });
+	await new Client().request("PUT", "/v1/namespaces/team", { body: {} });
+
+	Object.assign(process.env, { ORRERY_NAMESPACE: "team", ORRERY_TOKEN: "ignored", ORRERY_TOKEN_FILE: file });
+	const agent = new Agent().handle("t", () => 1);
+	const running = agent.run({ handleSignals: false });
+	const job = await new Client().submitAndWait({ type: "t" }).finally(() => (agent.stop(), running));
+	assert.deepEqual([job.namespace, job.result], ["team", 1]);
+
+	await assert.rejects(new Client({ token: "" }).get(job.id), { kind: "unauthorized" });
+	assert.throws(() => new Client({ addrs: "http://192.0.2.1" }), /unencrypted/);
+	process.env["ORRERY_TOKEN_FILE"] = join(dir, "missing");
+	assert.throws(() => new Agent(), /cannot read ORRERY_TOKEN_FILE/);
+});
