@@ -3,7 +3,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync, existsSync } from "node:fs";
 
-import type { RunningJob } from "orrery";
+import { Snooze, type RunningJob } from "orrery";
 
 export interface Payload {
 	action: keyof typeof actions;
@@ -31,6 +31,8 @@ function startDescendants(): unknown[] {
 	return pids;
 }
 
+let rejectLeftover: (error: Error) => void;
+
 const actions = {
 	pid: () => process.pid,
 	block(job: Job): void {
@@ -50,6 +52,18 @@ const actions = {
 		record(job, ...startDescendants());
 		await aborted;
 		throw job.signal.reason;
+	},
+	fail(job: Job): void {
+		record(job, ...startDescendants());
+		throw job.snoozed ? new Error("failed") : new Snooze(1);
+	},
+	leavePromise: () => void new Promise((_, reject) => (rejectLeftover = reject)),
+	rejectLeftover(): Promise<void> {
+		rejectLeftover(new Error("leftover"));
+		return new Promise((resolve) => setImmediate(resolve));
+	},
+	blockLater(job: Job): void {
+		setImmediate(() => actions.block(job));
 	},
 	exit(job: Job): void {
 		record(job, ...startDescendants());

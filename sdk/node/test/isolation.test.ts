@@ -112,6 +112,25 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 		}
 	});
 
+	it("kills the leftover work of a handler that throws", async (t) => {
+		const job = await startAgent(t, node).submit("module", "fail");
+		assert.deepEqual([(await job.wait()).error?.message, job.alive()], ["failed", []]);
+		assert.equal(new Set(job.runs().map(([pid]) => pid)).size, 2);
+	});
+
+	it("does not fail a job when another job's leftover promise is rejected", async (t) => {
+		const { finish, stderr } = startAgent(t, node);
+		await finish("module", "leavePromise");
+		assert.equal((await finish("module", "rejectLeftover")).state, "completed");
+		await until("the rejection is logged", () => stderr().includes("leftover"));
+	});
+
+	it("replaces a worker that a leftover callback has blocked", async (t) => {
+		const { submit, finish } = startAgent(t, node);
+		await (await submit("module", "blockLater")).started();
+		assert.equal((await finish("module", "pid", { timeout: "1m" })).state, "completed");
+	});
+
 	it("aborts the signal of a handler that never yields", async (t) => {
 		const { finish } = startAgent(t, node);
 		assert.equal((await finish("function", "poll", { timeout: 50 })).state, "timed_out");

@@ -51,6 +51,8 @@ export interface Completion {
 	outcome?: Outcome;
 	/** Whether the handler was told to stop. */
 	stopped?: boolean;
+	/** Whether a job's handler threw, and so may have abandoned work that would overlap the next attempt. */
+	abandoned?: boolean;
 }
 
 /** Messages from the core to a host. `key` identifies an assignment. */

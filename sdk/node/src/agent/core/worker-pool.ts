@@ -136,7 +136,7 @@ export class WorkerPool implements Runner {
 		if (lease && this.clock.now() >= lease.killAt) {
 			invocation.stop("lease_lost"); // the watchdog killed the worker while this process was paused
 		}
-		if (invocation.stopCause || (dispatch && invocation.startedAt === undefined)) {
+		if (worker.outcome || invocation.stopCause || (dispatch && invocation.startedAt === undefined)) {
 			invocation.finish(worker.outcome);
 			return;
 		}

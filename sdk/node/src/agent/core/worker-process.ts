@@ -14,6 +14,8 @@ import { routeReports, type Invocation } from "./invocation.js";
 
 /** How long a worker may take to load its modules, in milliseconds. */
 const startTimeout = 120_000;
+/** How long an idle worker may take to start a handler, in milliseconds. An earlier job's callback can block it. */
+const acceptTimeout = 10_000;
 
 /** Supervises one worker process, which runs one invocation at a time. */
 export class WorkerProcess {
@@ -25,7 +27,7 @@ export class WorkerProcess {
 	/** The signal that ended the process, if any. */
 	signal: string | null = null;
 	invocation: Invocation | undefined;
-	/** The outcome of a handler that returned after it was told to stop. It is reported once the process is dead. */
+	/** The outcome of a handler that threw, or returned after it was told to stop. It is reported once the process is dead. */
 	outcome: Outcome | undefined;
 	idleSince = 0;
 	#jobsLeft: number;
@@ -33,6 +35,7 @@ export class WorkerProcess {
 	#watchdogInput: Writable | undefined;
 	#tree: ProcessTree | undefined;
 	#crash: { message: string; stack?: string } | undefined;
+	#acceptTimer: NodeJS.Timeout | undefined;
 	readonly #timers: NodeJS.Timeout[] = [];
 
 	constructor(
@@ -66,6 +69,7 @@ export class WorkerProcess {
 		} finally {
 			this.#tree = undefined;
 			this.#timers.forEach(clearTimeout);
+			clearTimeout(this.#acceptTimer);
 		}
 	}
 
@@ -104,6 +108,8 @@ export class WorkerProcess {
 		if (assignment.startBy === undefined && !assignment.dispatch?.timeout_ms) {
 			assignment.assumeStarted = true;
 			invocation.handleStarted();
+		} else {
+			this.#acceptTimer = setTimeout(() => invocation.startedAt === undefined && this.#abort("it was blocked while idle"), acceptTimeout);
 		}
 		this.host.notify("run", invocation.key, assignment);
 	}
@@ -141,12 +147,13 @@ export class WorkerProcess {
 		this.killAfter(0);
 	}
 
-	#handleFinished({ outcome, stopped }: Completion): void {
+	#handleFinished({ outcome, stopped, abandoned }: Completion): void {
 		const invocation = this.invocation!;
-		if (stopped || invocation.stopCause) {
+		clearTimeout(this.#acceptTimer);
+		if (stopped || abandoned || invocation.stopCause) {
 			// An interrupted handler may have left callbacks and subprocesses running.
 			this.outcome = outcome;
-			if (!invocation.stopCause) {
+			if (stopped && !invocation.stopCause) {
 				invocation.stop("lease_lost"); // the only reason that a worker detects by itself
 			}
 			this.killAfter(0);

@@ -2,7 +2,7 @@ import { receiveMessageOnPort, type MessagePort } from "node:worker_threads";
 
 import type { LeaseClock } from "../clock.js";
 import type { Assignment, Completion, FromHost, FromWorker, LeaseDeadline, Reporter, ToHost } from "../messages.js";
-import type { StopReason } from "../outcomes.js";
+import type { Outcome, StopReason } from "../outcomes.js";
 import { Peer, unbatched } from "../peer.js";
 import { Execution, type Environment } from "./execution.js";
 import type { Handler } from "./handlers.js";
@@ -85,6 +85,7 @@ export class Host implements ToHost, Environment {
 			this.config.onStart?.(key, execution.assignment.lease);
 			completion.outcome = await execution.run(this.handlers.get((dispatch ?? call!).type)!);
 			completion.stopped = execution.stopCause && true;
+			completion.abandoned = (dispatch && mayAbandonWork(completion.outcome)) || undefined;
 		}
 		this.#executions.delete(key);
 		this.config.onFinished?.(completion);
@@ -103,4 +104,9 @@ export class Host implements ToHost, Environment {
 			step: (step) => request("step", step),
 		};
 	}
+}
+
+/** A suspension waits for its running steps, and an invalid payload never reaches the handler. */
+function mayAbandonWork(outcome: Outcome | undefined): boolean {
+	return outcome !== undefined && outcome.outcome !== "completed" && !outcome.waits && outcome.error?.kind !== "bad_payload";
 }

@@ -26,9 +26,9 @@ async function main(): Promise<void> {
 		port,
 		write,
 		onStart: (key, lease) => lease && sharedLease.set(key, lease),
-		onFinished({ outcome, stopped }) {
-			if (!stopped) {
-				sharedLease.clear(); // after a stop, this process must end even if the agent is paused
+		onFinished({ outcome, stopped, abandoned }) {
+			if (!stopped && !abandoned) {
+				sharedLease.clear(); // otherwise, this process must end even if the agent is paused
 			}
 			if (outcome && maxMemory < Infinity && process.memoryUsage.rss() > maxMemory) {
 				host.core.notify("exhausted");
@@ -47,6 +47,8 @@ async function main(): Promise<void> {
 		console.error((error as Error).cause ?? error);
 		process.exit(1);
 	}
+	// The promise may belong to an earlier job, so its rejection must not fail the current one.
+	process.on("unhandledRejection", (error) => console.error("orrery: unhandled promise rejection; check for a missing await:", error));
 	readPipe(workerInputFD, (batch) => host.receive(batch));
 	host.core.notify("ready");
 }
