@@ -21,6 +21,8 @@ if [[ -z ${ORRERY_BINARY:-} ]]; then
 fi
 
 cd sdk/python
+# The tests start hundreds of interpreters. Without cached bytecode, each one compiles the SDK.
+unset PYTHONDONTWRITEBYTECODE
 
 format() {
 	black --quiet --check . || {
