@@ -5,12 +5,15 @@
 # with micromamba if it is installed, and otherwise with venv and pip.
 #
 #   "$(scripts/python-env.sh)/bin/python" -m pytest sdk/python
+#
+# For a separate environment, pass a requirements file (relative to the repository's root) and a
+# Python version. Without micromamba, the version is that of python3.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-requirements=sdk/python/requirements-dev.txt
-env=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/python-$(git hash-object "$requirements" | cut -c1-12)
+requirements=${1:-sdk/python/requirements-dev.txt}
+env=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/python${2-}-$(git hash-object "$requirements" | cut -c1-12)
 
 mkdir -p "$(dirname "$env")"
 exec 9>"$env.lock"
@@ -19,7 +22,7 @@ if [[ ! -e $env/complete ]]; then
 	echo "creating the Python environment $env"
 	rm -rf "$env"
 	if command -v micromamba >/dev/null; then
-		micromamba create --quiet --yes --prefix "$env" --channel conda-forge --file "$requirements" python=3.12 pip
+		micromamba create --quiet --yes --prefix "$env" --channel conda-forge --file "$requirements" "python=${2:-3.12}" pip
 	else
 		python3 -m venv "$env"
 		"$env/bin/pip" install --quiet --requirement "$requirements"
