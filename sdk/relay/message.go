@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -24,6 +25,10 @@ const (
 	// originField is the field or header that holds a rejected message's original position.
 	originField = "orrery-origin"
 )
+
+// allowSurrogates accepts escaped unpaired surrogates such as "\ud83d", as the cluster does.
+// JavaScript produces them when it truncates a string in the middle of an emoji.
+var allowSurrogates = jsontext.AllowInvalidUTF8(true)
 
 type outcome int
 
@@ -82,7 +87,7 @@ func (f format) encode(m *message) ([]byte, error) {
 		}
 		fields["idempotency_key"] = quote(f.key(m))
 	}
-	return json.Marshal(fields, jsontext.PreserveRawStrings(true))
+	return json.Marshal(fields, jsontext.PreserveRawStrings(true), allowSurrogates)
 }
 
 func (f format) decode(body []byte) (map[string]jsontext.Value, error) {
@@ -92,8 +97,11 @@ func (f format) decode(body []byte) (map[string]jsontext.Value, error) {
 	if f.binary {
 		return map[string]jsontext.Value{"type": quote(f.jobType), "payload_bytes": quote(base64.StdEncoding.EncodeToString(body))}, nil
 	}
+	if !utf8.Valid(body) {
+		return nil, errors.New("the message is not valid UTF-8; to relay binary payloads, use --type and --binary")
+	}
 	var value jsontext.Value
-	if err := json.Unmarshal(body, &value); err != nil {
+	if err := json.Unmarshal(body, &value, allowSurrogates); err != nil {
 		return nil, fmt.Errorf("the message is not valid JSON: %w", err)
 	}
 	if job.JSON(value).Depth() > job.MaxJSONDepth+1 {
@@ -106,7 +114,7 @@ func (f format) decode(body []byte) (map[string]jsontext.Value, error) {
 		return nil, errors.New(`the message must be a JSON object such as {"type":"echo"}; to relay bare payloads, use --type`)
 	}
 	var fields map[string]jsontext.Value
-	err := json.Unmarshal(value, &fields)
+	err := json.Unmarshal(value, &fields, allowSurrogates)
 	return fields, err
 }
 

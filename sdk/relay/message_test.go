@@ -15,7 +15,7 @@ func TestKeyIsStableAcrossVersions(t *testing.T) {
 }
 
 func TestPayloadIsPreserved(t *testing.T) {
-	const payload = `{"z":12345678901234567890,"a":[1.0,"<\u00e9>"]}`
+	const payload = `{"z":12345678901234567890,"a":[1.0,"<\u00e9>","\ud83d"]}`
 	for _, tt := range []struct {
 		format     format
 		body, want string

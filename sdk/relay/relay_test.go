@@ -66,7 +66,6 @@ func TestOnlyInvalidMessagesAreSetAside(t *testing.T) {
 		`{"type":"a","type":"b"}`:                         "duplicate",
 		`{"type":"a","dealy":"1h"}`:                       "dealy",
 		`{"type":"a","\u0000":1}`:                         "field",
-		`{"type":"a","payload":"\ud800"}`:                 "not valid JSON",
 		`{"type":"a","batch":999}`:                        "999",
 		`{"type":"a","depends_on":[999]}`:                 "999",
 		`{"type":"a","idempotency_key":7}`:                "idempotency_key",
@@ -75,7 +74,7 @@ func TestOnlyInvalidMessagesAreSetAside(t *testing.T) {
 	valid := []string{
 		jobMessage("plain"),
 		`{"type":"a","correlation_id":"key","idempotency_key":"k"}`,
-		`{"type":"a","correlation_id":"unique","unique":true}`,
+		`{"type":"a","correlation_id":"unique","unique":true,"payload":"\ud800"}`,
 		`{"type":"a","correlation_id":"debounce","debounce":{"wait":"1h"}}`,
 		`{"type":"a","correlation_id":"collect","payload":1,"collect":{"wait":"1h"}}`,
 	}
