@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"slices"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -18,9 +18,12 @@ type rabbitSource struct {
 	cfg        *config
 	origin     string
 	conn       *amqp.Connection
-	channel    *amqp.Channel
 	deliveries <-chan amqp.Delivery
-	returns    chan amqp.Return
+	publisher  rabbitPublisher
+	// held lists the unacknowledged messages that could not be moved. Fetch returns them again after
+	// retryAt. They count toward the prefetch limit, so they fit in one batch with any new deliveries.
+	held    []*message
+	retryAt time.Time
 }
 
 func rabbitConnector(cfg *config) (connector, error) {
@@ -32,14 +35,15 @@ func rabbitConnector(cfg *config) (connector, error) {
 	if err != nil {
 		return nil, errInvalidURL
 	}
+	dial := func() (*amqp.Connection, error) { return amqp.DialTLS(cfg.endpoint.url, secure.Clone()) }
 	return func(ctx context.Context) (source, error) {
-		conn, err := amqp.DialTLS(cfg.endpoint.url, secure.Clone())
+		conn, err := dial()
 		if err != nil {
 			return nil, err
 		}
 		s := &rabbitSource{cfg: cfg, conn: conn, origin: fmt.Sprintf("rabbitmq %+q %+q", uri.Vhost, cfg.name)}
-		defer context.AfterFunc(ctx, s.Close)() // the library's calls cannot be interrupted otherwise
-		if err := s.subscribe(); err != nil {
+		s.publisher = rabbitPublisher{cfg: cfg, dial: dial}
+		if err := s.subscribe(ctx); err != nil {
 			s.Close()
 			return nil, err
 		}
@@ -47,28 +51,31 @@ func rabbitConnector(cfg *config) (connector, error) {
 	}, nil
 }
 
-func (s *rabbitSource) subscribe() (err error) {
-	if s.channel, err = s.conn.Channel(); err != nil {
+func (s *rabbitSource) subscribe(ctx context.Context) error {
+	defer closeRabbitWhenDone(ctx, s.conn)()
+	if err := s.publisher.connect(ctx); err != nil {
 		return err
 	}
-	// Accept an existing queue of any type. A failed check closes the channel.
-	if _, err := s.channel.QueueDeclarePassive(s.cfg.rejected, true, false, false, false, nil); err != nil {
-		if s.channel, err = s.conn.Channel(); err != nil {
-			return err
-		}
-		if _, err := s.channel.QueueDeclare(s.cfg.rejected, true, false, false, false, nil); err != nil {
-			return err
-		}
-	}
-	if err := errors.Join(s.channel.Confirm(false), s.channel.Qos(s.cfg.batchSize, 0, false)); err != nil {
+	channel, err := s.conn.Channel()
+	if err != nil {
 		return err
 	}
-	s.returns = s.channel.NotifyReturn(make(chan amqp.Return, s.cfg.batchSize))
-	s.deliveries, err = s.channel.Consume(s.cfg.name, "", false, false, false, false, nil)
+	if err := channel.Qos(s.cfg.batchSize, 0, false); err != nil {
+		return err
+	}
+	s.deliveries, err = channel.Consume(s.cfg.name, "", false, false, false, false, nil)
 	return err
 }
 
-func (s *rabbitSource) Fetch(context.Context) (batch []*message, _ error) {
+func (s *rabbitSource) Fetch(context.Context) ([]*message, error) {
+	batch, err := s.receive()
+	if err == nil && time.Now().After(s.retryAt) {
+		batch, s.held = append(s.held, batch...), nil
+	}
+	return batch, err
+}
+
+func (s *rabbitSource) receive() (batch []*message, _ error) {
 	timer := time.NewTimer(fetchWait)
 	defer timer.Stop()
 	for len(batch) < s.cfg.batchSize {
@@ -91,35 +98,28 @@ func (s *rabbitSource) Fetch(context.Context) (batch []*message, _ error) {
 // Settle moves pending messages to the back of the queue. Requeuing them would block the messages
 // behind them, and a quorum queue would drop them at its delivery limit.
 func (s *rabbitSource) Settle(ctx context.Context, batch []*message) error {
-	defer context.AfterFunc(ctx, s.Close)()
-	// Acknowledge first, because a broker that is low on memory blocks a connection that publishes.
+	// Acknowledge first, because publishing blocks while the broker is low on memory.
 	if err := acknowledge(withOutcome(batch, accepted)); err != nil {
 		return err
 	}
-	if err := s.move(ctx, withOutcome(batch, pending), s.cfg.name); err != nil {
+	postponed, postponeErr := s.publisher.publish(ctx, withOutcome(batch, pending), s.cfg.name)
+	setAside, setAsideErr := s.publisher.publish(ctx, withOutcome(batch, rejected), s.cfg.rejected)
+	moved := slices.Concat(postponed, setAside)
+	if err := acknowledge(moved); err != nil {
 		return err
 	}
-	return s.move(ctx, withOutcome(batch, rejected), s.cfg.rejected)
-}
-
-// move publishes copies of the messages, waits for the broker to store them, and acknowledges the originals.
-func (s *rabbitSource) move(ctx context.Context, batch []*message, queue string) error {
-	var confirmations []*amqp.DeferredConfirmation
+	if postponeErr == nil && setAsideErr == nil {
+		return nil
+	}
+	if len(s.held) == 0 {
+		s.retryAt = time.Now().Add(maxBackoff)
+	}
 	for _, m := range batch {
-		c, err := s.channel.PublishWithDeferredConfirmWithContext(ctx, "", queue, true, false, copyDelivery(m))
-		if err != nil {
-			return fmt.Errorf("publish to %s: %w", queue, err)
-		}
-		confirmations = append(confirmations, c)
-	}
-	for _, c := range confirmations {
-		// The broker also confirms an unroutable message, but returns it first.
-		if stored, err := c.WaitContext(ctx); err != nil || !stored || len(s.returns) > 0 {
-			return fmt.Errorf("the broker did not store a message in %s; check that the queue exists and is not full, "+
-				"and that the user may write to amq.default", queue)
+		if m.outcome != accepted && !slices.Contains(moved, m) {
+			m.outcome, s.held = pending, append(s.held, m)
 		}
 	}
-	return acknowledge(batch)
+	return postponedError{errors.Join(postponeErr, setAsideErr)}
 }
 
 func acknowledge(batch []*message) error {
@@ -131,21 +131,14 @@ func acknowledge(batch []*message) error {
 	return nil
 }
 
-// copyDelivery omits the properties that would make the broker reject, expire or reroute the copy.
-func copyDelivery(m *message) amqp.Publishing {
-	d := m.receipt.(*amqp.Delivery)
-	headers := amqp.Table{}
-	maps.Copy(headers, d.Headers)
-	delete(headers, "CC")
-	delete(headers, "x-delivery-count")
-	if m.outcome == rejected {
-		headers[reasonField] = m.reason
-	}
-	return amqp.Publishing{
-		Body: d.Body, Headers: headers, DeliveryMode: amqp.Persistent, MessageId: d.MessageId,
-		ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, CorrelationId: d.CorrelationId,
-		Timestamp: d.Timestamp, Type: d.Type, AppId: d.AppId,
-	}
+func (s *rabbitSource) Close() {
+	closeRabbit(s.conn)
+	s.publisher.close()
 }
 
-func (s *rabbitSource) Close() { _ = s.conn.CloseDeadline(time.Now().Add(5 * time.Second)) }
+func closeRabbit(conn *amqp.Connection) { _ = conn.CloseDeadline(time.Now().Add(5 * time.Second)) }
+
+// closeRabbitWhenDone closes conn when ctx is done, which is the only way to interrupt the library's calls.
+func closeRabbitWhenDone(ctx context.Context, conn *amqp.Connection) (stop func() bool) {
+	return context.AfterFunc(ctx, func() { closeRabbit(conn) })
+}

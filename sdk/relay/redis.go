@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -136,13 +137,14 @@ func (s *redisSource) toMessage(entry redis.XMessage) *message {
 // Settle leaves pending entries claimed until the claim timeout passes.
 func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
 	var ids []string
+	var postponed error
 	for _, m := range batch {
 		if m.outcome == rejected {
 			fields := map[string]any{}
 			maps.Copy(fields, m.receipt.(map[string]any))
 			fields[reasonField], fields[originField] = m.reason, m.id
 			if err := s.client.XAdd(ctx, &redis.XAddArgs{Stream: s.cfg.rejected, Values: fields}).Err(); err != nil {
-				return fmt.Errorf("add an entry to %s: %w", s.cfg.rejected, err)
+				m.outcome, postponed = pending, postponedError{fmt.Errorf("add an entry to %s: %w", s.cfg.rejected, err)}
 			}
 		}
 		if m.outcome != pending {
@@ -151,9 +153,9 @@ func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
 	}
 	// If the stream was recreated, the IDs may now belong to other entries.
 	if origin, err := s.identity(ctx); err != nil || origin != batch[0].origin || len(ids) == 0 {
-		return err
+		return cmp.Or(err, postponed)
 	}
-	return s.client.XAck(ctx, s.cfg.name, s.cfg.group, ids...).Err()
+	return cmp.Or(s.client.XAck(ctx, s.cfg.name, s.cfg.group, ids...).Err(), postponed)
 }
 
 func (s *redisSource) Close() { _ = s.client.Close() }

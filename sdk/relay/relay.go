@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -25,8 +26,8 @@ const (
 	minBackoff, maxBackoff = 100 * time.Millisecond, 5 * time.Second
 )
 
-// source is a connection to a database or broker. After any error, the relay closes it and connects
-// again. The messages that were not acknowledged must then be delivered again.
+// source is a connection to a database or broker. After any error other than a postponedError, the relay
+// closes it and connects again. The messages that were not acknowledged must then be delivered again.
 type source interface {
 	// Fetch returns the next batch, which is empty if no message arrives within fetchWait.
 	Fetch(ctx context.Context) ([]*message, error)
@@ -35,6 +36,10 @@ type source interface {
 	Settle(ctx context.Context, batch []*message) error
 	Close()
 }
+
+// postponedError reports that Settle could not store some messages and has marked them as pending.
+// The rest of the batch is settled, and the source remains usable.
+type postponedError struct{ error }
 
 type connector func(context.Context) (source, error)
 
@@ -89,7 +94,9 @@ func (r *relay) relayBatch(ctx context.Context, src source) error {
 	r.deliver(ctx, batch)
 	settleCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sourceTimeout)
 	defer cancel()
-	if err := src.Settle(settleCtx, batch); err != nil {
+	if err := src.Settle(settleCtx, batch); errors.As(err, new(postponedError)) {
+		r.status.fail("messages postponed", err)
+	} else if err != nil {
 		return fmt.Errorf("acknowledge messages: %w", err)
 	}
 	r.status.record(batch)

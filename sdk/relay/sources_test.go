@@ -62,3 +62,40 @@ func TestRabbitMessageIDs(t *testing.T) {
 	c.waitForJobs(t, map[string]int{"a": 1, "b": 1, "long": 1})
 	waitFor(t, "the rejection", func() bool { return strings.Contains(b.rejected()[jobMessage("no ID")], "message_id") })
 }
+
+func TestRabbitKeepsMessagesThatCannotBeMoved(t *testing.T) {
+	b, c, ch := newRabbit(t), startCluster(t, 1), rabbitChannel(t)
+	for name, arguments := range map[string]amqp.Table{
+		b.name:               {"x-queue-type": "quorum", "x-delivery-limit": 0},
+		b.name + ".rejected": {"x-max-length": 1, "x-overflow": "reject-publish"},
+	} {
+		_, err := ch.QueueDelete(name, false, false, false)
+		check(t, err)
+		_, err = ch.QueueDeclare(name, true, false, false, false, arguments)
+		check(t, err)
+	}
+	b.publish(true, "first", "second")
+	startRelay(t, os.Args[0], b, c.Addrs()[0]).waitForLog(t, "did not store")
+	b.publish(true, jobMessage("valid"))
+	c.waitForJobs(t, map[string]int{"valid": 1})
+	for _, want := range []string{"first", "second"} {
+		waitFor(t, "the "+want+" rejection", func() bool {
+			d, ok, err := ch.Get(b.name+".rejected", true)
+			check(t, err)
+			if ok && string(d.Body) != want {
+				t.Fatalf("got %q, want %q", d.Body, want)
+			}
+			return ok
+		})
+	}
+}
+
+func TestRedisAcknowledgesJobsIfSettingAsideFails(t *testing.T) {
+	b, c, server := newRedis(t), startCluster(t, 1), redisClient(t)
+	check(t, server.Set(t.Context(), b.name+".rejected", "not a stream", 0).Err())
+	b.publish(true, "invalid", jobMessage("valid"))
+	startRelay(t, os.Args[0], b, c.Addrs()[0]).waitForLog(t, "WRONGTYPE")
+	if got := server.XPending(t.Context(), b.name, "orrery-relay").Val().Count; got != 1 {
+		t.Errorf("%d entries are unacknowledged, want 1", got)
+	}
+}

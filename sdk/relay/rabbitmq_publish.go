@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// rabbitPublisher copies messages to queues. It has its own connection, because the broker can block
+// or close a connection that publishes. Losing the consumer's connection would requeue its messages,
+// and a quorum queue drops a message that is requeued too often.
+type rabbitPublisher struct {
+	cfg     *config
+	dial    func() (*amqp.Connection, error)
+	conn    *amqp.Connection // nil while disconnected
+	channel *amqp.Channel
+	returns chan amqp.Return
+}
+
+// connect opens a connection unless one is open, and creates the queue for rejected messages.
+func (p *rabbitPublisher) connect(ctx context.Context) error {
+	if p.conn != nil && !p.channel.IsClosed() {
+		return nil
+	}
+	p.close()
+	conn, err := p.dial()
+	if err != nil {
+		return err
+	}
+	defer closeRabbitWhenDone(ctx, conn)()
+	if err := p.openChannel(conn); err != nil {
+		closeRabbit(conn)
+		return err
+	}
+	p.conn = conn
+	return nil
+}
+
+func (p *rabbitPublisher) openChannel(conn *amqp.Connection) (err error) {
+	if p.channel, err = conn.Channel(); err != nil {
+		return err
+	}
+	// Accept an existing queue of any type. A failed check closes the channel.
+	if _, err := p.channel.QueueDeclarePassive(p.cfg.rejected, true, false, false, false, nil); err != nil {
+		if p.channel, err = conn.Channel(); err != nil {
+			return err
+		}
+		if _, err := p.channel.QueueDeclare(p.cfg.rejected, true, false, false, false, nil); err != nil {
+			return err
+		}
+	}
+	p.returns = p.channel.NotifyReturn(make(chan amqp.Return, p.cfg.batchSize))
+	return p.channel.Confirm(false)
+}
+
+// publish copies the messages to a queue. It returns those that the broker stored, and an error if
+// any are missing.
+func (p *rabbitPublisher) publish(ctx context.Context, batch []*message, queue string) (stored []*message, _ error) {
+	if len(batch) == 0 {
+		return nil, nil
+	}
+	if err := p.connect(ctx); err != nil {
+		return nil, fmt.Errorf("publish to %s: %w", queue, err)
+	}
+	defer closeRabbitWhenDone(ctx, p.conn)()
+	var confirmations []*amqp.DeferredConfirmation
+	for _, m := range batch {
+		c, err := p.channel.PublishWithDeferredConfirmWithContext(ctx, "", queue, true, false, copyDelivery(m))
+		if err != nil {
+			break
+		}
+		confirmations = append(confirmations, c)
+	}
+	for i, c := range confirmations {
+		// The broker also confirms an unroutable message, but returns it first.
+		if ok, _ := c.WaitContext(ctx); ok && len(p.returns) == 0 {
+			stored = append(stored, batch[i])
+		}
+	}
+	if len(stored) < len(batch) {
+		p.close()
+		return stored, fmt.Errorf("the broker did not store a message in %s; check that the queue exists and is not full, "+
+			"that the user may write to amq.default, and that the broker has no memory or disk alarm", queue)
+	}
+	return stored, nil
+}
+
+func (p *rabbitPublisher) close() {
+	if p.conn != nil {
+		closeRabbit(p.conn)
+		p.conn = nil
+	}
+}
+
+// copyDelivery omits the properties that would make the broker reject, expire or reroute the copy.
+func copyDelivery(m *message) amqp.Publishing {
+	d := m.receipt.(*amqp.Delivery)
+	headers := amqp.Table{}
+	maps.Copy(headers, d.Headers)
+	delete(headers, "CC")
+	delete(headers, "x-delivery-count")
+	if m.outcome == rejected {
+		headers[reasonField] = m.reason
+	}
+	return amqp.Publishing{
+		Body: d.Body, Headers: headers, DeliveryMode: amqp.Persistent, MessageId: d.MessageId,
+		ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, CorrelationId: d.CorrelationId,
+		Timestamp: d.Timestamp, Type: d.Type, AppId: d.AppId,
+	}
+}
