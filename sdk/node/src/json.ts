@@ -12,7 +12,8 @@ export function rawID(id: AnyID): string {
 	return text;
 }
 
-const longNumber = /[0-9]{16}/;
+/** Matches 16 digits. V8 searches for this form much faster than for `\d{16}`, because it can skip ahead. */
+const longNumber = new RegExp("\\d".repeat(16));
 const jsonToken = /"[^"\\]*(?:\\[^][^"\\]*)*"|-?[0-9]+(?:\.[0-9]+)?(?:[eE][-+]?[0-9]+)?/g;
 const integer = /^-?[0-9]+$/;
 

@@ -3,7 +3,7 @@ import { receiveMessageOnPort, type MessagePort } from "node:worker_threads";
 import type { LeaseClock } from "../clock.js";
 import type { Assignment, Completion, FromHost, FromWorker, LeaseDeadline, Reporter, ToHost } from "../messages.js";
 import type { Outcome, StopReason } from "../outcomes.js";
-import { Peer, unbatched } from "../peer.js";
+import { Peer, type PeerMessage } from "../peer.js";
 import { Execution, type Environment } from "./execution.js";
 import type { Handler } from "./handlers.js";
 
@@ -26,9 +26,12 @@ export class Host implements ToHost, Environment {
 	readonly #executions = new Map<number, Execution>();
 	/** Keeps messages in order if an abort listener causes a `poll`. */
 	#receiving = false;
+	/** The number of assignments whose handlers are about to be called. */
+	#starting = 0;
+	readonly #unsent: PeerMessage[] = [];
 
 	constructor(private readonly config: HostConfig) {
-		this.core = new Peer(this as ToHost, unbatched(config.write));
+		this.core = new Peer(this as ToHost, (message) => this.#send(message));
 		config.port.on("message", (batch: string) => this.receive(batch));
 	}
 
@@ -51,6 +54,7 @@ export class Host implements ToHost, Environment {
 	run(key: number, assignment: Assignment): void {
 		const execution = new Execution(assignment, this.#reporter(key), this);
 		this.#executions.set(key, execution);
+		this.#starting++;
 		// Each handler gets its own callback, so that its result is sent before the next one can block.
 		setImmediate(() => void this.#execute(key, execution));
 	}
@@ -74,7 +78,19 @@ export class Host implements ToHost, Environment {
 		this.config.port.close();
 	}
 
+	/**
+	 * Sends a message immediately, because user code can block this thread at any time. The exception is
+	 * a result while another handler is about to start, which is sent with that handler's `started` message.
+	 */
+	#send(message: PeerMessage): void {
+		this.#unsent.push(message);
+		if (message[0] !== "finished" || this.#starting === 0) {
+			this.config.write(JSON.stringify(this.#unsent.splice(0)));
+		}
+	}
+
 	async #execute(key: number, execution: Execution): Promise<void> {
+		this.#starting--;
 		const { dispatch, call, startBy, assumeStarted } = execution.assignment;
 		const completion: Completion = {};
 		execution.checkStopped(); // this thread may have been blocked since the assignment was sent
