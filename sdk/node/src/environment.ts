@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 
 import type { ConnectOptions } from "./client/transport.js";
 
-/** Fills in omitted connection options from the CLI's environment variables. Throws if one names an unreadable file. */
+/** Fills in omitted connection options from the CLI's environment variables. Throws if one names an unreadable or invalid file. */
 export function withEnvironment<T extends ConnectOptions>(options: T): T {
 	const { env } = process;
 	const ca = options.tls?.ca ?? readFileNamedBy("ORRERY_CA_FILE");
@@ -10,10 +10,24 @@ export function withEnvironment<T extends ConnectOptions>(options: T): T {
 		...options,
 		addrs: options.addrs ?? env["ORRERY_ADDR"],
 		namespace: options.namespace ?? env["ORRERY_NAMESPACE"],
-		token: options.token ?? (readFileNamedBy("ORRERY_TOKEN_FILE") ?? env["ORRERY_TOKEN"])?.trim(),
+		token: options.token ?? readTokenFile() ?? env["ORRERY_TOKEN"]?.trim(),
 		insecure: options.insecure ?? /^(1|t|true)$/i.test(env["ORRERY_INSECURE"] ?? ""),
 		tls: ca ? { ...options.tls, ca } : options.tls,
 	};
+}
+
+/** Returns the first token in ORRERY_TOKEN_FILE. Each line is blank, a # comment, `TOKEN` or `NAME: TOKEN`. */
+function readTokenFile(): string | undefined {
+	const text = readFileNamedBy("ORRERY_TOKEN_FILE");
+	if (text === undefined) {
+		return undefined;
+	}
+	const entry = text.split("\n").map((line) => line.trim()).find((line) => line !== "" && !line.startsWith("#"));
+	const token = /^(?:[\w.-]+:\s*)?([^\s:]+)$/.exec(entry ?? "")?.[1];
+	if (token === undefined) {
+		throw new Error(`invalid token file ${process.env["ORRERY_TOKEN_FILE"]}: its first entry must have the form "TOKEN" or "NAME: TOKEN"`);
+	}
+	return token;
 }
 
 function readFileNamedBy(variable: string): string | undefined {

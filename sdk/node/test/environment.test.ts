@@ -12,7 +12,7 @@ import { binary } from "./cluster.js";
 it("takes omitted connection options from the environment", { timeout: 120_000 }, async (t) => {
 	const dir = mkdtempSync(join(tmpdir(), "orrery-token-"));
 	const [file, token] = [join(dir, "token"), "0123456789abcdef".repeat(2)];
-	writeFileSync(file, `${token}\n`, { mode: 0o600 });
+	writeFileSync(file, `\ufeff# rotated: monthly\n\nops: ${token}\r\nold: ${token}0\n`, { mode: 0o600 });
 	const node = await startTestNode({ binary: binary(), args: ["--token-file", file] });
 	t.after(() => (rmSync(dir, { recursive: true }), node.stop()));
 
@@ -27,6 +27,12 @@ it("takes omitted connection options from the environment", { timeout: 120_000 }
 
 	await assert.rejects(new Client({ token: "" }).get(job.id), { kind: "unauthorized" });
 	assert.throws(() => new Client({ addrs: "http://192.0.2.1" }), /unencrypted/);
+	writeFileSync(file, `${token}\n`);
+	await new Client().get(job.id);
+	for (const text of ["", "# comment", "ops:", "two words"]) {
+		writeFileSync(file, text);
+		assert.throws(() => new Client(), /invalid token file/);
+	}
 	process.env["ORRERY_TOKEN_FILE"] = join(dir, "missing");
 	assert.throws(() => new Agent(), /cannot read ORRERY_TOKEN_FILE/);
 });

@@ -20,7 +20,7 @@ export interface ConnectOptions {
 	addrs?: string | readonly string[];
 	/**
 	 * A bearer token. To rotate the token, pass a function, which is called for each request or
-	 * agent connection. Defaults to the contents of ORRERY_TOKEN_FILE, which is read once, or else ORRERY_TOKEN.
+	 * agent connection. Defaults to the first token in ORRERY_TOKEN_FILE, which is read once, or else ORRERY_TOKEN.
 	 */
 	token?: string | (() => string);
 	/** The namespace to use. Defaults to ORRERY_NAMESPACE, or else "default". */
