@@ -1,7 +1,7 @@
 // A handler that misbehaves as its payload specifies. It runs both as a function and as a module.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, existsSync } from "node:fs";
+import { appendFileSync, existsSync, open } from "node:fs";
 
 import { Snooze, type RunningJob } from "orrery";
 
@@ -64,6 +64,21 @@ const actions = {
 	},
 	blockLater(job: Job): void {
 		setImmediate(() => actions.block(job));
+	},
+	throwLater(job: Job): void {
+		setImmediate(() => {
+			actions.block(job);
+			throw new Error("leftover");
+		});
+	},
+	/** Blocks the event loop and every thread of libuv's pool. */
+	blockAllThreads(job: Job): void {
+		const fifo = `${job.payload.file}.fifo`;
+		spawnSync("mkfifo", [fifo]);
+		for (let i = 0; i < 16; i++) {
+			open(fifo, () => {});
+		}
+		actions.block(job);
 	},
 	exit(job: Job): void {
 		record(job, ...startDescendants());

@@ -81,7 +81,7 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 	it("ends its own process if a function handler outlives its lease", async (t) => {
 		const own = await startNodeWithShortLease();
 		const { submit, exit, stderr } = startAgent(t, own);
-		await (await submit("function", "block")).started();
+		await (await submit("function", "blockAllThreads")).started();
 		await kill(own.child);
 		assert.deepEqual(await exit, [null, "SIGKILL"]);
 		await until("the reason is logged", () => stderr().includes("still running after its lease was lost"));
@@ -125,10 +125,23 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 		await until("the rejection is logged", () => stderr().includes("leftover"));
 	});
 
-	it("replaces a worker that a leftover callback has blocked", async (t) => {
-		const { submit, finish } = startAgent(t, node);
-		await (await submit("module", "blockLater")).started();
-		assert.equal((await finish("module", "pid", { timeout: "1m" })).state, "completed");
+	for (const timeout of [undefined, "1m"]) {
+		it(`moves a job ${timeout ? "with" : "without"} a timeout from a worker that a leftover callback has blocked`, async (t) => {
+			const { submit, finish } = startAgent(t, node);
+			const earlier = await submit("module", "blockLater");
+			await earlier.started();
+			assert.deepEqual([(await finish("module", "pid", { timeout })).state, earlier.alive()], ["completed", []]);
+		});
+	}
+
+	it("moves a job from a worker that crashes before starting it", async (t) => {
+		const { submit, client } = startAgent(t, node);
+		const earlier = await submit("module", "throwLater");
+		await earlier.started();
+		const job = await submit("module", "pid");
+		await until("the job is assigned to the worker", async () => !["pending", "dispatched"].includes((await client.get(job.id)).state));
+		earlier.release();
+		assert.equal((await job.wait()).state, "completed");
 	});
 
 	it("aborts the signal of a handler that never yields", async (t) => {

@@ -79,6 +79,14 @@ export interface FromWorker {
 	exhausted(): void;
 	/** The worker is about to exit because of an uncaught exception. */
 	crashing(message: string, stack: string): void;
+	/** The worker will start no more handlers. `lastStarted` is the key of the last one that it started, or 0. */
+	closed(lastStarted: number): void;
+}
+
+/** Messages from the core to a worker's watchdog thread. */
+export interface ToWatchdog extends Pick<ToHost, "renew" | "stop"> {
+	/** If the assignment has not started, the watchdog prevents it from starting, and sends `closed`. */
+	checkStarted(key: number): void;
 }
 
 /** Messages from `Agent` to the core. */

@@ -5,7 +5,7 @@ import type { Logger } from "../logger.js";
 import type { CoreConfig, LeaseDeadline } from "../messages.js";
 import type { Failure, StopReason } from "../outcomes.js";
 import type { Invocation, Runner } from "./invocation.js";
-import { WorkerProcess } from "./worker-process.js";
+import { checkInterval, WorkerProcess } from "./worker-process.js";
 
 /** A worker that has been idle for this many milliseconds exits, unless it is the last one. */
 const idleTimeout = 60_000;
@@ -24,7 +24,7 @@ export class WorkerPool implements Runner {
 	/** The idle workers, most recently used last. */
 	#idle: WorkerProcess[] = [];
 	readonly #starting = new Set<WorkerProcess>();
-	#idleTimer: NodeJS.Timeout | undefined;
+	#checkTimer: NodeJS.Timeout | undefined;
 	/** Settles the promise of `open`. */
 	#opening: { resolve(): void; reject(error: Error): void } | undefined;
 
@@ -36,7 +36,7 @@ export class WorkerPool implements Runner {
 
 	/** Starts the first worker. Rejects if it cannot load the modules. */
 	open(): Promise<void> {
-		this.#idleTimer = setInterval(() => this.#retireIdle(), idleTimeout / 4);
+		this.#checkTimer = setInterval(() => this.#checkWorkers(), checkInterval);
 		return new Promise((resolve, reject) => {
 			this.#opening = { resolve, reject };
 			this.#spawn();
@@ -45,7 +45,7 @@ export class WorkerPool implements Runner {
 
 	/** Ends all workers. Call it after all invocations have finished. */
 	async close(): Promise<void> {
-		clearInterval(this.#idleTimer);
+		clearInterval(this.#checkTimer);
 		this.#workers.forEach((_, worker) => worker.retire());
 		await Promise.all(this.#workers.values());
 	}
@@ -125,26 +125,37 @@ export class WorkerPool implements Runner {
 			this.#opening?.resolve(); // the service is stopping, and the worker had not installed its signal handler yet
 		} else if (!worker.ready) {
 			this.#opening?.reject(new Error(error.message));
+			if (this.#queue.length > 0) {
+				this.logger.warn(error.message);
+			}
 			this.#queue.shift()?.finish({ outcome: "failed", error }); // otherwise, the pool would start workers forever
 		}
 		this.#assign();
 	}
 
-	/** Finishes the invocation of a dead worker. */
+	/** Finishes the invocation of a dead worker, or queues it for another worker. */
 	#finish(invocation: Invocation, worker: WorkerProcess, error: Failure): void {
 		const { lease, dispatch, call } = invocation.assignment!;
 		if (lease && this.clock.now() >= lease.killAt) {
 			invocation.stop("lease_lost"); // the watchdog killed the worker while this process was paused
 		}
+		// Retry only after a reused worker. If a new worker fails, its replacement would probably fail too.
+		if (worker.reused && worker.neverStarted && !invocation.stopCause) {
+			this.logger.warn(`replacing a worker; check for callbacks that an earlier job left behind: ${error.message}`);
+			this.#queue.unshift(invocation);
+			return;
+		}
 		if (worker.outcome || invocation.stopCause || (dispatch && invocation.startedAt === undefined)) {
 			invocation.finish(worker.outcome);
 			return;
 		}
-		this.logger.warn(`${dispatch ? `job ${dispatch.job}` : `a call to ${call!.type}`} failed: ${error.message}`);
+		const hint = worker.reused ? " (the worker ran other jobs first; to rule out their callbacks, set maxJobsPerWorker to 1)" : "";
+		this.logger.warn(`${dispatch ? `job ${dispatch.job}` : `a call to ${call!.type}`} failed: ${error.message}${hint}`);
 		invocation.finish({ outcome: "failed", error });
 	}
 
-	#retireIdle(): void {
+	#checkWorkers(): void {
+		this.#workers.forEach((_, worker) => worker.checkProgress(this.logger));
 		while (this.#idle.length > 1 && performance.now() - this.#idle[0]!.idleSince >= idleTimeout) {
 			this.#idle.shift()!.retire();
 		}

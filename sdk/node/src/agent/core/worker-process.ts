@@ -5,21 +5,26 @@ import type { Readable, Writable } from "node:stream";
 
 import { sleep, withTimeout } from "../../timers.js";
 import { entryFile } from "../entry-files.js";
-import { watchdogInputFD, workerInputFD, workerOutputFD, type Completion, type CoreConfig, type FromHost, type FromWorker, type ToHost, type WorkerConfig } from "../messages.js";
+import type { Logger } from "../logger.js";
+import { watchdogInputFD, workerInputFD, workerOutputFD, type Completion, type CoreConfig, type FromHost, type FromWorker, type ToHost, type ToWatchdog, type WorkerConfig } from "../messages.js";
 import { describe, type Failure, type Outcome } from "../outcomes.js";
 import { Peer, type PeerMessage } from "../peer.js";
 import { lineSplitter } from "../worker/lines.js";
 import { markerVariable, ProcessTree } from "../worker/process-tree.js";
 import { routeReports, type Invocation } from "./invocation.js";
 
-/** How long a worker may take to load its modules, in milliseconds. */
-const startTimeout = 120_000;
-/** How long an idle worker may take to start a handler, in milliseconds. An earlier job's callback can block it. */
-const acceptTimeout = 10_000;
+/** The time between calls to `checkProgress`, in milliseconds. The limits below count calls, so a paused agent does not exceed them. */
+export const checkInterval = 1000;
+/** After this many checks, the agent warns about a worker that is still loading its modules. */
+const slowLoadChecks = 10;
+/** The number of checks within which a worker must load its modules. */
+const maxLoadChecks = 120;
+/** The number of checks within which a worker must start its assignment. An earlier job's callback can block it. */
+const maxStartChecks = 5;
 
 /** Supervises one worker process, which runs one invocation at a time. */
 export class WorkerProcess {
-	readonly host: Peer<FromHost & FromWorker, ToHost>;
+	readonly host: Peer<FromHost & FromWorker, ToHost & ToWatchdog>;
 	/** Whether the worker has loaded its modules. */
 	ready = false;
 	/** Whether the process has exited or is about to. */
@@ -30,12 +35,17 @@ export class WorkerProcess {
 	/** The outcome of a handler that threw, or returned after it was told to stop. It is reported once the process is dead. */
 	outcome: Outcome | undefined;
 	idleSince = 0;
+	/** Whether the worker has finished an earlier invocation, which may have left callbacks behind. */
+	reused = false;
 	#jobsLeft: number;
 	#input: Writable | undefined;
 	#watchdogInput: Writable | undefined;
 	#tree: ProcessTree | undefined;
 	#crash: { message: string; stack?: string } | undefined;
-	#acceptTimer: NodeJS.Timeout | undefined;
+	/** The number of calls to `checkProgress` since the process started or received its assignment. */
+	#checks = 0;
+	/** The key of the last handler that the worker started. It is set once the worker can start no more. */
+	#lastStarted: number | undefined;
 	readonly #timers: NodeJS.Timeout[] = [];
 
 	constructor(
@@ -44,12 +54,13 @@ export class WorkerProcess {
 		private readonly onIdle: () => void,
 	) {
 		this.#jobsLeft = config.settings.maxJobsPerWorker ?? Infinity;
-		this.host = new Peer<FromHost & FromWorker, ToHost>(
+		this.host = new Peer<FromHost & FromWorker, ToHost & ToWatchdog>(
 			{
 				...routeReports((key) => (this.invocation?.key === key ? this.invocation : undefined)),
 				finished: (_, completion) => this.#handleFinished(completion),
 				ready: () => this.#becomeIdle(),
 				exhausted: () => (this.#jobsLeft = 0),
+				closed: (lastStarted) => this.#handleClosed(lastStarted),
 				crashing: (message, stack) => (this.#crash = { message, stack }),
 			},
 			(message) => this.#send(message),
@@ -58,7 +69,6 @@ export class WorkerProcess {
 
 	/** Starts the process. Resolves with the reason for its exit once it and its descendants are dead. */
 	async run(): Promise<Failure> {
-		this.#timers.push(setTimeout(() => this.ready || this.#abort(`its modules did not load within ${startTimeout / 1000} seconds`), startTimeout));
 		try {
 			const code = await this.#spawnAndWait();
 			const how = this.signal ? `was killed by ${this.signal}` : `exited with code ${code}`;
@@ -69,7 +79,6 @@ export class WorkerProcess {
 		} finally {
 			this.#tree = undefined;
 			this.#timers.forEach(clearTimeout);
-			clearTimeout(this.#acceptTimer);
 		}
 	}
 
@@ -107,11 +116,41 @@ export class WorkerProcess {
 		// An idle worker starts immediately. Save a message unless the exact time matters.
 		if (assignment.startBy === undefined && !assignment.dispatch?.timeout_ms) {
 			assignment.assumeStarted = true;
-			invocation.handleStarted();
-		} else {
-			this.#acceptTimer = setTimeout(() => invocation.startedAt === undefined && this.#abort("it was blocked while idle"), acceptTimeout);
+			if (invocation.startedAt === undefined) {
+				invocation.handleStarted(); // a reassigned invocation keeps its original timeout
+			}
 		}
+		this.#checks = 0;
 		this.host.notify("run", invocation.key, assignment);
+	}
+
+	/** Whether the worker is known not to have started its invocation. This is final once the process is dead. */
+	get neverStarted(): boolean {
+		const { key, startedAt } = this.invocation!;
+		return startedAt === undefined || (this.#lastStarted !== undefined && this.#lastStarted !== key);
+	}
+
+	/** Kills a worker that takes too long to load its modules or to start its invocation. */
+	checkProgress(logger: Logger): void {
+		const checks = ++this.#checks;
+		if (!this.ready && checks === slowLoadChecks) {
+			logger.warn(`a worker process is still loading its modules after ${checks} seconds; check their top-level code`);
+		} else if (!this.ready && checks === maxLoadChecks) {
+			this.#abort(`its modules did not load within ${checks} seconds`);
+		} else if (this.invocation && checks >= maxStartChecks && this.neverStarted) {
+			this.#abort("its event loop was blocked before the handler could start");
+		} else if (this.invocation && checks === maxStartChecks - 1) {
+			this.host.notify("checkStarted", this.invocation.key);
+		}
+	}
+
+	/** Takes the worker out of service. A handler that has already started may finish. */
+	#handleClosed(lastStarted: number): void {
+		this.#lastStarted = lastStarted;
+		this.#jobsLeft = 0;
+		if (!this.invocation && !this.exiting) {
+			this.retire();
+		}
 	}
 
 	/** Kills the process and its descendants after `ms` milliseconds. The earliest request applies. */
@@ -128,8 +167,11 @@ export class WorkerProcess {
 
 	#send(message: PeerMessage): void {
 		const line = `[${JSON.stringify(message)}]\n`;
-		this.#input?.write(line);
-		if (message[0] === "renew" || message[0] === "stop") {
+		const method = message[0];
+		if (method !== "checkStarted") {
+			this.#input?.write(line);
+		}
+		if (method === "renew" || method === "stop" || method === "checkStarted") {
 			this.#watchdogInput?.write(line);
 		}
 	}
@@ -149,7 +191,6 @@ export class WorkerProcess {
 
 	#handleFinished({ outcome, stopped, abandoned }: Completion): void {
 		const invocation = this.invocation!;
-		clearTimeout(this.#acceptTimer);
 		if (stopped || abandoned || invocation.stopCause) {
 			// An interrupted handler may have left callbacks and subprocesses running.
 			this.outcome = outcome;
@@ -163,6 +204,7 @@ export class WorkerProcess {
 			this.#jobsLeft--;
 		}
 		this.invocation = undefined;
+		this.reused = true;
 		this.#becomeIdle();
 		invocation.finish(outcome);
 	}

@@ -12,6 +12,7 @@ import { workerInputFD, workerOutputFD, type Modules, type WorkerConfig } from "
 import { outcomeFromError } from "../outcomes.js";
 import { readPipe } from "./lines.js";
 import { SharedLease } from "./shared-lease.js";
+import { StartGate } from "./start-gate.js";
 import type { WatchdogConfig } from "./watchdog.js";
 
 async function main(): Promise<void> {
@@ -19,13 +20,19 @@ async function main(): Promise<void> {
 	process.on("SIGTERM", () => {}).on("SIGINT", () => {});
 	const { port1: port, port2 } = new MessageChannel();
 	const sharedLease = new SharedLease();
-	const watchdog = startThread("worker/watchdog", { port: port2, cells: sharedLease.cells } satisfies WatchdogConfig, [port2]);
+	const gate = new StartGate();
+	const watchdog = startThread("worker/watchdog", { port: port2, cells: sharedLease.cells, gateCell: gate.cell } satisfies WatchdogConfig, [port2]);
 	const [{ modules, clockOrigin, maxMemory = Infinity }] = (await once(watchdog, "message")) as [WorkerConfig];
 	const host: Host = new Host({
 		clock: new LeaseClock(clockOrigin),
 		port,
 		write,
-		onStart: (key, lease) => lease && sharedLease.set(key, lease),
+		onStart(key, lease) {
+			gate.enter(key);
+			if (lease) {
+				sharedLease.set(key, lease);
+			}
+		},
 		onFinished({ outcome, stopped, abandoned }) {
 			if (!stopped && !abandoned) {
 				sharedLease.clear(); // otherwise, this process must end even if the agent is paused
@@ -35,11 +42,7 @@ async function main(): Promise<void> {
 			}
 		},
 	});
-	process.on("uncaughtExceptionMonitor", (error) => {
-		if (process.listenerCount("uncaughtException") === 0) {
-			reportCrash(host, error);
-		}
-	});
+	reportExits(host, gate);
 	try {
 		await loadHandlers(host, modules);
 	} catch (error) {
@@ -62,6 +65,21 @@ function write(batch: string): void {
 		Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10_000);
 		process.exit(1);
 	}
+}
+
+/** Reports why the process exits, and which handler it started last. */
+function reportExits(host: Host, gate: StartGate): void {
+	process.on("uncaughtExceptionMonitor", (error) => {
+		if (process.listenerCount("uncaughtException") === 0) {
+			reportCrash(host, error);
+		}
+	});
+	process.on("exit", () => {
+		const lastStarted = gate.close();
+		if (lastStarted !== undefined) {
+			host.core.notify("closed", lastStarted);
+		}
+	});
 }
 
 function reportCrash(host: Host, error: unknown): void {

@@ -2,18 +2,21 @@
 // renewing the lease, whatever the main thread is doing. It also forwards renewals and stop requests,
 // because a blocked main thread cannot read its own pipe.
 
+import { writeFileSync } from "node:fs";
 import { parentPort, workerData, type MessagePort } from "node:worker_threads";
 
 import { LeaseClock } from "../clock.js";
-import { watchdogInputFD, type LeaseDeadline, type ToHost, type WorkerConfig } from "../messages.js";
+import { watchdogInputFD, workerOutputFD, type FromWorker, type LeaseDeadline, type ToHost, type ToWatchdog, type WorkerConfig } from "../messages.js";
 import { Peer, unbatched } from "../peer.js";
 import { readPipe } from "./lines.js";
 import { markerVariable, ProcessTree, sendKill } from "./process-tree.js";
 import { SharedLease } from "./shared-lease.js";
+import { StartGate } from "./start-gate.js";
 
 export interface WatchdogConfig {
 	port: MessagePort;
 	cells: SharedLease["cells"];
+	gateCell: StartGate["cell"];
 }
 
 /** The longest time between lease checks, in milliseconds. */
@@ -21,16 +24,38 @@ const checkInterval = 100;
 /** Limits the search for descendants, because the main thread may keep starting new ones. */
 const maxKillRounds = 3;
 
-const { port, cells } = workerData as WatchdogConfig;
+const { port, cells, gateCell } = workerData as WatchdogConfig;
 const tree = new ProcessTree(process.pid, process.env[markerVariable]!);
 const sharedLease = new SharedLease(cells);
+const gate = new StartGate(gateCell);
 let clock: LeaseClock | undefined;
 let renewal: (LeaseDeadline & { key: number }) | undefined;
 
-const observer = new Peer<Pick<ToHost, "renew" | "stop">, ToHost>(
-	{ renew: (key, lease) => (renewal = { key, ...lease }), stop() {} },
-	unbatched((batch) => port.postMessage(batch)),
+const host = new Peer<object, ToHost>({}, unbatched((batch) => port.postMessage(batch)));
+const core: Peer<ToWatchdog, FromWorker> = new Peer<ToWatchdog, FromWorker>(
+	{
+		renew(key, lease) {
+			renewal = { key, ...lease };
+			host.notify("renew", key, lease);
+		},
+		stop: (...args) => host.notify("stop", ...args),
+		checkStarted(key) {
+			const lastStarted = gate.close(key);
+			if (lastStarted !== undefined) {
+				core.notify("closed", lastStarted);
+			}
+		},
+	},
+	unbatched(writeToCore),
 );
+
+function writeToCore(batch: string): void {
+	try {
+		writeFileSync(workerOutputFD, `${batch}\n`);
+	} catch {
+		killWorker(); // the agent has died
+	}
+}
 
 function checkLease(): void {
 	const started = sharedLease.get();
@@ -41,7 +66,7 @@ function checkLease(): void {
 		if (now >= killAt) {
 			killWorker();
 		} else if (now >= abortAt) {
-			observer.notify("stop", key, "lease_lost", "");
+			host.notify("stop", key, "lease_lost", "");
 		}
 		delay = Math.min(delay, (now < abortAt ? abortAt : killAt) - now);
 	}
@@ -59,8 +84,7 @@ function killWorker(): void {
 
 readPipe(watchdogInputFD, (line) => {
 	if (clock) {
-		port.postMessage(line);
-		observer.receive(line);
+		core.receive(line);
 	} else {
 		const config = JSON.parse(line) as WorkerConfig;
 		clock = new LeaseClock(config.clockOrigin);
