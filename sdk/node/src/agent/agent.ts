@@ -70,7 +70,7 @@ export class Agent {
 	/** Buffers messages until the core thread has started. */
 	readonly #control = new MessageChannel();
 	readonly #core: Peer<ToApplication, ToCore>;
-	/** Whether `handle` adds the queue of each task, which is the case unless the options list queues. */
+	/** Whether the agent subscribes to its tasks' queues. It is false if the `queues` option is set. */
 	readonly #addsTaskQueues: boolean;
 	#started = false;
 
@@ -129,8 +129,9 @@ export class Agent {
 	 * Adds middleware around every handler. Call it before `run`. The first middleware added is the
 	 * outermost.
 	 *
-	 * Middleware runs in the same process as the handler. If the agent has module handlers, pass
-	 * modules whose default export is the middleware. Otherwise, `run` rejects.
+	 * Functions cannot be sent to worker processes. If the agent has module handlers, make each
+	 * middleware the default export of a module and pass its URL or path. `run` rejects if you pass a
+	 * function.
 	 */
 	use(...middleware: (Middleware | ModuleLocation)[]): this {
 		this.#checkNotStarted("use");
@@ -160,7 +161,7 @@ export class Agent {
 
 	/**
 	 * Applies a JSON merge patch to the twin's reported state: omitted fields are unchanged, and null
-	 * removes a field. The agent sends its fields again after each reconnect.
+	 * removes a field. The agent resends the reported fields after each reconnect.
 	 *
 	 * Resolves when the cluster has stored the update, so do not await it before you call `run`.
 	 * Rejects if the state would exceed 32 KiB, the cluster rejects it, or the agent stops first.
@@ -232,7 +233,7 @@ export class Agent {
 		}
 	}
 
-	/** Listens for the events that the options select, and returns a function that removes the listeners. */
+	/** Installs the listeners for signals and unhandled rejections. Returns a function that removes them. */
 	#addListeners({ signal, handleSignals = true, handleRejections = true }: RunOptions): () => void {
 		let signals = 0;
 		const stop = () => this.stop();
@@ -277,7 +278,7 @@ export class Agent {
 		return new Map(functions.map(({ type, handler, parse }) => [type, compose(handler as Handler, parse, middleware)]));
 	}
 
-	/** Runs the core thread, and hosts the function handlers until it has finished. */
+	/** Starts the core thread, and runs function handlers on this thread until the agent has stopped. */
 	async #runCore(modules: Modules, handlers: Map<string, Handler>): Promise<void> {
 		const clock = new LeaseClock();
 		const { port1: port, port2: hostPort } = new MessageChannel();
@@ -305,12 +306,15 @@ export class Agent {
 		} finally {
 			await thread.terminate();
 			host.close();
-			Atomics.store(config.unread, 0, -(2 ** 31)); // a handler that is still logging must not wait for the thread
+			Atomics.store(config.unread, 0, -(2 ** 31)); // disable backpressure, because the core thread no longer reads messages
 		}
 	}
 }
 
-/** The number of characters by which a handler, such as one that logs in a loop, may get ahead of the core thread. */
+/**
+ * The maximum size of the messages that the core thread has not read yet, in characters. Above this
+ * limit, sending blocks, so that a handler that logs in a loop cannot exhaust memory.
+ */
 const maxUnread = 1 << 20;
 
 function postWithBackpressure(port: MessagePort, unread: Int32Array, batch: string): void {

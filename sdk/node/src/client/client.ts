@@ -22,13 +22,10 @@ import { Transport, decodeResponse, type ClientOptions, type Request } from "./t
 import { Twins } from "./twins.js";
 import { Workflows } from "./workflows.js";
 
-/**
- * Matches the paths of endpoints for which resending a write is unsafe. These endpoints ignore the
- * request ID, so a resent request could take effect twice.
- */
+/** Matches the endpoints that do not deduplicate by request ID. Writes to them must not be resent. */
 const ignoresRequestID = /^\/v1\/(calls?|cluster|hooks|agents\/[^/]+\/(call|messages))([/?]|$)/;
 
-/** The payload may be omitted only if the task accepts undefined. */
+/** The arguments of `enqueue` after the task. The payload is optional if its type includes undefined. */
 type EnqueueArguments<Input> = undefined extends Input ? [payload?: Input, options?: JobOptions & Abortable] : [payload: Input, options?: JobOptions & Abortable];
 
 const jobPath = (id: AnyID) => `/v1/jobs/${rawID(id)}`;
@@ -64,8 +61,10 @@ export class Client {
 	readonly #batcher: SubmissionBatcher;
 
 	/**
-	 * Creates a client. Throws TypeError if an address, the namespace or the token is invalid. It also throws
-	 * TypeError if the token would be sent unencrypted.
+	 * Creates a client without connecting.
+	 *
+	 * @throws TypeError if an address, the namespace or the token is invalid, or if the token would be
+	 * sent unencrypted.
 	 */
 	constructor(options: ClientOptions = {}) {
 		this.#transport = new Transport(withEnvironment(options));
@@ -104,12 +103,12 @@ export class Client {
 	}
 
 	/**
-	 * Sends any API request and returns the decoded response, with IDs as strings. Use it for
-	 * endpoints that have no method of their own.
+	 * Sends an API request and returns the decoded response, with IDs as strings. Use it for endpoints
+	 * that the client has no method for.
 	 *
-	 * If the response is lost, the request is usually resent. The exceptions are writes to the
-	 * endpoints for calls, agent messages, webhooks and cluster operations, which could take effect
-	 * twice. For those writes, the promise rejects with an error of kind "unknown".
+	 * If the response is lost, the client resends the request. Calls, agent messages, webhooks and
+	 * cluster operations are not resent, because they could take effect twice. They reject with an error
+	 * of kind "unknown" instead.
 	 */
 	async request<T = unknown>(method: string, path: string, options: Abortable & { query?: Record<string, string>; body?: unknown } = {}): Promise<T> {
 		if (!/^\/[\x21-\x7e]*$/.test(path)) {
@@ -121,7 +120,7 @@ export class Client {
 
 	/**
 	 * Validates a payload and enqueues a job for the task, with the same guarantees as {@link submit}.
-	 * `options` replace the task's defaults. If the job is deduplicated, the handle refers to the existing job.
+	 * `options` override the task's defaults. If the job is deduplicated, the handle refers to the existing job.
 	 *
 	 * @throws {@link PayloadError} if the payload is invalid. Nothing is sent in that case.
 	 */
@@ -220,7 +219,8 @@ export class Client {
 	}
 
 	/**
-	 * Sends a signal with a JSON payload to a job, which stores it until its handler waits for that name.
+	 * Sends a named signal with a JSON payload to a job. The cluster stores the signal until the handler
+	 * receives it with `job.waitFor`.
 	 *
 	 * @throws {@link OrreryError} of kind "conflict" if the job has finished.
 	 */
@@ -297,9 +297,8 @@ export class Client {
 		const query = eventQuery(options);
 		const r: Request = { method: "GET", path: "/v1/events", query, signal: options.signal };
 		if (options.after === undefined) {
-			// Look up the current position in the feed before opening the stream. If the stream
-			// breaks before its first event, the client can resume from that position. Reconnecting
-			// with "latest" would skip the events that occurred while the client was disconnected.
+			// Resolve "latest" to an event ID first. Reconnecting with "latest" would skip the events
+			// that occurred while the client was disconnected.
 			query.set("after", "latest");
 			const page = await this.#transport.json<{ events?: Event[]; next_after: string }>(r);
 			yield* page.events ?? [];

@@ -2,37 +2,23 @@ import { encodeAttemptMessage, encodeAttemptList, type Message, type Welcome } f
 import type { Attempt } from "./attempt.js";
 import type { Executor } from "./executor.js";
 
-/**
- * Once an attempt has been running for this long, the agent reports to the node that it has
- * started. All durations in this file are in milliseconds.
- */
+/** How long an attempt runs before the agent sends its `start` message, in milliseconds. */
 const reportStartAfter = 1000;
 /**
- * How long an attempt may wait for a free slot before the agent rejects it, which hands it back to
- * the cluster. If all slots are busy and no handler has started for this long, the agent rejects
- * the whole queue.
+ * How long an attempt may wait for a slot, in milliseconds.
  *
- * The queue exists because the cluster dispatches more jobs than the agent has slots when it
- * expects them to be short. If the jobs turn out to be long, the cluster can give the rejected jobs
- * to an idle agent.
+ * The leader sends extra jobs in advance when it expects jobs to be short. If they turn out to be
+ * long, the agent rejects the waiting attempts so that an idle agent can run them. If no handler has
+ * started for this long, the agent rejects all waiting attempts.
  */
 const rejectQueuedAfter = 2000;
-/**
- * While the agent has attempts, it runs its periodic checks at least this often. Each round of
- * checks is called a tick.
- */
+/** The maximum time between calls to `tick` while the agent has attempts, in milliseconds. */
 const tickInterval = 100;
-/** The minimum wait for an acknowledgment before log lines are resent. */
+/** The minimum time before unacknowledged log lines are resent, in milliseconds. */
 const logResendInterval = 5000;
-/**
- * Rate-limits `requestHeartbeat`. A requested heartbeat is not sent until this long after the
- * previous heartbeat.
- */
+/** The minimum time between heartbeats when `requestHeartbeat` is called, in milliseconds. */
 const minHeartbeatInterval = 200;
-/**
- * How much longer the agent waits for an overdue heartbeat acknowledgment before it treats the node
- * as unresponsive.
- */
+/** The node is unresponsive once a heartbeat acknowledgment is this many milliseconds overdue. */
 const heartbeatAckGrace = 300;
 
 /**
@@ -42,12 +28,11 @@ const heartbeatAckGrace = 300;
 export class Heartbeats {
 	#timer: NodeJS.Timeout | undefined;
 	#stopped = false;
-	/**
-	 * True while the agent is idle. An idle agent runs its periodic checks (ticks) only when a
-	 * heartbeat is due. A new attempt restores the normal tick rate.
-	 */
+	/** Whether the agent is idle, in which case `tick` runs only when a heartbeat is due. */
 	#ticksPaused = false;
+	/** Whether to send a heartbeat as soon as `minHeartbeatInterval` allows. */
 	#sendSoon = false;
+	/** Whether to send a heartbeat at the next tick, regardless of `minHeartbeatInterval`. */
 	#sendNow = false;
 	/** When a heartbeat acknowledgment was first found to be overdue. */
 	#ackOverdueSince: number | undefined;
@@ -96,9 +81,8 @@ export class Heartbeats {
 	}
 
 	/**
-	 * Detects leases that expired while the process was paused. If the periodic check has not run
-	 * for ten tick intervals, this method runs it immediately. The agent calls this method before
-	 * it handles each message. Otherwise, a message could renew a lease that has already expired.
+	 * Checks the leases immediately if the process appears to have been paused. Call it before handling
+	 * a message, so that an acknowledgment cannot hide a lease that expired during the pause.
 	 */
 	checkAfterPause(): void {
 		if (this.exec.now() - this.#lastCheckAt > 10 * tickInterval) {
@@ -174,7 +158,10 @@ export class Heartbeats {
 		}
 	}
 
-	/** Passes a renewed lease to a running attempt's host, or stops the handler if the lease has expired. */
+	/**
+	 * Sends the current lease deadline to the thread that runs the handler. If the lease has expired, it
+	 * stops the handler instead, and reports a function handler that does not stop in time.
+	 */
 	#checkLease(attempt: Attempt, now: number): void {
 		const { lease, events } = this.exec;
 		const { invocation } = attempt;
@@ -207,10 +194,8 @@ export class Heartbeats {
 	send(): void {
 		const { exec } = this;
 		this.#sendSoon = this.#sendNow = false;
-		// Record the time before sending the heartbeat. When the acknowledgment arrives, the lease
-		// is measured from this time. An early timestamp is safe, because it only shortens the
-		// lease. A late timestamp could let jobs keep running after the lease has expired on the
-		// leader.
+		// The renewed lease starts at this timestamp. Take it before sending, so that the lease
+		// expires on the agent before it expires on the leader.
 		const seq = exec.lease.recordHeartbeat(exec.now());
 		const { held, outbox } = exec.heldAttempts();
 		const gauges = JSON.stringify(this.gauges());
@@ -223,7 +208,7 @@ export class Heartbeats {
 		this.recordMessageNumber(ack.dispatch_seq);
 		exec.revokeAll(ack.drop); // revoke before renewing the lease, so that a revoked attempt cannot start
 		if (!exec.lease.valid(0, exec.now())) {
-			exec.lastStartAt = exec.now(); // no handler could start without a lease, so reset the timer that rejects queued attempts
+			exec.lastStartAt = exec.now(); // handlers were waiting for the lease, not for slots, so do not reject the whole queue
 		}
 		exec.lease.handleAck(ack.seq);
 		this.#checkAttempts();
@@ -231,9 +216,10 @@ export class Heartbeats {
 	}
 
 	/**
-	 * Applies the lease terms and revocations in a welcome message. For the first welcome on a
-	 * connection, set `sent` to the time of the agent's hello. The renewed lease starts at that
-	 * time. Omit `sent` for a later welcome, such as one from a new leader.
+	 * Applies the lease terms and revocations in a welcome message.
+	 *
+	 * @param sent - When the agent sent its hello. The renewed lease starts at that time. Omit it for a
+	 * repeated welcome on the same connection, which does not renew the lease.
 	 */
 	handleWelcome(w: Welcome, sent?: number): void {
 		const { exec } = this;
@@ -252,12 +238,10 @@ export class Heartbeats {
 	}
 
 	/**
-	 * Records a dispatch sequence number if it is the highest so far. Heartbeats report this number
-	 * to the leader.
+	 * Records the highest dispatch sequence number, which heartbeats report to the leader.
 	 *
-	 * Call this method only after the dispatch has been handled. Otherwise, a heartbeat could
-	 * report that the dispatch was received while omitting its attempt from the agent's list of
-	 * attempts.
+	 * Call it after adding the dispatched attempt. If a heartbeat has the number but does not list the
+	 * attempt, the leader treats the attempt as lost.
 	 */
 	recordMessageNumber(number: number | string | undefined): void {
 		const n = BigInt(number ?? 0);

@@ -12,10 +12,12 @@ interface ProcessInfo {
 }
 
 /**
- * A worker process, which leads its own session, and its descendants.
+ * Finds and kills a worker process and its descendants. On Unix, the worker must be a session
+ * leader.
  *
- * On Linux, a descendant is recognized by its session, its parent or the marker in its environment.
- * Other Unix systems cover only the process group, and Windows only the descendants of a live worker.
+ * On Linux, a process belongs to the tree if its parent or session leader does, or if it has
+ * inherited the worker's `markerVariable`. On other Unix systems, only the worker's process group is
+ * killed. On Windows, descendants can be found only while the worker is alive.
  */
 export class ProcessTree {
 	readonly #sessions: Set<number>;
@@ -29,7 +31,10 @@ export class ProcessTree {
 		this.#startTime = readProcess(pid)?.startTime;
 	}
 
-	/** Sends SIGKILL to the processes, and reports whether any was alive. On Linux, the calling process is spared. */
+	/**
+	 * Sends SIGKILL to every process in the tree. Returns true if it found a live process, so call it
+	 * until it returns false. On Linux, it never kills the calling process.
+	 */
 	kill(): boolean {
 		if (process.platform === "win32") {
 			return spawnSync("taskkill", ["/pid", String(this.pid), "/t", "/f"], { windowsHide: true }).status === 0;
@@ -39,12 +44,13 @@ export class ProcessTree {
 		}
 		const members = this.#members(this.#startTime).filter((pid) => pid !== process.pid);
 		if (members.length > 0 && this.pid !== process.pid) {
-			sendKill(-this.pid); // this also reaches processes that fork faster than /proc can be read
+			sendKill(-this.pid); // killing the process group also catches children that were forked after the scan
 		}
 		members.forEach(sendKill);
 		return members.length > 0;
 	}
 
+	/** Returns the PIDs in the tree. Processes that started before `since` are too old to be descendants. */
 	#members(since: number): number[] {
 		const members = new Set<number>();
 		const candidates = readdirSync("/proc")
@@ -72,11 +78,11 @@ export function sendKill(pid: number): boolean {
 	}
 }
 
-/** Returns undefined if the process has exited or the system has no /proc. See proc(5) for the fields. */
+/** Parses /proc/PID/stat (see proc(5)). Returns undefined if the process has exited or /proc is missing. */
 function readProcess(pid: number): ProcessInfo | undefined {
 	const stat = readProcFile(pid, "stat");
 	const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-	const exited = stat === "" || (fields[0] === "Z" && fields[17] === "1"); // a zombie can have live threads
+	const exited = stat === "" || (fields[0] === "Z" && fields[17] === "1"); // a zombie with more than one thread is still running
 	return exited ? undefined : { pid, parent: Number(fields[1]), session: Number(fields[3]), startTime: Number(fields[19]) };
 }
 
