@@ -34,7 +34,8 @@ function startAgent(t: TestContext, node: Node, options: AgentOptions = {}) {
 	async function submit(type: "function" | "module", action: Payload["action"], fields: object = {}) {
 		const file = join(node.dir, `job-${++lastID}`);
 		writeFileSync(file, "");
-		const { id } = await client.submit({ type, queue, payload: { action, file }, max_attempts: 1, ...fields });
+		// A busy machine can miss the short lease, so only the tests of leases use it.
+		const { id } = await client.submit({ type, queue, payload: { action, file }, max_attempts: 1, lease: "2m", ...fields });
 		const runs = () => readFileSync(file, "utf8").split("\n").slice(0, -1).map((line) => line.split(" ").map(Number));
 		return {
 			id,
@@ -55,7 +56,7 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 
 	it("keeps the lease of handlers that block for longer than the lease", async (t) => {
 		const { submit } = startAgent(t, node, { slots: 2 });
-		const jobs = [await submit("function", "block"), await submit("module", "block")];
+		const jobs = [await submit("function", "block", { lease }), await submit("module", "block", { lease })];
 		await Promise.all(jobs.map((job) => job.started()));
 		await sleep(1.3 * lease);
 		for (const job of jobs) {
@@ -66,7 +67,7 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 
 	it("holds a timed-out function handler's attempt, and skips a job that was cancelled meanwhile", async (t) => {
 		const { submit, client } = startAgent(t, node, { slots: 2 });
-		const blocked = await submit("function", "block", { timeout: 100 });
+		const blocked = await submit("function", "block", { timeout: 100, lease });
 		await blocked.started();
 		const skipped = await submit("function", "block");
 		await until("the second job is dispatched", async () => (await client.get(skipped.id)).state !== "pending");
@@ -81,7 +82,7 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 	it("ends its own process if a function handler outlives its lease", async (t) => {
 		const own = await startNodeWithShortLease();
 		const { submit, exit, stderr } = startAgent(t, own);
-		await (await submit("function", "blockAllThreads")).started();
+		await (await submit("function", "blockAllThreads", { lease, max_attempts: 10 })).started();
 		await kill(own.child);
 		assert.deepEqual(await exit, [null, "SIGKILL"]);
 		await until("the reason is logged", () => stderr().includes("still running after its lease was lost"));
@@ -90,7 +91,7 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 	for (const signal of ["SIGSTOP", "SIGKILL"] as const) {
 		it(`kills a spinning worker and its descendants after ${signal} of the agent`, async (t) => {
 			const { submit, agent } = startAgent(t, node);
-			const job = await submit("module", "spin");
+			const job = await submit("module", "spin", signal === "SIGSTOP" ? { lease } : {});
 			await job.started();
 			agent.kill(signal);
 			if (signal === "SIGSTOP") {
@@ -130,7 +131,8 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 			const { submit, finish } = startAgent(t, node);
 			const earlier = await submit("module", "blockLater");
 			await earlier.started();
-			assert.deepEqual([(await finish("module", "pid", { timeout })).state, earlier.alive()], ["completed", []]);
+			const { state, error } = await finish("module", "pid", { timeout });
+			assert.deepEqual([state, error, earlier.alive()], ["completed", undefined, []]);
 		});
 	}
 
