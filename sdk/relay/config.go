@@ -134,6 +134,7 @@ func (c *config) addClaimFlag(f *pflag.FlagSet) {
 func (c *config) addRelayFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.format.jobType, "type", "", "treat each message as the JSON payload of a job of this type")
 	f.BoolVar(&c.format.binary, "binary", false, "with --type, treat each message as a binary payload")
+	f.BoolVar(&c.format.allowMerging, "allow-merging", false, "accept messages with unique, debounce or collect, although they can take effect twice or out of order")
 	f.IntVar(&c.batchSize, "batch-size", 200, "the maximum number of messages to fetch at a time")
 	f.StringVar(&c.healthAddr, "health", "", "serve GET /healthz at this `address`, such as 127.0.0.1:7790")
 }

@@ -68,19 +68,23 @@ type format struct {
 	jobType        string // if set, a message is a payload
 	binary         bool
 	allowMissingID bool
+	allowMerging   bool
 	keyScope       string
 }
 
-// encode returns m's submission. It rejects only the messages that have no identity or would fail
-// the whole request. The cluster validates the rest, including fields that are newer than the relay.
+// encode returns m's submission. It rejects only the messages that are unsafe to redeliver or would
+// fail the whole request. The cluster validates the rest, including fields that are newer than the relay.
 func (f format) encode(m *message) ([]byte, error) {
 	fields, err := f.decode(m.body)
 	if err != nil {
 		return nil, err
 	}
-	has := func(name string) bool { return !slices.Contains([]string{"", "null", `""`}, string(fields[name])) }
+	if option := mergingOption(fields); option != "" && !f.allowMerging {
+		return nil, fmt.Errorf("the message sets %s, so a redelivery could take effect twice; "+
+			"remove that option, or run the relay with --allow-merging to submit such messages at least once", option)
+	}
 	// The cluster does not accept an idempotency key together with debounce or collect.
-	if !has("idempotency_key") && !has("debounce") && !has("collect") {
+	if !isSet(fields["idempotency_key"]) && !isSet(fields["debounce"]) && !isSet(fields["collect"]) {
 		if m.id == "" && !f.allowMissingID {
 			return nil, errors.New("the message has no message_id, so a redelivery would create a second job; " +
 				"set message_id or idempotency_key, or run the relay with --allow-missing-id")
@@ -89,6 +93,27 @@ func (f format) encode(m *message) ([]byte, error) {
 	}
 	return json.Marshal(fields, jsontext.PreserveRawStrings(true), allowSurrogates)
 }
+
+// mergingOption returns the option that can merge a submission into an existing job, or "". The
+// cluster records no idempotency key for a merged submission. A request ID is no substitute, because
+// it expires after ten minutes and an outage can last longer.
+func mergingOption(fields map[string]jsontext.Value) string {
+	var unique struct {
+		OnConflict string `json:"on_conflict"`
+	}
+	_ = json.Unmarshal(fields["unique"], &unique) // fails for "unique": true, which selects the defaults
+	switch {
+	case isSet(fields["debounce"]):
+		return "debounce"
+	case isSet(fields["collect"]):
+		return "collect"
+	case isSet(fields["unique"]) && unique.OnConflict != "reject":
+		return "unique"
+	}
+	return ""
+}
+
+func isSet(v jsontext.Value) bool { return !slices.Contains([]string{"", "null", `""`}, string(v)) }
 
 func (f format) decode(body []byte) (map[string]jsontext.Value, error) {
 	if len(body) > maxMessageBytes {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -27,6 +28,24 @@ func TestPayloadIsPreserved(t *testing.T) {
 		got, err := tt.format.encode(&message{id: "1", body: []byte(tt.body)})
 		if err != nil || !bytes.Contains(got, []byte(tt.want)) {
 			t.Errorf("%q: got %s, %v", tt.body, got, err)
+		}
+	}
+}
+
+func TestMergingIsRejectedByDefault(t *testing.T) {
+	for options, merges := range map[string]bool{
+		`"debounce":{"wait":"1s"}`:                        true,
+		`"collect":{"wait":"1s"}`:                         true,
+		`"unique":true`:                                   true,
+		`"unique":{},"idempotency_key":"k"`:               true,
+		`"unique":{"on_conflict":"replace"}`:              true,
+		`"unique":{"by":["type"],"on_conflict":"reject"}`: false,
+		`"unique": null ,"debounce":null,"collect":null`:  false,
+		`"payload":{"unique":true}`:                       false,
+	} {
+		_, err := format{}.encode(&message{id: "1", body: []byte(`{"type":"t",` + options + `}`)})
+		if (err != nil) != merges || merges && !strings.Contains(err.Error(), "--allow-merging") {
+			t.Errorf("%s: got the error %v", options, err)
 		}
 	}
 }

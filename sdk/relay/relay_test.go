@@ -82,7 +82,7 @@ func TestOnlyInvalidMessagesAreSetAside(t *testing.T) {
 	forEachBroker(t, func(t *testing.T, b *broker) {
 		c := startCluster(t, 1)
 		b.publish(true, slices.Concat(valid, slices.Collect(maps.Keys(invalid)), valid, slices.Repeat([]string{large}, 20))...)
-		r := startRelay(t, os.Args[0], b, c.Addrs()[0])
+		r := startRelay(t, os.Args[0], b, c.Addrs()[0], "--allow-merging")
 		waitFor(t, "the acknowledgments", b.drained)
 		c.waitForJobs(t, map[string]int{"plain": 2, "key": 1, "unique": 1, "debounce": 1, "collect": 1, "large": 20})
 		interrupt(t, r)

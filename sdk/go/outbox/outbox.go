@@ -21,7 +21,8 @@ type Exec[Result any] = func(ctx context.Context, query string, args ...any) (Re
 //	err := outbox.Enqueue(ctx, tx.ExecContext, api.Submission{Type: "email.send", Payload: email})
 //
 // It returns an error if the job has no type or cannot be encoded, and wraps the driver's errors.
-// The cluster validates the other fields later, when the relay submits the job.
+// The cluster validates the other fields later, when the relay submits the job. Unique, Debounce
+// and Collect require the relay's --allow-merging flag.
 func Enqueue[Result any](ctx context.Context, exec Exec[Result], s api.Submission) error {
 	return EnqueueTo(ctx, exec, DefaultTable, s)
 }

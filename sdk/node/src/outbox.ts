@@ -21,7 +21,7 @@ const tableName = /^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,62}$/;
 /**
  * Inserts a job into the outbox table as part of the connection's current transaction. It never
  * commits. After you commit, the relay submits the job. Outside a transaction, PostgreSQL commits the
- * row immediately.
+ * row immediately. `unique`, `debounce` and `collect` require the relay's `--allow-merging` flag.
  *
  * @throws TypeError if `connection` is a pool, or the submission or table name is invalid.
  */

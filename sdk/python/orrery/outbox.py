@@ -23,7 +23,7 @@ def enqueue(connection: Any, submission: Submission, *, table: str = _DEFAULT_TA
     """Writes a job to the outbox in the connection's current transaction.
 
     The cluster validates the job later, when the relay submits it. Database errors are raised
-    unchanged.
+    unchanged. The unique, debounce and collect options require the relay's --allow-merging flag.
 
     Args:
         connection: A connection or cursor of psycopg 3, psycopg2 or Django, or a SQLAlchemy
