@@ -158,10 +158,14 @@ func kafkaAddr(t *testing.T) (string, time.Duration) {
 	if addr := os.Getenv("ORRERY_TEST_KAFKA"); addr != "" {
 		return addr, 6 * time.Second
 	}
+	return startFakeKafka(t).ListenAddrs()[0], time.Second
+}
+
+func startFakeKafka(t *testing.T) *kfake.Cluster {
 	fake, err := kfake.NewCluster(kfake.GroupMinSessionTimeout(time.Second))
 	check(t, err)
 	t.Cleanup(fake.Close)
-	return fake.ListenAddrs()[0], time.Second
+	return fake
 }
 
 func kafkaClient(t *testing.T, addr string, options ...kgo.Opt) *kgo.Client {
@@ -172,8 +176,12 @@ func kafkaClient(t *testing.T, addr string, options ...kgo.Opt) *kgo.Client {
 }
 
 func newKafka(t *testing.T) *broker {
-	const partitions = 3
 	addr, session := kafkaAddr(t)
+	return newKafkaTopic(t, addr, session)
+}
+
+func newKafkaTopic(t *testing.T, addr string, session time.Duration) *broker {
+	const partitions = 3
 	ctx, b := t.Context(), &broker{url: "kafka://" + addr, name: uniqueName()}
 	b.args = []string{"kafka", "--topic", b.name, "--group", b.name, fmt.Sprint("--claim-timeout=", session)}
 	admin, timestamp := kadm.NewClient(kafkaClient(t, addr)), time.Now()

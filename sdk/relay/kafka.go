@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,11 +60,7 @@ func (s *kafkaSource) Fetch(ctx context.Context) ([]*message, error) {
 
 // Settle commits each partition up to its first pending record.
 func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
-	for _, m := range withOutcome(batch, rejected) {
-		if err := s.setAside(ctx, m); err != nil {
-			return fmt.Errorf("produce to %s: %w", s.cfg.rejected, err)
-		}
-	}
+	postponed := s.setAsideAll(ctx, withOutcome(batch, rejected))
 	var blocked []int32
 	var finished []*kgo.Record
 	var remaining []*message
@@ -82,7 +79,28 @@ func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 	if len(blocked) > 0 {
 		s.client.PauseFetchPartitions(map[string][]int32{s.cfg.name: blocked})
 	}
-	return s.client.CommitRecords(ctx, finished...)
+	return cmp.Or(s.client.CommitRecords(ctx, finished...), postponed)
+}
+
+// setAsideAll stops at the first failure, marks the remaining records as pending and returns a postponedError.
+func (s *kafkaSource) setAsideAll(ctx context.Context, invalid []*message) error {
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout/2) // leaves time to commit the other records
+	defer cancel()
+	for i, m := range invalid {
+		err := s.setAside(ctx, m)
+		if err == nil {
+			continue
+		}
+		for _, m := range invalid[i:] {
+			m.outcome = pending
+		}
+		// The topic may have been deleted or moved to another broker.
+		s.client.PurgeTopicsFromProducing(s.cfg.rejected)
+		return postponedError{fmt.Errorf("cannot write the invalid record %s to the topic %s, so its partition is paused; "+
+			"give the relay the Write permission and check that the topic is available and not compacted, or choose another topic with --rejected: %w",
+			m.id, s.cfg.rejected, errors.Join(err, s.checkTopics(ctx)))}
+	}
+	return nil
 }
 
 // setAside copies a record to the topic for rejected records. If the copy is too large, setAside

@@ -29,6 +29,8 @@ func kafkaConnector(cfg *config) (connector, error) {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(fetchWait),
 		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.SessionTimeout(cfg.claimTimeout), kgo.HeartbeatInterval(cfg.claimTimeout/10),
+		// The relay retries failed writes itself. The client's retries would hide the cause behind a timeout.
+		kgo.DisableIdempotentWrite(), kgo.RecordRetries(0),
 	)
 	if err := kgo.ValidateOpts(options...); err != nil {
 		return nil, fmt.Errorf("configure the Kafka client: %w", err)
@@ -75,6 +77,9 @@ func kafkaURLOptions(u *url.URL) ([]kgo.Opt, error) {
 func (s *kafkaSource) checkTopics(ctx context.Context) error {
 	admin := kadm.NewClient(s.client)
 	topics, err := admin.ListTopics(ctx, s.cfg.name, s.cfg.rejected)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return fmt.Errorf("the relay needs the Read permission for the topic %s and the Write permission for %s: %w", s.cfg.name, s.cfg.rejected, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -88,7 +93,7 @@ func (s *kafkaSource) checkTopics(ctx context.Context) error {
 	keepForever := map[string]*string{"retention.ms": new("-1"), "cleanup.policy": new("delete")}
 	_, err = admin.CreateTopic(ctx, 1, defaultReplication, keepForever, s.cfg.rejected)
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-		return fmt.Errorf("create the topic %s for invalid messages: %w", s.cfg.rejected, err)
+		return fmt.Errorf("cannot create the topic %s for invalid messages; create it yourself, or choose another topic with --rejected: %w", s.cfg.rejected, err)
 	}
 	return nil
 }
