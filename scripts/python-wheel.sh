@@ -40,6 +40,7 @@ mkdir "$tmp/minimal"
 cd "$tmp/minimal"
 cp "$repo"/sdk/python/tests/{sample_tasks,task_typing}.py .
 install
+.venv/bin/python "$repo/scripts/python-imports.py"
 .venv/bin/orrery-worker --help >/dev/null
 .venv/bin/python - <<'PYTHON'
 import importlib.util, os

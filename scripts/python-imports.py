@@ -1,0 +1,48 @@
+"""Checks that the installed orrery package declares every package that it imports.
+
+Running the SDK is not enough: an import may be inside a rarely used function, or may succeed only
+because another dependency requires the same package.
+"""
+
+import ast
+import re
+import sys
+from collections.abc import Iterator
+from importlib import metadata
+
+# Undeclared packages, and the file or directory that may import each one.
+EXEMPT = {
+    # The client only preloads these dependencies of httpx.
+    "anyio": "orrery/_client/",
+    "httpcore": "orrery/_client/",
+    # The application supplies these.
+    "asgiref": "orrery/django/",
+    "django": "orrery/django/",
+    "pytest": "orrery/pytest_plugin.py",
+    "sqlalchemy": "orrery/outbox.py",
+    "watchfiles": "orrery/_tasks/reloader.py",
+}
+
+
+def imported_packages(source: str) -> Iterator[str]:
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Import):
+            yield from (alias.name.partition(".")[0] for alias in node.names)
+        elif isinstance(node, ast.ImportFrom) and node.module and node.level == 0:
+            yield node.module.partition(".")[0]
+
+
+def problems(wheel: metadata.Distribution) -> Iterator[str]:
+    declared = {
+        re.split(r"[^\w-]", line)[0].replace("-", "_") for line in wheel.requires or [] if "extra ==" not in line
+    }
+    for file in wheel.files or []:
+        if file.suffix != ".py":
+            continue
+        allowed = {"orrery", *declared, *(name for name, path in EXEMPT.items() if file.is_relative_to(path))}
+        for name in sorted(set(imported_packages(file.read_text())) - allowed - sys.stdlib_module_names):
+            yield f"{file} imports {name}; add it to the dependencies in sdk/python/pyproject.toml"
+
+
+if __name__ == "__main__":
+    sys.exit("\n".join(problems(metadata.distribution("orrery"))) or None)
