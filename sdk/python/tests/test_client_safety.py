@@ -114,3 +114,10 @@ def test_corrupt_download_leaves_no_file(connect: Connect, proxy: Proxy, tmp_pat
     with pytest.raises(orrery.Internal) as error:
         client.download_artifact(digest, tmp_path / "file")
     assert (error.value.code, list(tmp_path.iterdir())) == ("checksum_mismatch", [])
+
+
+@pytest.mark.parametrize("method", ["purge", "redrive"])
+@pytest.mark.parametrize("id", [42, "42", b"42"])
+def test_dead_letter_actions_reject_a_single_id(method: str, id: object) -> None:
+    with pytest.raises(TypeError, match=rf"use {method}\(\[id\]\)"):
+        getattr(orrery.Client("127.0.0.1:1"), method)(id)
