@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import pickle
 import socket
+from collections.abc import Callable
 from datetime import datetime
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any, NamedTuple, cast
 
 import pydantic
 import pytest
 
 import orrery
-from orrery.testing import JobRecorder
+from orrery.testing import JobRecorder, run_handler
 from sample_tasks import ORDER, Order, add, divide, enqueue_add, enqueue_add_async, repeat
 
 
@@ -37,6 +39,10 @@ def test_payload_is_plain_json_keyed_by_parameter_name() -> None:
 
 class Blob(pydantic.BaseModel):
     data: bytes
+
+
+class BinaryBlob(Blob, ser_json_bytes="base64", val_json_bytes="base64"):
+    pass
 
 
 class Point(NamedTuple):
@@ -64,6 +70,7 @@ class Park(pydantic.BaseModel):
         (bytes, b"abcd"),
         (list[bytes], [b"\xff"]),
         (Blob, Blob(data=b"abcd")),
+        (BinaryBlob, BinaryBlob(data=b"\xff")),
         (Point, Point(1, b"abcd")),
         (Tree, Tree([Tree([])])),
         (Order | None, ORDER),
@@ -101,6 +108,7 @@ def test_options_override_without_changing_the_task() -> None:
         (pydantic.SecretStr, pydantic.SecretStr("password"), "load the secret inside the task"),
         (Tree | Forest, Forest([]), "Forest would arrive as Tree"),
         (Park, Park(plants=[Forest([])]), "Forest would arrive as Tree"),
+        (Blob, Blob(data=b"\xff"), "ser_json_bytes"),
         (socket.socket, None, "unsupported annotation.*use an ID"),
         ("Undefined", None, "outside TYPE_CHECKING"),
     ],
@@ -181,3 +189,45 @@ def test_recorder_works_on_an_event_loop(orrery_jobs: JobRecorder) -> None:
         assert await orrery_jobs.run_async() == 2
 
     asyncio.run(main())
+
+
+def test_enqueue_many_does_not_ignore_options(orrery_jobs: JobRecorder) -> None:
+    later = repeat.options(delay=60).options(priority=7)
+    with pytest.raises(ValueError, match=r"delay=60.*options\(...\).submission"):
+        later.enqueue_many([repeat.submission(ORDER, times=1)])
+    later.enqueue_many([later.submission(ORDER, times=1)])
+    repeat.enqueue_many([later.options(priority=1).submission(ORDER, times=1)])
+    assert [job.delay for job in orrery_jobs.enqueued] == [60, 60]
+
+
+def test_tasks_are_pickled_by_name() -> None:
+    assert pickle.loads(pickle.dumps(add)) is add
+    with pytest.raises(pickle.PicklingError):
+        pickle.dumps(add.options(delay=60))
+
+
+def test_run_handler_accepts_tasks() -> None:
+    assert run_handler(enqueue_add, {"x": 1}, steps={"enqueue": 7}).result == 7
+    assert run_handler(repeat, repeat.submission(ORDER, times=0).payload).result == []
+
+
+def test_async_function_behind_a_regular_decorator_is_reported() -> None:
+    task = orrery.App().task(name="wrapped")(lambda: asyncio.sleep(0))
+    assert "async def" in str(run_handler(task).error)
+
+
+@pytest.mark.parametrize(
+    "mistake, error, advice",
+    [
+        (lambda: getattr(add, "delay"), AttributeError, r"use task.enqueue\("),
+        (lambda: getattr(repeat, "apply_async"), AttributeError, r"use task.options\("),
+        (lambda: getattr(add.handle(1), "get"), AttributeError, r"use handle.wait\("),
+        (lambda: getattr(add, "other"), AttributeError, "has no attribute 'other'$"),
+        (lambda: cast(Any, add).options(bind=True), TypeError, "use task.current_job"),
+        (lambda: orrery.App("tasks"), ValueError, r"'tasks'.*use App\(\)"),
+        (lambda: orrery.App("shop.tasks"), ValueError, r"use App\(\)"),
+    ],
+)
+def test_celery_habits_get_advice(mistake: Callable[[], object], error: type[Exception], advice: str) -> None:
+    with pytest.raises(error, match=advice):
+        mistake()

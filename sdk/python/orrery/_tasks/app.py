@@ -67,7 +67,15 @@ class App:
         Args:
             agent_options: Keyword arguments for the worker's Agent, such as {"slots": 8}. The
                 flags of the worker command override them.
+
+        Raises:
+            ValueError: addresses is a string with neither a scheme nor a port, such as "tasks".
         """
+        if isinstance(addresses, str) and addresses and ":" not in addresses:
+            raise ValueError(
+                f"App takes a node's URL, not a name such as {addresses!r}; "
+                'use App() to read ORRERY_ADDR, or pass a URL such as "http://127.0.0.1:7700"'
+            )
         settings = {
             "addresses": addresses,
             "token": token,

@@ -68,6 +68,9 @@ class TaskCodec:
         return bound.args, bound.kwargs
 
     def encode_result(self, value: Any) -> Any:
+        if inspect.iscoroutine(value):
+            value.close()
+            raise TypeError("a coroutine was never awaited; await it, and use async def in the task and its decorators")
         return self._result.encode({"result": value})["result"]
 
     def decode_result(self, value: Any) -> Any:
@@ -157,6 +160,8 @@ def _check_plain_json(name: str, value: Any) -> None:
 
 
 def _describe(error: ValueError) -> str:
+    if isinstance(error, UnicodeDecodeError):
+        return f'{error}; for binary data in a Pydantic model, set its ser_json_bytes and val_json_bytes to "base64"'
     if not isinstance(error, ValidationError):
         return str(error)
     return "; ".join(

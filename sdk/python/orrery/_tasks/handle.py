@@ -5,11 +5,12 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable
 from datetime import timedelta
-from typing import Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ..errors import Conflict, NotFound
 from ..outcomes import to_seconds
 from ..records import JobRecord
+from . import celery_hints
 from .clients import Clients
 
 R = TypeVar("R", covariant=True)
@@ -57,6 +58,11 @@ class JobHandle(Generic[R]):
 
     def __repr__(self) -> str:
         return f"<JobHandle {self.id} of {self._type}>"
+
+    if not TYPE_CHECKING:  # otherwise, type checkers would accept every attribute
+
+        def __getattr__(self, name):
+            raise celery_hints.attribute_error(self, name, celery_hints.HANDLE)
 
     def wait(self, timeout: float | timedelta | None = None) -> R:
         """Waits until the job finishes, including any retries, and returns the task's result.

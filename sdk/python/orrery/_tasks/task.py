@@ -11,6 +11,7 @@ from .._submission_gen import JobOptions
 from ..errors import Error
 from ..job import BlockingJob, Job, current_job
 from ..records import JobRecord, Submission
+from . import celery_hints
 from .clients import Clients
 from .definition import Definition
 from .handle import JobHandle
@@ -38,9 +39,19 @@ class Task(Generic[P, R]):
         self._definition = definition
         self._clients = clients
         self._options = _check_options(options)
+        self._overrides: JobOptions = {}  # the options that were set with options()
 
     def __repr__(self) -> str:
         return f"<Task {self.name}>"
+
+    def __reduce__(self) -> str:
+        """Pickles the task by name, like a function, so that you can pass it to multiprocessing."""
+        return self._definition.function.__qualname__
+
+    if not TYPE_CHECKING:  # otherwise, type checkers would accept every attribute
+
+        def __getattr__(self, name):
+            raise celery_hints.attribute_error(self, name, celery_hints.TASK)
 
     def options(self, **options: Unpack[JobOptions]) -> Self:
         """Returns a copy of the task with other job options.
@@ -51,8 +62,8 @@ class Task(Generic[P, R]):
         Example:
             send_email.options(delay=60, priority=9).enqueue("ada@example.com")
         """
-        task = copy.copy(self)
-        task._options = {**self._options, **_check_options(options)}
+        task = type(self)(self._definition, self._clients, {**self._options, **options})
+        task._overrides = {**self._overrides, **options}
         return task
 
     def submission(self, /, *args: P.args, **kwargs: P.kwargs) -> Submission:
@@ -90,26 +101,33 @@ class Task(Generic[P, R]):
             resize.enqueue_many(resize.submission(path) for path in paths)
 
         Raises:
-            ValueError: A submission belongs to another task.
+            ValueError: A submission belongs to another task, or lacks an option that you set with
+                options(). Each job has only the options of its submission.
             orrery.Error: The request failed. If one job is rejected, no job is created.
         """
-        return self._handles(self._clients.jobs.submit_many(self._check_types(submissions), atomic=True))
+        return self._handles(self._clients.jobs.submit_many(self._check_jobs(submissions), atomic=True))
 
     async def enqueue_many_async(self, submissions: Iterable[Submission]) -> list[JobHandle[R]]:
         """The async version of enqueue_many()."""
-        return self._handles(await self._clients.async_jobs.submit_many(self._check_types(submissions), atomic=True))
+        return self._handles(await self._clients.async_jobs.submit_many(self._check_jobs(submissions), atomic=True))
 
     def handle(self, id: int) -> JobHandle[R]:
         """Returns a handle for an existing job of this task. It sends no request."""
         return JobHandle(id, self.name, self._clients, self._definition.codec.decode_result)
 
-    def _check_types(self, submissions: Iterable[Submission]) -> list[Submission]:
+    def _check_jobs(self, submissions: Iterable[Submission]) -> list[Submission]:
         jobs = list(submissions)
         for job in jobs:
             if not isinstance(job, Submission):
                 raise TypeError(f"expected a Submission, got {type(job).__name__}; use {self.name}.submission(...)")
             if job.type != self.name:
                 raise ValueError(f"{self.name} cannot enqueue {job.type}; to mix tasks, use app.client.submit_many()")
+            for name, value in self._overrides.items():
+                if getattr(job, name) != value:
+                    raise ValueError(
+                        f"enqueue_many does not apply {name}={value!r} to existing submissions; "
+                        "use task.enqueue_many([task.options(...).submission(...)])"
+                    )
         return jobs
 
     def _handles(self, jobs: Sequence[JobRecord | Error]) -> list[JobHandle[R]]:
@@ -153,7 +171,9 @@ def _require_job(kind: type[J], task: str) -> J:
 def _check_options(options: JobOptions) -> JobOptions:
     known = JobOptions.__annotations__.keys()
     if unknown := options.keys() - known:
-        raise TypeError(f"unknown job option {min(unknown)!r}; the options are {', '.join(known)}")
+        hint = celery_hints.OPTIONS.get(name := min(unknown))
+        advice = f"use {hint}" if hint else f"the options are {', '.join(known)}"
+        raise TypeError(f"unknown job option {name!r}; {advice}")
     dependencies: object = options.get("depends_on")
     if isinstance(dependencies, Sequence) and any(isinstance(job, JobHandle) for job in dependencies):
         raise TypeError("depends_on takes job IDs, not handles; use handle.id")

@@ -14,6 +14,7 @@ from .._agent import result
 from .._agent.worker.handlers import build_handler, is_async
 from .._agent.worker.log_capture import capture_logging
 from .._agent.worker.offline import OfflineBackend
+from .._tasks.task import Task
 from ..job import BlockingJob, Job, _current_job
 from ..outcomes import Snooze, StepError, Stopped
 
@@ -72,8 +73,8 @@ def run_handler(handler: Callable[..., Any], payload: Any = None, **options: Any
     timeout, and otherwise suspends the job. Timeouts are not enforced.
 
     Args:
-        handler: The handler. To run an async handler inside an event loop, use run_handler_async.
-        payload: A JSON value or bytes.
+        handler: A handler or a task. To run an async one inside an event loop, use run_handler_async.
+        payload: A JSON value or bytes. For a task, pass task.submission(...).payload.
         **options: Any field of Job, such as attempt=2, and the following.
             signals: The payloads of the stored signals, as {"approved": [{"by": "ann"}]}.
             steps: The outcomes of steps from earlier attempts, as in HandlerResult.steps.
@@ -122,6 +123,9 @@ class _TestAttempt:
                 raise TypeError(f"signals[{name!r}] must be a list of payloads, such as [{payloads!r}]")
         backend.steps = {name: _encode_step(value) for name, value in (steps or {}).items()}
         backend.recorded_steps = _round_trip([{"name": name, **outcome} for name, outcome in backend.steps.items()])
+        if isinstance(handler, Task):
+            fields.setdefault("type", handler.name)
+            handler = handler._definition.handler()
         self.function, asynchronous = build_handler(handler, middleware)
         fields = {"type": getattr(handler, "__name__", "test"), "id": 1, "fence": 1, **fields}
         self.job = (Job if asynchronous else BlockingJob)(payload=_round_trip(payload), _backend=backend, **fields)
