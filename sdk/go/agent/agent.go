@@ -94,7 +94,7 @@ func New(cfg Config) (*Agent, error) {
 	a.dial, a.isLeaderless = a.dialWebSocket, a.probeLeaderless
 	a.executor = &executor{
 		slotCount: cfg.Slots, sendQueue: newSendQueue(), now: newLeaseClock(totalSuspendedTime).now, triggerTick: a.triggerTick, log: a.log,
-		hooks: cfg.Hooks, newestAttemptByJob: make(map[job.ID]*attempt),
+		hooks: cfg.Hooks, hookQueue: hookQueue{log: a.log}, newestAttemptByJob: make(map[job.ID]*attempt),
 	}
 	a.callRegistry.executor = a.executor
 	a.twin.reportSlot, a.twin.resendNeeded = make(chan struct{}, 1), make(chan struct{}, 1)
@@ -146,6 +146,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	defer close(a.runReturned)
 	defer a.logQueue.Flush()
+	defer a.executor.hookQueue.flush()
 	if err := a.finalizeHandlers(ctx); err != nil {
 		return err
 	}

@@ -99,7 +99,7 @@ type Config struct {
 	DrainTimeout time.Duration
 	// Gauges is an optional function that returns up to 64 metrics to report, such as "cpu". The
 	// agent calls it before each heartbeat. If it takes more than 50 ms, the heartbeat
-	// carries the previous values. It is never called concurrently.
+	// carries the previous values. It is never called concurrently. A panic is logged.
 	Gauges func() map[string]float64
 	// Hooks are optional callbacks for connection and result events.
 	Hooks Hooks
@@ -118,33 +118,6 @@ type Config struct {
 	// If stderr is a pipe that gets closed, writing to it kills the program with SIGPIPE. To
 	// prevent this, handle SIGPIPE with signal.Notify.
 	Log *slog.Logger
-}
-
-// Hooks holds callbacks for agent events, for use in health checks and metrics. Any field may be
-// nil.
-//
-// A hook must return quickly and must not call the agent's methods, because it runs on the
-// goroutine that reads messages from the node.
-type Hooks struct {
-	// Connected is called each time the node at addr accepts the agent, including after a
-	// reconnect.
-	Connected func(addr string)
-	// Disconnected is called with the reason when an established connection is closed.
-	Disconnected func(addr string, why error)
-	// Recorded is called when the cluster acknowledges the result of an attempt. If accepted is
-	// false, the result arrived too late and was discarded.
-	Recorded func(j *RawJob, accepted bool)
-	// Dropped is called instead of Recorded when the cluster no longer expects an attempt's result.
-	// There are two possible reasons:
-	//   - The cluster has stored the result, but the acknowledgement was lost or delayed.
-	//   - The cluster has given up on the attempt.
-	Dropped func(j *RawJob)
-	// Stuck is called, in its own goroutine, if a cancelled handler is still running although the
-	// agent's lease is about to expire. The cluster can then start the job on another agent.
-	//
-	// Go cannot kill a goroutine. If your handlers might ignore their context and must never overlap
-	// with a retry, call os.Exit here. Without this hook, the agent only logs an error.
-	Stuck func(j *RawJob)
 }
 
 const defaultDrainTimeout = 30 * time.Second

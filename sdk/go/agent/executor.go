@@ -28,9 +28,10 @@ type executor struct {
 	now func() time.Time
 	// triggerTick makes runHeartbeats run its next tick immediately. It does not block.
 	triggerTick func()
-	// hooks are called when results are recorded or dropped.
-	hooks Hooks
-	log   *slog.Logger
+	// All hooks except Stuck must be called through hookQueue.
+	hooks     Hooks
+	hookQueue hookQueue
+	log       *slog.Logger
 
 	// spoolMu serializes the spool's disk I/O. It also guards spooledClusterID, the cluster ID
 	// stored in spoolClusterFile. To hold both locks, acquire spoolMu before mu.
@@ -307,7 +308,7 @@ func (e *executor) revoke(at *attempt) {
 		e.removeFromQueue(at)
 	case phaseFinished:
 		if at.result != nil && e.hooks.Dropped != nil {
-			e.hooks.Dropped(&at.rawJob)
+			e.hookQueue.push(at.retainedBytes(), func() { e.hooks.Dropped(&at.rawJob) })
 		}
 	}
 	at.closeLogOnRemoval(true) // send the remaining log lines; the cluster accepts them for a short time

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"log/slog"
 	"maps"
 	"math"
 	"time"
@@ -13,6 +14,7 @@ const gaugeTimeout = 50 * time.Millisecond
 // heartbeats and lease checks. It is not safe for concurrent use.
 type gaugeSampler struct {
 	read func() map[string]float64
+	log  *slog.Logger
 	// pending receives the result of the call in progress. It is nil if there is no such call.
 	pending chan map[string]float64
 	latest  map[string]float64
@@ -26,7 +28,10 @@ func (s *gaugeSampler) sample() map[string]float64 {
 	if s.pending == nil {
 		result := make(chan map[string]float64, 1)
 		s.pending = result
-		go func() { result <- maps.Clone(s.read()) }()
+		go func() {
+			defer close(result)
+			runCallback(s.log, "Gauges", func() { result <- maps.Clone(s.read()) })
+		}()
 	}
 	select {
 	case s.latest = <-s.pending:

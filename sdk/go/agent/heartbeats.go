@@ -75,7 +75,7 @@ func (e *executor) requestHeartbeat() {
 func (a *Agent) runHeartbeats(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	gauges := gaugeSampler{read: a.cfg.Gauges}
+	gauges := gaugeSampler{read: a.cfg.Gauges, log: a.log}
 	var closers sync.WaitGroup
 	defer closers.Wait()
 	for {

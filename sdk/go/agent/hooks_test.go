@@ -1,11 +1,16 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -51,5 +56,55 @@ func TestHooks(t *testing.T) {
 		synctest.Wait()
 		expectSliceEqual(t, "hook calls", calls, "connected", `job 1 with "\"a\"": true`, `job 2 with "": false`,
 			"job 3 is dropped", "disconnected, as expected: true", "connected")
+	})
+}
+
+func TestFaultyCallbacksDoNotStopAgent(t *testing.T) {
+	for name, fault := range map[string]func(ctx context.Context){
+		"block":  func(ctx context.Context) { <-ctx.Done() },
+		"panic":  func(context.Context) { panic("planned panic") },
+		"Goexit": func(context.Context) { runtime.Goexit() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, unblock := context.WithCancel(t.Context())
+				var calls atomic.Int32
+				hook := func() { calls.Add(1); fault(ctx) }
+				n := startAgent(t, Config{Gauges: func() map[string]float64 { fault(ctx); return nil }, Hooks: Hooks{
+					Connected:    func(string) { hook() },
+					Disconnected: func(string, error) { hook() },
+					Recorded:     func(*RawJob, bool) { hook() },
+					Dropped:      func(*RawJob) { hook() },
+				}}, func(a *Agent) {
+					Handle(a, "noop", func(context.Context, *Job[any]) (int, error) { return 0, nil })
+				})
+				n.acceptAndWelcome().closeNow()
+				c := n.acceptAndWelcome()
+				c.send(dispatchMessage(1, 10, "noop"), dispatchMessage(2, 11, "noop"))
+				synctest.Wait()
+				c.send(resultAckMessage(1, 10), wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 11, Revoked: true}})
+				time.Sleep(10 * testHeartbeatInterval)
+				expectEqual(t, "heartbeats continued", c.lastHeartbeat().Seq >= 9, true)
+				n.requestDrain()
+				expectEqual(t, "Run", n.waitForAgentExit(), nil)
+				unblock()
+				synctest.Wait()
+				expectEqual(t, "hook calls", calls.Load(), 6)
+			})
+		})
+	}
+}
+
+func TestFullHookQueueDropsOldestCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := hookQueue{log: slog.New(slog.DiscardHandler)}
+		q.push(0, func() { time.Sleep(hookFlushTimeout / 2) })
+		synctest.Wait()
+		var calls []int
+		for i := range 5 {
+			q.push(maxHookQueueBytes/3, func() { calls = append(calls, i) })
+		}
+		q.flush()
+		expectSliceEqual(t, "calls", calls, 3, 4)
 	})
 }

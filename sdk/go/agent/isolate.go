@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"log/slog"
 	"reflect"
 	"runtime/debug"
 )
@@ -42,6 +43,13 @@ func isolate(f func() error) error {
 		err, returned = usableError(f()), true
 	}()
 	return <-done
+}
+
+// runCallback calls f with isolate, and logs a panic. The name identifies the callback in the log.
+func runCallback(log *slog.Logger, name string, f func()) {
+	if err := isolate(func() error { f(); return nil }); err != nil {
+		log.Error("a callback panicked", "callback", name, "error", err, "stack", toWireFailure(err).Stack)
+	}
 }
 
 // usableError returns err if its text and its chain of wrapped errors can be read. Otherwise, it

@@ -63,7 +63,7 @@ func (e *executor) addResultToOutbox(at *attempt, result *wire.Result) {
 // handleResultAck removes a result that the cluster has accepted or rejected.
 func (e *executor) handleResultAck(ack *wire.ResultAck) {
 	if at := e.removeAckedResult(ack); at != nil && e.hooks.Recorded != nil {
-		e.hooks.Recorded(&at.rawJob, ack.Accepted)
+		e.hookQueue.push(at.retainedBytes(), func() { e.hooks.Recorded(&at.rawJob, ack.Accepted) })
 	}
 }
 

@@ -66,7 +66,7 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 	a.forwardToLocalSchedules(&wire.Message{Welcome: welcome})
 	a.log.Info("connected", "addr", addr, "node", welcome.NodeID, "session", welcome.SessionID)
 	if hook := a.cfg.Hooks.Connected; hook != nil {
-		hook(addr)
+		a.executor.hookQueue.push(0, func() { hook(addr) })
 	}
 	var writing sync.WaitGroup
 	writing.Go(s.writeLoop)
@@ -86,7 +86,8 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 	chanutil.Notify(a.executor.spool.writeRequested) // spool in the background, so that disk I/O cannot delay the reconnect
 	a.callRegistry.handleDisconnect()
 	if hook := a.cfg.Hooks.Disconnected; hook != nil {
-		hook(addr, s.endCause)
+		cause := s.endCause // the queued call must not retain the session
+		a.executor.hookQueue.push(0, func() { hook(addr, cause) })
 	}
 	return true, s.endCause
 }
