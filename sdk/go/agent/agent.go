@@ -195,6 +195,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	a.shutdown(err == nil)
 	if running, _ := a.executor.countRunningAndUnacked(); running > 0 {
+		go a.executor.watchAbandonedHandlers()
 		return errors.Join(cmp.Or(err, reason), ErrHandlerStuck)
 	}
 	return cmp.Or(err, reason)

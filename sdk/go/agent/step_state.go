@@ -61,6 +61,9 @@ type stepState struct {
 	// ErrSuspended, suspendedWaits holds the names of the waits that can wake the job.
 	endErr         error
 	suspendedWaits []string
+	// runningFuncs counts the running functions of steps. None starts once handlerReturned is set.
+	runningFuncs    sync.WaitGroup
+	handlerReturned bool
 }
 
 // stepAcks receives the acknowledgments of one step or wait.
@@ -155,6 +158,28 @@ func (s *stepState) finish(name string) {
 	delete(s.acks, name)
 	delete(s.pendingWaits, name)
 	s.restartGracePeriod()
+}
+
+// callFunc calls the function of a step, unless the handler has returned.
+func (s *stepState) callFunc(f func() error) error {
+	s.mu.Lock()
+	if s.handlerReturned {
+		s.mu.Unlock()
+		return errors.New("agent: a step cannot start after its handler has returned")
+	}
+	s.runningFuncs.Add(1)
+	s.mu.Unlock()
+	defer s.runningFuncs.Done()
+	return f()
+}
+
+// waitForFuncs waits for the steps that the handler left running in other goroutines. They would
+// otherwise overlap the job's next attempt.
+func (s *stepState) waitForFuncs() {
+	s.mu.Lock()
+	s.handlerReturned = true
+	s.mu.Unlock()
+	s.runningFuncs.Wait()
 }
 
 // markWaiting records that the cluster has stored a pending wait. Only the first call for a name has

@@ -87,7 +87,10 @@ func attemptFromContext(ctx context.Context) *attempt {
 //   - The result exceeds a limit, or cannot be encoded or decoded.
 //
 // The context must be derived from the handler's context. Several goroutines may run steps
-// concurrently. In the handler of a call, Step just calls fn. In the job of a local schedule, Step
+// concurrently. If the handler returns while fn is running, the handler's context is cancelled, and the
+// attempt ends when fn has returned.
+//
+// In the handler of a call, Step just calls fn. In the job of a local schedule, Step
 // returns a permanent error.
 func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) (T, error)) (T, error) {
 	return runStep(ctx, name, false, fn)
@@ -148,7 +151,10 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 	if ctx.Err() != nil {
 		err = fmt.Errorf("agent: the context has ended: %w", context.Cause(ctx))
 	} else {
-		out, err = fn(context.WithValue(ctx, enclosingStepKey{}, name))
+		err = at.steps.callFunc(func() (err error) {
+			out, err = fn(context.WithValue(ctx, enclosingStepKey{}, name))
+			return err
+		})
 	}
 	m := wire.Step{Name: name}
 	switch err = usableError(err); {

@@ -39,6 +39,18 @@ func (e *executor) checkStuckHandler(at *attempt, now time.Time) {
 	}
 }
 
+// watchAbandonedHandlers continues the lease checks after a shutdown, until all handlers have returned.
+func (e *executor) watchAbandonedHandlers() {
+	returned := e.whenNoHandlersRun()
+	for {
+		select {
+		case <-returned:
+			return
+		case <-time.After(e.runPeriodicChecks().nextTickIn):
+		}
+	}
+}
+
 // reportStillRunning calls reportPossibleOverlap for each attempt whose handler has not returned.
 func (e *executor) reportStillRunning(attempts []*attempt) {
 	e.mu.Lock()

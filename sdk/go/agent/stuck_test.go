@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -60,5 +62,63 @@ func TestBlockedGaugesDoNotStopHeartbeats(t *testing.T) {
 		if hb := c.lastHeartbeat(); hb.Seq < 9 || hb.Gauges["cpu"] != 0.5 {
 			t.Errorf("the last heartbeat is %+v, want at least the ninth, with the previous gauges", hb)
 		}
+	})
+}
+
+func TestStuckHookRunsAfterShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, stuckCalls := newBlockingHandler(), new(atomic.Int32)
+		h.ignoreCancel = true
+		cfg := Config{DrainTimeout: -1, Hooks: Hooks{Stuck: func(*RawJob) { stuckCalls.Add(1) }}}
+		n := startAgent(t, cfg, func(a *Agent) { Handle(a, "hold", h.run) })
+		n.acceptAndWelcome().send(dispatchMessage(1, 10, "hold"))
+		expectSliceEqual(t, "started jobs", h.takeStartedJobIDs(), 1)
+		n.requestDrain()
+		expectEqual(t, "Run returned ErrHandlerStuck", errors.Is(n.waitForAgentExit(), ErrHandlerStuck), true)
+		time.Sleep(testLease - time.Millisecond)
+		calls := stuckCalls.Load()
+		h.releaseErrCh <- nil
+		expectEqual(t, "calls before the lease expires", calls, 1)
+	})
+}
+
+func TestAttemptIsHeldUntilStepsReturn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		blocked, unblock := context.WithCancel(t.Context())
+		defer unblock()
+		c := startAgent(t, Config{}, func(a *Agent) {
+			Handle(a, "step", func(ctx context.Context, _ *Job[any]) (any, error) {
+				go func() {
+					_, _ = Step(ctx, "slow", func(context.Context) (int, error) { <-blocked.Done(); return 0, nil })
+				}()
+				<-ctx.Done()
+				return nil, ctx.Err()
+			})
+		}).acceptAndWelcome()
+		c.send(dispatchMessage(1, 10, "step"))
+		synctest.Wait()
+		c.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10}})
+		time.Sleep(testLease)
+		expectEqual(t, "held attempts while the step runs", len(c.lastHeartbeat().HeldAttempts), 1)
+		c.takeMessages()
+		unblock()
+		expectEqual(t, "outcome", c.takeOnlyResult().Outcome, "cancelled")
+	})
+}
+
+func TestStuckTwinHandlerDoesNotBlockShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		started := make(chan struct{})
+		n := startAgent(t, Config{}, func(a *Agent) {
+			HandleTwin(a, func(_ context.Context, desired any) (any, error) {
+				close(started)
+				<-t.Context().Done()
+				return desired, nil
+			})
+		})
+		n.acceptAndWelcome().send(wire.Message{Twin: &wire.Twin{DesiredVersion: 1, Desired: []byte(`{"a":1}`)}})
+		<-started
+		n.requestDrain()
+		expectEqual(t, "Run", n.waitForAgentExit(), nil)
 	})
 }

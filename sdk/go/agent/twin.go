@@ -73,6 +73,7 @@ type twinState struct {
 // The agent never calls fn concurrently. If several changes arrive while fn is running, the agent
 // calls fn once more, with the latest state. The context passed to fn is cancelled when the agent
 // stops.
+// Run then waits up to 10 seconds for fn to return.
 //
 // HandleTwin panics in these cases:
 //
@@ -341,7 +342,7 @@ func (a *Agent) runTwin(ctx context.Context) {
 		if version == 0 {
 			continue // the desired state was deleted, so there is nothing to apply
 		}
-		err := isolate(func() error { return t.applyDesired(ctx, desired) })
+		err := a.callTwinHandler(ctx, desired)
 		if ctx.Err() != nil {
 			return
 		}
@@ -356,6 +357,23 @@ func (a *Agent) runTwin(ctx context.Context) {
 			a.log.Error("cannot report the twin's state", "version", version, "error", err)
 		}
 	}
+}
+
+// callTwinHandler runs applyDesired. Once ctx is done, it waits for at most handlerStopTimeout.
+func (a *Agent) callTwinHandler(ctx context.Context, desired job.JSON) error {
+	done := make(chan error, 1)
+	go func() { done <- isolate(func() error { return a.twin.applyDesired(ctx, desired) }) }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case <-done:
+	case <-time.After(handlerStopTimeout):
+		a.log.Warn("abandoning a twin handler that did not return after cancellation")
+	}
+	return ErrStopped
 }
 
 // applyDesired calls the twin handler and stores its result in t.reported.
