@@ -163,6 +163,9 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 		err = agent.Sleep(ctx, "pause", 3*time.Second)
 	case "signal":
 		result, err = agent.WaitFor(ctx, "approval", "go")
+	case "block": // ignores cancellation for a while
+		time.Sleep(time.Duration(s.RunMillis) * time.Millisecond)
+		s.RunMillis, err = 0, context.Cause(ctx)
 	case "bytes":
 		result = []byte(text)
 	case "result":

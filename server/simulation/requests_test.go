@@ -68,7 +68,7 @@ func (b *opBuilder) randomPayload(typ string) any {
 		return jsonObject{"ms": millis, "send": b.randomList(3, b.randomAgentMessage), "result": b.randomAgentResult()}
 	}
 	return withFields(jsonObject{"ms": millis}, b.randomFields(45,
-		"do", pick(b, "checkpoint", "log", "progress", "step", "sleep", "signal", "bytes", "result"),
+		"do", pick(b, "checkpoint", "log", "progress", "step", "sleep", "signal", "block", "bytes", "result"),
 		"size", b.randomSize(job.MaxCheckpointBytes),
 		"end", pick(b, "fail", "flaky", "permanent", "permanent", "snooze", "panic"),
 	))
@@ -183,6 +183,13 @@ var jobRequests = []weightedGenerator{
 	{12, func(g *opBuilder) { g.delete("/v1/jobs/" + g.idPlaceholder("job")) }},
 	{12, func(g *opBuilder) {
 		g.post("/v1/jobs/"+g.idPlaceholder("job")+"/signals/"+pick(g, "go", "other"), g.randomJSONValue(1000))
+	}},
+	{1, func(g *opBuilder) { // handlers that ignore a timeout and a cancellation during the following operations
+		payload := jsonObject{"do": "block", "ms": 20_000}
+		g.post("/v1/jobs", jsonObject{"type": "work", "payload": payload, "timeout": "1s", "max_attempts": 2})
+		g.post("/v1/jobs", jsonObject{"type": "work", "payload": payload})
+		g.sleep(time.Second)
+		g.post("/v1/jobs/@job:0/cancel", nil)
 	}},
 }
 
