@@ -19,7 +19,7 @@ await once(server, "listening");
 
 after(async () => {
 	server.close();
-	agent.stop();
+	agent.close(); // do not wait for the jobs of a failed test
 	await running;
 	await node.stop();
 });
@@ -50,15 +50,15 @@ test("a worker process counts primes", async () => {
 	assert.deepEqual(await (await request("GET", `/primes/${id}`)).json(), { state: "completed", count: 25 });
 });
 
-test("a long count can be cancelled", async () => {
+test("a long count can be cancelled", { timeout: 120_000 }, async ({ signal }) => {
 	const job = await client.enqueue(countPrimes, { below: 1e15 });
-	for await (const { state } of client.watch(job.id)) {
+	for await (const { state } of client.watch(job.id, { signal })) {
 		if (state === "running") {
 			break;
 		}
 	}
-	await request("DELETE", `/primes/${job.id}`);
-	assert.equal((await job.wait()).state, "cancelled");
+	assert.equal((await request("DELETE", `/primes/${job.id}`)).status, 202);
+	assert.equal((await job.wait({ signal })).state, "cancelled");
 });
 
 test("the handler runs without a node", async () => {
