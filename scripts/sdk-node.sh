@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
 #
 # Checks the Node.js SDK (sdk/node). Installs its dependencies, checks its types, runs its tests
-# against real nodes, and runs the agent protocol conformance suite. It then tests the packed SDK in
+# against real nodes, and runs the agent protocol conformance suite. It also tests the packed SDK in
 # a copy of examples/express. Needs Node.js 20 or later with npm.
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
+# ORRERY_TEST_LONG=1 repeats every conformance case with module handlers, and checks the types with
+# every combination of compiler and module system.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -22,30 +24,48 @@ if [[ -z ${ORRERY_BINARY-} ]]; then
 fi
 unset ORRERY_ADDR ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE
 
-cd sdk/node
-npm ci --ignore-scripts --no-audit --no-fund
-rm -rf dist test/dist # tsc does not remove the output of deleted files
-npm run --silent check
-# Run the conformance suite in the background while the SDK's tests run. This saves time, because
-# both spend most of their time waiting.
-for handlers in functions modules; do
-	"$ORRERY_BINARY" agent conformance -- node test/dist/conformance-agent.js $handlers || exit
-done >"$tmp/conformance" 2>&1 &
-conformance=$!
-npm test --silent || {
-	wait "$conformance" || true
-	exit 1
-}
-wait "$conformance" || {
-	cat "$tmp/conformance"
-	exit 1
-}
-if grep '^skip' "$tmp/conformance" | grep -v messagepack; then
-	echo "sdk-node.sh: the SDK must support every optional feature except MessagePack" >&2
-	exit 1
-fi
-echo "$(grep -c '^ok' "$tmp/conformance") agent protocol conformance cases passed"
+# These cases test only the connection, which is the same for both kinds of handlers.
+connection_cases=(
+	another-node-is-tried dispatch-twice fatal-error hello log-resend log-without-ack messagepack no-welcome node-shuts-down
+	nodes-are-learnt older-fence other-cluster-logs other-errors pings reconnects-with-jitter results-are-forgotten
+	results-are-kept silent-node twin twin-reconnect unknown-is-skipped unknown-type-is-rejected
+)
 
-# This runs last, because packing rebuilds the files that the tests load.
-tarball=$(npm pack --silent --pack-destination "$tmp")
-test/consumer/check.sh "$tmp/$tarball" "$tmp/consumer"
+# conformance HANDLERS [FLAG...] runs the conformance suite with "functions" or "modules".
+conformance() { "$ORRERY_BINARY" agent conformance "${@:2}" -- node test/dist/conformance-agent.js "$1"; }
+
+check_conformance() {
+	local name flags=()
+	for name in $("$ORRERY_BINARY" agent conformance --list | grep '^[a-z]'); do
+		if [[ -n ${ORRERY_TEST_LONG-} || " ${connection_cases[*]} " != *" $name "* ]]; then flags+=(--case "$name"); fi
+	done
+	if ! { conformance functions && conformance modules "${flags[@]}"; } >"$tmp/cases"; then
+		cat "$tmp/cases"
+		return 1
+	fi
+	if grep '^skip' "$tmp/cases" | grep -v messagepack; then
+		echo "sdk-node.sh: the SDK must support every optional feature except MessagePack" >&2
+		return 1
+	fi
+	echo "$(grep -c '^ok' "$tmp/cases") agent protocol conformance cases passed after ${SECONDS}s"
+}
+
+export ORRERY_TEST_CLUSTER_PLAN=$tmp/cluster-plan
+CGO_ENABLED=0 go build -trimpath -o "$ORRERY_TEST_CLUSTER_PLAN" scripts/cluster-plan.go
+
+cd sdk/node
+npm ci --ignore-scripts --prefer-offline --no-audit --no-fund
+rm -rf dist test/dist                                  # tsc does not remove the output of deleted files
+npm pack --loglevel=warn --pack-destination "$tmp" >&2 # this also compiles the SDK
+node_modules/.bin/tsc -p test
+
+# The three groups run concurrently, because they spend much of their time waiting.
+check_conformance >"$tmp/conformance.log" 2>&1 &
+pids=($!)
+nice test/consumer/check.sh "$tmp"/orrery-*.tgz "$tmp/consumer" >"$tmp/consumer.log" 2>&1 &
+pids+=($!)
+status=0
+npm test --silent || status=1
+for pid in "${pids[@]}"; do wait "$pid" || status=1; done
+cat "$tmp"/*.log
+exit $status

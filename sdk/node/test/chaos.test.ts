@@ -22,7 +22,7 @@ function workerPool(addrs: string, directory: string) {
 	};
 }
 
-describe("fault tolerance", () => {
+describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 	it("resumes a killed agent's job from its checkpoint on another agent", async () => {
 		const node = await startNode();
 		const client = new Client({ addrs: node.addr });

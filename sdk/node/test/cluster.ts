@@ -67,7 +67,9 @@ export interface Node {
 /** Starts a cluster of `count` nodes and resolves when they are ready. */
 export function startCluster(count: number): Promise<Node[]> {
 	const dir = mkdtempSync(join(tempDir, "cluster-"));
-	const plan = execFileSync("go", ["run", "scripts/cluster-plan.go", binary(), dir, String(count)], { cwd: repositoryDir, encoding: "utf8" });
+	const prebuilt = process.env["ORRERY_TEST_CLUSTER_PLAN"];
+	const goArgs = prebuilt ? [] : ["run", "scripts/cluster-plan.go"];
+	const plan = execFileSync(prebuilt || "go", [...goArgs, binary(), dir, String(count)], { cwd: repositoryDir, encoding: "utf8" });
 	const nodes = plan.trimEnd().split("\n").map((line) => line.split("\t"));
 	return Promise.all(nodes.map(([addr, ...args]) => launchNode({ addr: addr!, dir, args })));
 }

@@ -21,9 +21,13 @@ cp "$here/types.ts" types.mts
 cp "$here/types.ts" types.cts
 rm tsconfig.json
 flags=(--strict --declaration --noEmit --skipDefaultLibCheck --target es2022 --types node types.mts types.cts)
-# The example uses TypeScript 5, and the SDK uses the current version.
-for tsc in node_modules/.bin/tsc "$sdk/node_modules/.bin/tsc"; do
-	"$tsc" "${flags[@]}" --module nodenext
-	"$tsc" "${flags[@]}" --module preserve --moduleResolution bundler --exactOptionalPropertyTypes
-	echo "consumers compile with TypeScript $("$tsc" --version)"
-done
+bundler=(--module preserve --moduleResolution bundler --exactOptionalPropertyTypes)
+# The example uses TypeScript 5, which is slow. The SDK uses the current version.
+old=node_modules/.bin/tsc current=$sdk/node_modules/.bin/tsc
+"$old" "${flags[@]}" --module nodenext
+"$current" "${flags[@]}" "${bundler[@]}"
+if [[ -n ${ORRERY_TEST_LONG-} ]]; then
+	"$old" "${flags[@]}" "${bundler[@]}"
+	"$current" "${flags[@]}" --module nodenext
+fi
+echo "consumers compile with TypeScript 5 and the current version"
