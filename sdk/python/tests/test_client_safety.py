@@ -53,6 +53,11 @@ def test_proxy_variables_are_ignored(
     connect(cluster.addresses, token="secret").queues()
 
 
+def test_whitespace_around_a_token_is_ignored(connect: Connect, cluster: Cluster) -> None:
+    connect(cluster.addresses, token="secret\n").queues()
+    orrery.Agent(token="secret\n")
+
+
 def test_redirects_are_not_followed(connect: Connect, proxy: Proxy) -> None:
     proxy.rewrite = lambda data: data and b"HTTP/1.1 307 Moved\r\nLocation: /v1/jobs\r\nContent-Length: 0\r\n\r\n"
     with pytest.raises(orrery.Internal, match="307"):

@@ -45,12 +45,12 @@ def resolve_settings(
     if token and token_file:
         raise ValueError("pass either token or token_file, not both")
     if token is None and token_file is None:
-        token, token_file = os.getenv("ORRERY_TOKEN", "").strip(), os.getenv("ORRERY_TOKEN_FILE")
+        token, token_file = os.getenv("ORRERY_TOKEN"), os.getenv("ORRERY_TOKEN_FILE")
     if ca_file is None and ssl_context is None:
         ca_file = os.getenv("ORRERY_CA_FILE") or None
     return Settings(
         addresses=_addresses.normalize_all(os.getenv("ORRERY_ADDR", "") if addresses is None else addresses),
-        token="" if token_file else token or "",
+        token="" if token_file else (token or "").strip(),
         token_file=token_file or None,
         namespace=os.getenv("ORRERY_NAMESPACE", "") if namespace is None else namespace,
         ca_file=ca_file,
