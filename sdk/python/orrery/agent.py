@@ -92,6 +92,7 @@ class Agent:
         isolate: bool = True,
         stop_grace: float = 5.0,
         worker_start_timeout: float = 120.0,
+        worker_drain_timeout: float = 600.0,
         max_jobs_per_worker: int | None = None,
         max_worker_memory: int | None = None,
         max_blocking_calls: int | None = None,
@@ -130,6 +131,9 @@ class Agent:
                 cluster's cancel_grace setting or a lost lease can shorten it.
             worker_start_timeout: Seconds after which a worker process is killed if its
                 on_worker_start hooks have not returned.
+            worker_drain_timeout: Seconds after which a worker process is killed if a failed or
+                suspended async handler has left code running in it. The worker's unfinished
+                attempts are then lost.
             max_jobs_per_worker: Replaces a worker process after this many jobs and calls.
             max_worker_memory: Replaces a worker process whose resident memory exceeds this many
                 bytes after a job or call.
@@ -165,8 +169,9 @@ class Agent:
         )
         if not stop_grace >= 0:
             raise ValueError(f"stop_grace must be zero or more seconds, not {stop_grace!r}")
-        if not worker_start_timeout > 0:
-            raise ValueError(f"worker_start_timeout must be a positive number of seconds, not {worker_start_timeout!r}")
+        for option, seconds in ("start", worker_start_timeout), ("drain", worker_drain_timeout):
+            if not seconds > 0:
+                raise ValueError(f"worker_{option}_timeout must be a positive number of seconds, not {seconds!r}")
         hello: dict[str, Any] = {
             "protocol": 1,
             "id": self.id,
@@ -185,6 +190,7 @@ class Agent:
             max_jobs_per_worker,
             exit_on_stuck_handler,
             worker_start_timeout,
+            worker_drain_timeout,
         )
         self._isolate, self._capture_logging, self._max_worker_memory = isolate, capture_logging, max_worker_memory
         self._functions: dict[str, Callable[..., Any]] = {}

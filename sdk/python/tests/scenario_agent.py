@@ -94,6 +94,11 @@ def abandon_thread() -> None:
     fail_when_started()
 
 
+def abandon_raw_thread() -> None:
+    threading.Thread(target=sleep).start()
+    fail_when_started()
+
+
 def abandon_process(method: Any) -> None:
     context: Any = multiprocessing.get_context(method)
     context.Process(target=sleep).start()
@@ -113,6 +118,7 @@ ACTIONS: dict[str, Callable[[], Any]] = {
     "raise": lambda: with_descendant(lambda: 1 / 0),
     "log": lambda: logging.getLogger("shop").info("order %d", 7),
     "abandon_thread": abandon_thread,
+    "abandon_raw_thread": abandon_raw_thread,
     "abandon_spawn": lambda: abandon_process("spawn"),
     "abandon_forkserver": lambda: abandon_process("forkserver"),
     "fail_in_pool": lambda: shared["processes"].submit(int, "x").result(),
@@ -157,11 +163,53 @@ async def run_in_anyio_thread(job: orrery.Job) -> Any:
     return await anyio.to_thread.run_sync(ACTIONS[job.payload])
 
 
+async def file_created(name: str) -> None:
+    while not (DIRECTORY / name).exists():
+        await asyncio.sleep(0.02)
+
+
+async def query() -> None:
+    """Uses a client that starts its background task on first use."""
+
+    async def serve() -> None:
+        with locked():
+            while True:
+                await shared["requests"].get()
+                shared["requests"].task_done()
+
+    if "requests" not in shared:
+        shared["requests"], shared["reader"] = asyncio.Queue(), asyncio.create_task(serve())
+    shared["requests"].put_nowait(None)
+    await shared["requests"].join()
+
+
+@agent.handler("client.create")
+async def create_client(job: orrery.Job) -> None:
+    await query()
+    if job.payload == "suspend":
+        await job.durable_sleep("pause", FOREVER)
+    decline()
+
+
+@agent.handler("client.use")
+async def use_client(job: orrery.Job) -> None:
+    await neighbor(job)
+    await query()
+
+
+@agent.handler("detach")
+async def detach(job: orrery.Job) -> None:
+    async def later() -> None:
+        await file_created("detached")
+        ACTIONS[job.payload]()
+
+    shared["detached"] = asyncio.create_task(later())
+
+
 @agent.handler("neighbor")
 async def neighbor(job: orrery.Job) -> int:
     record("neighbor")
-    while not released():
-        await asyncio.sleep(0.02)
+    await file_created("release")
     return os.getpid()
 
 
@@ -180,7 +228,7 @@ async def busy(job: orrery.Job) -> None:
 async def gather(job: orrery.Job) -> None:
     async def sibling() -> None:
         with locked():
-            await asyncio.sleep(FOREVER)
+            await file_created("sibling")
 
     await asyncio.gather(sibling(), asyncio.to_thread(decline))
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import signal
-import sys
+import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
+import orrery
 import pytest
 from nodes import Cluster
 from scenarios import Scenario, cluster, scenario, until
@@ -41,12 +42,6 @@ def test_failure_is_reported_after_descendants_are_dead(scenario: Scenario) -> N
             error = scenario.run(type, action)["error"]
             assert error["kind"] == kind and message in error["message"]
             assert not scenario.is_running()
-
-
-def test_failure_is_reported_after_other_tasks_have_ended(scenario: Scenario) -> None:
-    scenario.start()
-    assert scenario.run("gather")["error"]["kind"] == "ValueError"
-    assert "cleaned up" in scenario.events()
 
 
 def test_stopped_handler_can_clean_up(scenario: Scenario) -> None:
@@ -161,31 +156,11 @@ def test_worker_with_hanging_start_hook_is_replaced(scenario: Scenario) -> None:
     until(lambda: scenario.run("async", "pid")["state"] == "completed")
 
 
-@pytest.mark.parametrize(
-    "type, work", [("sync", "thread"), ("async", "thread"), ("async", "spawn"), ("async", "forkserver")]
-)
-def test_abandoned_work_ends_before_the_failure(scenario: Scenario, type: str, work: str) -> None:
-    (scenario.directory / "threads").touch()
-    scenario.start()
-    assert scenario.run(type, f"abandon_{work}")["error"]["kind"] == "ValueError"
-    assert not scenario.is_running()
-
-
 def test_anyio_thread_ends_before_the_result(scenario: Scenario) -> None:
     scenario.start(stop_grace=0.5)
     assert scenario.run("anyio", "pid")["result"] > 0
     cancel(scenario, "anyio", "sleep")
     assert not scenario.is_running()
-
-
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux lists the children of a process")
-def test_shared_processes_belong_to_no_attempt(scenario: Scenario) -> None:
-    (scenario.directory / "processes").touch()
-    scenario.start()
-    worker = scenario.run("async", "pid")["result"]
-    for action in "fail_in_pool", "fail_in_command":
-        assert scenario.run("async", action)["state"] == "failed"
-        assert scenario.run("async", "pid")["result"] == worker
 
 
 def test_logging_is_captured(scenario: Scenario) -> None:
@@ -204,3 +179,12 @@ def test_agent_without_isolation_exits_if_a_thread_outlives_its_lease(scenario: 
         assert scenario.agent.wait() == 70
     finally:
         scenario.cluster.start(0)
+
+
+@pytest.mark.parametrize("library", ["gevent", "eventlet"])
+def test_agent_refuses_to_run_when_monkey_patched(monkeypatch: pytest.MonkeyPatch, library: str) -> None:
+    monkeypatch.setattr(socket.socket, "__module__", f"{library}.socket")
+    agent = orrery.Agent()
+    agent.handler("noop")(lambda job: None)
+    with pytest.raises(RuntimeError, match=f"{library} has monkey-patched"):
+        agent.run()

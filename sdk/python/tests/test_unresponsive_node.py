@@ -46,8 +46,9 @@ async def executor_for(handler: Callable[[Job], Awaitable[object]]) -> AsyncIter
     # The pool shares the worker's event loop here, so it cannot read during a blocking write.
     writer = concurrent.futures.ThreadPoolExecutor(1)
     setattr(worker, "send", functools.partial(writer.submit, worker.send))
+    config = PoolConfig(TIMEOUT, 1, None, False, TIMEOUT, TIMEOUT)
     async with worker.serving():
-        with contextlib.closing(Pool(worker.peer, {"t": True}, PoolConfig(TIMEOUT, 1, None, False, TIMEOUT))) as pool:
+        with contextlib.closing(Pool(worker.peer, {"t": True}, config)) as pool:
             executor = Executor(pool, 4, lambda: None, lambda: None)
             executor.lease.renew(LeaseTerms(3600, 1, 100), clock.now())
             executor.connected = executor.send_queue.connected = True

@@ -66,7 +66,7 @@ class AttemptSink(Sink):
             self._executor.send_queue.queue_logs(self._attempt)
 
     async def wait_for_log_space(self) -> None:
-        """Waits only while the agent is connected, because nothing else frees space."""
+        """Waits for space in the log buffer. Returns early if disconnected, because the buffer cannot drain."""
         e = self._executor
         await e.changes.wait_until(lambda: not (self._attempt.log_buffer.full and e.connected))
 

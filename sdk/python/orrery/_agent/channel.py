@@ -6,6 +6,7 @@ types, because unpickling any other type would run application code in the agent
 To a worker:
     ("start", run, dispatch or call, start deadline)
     ("stop", run, StopReason, detail)
+    ("drained", run): the worker has no running handlers and will get no more
     ("reply", run, request, value, exception)
 
 From a worker:
@@ -26,12 +27,15 @@ import socket
 from collections.abc import Callable
 from typing import Any
 
+from .result import Outcome
+
 Message = tuple[Any, ...]
 
 # The states of a worker after a run.
 REUSABLE = 0
 EXHAUSTED = 1  # the worker must get no more runs
 TAINTED = 2  # the run may have left code running, so it ends only when the worker is dead
+LINGERING = 3  # the run is waiting for code that its async handler left running; a second "done" follows
 
 # Reads are small, so that a worker that floods its log cannot delay heartbeats.
 READ_BYTES = 32 << 10
@@ -41,6 +45,11 @@ _HEADER_BYTES = 4
 def encode(message: Message) -> bytes:
     data = pickle.dumps(message)
     return len(data).to_bytes(_HEADER_BYTES, "big") + data
+
+
+def split_outcome(outcome: Outcome | None) -> tuple[dict[str, Any] | None, bytes]:
+    """Returns the outcome fields and the encoded result for a "done" message."""
+    return (outcome.fields, outcome.result) if outcome else (None, b"")
 
 
 class Decoder:

@@ -170,7 +170,7 @@ class Executor:
         attempt.phase = Phase.FINISHED
         if attempt.revoked:
             self._revoke(attempt)
-            self.request_heartbeat()  # send a heartbeat now, because the cluster may be waiting to learn that this handler has stopped
+            self.request_heartbeat()  # the cluster may be waiting for this handler to stop
         elif outcome is None:
             self._remove_attempt(attempt)
             self.request_heartbeat()  # report promptly that the agent no longer holds the attempt

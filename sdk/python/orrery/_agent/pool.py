@@ -22,7 +22,7 @@ from .log import log
 from .run import TWIN_TYPE, Run
 from .supervisor import ACTIVE_RUN, JOB_LEASE, KILL_AT, STOP_AT, Command, Supervisor
 
-# A shared worker gets no new runs once a handler has taken this many seconds to stop.
+# A shared worker gets no new runs once a run has been stopping or lingering for this many seconds.
 _RETIRE_AFTER = 1.0
 # Seconds that the other handlers of a shared worker get for cleanup before the worker is killed.
 _NEIGHBOR_GRACE = 0.25
@@ -38,6 +38,7 @@ class PoolConfig:
     max_jobs_per_worker: int | None
     exit_on_stuck_handler: bool
     worker_start_timeout: float
+    worker_drain_timeout: float
 
 
 class _Role(enum.IntEnum):
@@ -60,7 +61,8 @@ class _Worker:
         self.runs: dict[int, Run] = {}
         self.leases: Counter[float] = Counter()  # the number of jobs with each Run.lease
         self.assigned = 0
-        self.retired = False
+        self.retired = False  # it gets no new runs
+        self.drained = False  # it is retired, and all its handlers have returned
 
     def end_startup(self) -> None:
         """Releases the resources that are needed only until the worker is ready."""
@@ -107,7 +109,7 @@ class Pool:
     # Starting runs.
 
     def start(self, run: Run) -> None:
-        """Starts a run. Like stop(), it never finishes the run before it returns."""
+        """Starts a run. Neither start() nor stop() calls Run.on_finish synchronously."""
         if run.is_call and not self.is_async[run.message["type"]]:
             if len(self._blocking_calls) >= self.config.max_blocking_calls:
                 self._waiting_calls[run] = None
@@ -231,19 +233,31 @@ class Pool:
 
     def _handle_done(self, worker: _Worker, run: Run, fields: dict[str, Any] | None, value: bytes, state: int) -> None:
         run.returned, run.outcome = True, result.Outcome(fields, value) if fields else None
-        if state != channel.REUSABLE:
+        run.lingering = state == channel.LINGERING
+        if run.lingering:
+            run.timers.append(self._loop.call_later(_RETIRE_AFTER, self._handle_long_linger, worker, run))
+        elif state != channel.REUSABLE:
             self._retire(worker)
-        if state == channel.TAINTED:
-            self._limit_grace(worker, run, self.config.stop_grace)
+        if state in (channel.LINGERING, channel.TAINTED):
+            self._limit_grace(worker, run, self.config.worker_drain_timeout)
             self._end_if_idle(worker)
         else:
             self._release(worker, run)
             self._finish(run, run.outcome)
 
+    def _handle_long_linger(self, worker: _Worker, run: Run) -> None:
+        log.warning(
+            "%s left a task, thread or process running, which delays its outcome; replacing worker process %d "
+            "(create shared clients in on_worker_start, and stop other work before the handler ends)",
+            _describe(run),
+            worker.pid,
+        )
+        self._retire(worker)
+
     def _release(self, worker: _Worker, run: Run) -> None:
         del worker.runs[run.id], self._worker_of[run]
         self._count_lease(worker, run, -1)
-        if worker.retired:
+        if worker.retired or worker.runs:
             self._end_if_idle(worker)
         elif worker.role is not _Role.SHARED:
             self._available[worker.role].append(worker)
@@ -269,16 +283,34 @@ class Pool:
                 self._release(worker, run)
             self._loop.call_soon(self._finish, run, result.stopped(cause, detail))
             return
-        if run.stop_cause is None:
-            run.stop_cause, run.stop_detail = cause, detail
-            worker.channel.send("stop", run.id, cause, detail)
-            if worker.role is _Role.SHARED:
-                run.timers.append(self._loop.call_later(_RETIRE_AFTER, self._handle_slow_stop, worker, run))
-            else:
-                self._command(Command.INTERRUPT, worker)
+        self._request_stop(worker, run, cause, detail)
         self._limit_grace(worker, run, min(grace, self.config.stop_grace))
         if cause is StopReason.LEASE_LOST and self._supervisor is None and self.config.exit_on_stuck_handler:
             run.timers.append(self._loop.call_later(grace, _exit_process, run))
+
+    def unwind(self, run: Run, cause: StopReason) -> None:
+        """Stops a running handler that has suspended its job or misused a step.
+
+        Unlike with stop(), stop_grace applies only to the handler. Its leftovers may linger.
+        """
+
+        def enforce(worker: _Worker) -> None:
+            if not run.returned:
+                self._force_stop(worker, run)
+
+        if (worker := self._worker_of.get(run)) is not None:
+            self._request_stop(worker, run, cause, "")
+            run.timers.append(self._loop.call_later(self.config.stop_grace, enforce, worker))
+
+    def _request_stop(self, worker: _Worker, run: Run, cause: StopReason, detail: str) -> None:
+        if run.stop_cause is not None:
+            return
+        run.stop_cause, run.stop_detail = cause, detail
+        worker.channel.send("stop", run.id, cause, detail)
+        if worker.role is _Role.SHARED:
+            run.timers.append(self._loop.call_later(_RETIRE_AFTER, self._handle_slow_stop, worker, run))
+        else:
+            self._command(Command.INTERRUPT, worker)
 
     def _handle_slow_stop(self, worker: _Worker, run: Run) -> None:
         self._retire(worker)
@@ -314,7 +346,18 @@ class Pool:
             worker.channel.close()  # the worker exits by itself
             self._loop.call_later(self.config.stop_grace, self._kill, worker)
         elif all(run.returned for run in worker.runs.values()):
+            self._end_leftovers(worker)
+
+    def _end_leftovers(self, worker: _Worker) -> None:
+        """Lets the lingering runs cancel their tasks, and kills the worker once they have done so."""
+        if not any(run.lingering for run in worker.runs.values()):
             self._kill(worker)
+        elif not worker.drained:
+            worker.drained = True
+            self._retire(worker)
+            for run in worker.runs.values():
+                worker.channel.send("drained", run.id)
+                self._limit_grace(worker, run, self.config.stop_grace)
 
     def _kill(self, worker: _Worker) -> None:
         self._retire(worker)
@@ -333,16 +376,16 @@ class Pool:
             pass
         worker.channel.close()
         worker.end_startup()
-        culprit = worker.runs.get(active)
         for run in list(worker.runs.values()):
             self._release(worker, run)
-            self._finish(run, _outcome_after_exit(run, cause, innocent=culprit not in (None, run)))
+            self._finish(run, _outcome_after_exit(run, cause, innocent=active not in (0, run.id)))
 
 
 def _outcome_after_exit(run: Run, cause: str | None, innocent: bool) -> result.Outcome | None:
     """Returns the outcome of a run whose worker has died.
 
-    A run is innocent if another run had crashed the worker or was blocking its event loop.
+    A run is innocent if the code of another run, even a finished one, crashed the worker or was
+    blocking its event loop.
     """
     if run.returned:
         return run.outcome

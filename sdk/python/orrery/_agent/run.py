@@ -61,6 +61,7 @@ class Run:
         # `returned` is true if the handler has produced `outcome`.
         self.returned = False
         self.outcome: Outcome | None = None
+        self.lingering = False  # see channel.LINGERING
         self.timers: list[asyncio.TimerHandle] = []
         self.requests: dict[int, asyncio.Task[None]] = {}
 

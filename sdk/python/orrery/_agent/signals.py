@@ -14,7 +14,10 @@ SHUTDOWN_SIGNALS = signal.SIGTERM, signal.SIGINT
 
 
 class SignalHandler:
-    """A signal handler of the SDK. Unlike SIG_IGN, one without an action is not inherited by exec."""
+    """A signal handler that the SDK has installed.
+
+    Without an action, it ignores the signal. SIG_IGN is unsuitable because subprocesses inherit it.
+    """
 
     def __init__(self, action: Callable[[], None] = lambda: None) -> None:
         self._action = action

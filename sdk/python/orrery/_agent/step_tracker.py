@@ -19,7 +19,7 @@ from .run import RESEND_INTERVAL, Run
 # durations are in seconds and match the Go SDK.
 _SEQUENTIAL_GRACE = 0.05  # only the handler's own task or thread has used steps
 _CONCURRENT_GRACE = 2.0  # leaves time for the code between the steps of other tasks or threads
-_REPLAY_GRACE = 30.0  # the handler has not reached a wait that may have woken the job
+_REPLAY_GRACE = 30.0  # the handler is still replaying its steps, and has not reached all its earlier waits
 _MAX_UNSUSPENDED_WAIT = 1.0
 _POLL_INTERVAL = 0.5
 
@@ -30,7 +30,7 @@ class _Step:
 
     sent_seq: int = 0
     acked_seq: int = 0
-    position: int = -1  # of the last message in the send queue
+    position: int = -1  # the send queue position of the step's last message
     outcome: dict[str, Any] | None = None  # the first acknowledgment that was not pending
     wake_at: float | None = None  # set while the handler is blocked in a pending wait
     remaining: float = math.inf  # seconds, according to the last acknowledgment
@@ -79,7 +79,11 @@ class StepTracker:
         self._restart_grace_period()
 
     async def confirm(self) -> None:
-        """Does nothing. The reply shows that no suspension was in transit when a step was reached."""
+        """Acts as a barrier before a step runs.
+
+        If the job was suspended just before the step, the worker receives the stop message before
+        this reply, and does not run the step.
+        """
 
     def finish(self, name: str) -> None:
         del self._active[name]
@@ -144,7 +148,7 @@ class StepTracker:
         return min(delay, (self._deadline - clock.now()) / 2)
 
     def _suspend(self) -> None:
-        """Suspends the job, unless a wait is about to end. Its end restarts the grace period."""
+        """Suspends the job, unless a wait is about to end and restart the grace period."""
         soon = clock.now() + self._limit_by_timeout(_MAX_UNSUSPENDED_WAIT)
         if all(step.outcome is None and (step.wake_at or 0) > soon for step in self._active.values()):
             self._end(StopReason.SUSPENDED, result.Outcome({"outcome": "snoozed", "waits": sorted(self._active)}))
@@ -152,4 +156,4 @@ class StepTracker:
     def _end(self, cause: StopReason, outcome: result.Outcome | None) -> None:
         if self._run.stop_cause is None:
             self._ending = outcome
-            self._pool.stop(self._run, cause)
+            self._pool.unwind(self._run, cause)

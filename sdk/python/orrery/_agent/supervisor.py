@@ -1,7 +1,7 @@
 """The supervisor process, which forks workers and kills them.
 
 Agent.run forks the supervisor before it starts a thread or opens a connection, so workers inherit
-the application's handlers and nothing of the runtime. The supervisor has its own session and runs
+the application's handlers but no agent state. The supervisor has its own session and runs
 no handlers. It therefore enforces leases even if the agent is killed or stopped while a worker is
 stuck in native code.
 
@@ -123,7 +123,7 @@ class _SupervisorLoop:
             timeout = self._enforce_deadlines()
             if self._selector.select(_KILL_POLL_INTERVAL if self._killed or self._dead else timeout):
                 self._handle_command()
-            elif self._agent_alive and os.getppid() != self._agent_pid:  # a fork keeps the socket open
+            elif self._agent_alive and os.getppid() != self._agent_pid:  # the agent's forks can prevent EOF
                 self._handle_agent_exit()
             self._reap()
             self._report_exits()

@@ -146,7 +146,7 @@ class Twin:
             log.error("%s", exc)
 
     async def resend_reports(self) -> None:
-        """Sends the whole reported state whenever the cluster may lack a part of it."""
+        """Sends the whole reported state whenever the cluster's copy may be out of date."""
         while await self._resend.wait():
             self._resend.clear()
             await self._deliver_or_log(self._whole)

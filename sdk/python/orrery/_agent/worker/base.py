@@ -18,6 +18,12 @@ from ..result import Outcome
 from .handlers import Function, Handler
 from .invocation import Invocation
 
+_MESSAGE_HANDLERS: dict[str, Function] = {
+    "stop": Invocation.stop,
+    "reply": Invocation.handle_reply,
+    "drained": Invocation.handle_drained,
+}
+
 
 @dataclass(frozen=True)
 class WorkerConfig:
@@ -72,12 +78,16 @@ class Worker:
 
     def finish(self, invocation: Invocation, outcome: Outcome | None) -> None:
         del self._invocations[invocation.id]
-        fields, value = (outcome.fields, outcome.result) if outcome else (None, b"")
-        completed = fields is not None and fields["outcome"] == "completed" and invocation.stop_cause is None
-        self.send("done", invocation.id, fields, value, self._state_after(invocation, completed))
+        state = self._state_after(invocation, invocation.has_completed(outcome))
+        self.send("done", invocation.id, *channel.split_outcome(outcome), state)
+
+    def must_linger(self, invocation: Invocation) -> bool:
+        """Reports whether a failed async handler has leftovers that other jobs may depend on."""
+        raise NotImplementedError
 
     def _state_after(self, invocation: Invocation, completed: bool) -> int:
-        return channel.REUSABLE
+        """Returns one of the worker states that the channel module defines."""
+        raise NotImplementedError
 
     def _start(self, invocation: Invocation) -> None:
         raise NotImplementedError
@@ -101,5 +111,5 @@ class Worker:
                 self._invocations[id] = Invocation(self, id, self._handlers[body[0]["type"]], *body)
                 self._start(self._invocations[id])
             elif invocation := self._invocations.get(id):
-                (invocation.stop if kind == "stop" else invocation.handle_reply)(*body)
+                _MESSAGE_HANDLERS[kind](invocation, *body)
         return bool(data)

@@ -140,7 +140,8 @@ async def _wrap_in_blocking(middleware: Function, inner: Function, job: Job) -> 
     def run() -> None:
         loop.call_soon_threadsafe(events.put_nowait, _capture(middleware, _view(BlockingJob, job), handler))
 
-    threading.Thread(target=contextvars.copy_context().run, args=[run], daemon=True).start()
+    thread = threading.Thread(target=contextvars.copy_context().run, args=[run], daemon=True)
+    contextvars.Context().run(thread.start)  # the empty context keeps it from being tracked as a leftover
     while True:
         try:
             event = await events.get()

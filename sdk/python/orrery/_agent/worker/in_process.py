@@ -12,6 +12,8 @@ import threading
 from collections.abc import AsyncIterator
 
 from ...outcomes import StopReason
+from .. import channel
+from ..log import log
 from . import tracking
 from .base import Worker, WorkerConfig
 from .invocation import Invocation
@@ -48,6 +50,19 @@ class InProcessWorker(Worker):
         with capture_logging(self._config.capture_logging):
             self.send("ready", self._pid)
             yield
+
+    def must_linger(self, invocation: Invocation) -> bool:
+        return False  # this worker cannot be replaced, so waiting would never make a cancellation safe
+
+    def _state_after(self, invocation: Invocation, completed: bool) -> int:
+        if invocation.cancelled_task:
+            log.warning(
+                "cancelled the task %s, which the %s handler left running; "
+                "if other jobs depend on that task, start it in on_worker_start",
+                invocation.cancelled_task,
+                invocation.message["type"],
+            )
+        return channel.REUSABLE
 
     def _read(self) -> None:
         with self._socket:

@@ -1,4 +1,8 @@
-"""One execution of a handler inside a worker."""
+"""One execution of a handler inside a worker.
+
+A handler's leftovers are the tasks, threads and processes that it started and that are still
+running when it ends.
+"""
 
 from __future__ import annotations
 
@@ -14,15 +18,18 @@ from typing import Any, Protocol
 
 from ...job import Attempt, BlockingJob, Job, _current_job
 from ...outcomes import Stopped, StopReason
-from .. import clock, result
+from .. import channel, clock, result
 from .backend import Backend, current_branch
 from .dispatch import build_job
 from .handlers import Handler
 from .loops import is_ctrl_c
 
-# The requests that save progress. They continue after the handler was asked to stop, and the agent
+# Requests that save progress are not cancelled when the handler is asked to stop. The main process
 # limits their duration.
 _SAVING = {"save_checkpoint", "steps.record"}
+
+# Seconds between checks of whether a failed handler's leftovers have ended.
+_LEFTOVER_POLL_INTERVAL = 0.1
 
 _request_ids = itertools.count(1)
 
@@ -39,6 +46,8 @@ class _Worker(Protocol):
 
     def wait(self, future: Future[Any]) -> None: ...
 
+    def must_linger(self, invocation: Invocation) -> bool: ...
+
     def finish(self, invocation: Invocation, outcome: result.Outcome | None) -> None: ...
 
 
@@ -47,25 +56,34 @@ def current_invocation() -> Invocation | None:
     return job._backend if job is not None and isinstance(job._backend, Invocation) else None
 
 
+async def _wait(futures: set[asyncio.Future[Any]], timeout: float | None = None) -> None:
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.wait(futures, timeout=timeout)
+
+
 class Invocation(Backend):
     """Calls a handler, and forwards the operations of its job to the agent. It is thread-safe."""
 
     def __init__(self, worker: _Worker, id: int, handler: Handler, message: Any, start_deadline: float | None) -> None:
         self.id, self.handler, self.message = id, handler, message
         self.recorded_steps = message.get("steps") or ()
-        # True while the handler is running and has not received Stopped or CancelledError.
+        # Whether Stopped or CancelledError may be raised in the handler. It is false after the first
+        # such exception, so that a second one cannot interrupt the handler's cleanup.
         self.interruptible = False
-        # True if a signal has raised an exception at an arbitrary point, or a task that outlived the
-        # handler was cancelled. Either can leave shared state inconsistent.
+        # Whether a signal has interrupted the handler. That can corrupt state that jobs share.
         self.interrupted = False
-        # What the handler has started. The tracking module maintains these attributes.
+        # Whether the agent has aborted the handler, for example after a timeout. A suspension does not count.
+        self.aborted = False
+        # The work that the handler has started. The tracking module maintains these attributes.
         self.tasks: set[asyncio.Future[Any]] = set()
-        self.executor_calls: set[asyncio.Future[Any]] = set()
+        self.executor_calls: set[asyncio.Future[Any]] = set()  # from to_thread and run_in_executor
+        self.submitted: set[Future[Any]] = set()  # from Executor.submit
+        self.threads: set[threading.Thread] = set()
         self.subprocesses: list[subprocess.Popen[Any]] = []
-        self.submitted: set[Future[Any]] = set()  # calls in thread pools and process pools
         self.multiprocessing_pids: set[int | None] = set()
         self.has_forked = False
-        self.cancelled_task = ""  # the function of a task that outlived the handler and was cancelled
+        self.cancelled_task = ""  # the name of a leftover task that was cancelled, if any
+        self._worker_drained = False
         self._worker, self._start_deadline = worker, start_deadline
         self._task: asyncio.Task[Any] | None = None
         self._stop_detail = ""
@@ -94,7 +112,7 @@ class Invocation(Backend):
 
     async def run_async(self) -> None:
         self.main_branch = self._task = asyncio.current_task()
-        self.tasks.clear()  # holds only this task
+        self.tasks.clear()  # the handler's own task is not a leftover
         value = error = None
         try:
             try:
@@ -107,10 +125,17 @@ class Invocation(Backend):
                 raise
             error = exc
         outcome = self._encode(value, error)
-        if error is not None and self.tasks:  # for example, the other arguments of a failed asyncio.gather
-            self.stop(StopReason.CANCELLED)
-        await self._join_branches()
+        if not self.has_completed(outcome):
+            self._request_stop(StopReason.CANCELLED)  # leftovers get an exception if they use the job
+            await self._linger(outcome)
+            if "job" in self.message:  # a call has no retry that its tasks could overlap
+                await self._cancel_tasks()
+        while self.executor_calls:
+            await _wait(self.executor_calls)
         self._finish(outcome)
+
+    def has_completed(self, outcome: result.Outcome | None) -> bool:
+        return outcome is not None and outcome.fields["outcome"] == "completed" and self.stop_cause is None
 
     def _begin(self) -> Attempt | None:
         if self._start_deadline is not None:
@@ -126,22 +151,34 @@ class Invocation(Backend):
     def _encode(self, value: Any, error: BaseException | None) -> result.Outcome | None:
         self._worker.exit_if_forked(error)
         if self.handler.is_async and not self._started and self.stop_cause is StopReason.TIMEOUT:
-            return None  # another handler was blocking the event loop
+            return None  # not a failure: other code blocked the event loop until the timeout
         return result.build_outcome(value, error, self.stop_cause, self._stop_detail)
 
-    async def _join_branches(self) -> None:
-        """Waits for the handler's executor calls. If it was stopped, also cancels and awaits its tasks."""
-        while pending := self.executor_calls | (self.tasks if self.stop_cause else set()):
-            for task in pending & self.tasks:
-                if not getattr(task, "cancelling", bool)():  # a second cancellation would interrupt cleanup
-                    self._cancel_leftover(task)
-            with contextlib.suppress(asyncio.CancelledError):
-                await asyncio.wait(pending)
+    async def _linger(self, outcome: result.Outcome | None) -> None:
+        """Waits until the handler's leftovers have ended, or no other handler can depend on them.
 
-    def _cancel_leftover(self, task: Any) -> None:
-        if task.cancel():
-            self.interrupted = True
-            self.cancelled_task = getattr(task.get_coro(), "__qualname__", task.get_name())
+        A leftover task may be a sibling in a failed asyncio.gather, which must not overlap the
+        retry. It may also belong to a connection pool that the handler created and that other jobs
+        now use. The two look the same, so neither is cancelled while the worker has other jobs.
+        """
+        if self.tasks:  # tasks that the handler has already cancelled usually end immediately
+            await _wait(self.tasks, _LEFTOVER_POLL_INTERVAL)
+        while self.executor_calls and not self.tasks:  # they may still start threads or processes
+            await _wait(self.executor_calls)
+        if self._worker.must_linger(self):
+            self._worker.send("done", self.id, *channel.split_outcome(outcome), channel.LINGERING)
+            while not self._worker_drained and self._worker.must_linger(self):
+                with contextlib.suppress(asyncio.CancelledError):
+                    await asyncio.sleep(_LEFTOVER_POLL_INTERVAL)
+
+    async def _cancel_tasks(self) -> None:
+        task: Any
+        while self.tasks:
+            for task in list(self.tasks):
+                # A second cancellation would interrupt cleanup. Python 3.10 has no Task.cancelling.
+                if not getattr(task, "cancelling", bool)() and task.cancel():
+                    self.cancelled_task = getattr(task.get_coro(), "__qualname__", task.get_name())
+            await _wait(self.tasks)
 
     def _finish(self, outcome: result.Outcome | None) -> None:
         self._finished, self._task, self.main_branch = True, None, None
@@ -151,7 +188,14 @@ class Invocation(Backend):
 
     # Messages from the agent.
 
+    def handle_drained(self) -> None:
+        self._worker_drained = True
+
     def stop(self, cause: StopReason, detail: str = "") -> None:
+        self.aborted |= cause is not StopReason.SUSPENDED
+        self._request_stop(cause, detail)
+
+    def _request_stop(self, cause: StopReason, detail: str = "") -> None:
         if self.stop_cause is not None:
             return
         self._stop_detail, self.stop_cause = detail, cause
@@ -190,11 +234,11 @@ class Invocation(Backend):
             self.check()
             try:
                 return future.result()
-            except CancelledError:  # this thread has outlived the handler
+            except CancelledError:  # the handler has finished, and the caller is a leftover thread
                 raise Stopped(StopReason.DROPPED) from None
 
     async def call_async(self, method: str, *args: Any) -> Any:
-        if not self.handler.is_async:  # the caller is middleware, which has the thread to itself
+        if not self.handler.is_async:  # async middleware around a synchronous handler may block its loop
             return await super().call_async(method, *args)
         with self._request(method, args) as future:
             return await asyncio.wrap_future(future)

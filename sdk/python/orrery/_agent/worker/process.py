@@ -20,7 +20,6 @@ from typing import Any
 from ...outcomes import Failure, Stopped, StopReason
 from .. import channel, clock, describe, processes, signals
 from ..lease import ms_to_seconds
-from ..log import log
 from ..supervisor import JOB_LEASE, STOP_AT
 from . import tracking
 from .backend import current_task
@@ -118,6 +117,7 @@ class ProcessWorker(Worker):
             return
         if self._loop is None:
             self._loop = thread_loop()
+            tracking.track_threads()
             tracking.track_branches(self._loop)
             tracking.track_active_run(self._loop, self._status)
         self._start_task(self._loop, invocation)
@@ -165,7 +165,7 @@ class ProcessWorker(Worker):
             self._poll()
 
     def _check_lease(self) -> None:
-        """Stops the jobs whose lease has expired, in case the agent is unable to."""
+        """Stops the jobs whose lease has expired, in case the main process is dead or frozen."""
         if self.closed or clock.now() >= self._status[STOP_AT]:
             for invocation in list(self._invocations.values()):
                 message = invocation.message
@@ -186,34 +186,30 @@ class ProcessWorker(Worker):
             invocation.interruptible, invocation.interrupted = False, True
             raise asyncio.CancelledError if self._loop else Stopped(invocation.stop_cause)
 
+    def must_linger(self, invocation: Invocation) -> bool:
+        return "job" in invocation.message and self._has_leftovers(invocation)
+
     def _state_after(self, invocation: Invocation, completed: bool) -> int:
-        if invocation.cancelled_task and self._invocations:
-            log.warning(
-                "cancelled the task %s, which the %s handler left running; "
-                "if other jobs depend on that task, start it in on_worker_start",
-                invocation.cancelled_task,
-                invocation.message["type"],
-            )
-        if not completed and self._left_code_running(invocation):
-            # Nothing can overlap with a call, so it is no reason to interrupt a worker's other runs.
+        if not completed and self._has_leftovers(invocation):
+            # A call has no retry, so its response does not have to wait until the worker is dead.
             return channel.TAINTED if "job" in invocation.message else channel.EXHAUSTED
         limit = self._config.max_memory
         if invocation.interrupted or self._start_failed or (limit is not None and processes.resident_bytes() > limit):
             return channel.EXHAUSTED
-        # Adopted orphans become zombies. Reaping them could take an exit status from the application.
+        # Orphans that this worker has adopted become zombies. Reaping them could consume an exit
+        # status that the application is waiting for, so the worker is replaced instead.
         if not self._invocations and processes.has_children(zombies_only=True):
             return channel.EXHAUSTED
         return channel.REUSABLE
 
-    def _left_code_running(self, invocation: Invocation) -> bool:
-        if not all(call.done() for call in invocation.submitted.copy()):
+    def _has_leftovers(self, invocation: Invocation) -> bool:
+        if invocation.tasks or not all(call.done() for call in invocation.submitted.copy()):
             return True
-        if self._loop is None:
-            threads = set(threading.enumerate()) - self._initial_threads
-            # Libraries such as error reporters use daemon threads, which a mere failure must not kill.
-            stopped = invocation.stop_cause not in (None, StopReason.SUSPENDED)
-            if invocation.interrupted or any(stopped or not thread.daemon for thread in threads):
-                return True
-            if processes.has_children():  # also finds those of os.system and native code
-                return True
+        threads = invocation.threads.copy() if self._loop else set(threading.enumerate()) - self._initial_threads
+        # Libraries such as error reporters use daemon threads, which an ordinary failure must not kill.
+        if any((invocation.aborted or not thread.daemon) and thread in threading.enumerate() for thread in threads):
+            return True
+        # has_children also finds the processes that os.system and native code have started.
+        if self._loop is None and (invocation.interrupted or processes.has_children()):
+            return True
         return tracking.left_processes(invocation, self._invocations.values(), self._initial_children)

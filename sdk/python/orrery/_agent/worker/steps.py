@@ -55,7 +55,7 @@ class Steps:
                     raise
                 if encoded := encoded or self._cancellation(failures):
                     self._accepted(name, await call("steps.record", name, encoded))
-                elif records_failure:  # no fallback may run, because the next attempt repeats this step
+                elif records_failure:  # the next attempt repeats this step, so the handler must not continue
                     self._fail(f"step {name!r} was cancelled before its outcome was recorded", permanent=False)
                 raise
             return self._unwrap(name, _text.decode_json(encoded))

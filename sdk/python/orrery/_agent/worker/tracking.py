@@ -1,4 +1,4 @@
-"""Attributes tasks, executor calls and child processes to the invocation that started them.
+"""Attributes tasks, executor calls, threads and child processes to the invocation that started them.
 
 An attempt lasts as long as any of its code runs. asyncio and subprocess have no hooks that reveal
 this, so the functions in this module wrap their public methods. Outside a handler, the wrappers
@@ -15,6 +15,7 @@ import multiprocessing.process
 import os
 import subprocess
 import sys
+import threading
 import weakref
 from collections.abc import Callable, Iterable
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
@@ -116,6 +117,26 @@ def track_executors() -> None:
 
     for cls in ThreadPoolExecutor, ProcessPoolExecutor:
         setattr(cls, "submit", wrap(cls.submit))
+
+
+def track_threads() -> None:
+    """Maintains Invocation.threads. Use it only in a worker process."""
+    original = threading.Thread.start
+
+    @functools.wraps(original)
+    def start(thread: threading.Thread) -> None:
+        original(thread)
+        if (invocation := current_invocation()) and not _is_pool_thread(thread):
+            invocation.threads -= invocation.threads.copy().difference(threading.enumerate())
+            invocation.threads.add(thread)
+
+    setattr(threading.Thread, "start", start)
+
+
+def _is_pool_thread(thread: threading.Thread) -> bool:
+    """Reports whether a thread belongs to a pool whose calls are tracked individually."""
+    body = getattr(thread, "_target", None) or type(thread)
+    return str(getattr(body, "__module__", "")).startswith(("concurrent.futures.", "anyio."))
 
 
 def track_active_run(loop: asyncio.AbstractEventLoop, status: memoryview[float]) -> None:
