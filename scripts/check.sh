@@ -31,6 +31,7 @@
 #   fuzz        every fuzz test, for ORRERY_FUZZ_TIME each (default 5s)
 #   long-chaos  a longer chaos run (scripts/chaos.sh --soak runs for as long as you like)
 #   long-node   the Node.js SDK, with every combination of handler kind and compiler
+#   long-python the Python SDK, with every combination of test and agent
 #   long-relay  orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
 #   bench-tools the benchmark programs build and work
 
@@ -174,6 +175,7 @@ step_long_race() {
 		-run 'TestNodeKilled$|TestLossyLinksLoseNoAttempts|TestPartitions|TestConcurrentUniqueSubmissions' ./server ./agentconn/relay ./cluster/clustertest
 }
 step_long_node() { use_binary && ORRERY_TEST_LONG=1 scripts/sdk-node.sh; }
+step_long_python() { ORRERY_TEST_LONG=1 step_python; }
 step_long_chaos() { scripts/chaos.sh --quick && scripts/chaos.sh --sdks-full; }
 
 # fuzz_one PACKAGE NAME runs one fuzz test from the binary $tmp/fuzz.test. If an input fails, the

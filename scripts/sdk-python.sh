@@ -7,6 +7,7 @@
 #   scripts/sdk-python.sh test_agent  run only these tests
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
+# ORRERY_TEST_LONG=1 adds the combinations that mostly repeat other tests.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -19,6 +20,8 @@ if [[ -z ${ORRERY_BINARY:-} ]]; then
 	CGO_ENABLED=0 go build -trimpath -o "$tmp/orrery" .
 	export ORRERY_BINARY=$tmp/orrery
 fi
+export ORRERY_TEST_CLUSTER_PLAN=$tmp/cluster-plan
+CGO_ENABLED=0 go build -trimpath -o "$ORRERY_TEST_CLUSTER_PLAN" scripts/cluster-plan.go
 
 cd sdk/python
 # The tests start hundreds of interpreters. Without cached bytecode, each one compiles the SDK.
@@ -30,17 +33,28 @@ format() {
 		return 1
 	}
 }
-types() { mypy --cache-dir "$tmp/mypy" .; }
-run() { PYTHONPATH=$PWD:$PWD/tests python -m pytest -q "tests/$1.py"; }
+types() { mypy --cache-dir "${XDG_CACHE_HOME:-$HOME/.cache}/orrery/mypy-$(git hash-object --stdin <<<"$PWD")" .; }
+
+# run NAME[,NAME...] [I N] runs test files in one process, or only shard I of N.
+run() {
+	local names
+	IFS=, read -ra names <<<"$1"
+	names=("${names[@]/#/tests/}")
+	PYTHONPATH=$PWD:$PWD/tests python -m pytest -q --shard="${2:-1}/${3:-1}" "${names[@]/%/.py}"
+}
 
 steps=()
 for test in "$@"; do
 	steps+=("run $test")
 done
 if (($# == 0)); then
-	steps+=(format types)
+	# Start the slowest steps first. Files that finish faster than pytest starts share a process.
+	steps=("run test_conformance "{1,2}" 2" types "run test_"{faults,isolation}" "{1,2}" 2")
+	steps+=("run test_"{task_worker,leftovers} format)
+	steps+=("run test_imports,test_log,test_loops,test_submission,test_testing,test_transport,test_units")
 	for file in tests/test_*.py; do
-		steps+=("run $(basename "$file" .py)")
+		name=$(basename "$file" .py)
+		[[ "${steps[*]} " == *"$name"[,\ ]* ]] || steps+=("run $name")
 	done
 fi
 

@@ -26,6 +26,9 @@ SDK = ROOT / "sdk" / "python"
 # on slow machines.
 TIMEOUT = 60.0
 
+# Whether to also run the combinations that mostly repeat other tests.
+LONG = os.getenv("ORRERY_TEST_LONG") == "1"
+
 # Silence asyncio's warnings. The tests run in asyncio's debug mode, which logs a warning for every
 # slow callback.
 logging.getLogger("asyncio").setLevel(logging.ERROR)
@@ -75,7 +78,8 @@ class Cluster:
         exits.
         """
         data = tempfile.mkdtemp(dir=self.directory)
-        command = ["go", "run", "scripts/cluster-plan.go", binary(), data, str(size)]
+        built = os.getenv("ORRERY_TEST_CLUSTER_PLAN")
+        command = [*([built] if built else ["go", "run", "scripts/cluster-plan.go"]), binary(), data, str(size)]
         plan = [line.split("\t") for line in subprocess.check_output(command, cwd=ROOT, text=True).splitlines()]
         self.addresses = [node[0] for node in plan]
         self._arguments = [node[1:] for node in plan]

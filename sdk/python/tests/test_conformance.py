@@ -8,7 +8,7 @@ import subprocess
 import sys
 import unittest
 
-from nodes import SDK, binary
+from nodes import LONG, SDK, binary
 
 # Conformance cases for features that the example agent does not implement.
 _UNSUPPORTED_CASES = {
@@ -16,6 +16,14 @@ _UNSUPPORTED_CASES = {
     "progress", "snooze", "output", "calls-input", "calls-drain", "other-cluster", "other-cluster-logs",
     "hostile-errors", "hostile-logs", "hostile-output", "hostile-payloads", "hostile-progress", "hostile-results",
 }  # fmt: skip
+
+# Only the isolated agent runs every case by default. Without isolation, the protocol code is the
+# same, so these cases cover how handlers start and stop.
+_IN_PROCESS_CASES = [
+    "blocking-cancelled", "blocking-lease-lost", "blocking-timeout", "calls-input", "cancel", "failures", "log",
+    "middleware", "sigterm", "steps-replay", "steps-sleep", "twin",
+]  # fmt: skip
+_EXAMPLE_CASES = ["cancel", "connection-lost", "job", "lease-without-answers", "results-are-kept", "sigterm"]
 
 
 class ConformanceTest(unittest.TestCase):
@@ -31,18 +39,19 @@ class ConformanceTest(unittest.TestCase):
         if not cases:  # the SDK must support every optional feature except MessagePack
             self.assertEqual([result["case"] for result in results if result.get("skipped")], ["messagepack"])
         self.assertEqual(process.returncode, 0, process.stderr)
-        self.assertGreater(len(results), 30)
+        self.assertGreaterEqual(len(results), len(cases) or 30)
 
     def test_sdk_conforms_to_protocol(self) -> None:
         self.check("conformance_agent.py")
 
     def test_sdk_conforms_to_protocol_without_isolation(self) -> None:
-        self.check("conformance_agent.py", ORRERY_TEST_ISOLATE="0")
+        self.check("conformance_agent.py", *([] if LONG else _IN_PROCESS_CASES), ORRERY_TEST_ISOLATE="0")
 
     def test_example_agent_conforms_to_protocol(self) -> None:
         listed = subprocess.run([binary(), "agent", "conformance", "--list", "--json"], capture_output=True, text=True)
         names = [json.loads(line)["case"] for line in listed.stdout.splitlines()]
-        self.check("conformance_example.py", *(name for name in names if name not in _UNSUPPORTED_CASES))
+        supported = [name for name in names if name not in _UNSUPPORTED_CASES]
+        self.check("conformance_example.py", *(supported if LONG else _EXAMPLE_CASES))
 
 
 if __name__ == "__main__":

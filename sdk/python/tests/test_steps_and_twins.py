@@ -6,12 +6,13 @@ import sys
 from typing import Any
 
 import pytest
+from nodes import LONG
 from scenarios import Scenario, cluster, scenario, until
 
 
-@pytest.fixture(autouse=True, params=[True, False], ids=["isolated", "in-process"])
+@pytest.fixture(autouse=True, params=["isolated", "in-process"] if LONG else ["isolated"])
 def agent(scenario: Scenario, request: pytest.FixtureRequest) -> None:
-    scenario.start(isolate=request.param)
+    scenario.start(isolate=request.param == "isolated")
 
 
 @pytest.mark.parametrize("type", ["order.sync", "order.async"])
