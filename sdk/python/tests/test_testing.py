@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import dataclasses
 import itertools
 import logging
 from typing import Any
 
 import orrery
+import pydantic
 import pytest
 from orrery.testing import run_handler
 
@@ -45,6 +47,9 @@ def test_jobs_work_without_an_agent() -> None:
     [
         (lambda job: {1}, "cannot be encoded"),
         (lambda job: job.step("a", set), "cannot be encoded"),
+        (lambda job: job.step("a", dataclasses.make_dataclass("Receipt", [])), "Receipt.*asdict"),
+        (lambda job: job.try_step("a", lambda: [pydantic.create_model("Receipt")()]), "Receipt.*model_dump"),
+        (lambda job: job.step("a", asyncio.sleep, 0), "never awaited.*async def"),
         (lambda job: job.step("a", lambda: "x" * 300_000), "the limit is"),
         (lambda job: job.step("", int), "1 to 200 bytes"),
         (lambda job: job.try_step("a", job.step, "b", int), "nested"),

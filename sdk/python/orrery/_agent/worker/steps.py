@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import inspect
 import json
 import re
 from collections.abc import Awaitable, Callable, Iterator
@@ -24,6 +25,10 @@ _MAX_RESULT_BYTES = 256 << 10
 _SIGNAL_NAME = re.compile(r"[A-Za-z0-9._:/@-]{1,200}")
 # The error kind of a step that was cancelled by the recorded failure of another step.
 _CANCELLED_KIND = "step_cancelled"
+_CONVERSION_HINT = (
+    '; a step must return plain JSON values, so convert the object, for example with model_dump(mode="json") '
+    "or dataclasses.asdict(), and rebuild it after the step"
+)
 
 Call = Callable[..., Awaitable[Any]]
 StepOutcome = dict[str, Any]  # has a "result", an "error" or neither
@@ -71,10 +76,17 @@ class Steps:
             return _text.encode_json({"error": describe_failure(exc)})
         finally:
             _enclosing_step.reset(token)
+        if inspect.iscoroutine(value):
+            value.close()
+            raise self._fail(
+                f"step {name!r} returned a coroutine that was never awaited; "
+                "await it in an async def handler, or call asyncio.run in the step's function"
+            )
         try:
             encoded = result.encode_result(value)
         except Failure as exc:
-            raise self._fail(f"step {name!r}: {exc}") from exc
+            hint = _CONVERSION_HINT if isinstance(exc.__cause__, TypeError) else ""
+            raise self._fail(f"step {name!r}: {exc}{hint}") from exc
         if len(encoded) > _MAX_RESULT_BYTES:
             raise self._fail(
                 f"the result of step {name!r} is {len(encoded)} bytes, but the limit is {_MAX_RESULT_BYTES}; "
